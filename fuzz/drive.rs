@@ -1,7 +1,9 @@
-//! Runs fuzz targets within the normal tests: with real bytes, with mutations of these, and with random bytes.
+//! Runs fuzz targets within the normal tests: with real bytes, with mutations of these, and with
+//! random bytes.
 //!
-//! Each target runs in a process of its own, so that its memory can be measured. It fails if it panics or aborts, if one
-//! input takes a minute, if it asks for a huge amount of memory, or if its memory grows.
+//! Each target runs in a process of its own, so that its memory can be measured. It fails if it
+//! panics or aborts, if one input takes a minute, if it asks for a huge amount of memory, or if its
+//! memory grows.
 
 #![allow(clippy::print_stdout, clippy::unwrap_used, reason = "only tests include this file")]
 
@@ -18,7 +20,8 @@ type Target = fn(&[u8]);
 
 /// In a child process: the name of the target to run.
 const TARGET_VARIABLE: &str = "BINLOG_FUZZ_TARGET";
-/// How many mutations a target gets in a short run, unless they take longer than [`MAX_SHORT_TIME`].
+/// How many mutations a target gets in a short run, unless they take longer than
+/// [`MAX_SHORT_TIME`].
 const SHORT_RUN: u64 = 6000;
 const MAX_SHORT_TIME: Duration = Duration::from_secs(10);
 const LONG_RUN: Duration = Duration::from_secs(3600);
@@ -45,7 +48,8 @@ pub(crate) fn drive(targets: &[(&str, Target)], seeds: &[Vec<u8>]) {
         let children: Vec<_> = group.iter().map(|(name, _)| (name, start(name))).collect();
         for (name, child) in children {
             let output = child.wait_with_output().unwrap();
-            let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+            let text =
+                String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
             match text.find(&format!("fuzzed {name}:")).filter(|_| output.status.success()) {
                 Some(start) => println!("{}", text[start..].lines().next().unwrap()),
                 None => failed.push(format!("{name} ({}):\n{text}", output.status)),
@@ -86,7 +90,8 @@ fn watch(name: &str, target: Target, seeds: Vec<Vec<u8>>) {
 }
 
 fn run(target: Target, seeds: &[Vec<u8>], current: &Mutex<Case>) -> String {
-    let seconds = env::var("BINLOG_FUZZ_SECONDS").ok().map(|text| Duration::from_secs(text.parse().unwrap()));
+    let seconds =
+        env::var("BINLOG_FUZZ_SECONDS").ok().map(|text| Duration::from_secs(text.parse().unwrap()));
     let length = seconds.or_else(|| env::var_os("BINLOG_TEST_LONG").map(|_| LONG_RUN));
     let mut mutator = mutator::Mutator::new();
     let mut number = 0;
@@ -101,7 +106,8 @@ fn run(target: Target, seeds: &[Vec<u8>], current: &Mutex<Case>) -> String {
     let resident = memory_mib("VmRSS:");
     let address_space = memory_mib("VmSize:");
     let allocated = || memory_mib("VmPeak:").saturating_sub(address_space);
-    let (max_count, max_time) = length.map_or((SHORT_RUN, MAX_SHORT_TIME), |length| (u64::MAX, length));
+    let (max_count, max_time) =
+        length.map_or((SHORT_RUN, MAX_SHORT_TIME), |length| (u64::MAX, length));
     for count in (0..max_count).take_while(|_| start.elapsed() < max_time) {
         try_input(mutator.next(seeds));
         assert!(
@@ -112,7 +118,8 @@ fn run(target: Target, seeds: &[Vec<u8>], current: &Mutex<Case>) -> String {
     }
     let allocated = allocated();
     let growth = memory_mib("VmRSS:").saturating_sub(resident);
-    let summary = format!("{:.1?}, allocated up to {allocated} MiB, grew by {growth} MiB", start.elapsed());
+    let summary =
+        format!("{:.1?}, allocated up to {allocated} MiB, grew by {growth} MiB", start.elapsed());
     assert!(allocated <= MAX_ALLOCATED_MIB && growth <= MAX_GROWTH_MIB, "{summary}");
     summary
 }
@@ -127,8 +134,9 @@ fn memory_mib(field: &str) -> u64 {
 #[allow(dead_code, reason = "not all targets read files")]
 pub(crate) fn with_file(name: &str, data: &[u8], read: impl FnOnce(&Path)) {
     // On a disk, making and removing the file takes much longer than reading it.
-    let root =
-        Some(Path::new("/dev/shm")).filter(|root| root.is_dir()).map_or_else(env::temp_dir, Path::to_owned);
+    let root = Some(Path::new("/dev/shm"))
+        .filter(|root| root.is_dir())
+        .map_or_else(env::temp_dir, Path::to_owned);
     let dir = root.join(format!("binlog-fuzz-{}", std::process::id()));
     let path = dir.join(name);
     fs::create_dir_all(path.parent().unwrap()).unwrap();

@@ -1,6 +1,8 @@
-//! Makes hostile bytes from real ones. It needs no other crate, so the tests of every crate can include it.
+//! Makes hostile bytes from real ones. It needs no other crate, so the tests of every crate can
+//! include it.
 
-/// Lengths, counts and timestamps that decoders tend to get wrong: as bytes, as varints and as text.
+/// Lengths, counts and timestamps that decoders tend to get wrong: as bytes, as varints and as
+/// text.
 const EXTREMES: [&[u8]; 14] = [
     &[0; 8],
     &[0xff; 8],
@@ -22,12 +24,13 @@ const EXTREMES: [&[u8]; 14] = [
 pub(crate) struct Mutator(u64);
 
 impl Mutator {
-    /// Takes the seed from `BINLOG_SEED`, and prints it. Without one, a long run takes it from the clock. A short run always
-    /// has the same one, so that it does not fail by chance.
+    /// Takes the seed from `BINLOG_SEED`, and prints it. Without one, a long run takes it from the
+    /// clock. A short run always has the same one, so that it does not fail by chance.
     #[allow(clippy::print_stdout, reason = "so that a run can be repeated")]
     pub(crate) fn new() -> Self {
-        let is_long =
-            ["BINLOG_TEST_LONG", "BINLOG_FUZZ_SECONDS"].iter().any(|name| std::env::var_os(name).is_some());
+        let is_long = ["BINLOG_TEST_LONG", "BINLOG_FUZZ_SECONDS"]
+            .iter()
+            .any(|name| std::env::var_os(name).is_some());
         let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().subsec_nanos().into();
         let given = std::env::var("BINLOG_SEED").ok().and_then(|seed| seed.parse().ok());
         let seed = given.unwrap_or(if is_long { now } else { 1 });
@@ -81,7 +84,12 @@ impl Mutator {
             // A long repetition finds recursion without a limit.
             _ => {
                 let most_doublings = self.below(15);
-                (at, 0, rest[..rest.len().min(1 + self.below(8))].repeat(1 << self.below(most_doublings)))
+                (
+                    at,
+                    0,
+                    rest[..rest.len().min(1 + self.below(8))]
+                        .repeat(1 << self.below(most_doublings)),
+                )
             }
         };
         bytes.splice(at..bytes.len().min(at + length), new);

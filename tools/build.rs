@@ -1,9 +1,11 @@
-//! Tells a release build its commit, for `-V`. Other builds go without, so that a commit does not rebuild them.
+//! Tells a release build its commit, for `-V`. Other builds go without, so that a commit does not
+//! rebuild them.
 
 use std::process::Command;
 
 fn git(args: &[&str]) -> Option<String> {
-    let output = Command::new("git").args(args).output().ok().filter(|output| output.status.success())?;
+    let output =
+        Command::new("git").args(args).output().ok().filter(|output| output.status.success())?;
     Some(String::from_utf8(output.stdout).ok()?.trim().to_owned())
 }
 

@@ -1,5 +1,5 @@
-//! A gRPC server that answers each WriteBinlog call at once and stores nothing. It shows the cost of the transport alone. Like
-//! the services of a pump, it runs on one single-threaded runtime.
+//! A gRPC server that answers each WriteBinlog call at once and stores nothing. It shows the cost
+//! of the transport alone. Like the services of a pump, it runs on one single-threaded runtime.
 
 use std::io::Read as _;
 use std::pin::Pin;

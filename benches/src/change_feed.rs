@@ -15,7 +15,8 @@ use rand::{Rng as _, SeedableRng as _};
 const DATABASE: i64 = 2;
 const TABLE: TableId = TableId(10);
 const TABLE_ROWS: u64 = 10_000_000;
-/// The total size of the different values. With less, the store would compress better than with real rows.
+/// The total size of the different values. With less, the store would compress better than with
+/// real rows.
 const POOL_BYTES: usize = 16 << 20;
 const ROWS_PER_MESSAGE: usize = 200;
 
@@ -44,10 +45,16 @@ impl Feed {
             .column("c", ColumnType::text())
             .primary_key(&["id"])
             .build();
-        cluster.put(meta::database_key(DATABASE), Ts::new(1), Some(&meta::database_json(&database)));
+        cluster.put(
+            meta::database_key(DATABASE),
+            Ts::new(1),
+            Some(&meta::database_json(&database)),
+        );
         cluster.put(meta::table_key(DATABASE, TABLE), Ts::new(1), Some(&meta::table_json(&table)));
         let mut rng = SmallRng::seed_from_u64(seed);
-        let values = (0..POOL_BYTES.div_ceil(row_bytes)).map(|_| random_value(&mut rng, row_bytes)).collect();
+        let values = (0..POOL_BYTES.div_ceil(row_bytes))
+            .map(|_| random_value(&mut rng, row_bytes))
+            .collect();
         Ok(Feed { last_ts: cluster.now(), cluster, rng, values })
     }
 
@@ -70,7 +77,8 @@ impl Feed {
     }
 
     pub(crate) fn wait_for_subscribers(&self, count: usize) -> anyhow::Result<()> {
-        let is_reached = wait_until(Duration::from_secs(60), || self.cluster.subscribers() == count);
+        let is_reached =
+            wait_until(Duration::from_secs(60), || self.cluster.subscribers() == count);
         anyhow::ensure!(is_reached, "the change feed does not get {count} subscribers");
         Ok(())
     }

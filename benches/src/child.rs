@@ -45,12 +45,21 @@ impl Pump {
     }
 
     /// Like [`Self::start`], for a pump that captures from the cluster of this PD.
-    pub(crate) fn start_capturing(program: &Path, dir: &Path, pd_url: &str) -> anyhow::Result<Self> {
+    pub(crate) fn start_capturing(
+        program: &Path,
+        dir: &Path,
+        pd_url: &str,
+    ) -> anyhow::Result<Self> {
         Self::start_with(program, dir, &["-capture", "-pd-urls", pd_url].map(OsStr::new))
     }
 
-    pub(crate) fn start_with(program: &Path, dir: &Path, cluster_flags: &[&OsStr]) -> anyhow::Result<Self> {
-        // Dropping the listener frees the port for the pump. Another process is unlikely to take it in between.
+    pub(crate) fn start_with(
+        program: &Path,
+        dir: &Path,
+        cluster_flags: &[&OsStr],
+    ) -> anyhow::Result<Self> {
+        // Dropping the listener frees the port for the pump. Another process is unlikely to take it
+        // in between.
         let addr = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
         let log = dir.join("pump.log");
         let file = File::create(&log)?;
@@ -84,7 +93,11 @@ impl Pump {
     }
 
     pub(crate) fn target(&self) -> Target {
-        Target { addr: self.addr.clone(), cluster_id: self.cluster_id, pid: Some(self.server.0.id()) }
+        Target {
+            addr: self.addr.clone(),
+            cluster_id: self.cluster_id,
+            pid: Some(self.server.0.id()),
+        }
     }
 
     /// Stops the pump by SIGTERM, as an operator does.
@@ -93,8 +106,8 @@ impl Pump {
         self.reap()
     }
 
-    /// Like [`Self::stop`]. Returns what the pump used since `meter` started, including the work to bring all data into
-    /// files.
+    /// Like [`Self::stop`]. Returns what the pump used since `meter` started, including the work to
+    /// bring all data into files.
     pub(crate) fn stop_metered(mut self, meter: &Meter) -> anyhow::Result<Usage> {
         self.terminate()?;
         let deadline = Instant::now() + STOP;
@@ -108,7 +121,10 @@ impl Pump {
     }
 
     fn terminate(&self) -> anyhow::Result<()> {
-        let pid = i32::try_from(self.server.0.id()).ok().and_then(Pid::from_raw).context("no process id")?;
+        let pid = i32::try_from(self.server.0.id())
+            .ok()
+            .and_then(Pid::from_raw)
+            .context("no process id")?;
         Ok(kill_process(pid, Signal::TERM)?)
     }
 
@@ -129,8 +145,11 @@ pub(crate) struct Bare {
 impl Bare {
     pub(crate) fn start() -> anyhow::Result<Self> {
         let program = std::env::current_exe()?;
-        let mut child =
-            Command::new(program).arg("--serve-bare").stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+        let mut child = Command::new(program)
+            .arg("--serve-bare")
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()?;
         let stdout = child.stdout.take().context("no standard output")?;
         let server = Server(child);
         let mut addr = String::new();

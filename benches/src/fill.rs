@@ -1,4 +1,5 @@
-//! Concurrent writers, which all benchmarks use that write to a store. Their commits arrive out of order, as from TiDB.
+//! Concurrent writers, which all benchmarks use that write to a store. Their commits arrive out of
+//! order, as from TiDB.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -123,6 +124,7 @@ pub(crate) fn fill(
     let report = report.with_latency(latencies.summary()).with("writes/batch", writes / batches);
     let report = parts.into_iter().fold(report, |report, (name, share)| report.with(name, share));
     Ok(report.with_note(
-        "an op is a prewrite and a commit; latencies are of one write; measured until everything is in files",
+        "an op is a prewrite and a commit; latencies are of one write; measured until everything \
+         is in files",
     ))
 }

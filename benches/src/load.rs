@@ -18,7 +18,9 @@ pub(crate) struct Oracle(AtomicU64);
 impl Oracle {
     /// Starts above all timestamps in `store`.
     pub(crate) fn above(store: &Store) -> Self {
-        Oracle(AtomicU64::new(store.max_commit_ts().raw().max(store.watermark().raw()).max(FIRST_TS)))
+        Oracle(AtomicU64::new(
+            store.max_commit_ts().raw().max(store.watermark().raw()).max(FIRST_TS),
+        ))
     }
 
     /// The next timestamp.
@@ -69,7 +71,8 @@ pub(crate) fn run_threads<T: Send>(
     let quota = quota(options);
     std::thread::scope(|scope| {
         let writer = &writer;
-        let threads: Vec<_> = (0..options.writers()).map(|n| scope.spawn(move || writer(n, quota))).collect();
+        let threads: Vec<_> =
+            (0..options.writers()).map(|n| scope.spawn(move || writer(n, quota))).collect();
         let join = |thread: std::thread::ScopedJoinHandle<'_, _>| {
             thread.join().unwrap_or_else(|_| anyhow::bail!("a writer panicked"))
         };

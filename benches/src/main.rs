@@ -1,5 +1,5 @@
-//! `binlog-bench`: measures the storage engine, pumps, the drainer and reparo. `benchmarks/` holds one function for each
-//! benchmark, and the table that names them.
+//! `binlog-bench`: measures the storage engine, pumps, the drainer and reparo. `benchmarks/` holds
+//! one function for each benchmark, and the table that names them.
 
 mod bare;
 mod benchmarks;

@@ -15,12 +15,13 @@ use clap::Parser;
 /// - bytes that the process wrote, for each byte of payload;
 /// - peak memory.
 ///
-/// Some benchmarks are baselines: they do the same work without our code. The ratio to a baseline is comparable between
-/// machines; the other figures are not.
+/// Some benchmarks are baselines: they do the same work without our code. The ratio to a baseline
+/// is comparable between machines; the other figures are not.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "binlog-bench", version, verbatim_doc_comment)]
 pub(crate) struct Options {
-    /// The benchmarks to run, in this order; listed below. The ones that read need an earlier one that writes, or its --db.
+    /// The benchmarks to run, in this order; listed below. The ones that read need an earlier one
+    /// that writes, or its --db.
     #[arg(
         long,
         value_delimiter = ',',
@@ -42,8 +43,8 @@ pub(crate) struct Options {
     /// Number of concurrent writers.
     #[arg(long, default_value_t = 64)]
     pub(crate) threads: usize,
-    /// Number of connections that the grpc writers share, as the sessions of a TiDB server share one [default: one for each
-    /// writer]
+    /// Number of connections that the grpc writers share, as the sessions of a TiDB server share
+    /// one [default: one for each writer]
     #[arg(long, default_value_t = 0, hide_default_value = true)]
     pub(crate) connections: usize,
     /// Seed of the random payloads and positions.
@@ -58,19 +59,23 @@ pub(crate) struct Options {
     /// Cluster id of that pump.
     #[arg(long, default_value_t = 0)]
     pub(crate) cluster_id: u64,
-    /// Process id of that pump. The benchmarks then report its CPU, written bytes and memory, not those of the client.
+    /// Process id of that pump. The benchmarks then report its CPU, written bytes and memory, not
+    /// those of the client.
     #[arg(long)]
     pub(crate) pid: Option<u32>,
-    /// Start this pump program for the grpc and capture benchmarks, with its data in --db. Replaces --addr, --cluster-id and --pid.
+    /// Start this pump program for the grpc and capture benchmarks, with its data in --db. Replaces
+    /// --addr, --cluster-id and --pid.
     #[arg(long, value_name = "PROGRAM")]
     pub(crate) pump: Option<PathBuf>,
     /// Print one JSON object for each benchmark, with figures for each second.
     #[arg(long)]
     pub(crate) json: bool,
-    /// Write plots as SVG files into this directory: the latencies of all benchmarks, and the rate and p99 of each over time.
+    /// Write plots as SVG files into this directory: the latencies of all benchmarks, and the rate
+    /// and p99 of each over time.
     #[arg(long, value_name = "DIR")]
     pub(crate) plot: Option<PathBuf>,
-    /// Directory of a capture of a real TiDB. drain-mysql, drain-sqlite and restore-mysql use it instead of generated rows.
+    /// Directory of a capture of a real TiDB. drain-mysql, drain-sqlite and restore-mysql use it
+    /// instead of generated rows.
     #[arg(long, value_name = "DIR")]
     pub(crate) fixture: Option<PathBuf>,
     /// Rows in a statement of the drainer, reparo and the raw loader.
@@ -96,7 +101,12 @@ impl Options {
             Some(duration) => format!("{} s", duration.as_secs_f64()),
             None => format!("{} transactions", self.num),
         };
-        format!("{length}, {} bytes each, {} writers, seed {}", self.value_size, self.writers(), self.seed)
+        format!(
+            "{length}, {} bytes each, {} writers, seed {}",
+            self.value_size,
+            self.writers(),
+            self.seed
+        )
     }
 
     /// Number of connections that the grpc writers share.
@@ -119,7 +129,8 @@ mod tests {
     #[test]
     fn the_command_line_is_parsed() {
         Options::command().debug_assert();
-        let options = Options::parse_from(["binlog-bench", "--benchmarks=gc,tail", "--duration=90s"]);
+        let options =
+            Options::parse_from(["binlog-bench", "--benchmarks=gc,tail", "--duration=90s"]);
         assert_eq!(options.duration, Some(Duration::from_secs(90)));
         assert_eq!(duration("90"), Ok(Duration::from_secs(90)));
         assert_eq!(options.benchmarks, ["gc", "tail"]);

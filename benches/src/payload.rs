@@ -1,4 +1,5 @@
-//! Payloads of prewrite binlogs, in TiDB's encoding. Half of each row is random, half is compressible.
+//! Payloads of prewrite binlogs, in TiDB's encoding. Half of each row is random, half is
+//! compressible.
 
 use binlog_proto::binlog::{Binlog, BinlogType, MutationType, PrewriteValue, TableMutation};
 use binlog_proto::prewrite_body;
@@ -22,7 +23,8 @@ impl Payloads {
     pub(crate) fn prewrite(&mut self, start_ts: u64) -> Binlog {
         let half = self.row.len() / 2;
         self.rng.fill_bytes(&mut self.row[..half]);
-        // A row in TiDB's old format: the handle as an integer, then one pair of column id and bytes.
+        // A row in TiDB's old format: the handle as an integer, then one pair of column id and
+        // bytes.
         let mut row = vec![0x08];
         prost::encoding::encode_varint(start_ts << 1, &mut row);
         row.extend_from_slice(&[0x08, 0x04, 0x02]);

@@ -1,4 +1,5 @@
-//! Draws SVG plots: one with the latencies of all benchmarks, and one for each benchmark with its rate and p99 over time.
+//! Draws SVG plots: one with the latencies of all benchmarks, and one for each benchmark with its
+//! rate and p99 over time.
 
 use std::fs;
 use std::path::Path;

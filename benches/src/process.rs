@@ -38,13 +38,15 @@ pub(crate) struct Meter {
 impl Meter {
     /// Measures `pid`, or this process.
     pub(crate) fn start(pid: Option<u32>) -> anyhow::Result<Self> {
-        // "5" resets the peak to the memory in use now. Without permission, the peak is that since the process started.
+        // "5" resets the peak to the memory in use now. Without permission, the peak is that since
+        // the process started.
         let _ = fs::write(format!("{}/clear_refs", dir(pid)), "5");
         let threads_before = cpu_by_thread(pid)?;
         Ok(Meter { pid, before: counters(pid)?, threads_before, begun: Instant::now() })
     }
 
-    /// CPU seconds since the start, by thread name without its number. Threads that have ended are missing.
+    /// CPU seconds since the start, by thread name without its number. Threads that have ended are
+    /// missing.
     pub(crate) fn cpu_by_thread(&self) -> anyhow::Result<BTreeMap<String, f64>> {
         let mut seconds = cpu_by_thread(self.pid)?;
         for (name, cpu) in &mut seconds {
@@ -77,7 +79,8 @@ fn counters(pid: Option<u32>) -> anyhow::Result<Counters> {
     };
     let labelled = |text: &str, label: &str| {
         let line = text.lines().find_map(|l| l.strip_prefix(label).map(str::to_owned));
-        line.and_then(|l| l.split_whitespace().next().and_then(|n| n.parse::<u64>().ok())).unwrap_or(0)
+        line.and_then(|l| l.split_whitespace().next().and_then(|n| n.parse::<u64>().ok()))
+            .unwrap_or(0)
     };
     Ok(Counters {
         cpu: cpu_of(&read("stat")?),
@@ -86,7 +89,8 @@ fn counters(pid: Option<u32>) -> anyhow::Result<Counters> {
     })
 }
 
-/// Fields of `stat` after the command's closing parenthesis: the state is the first, utime and stime the 12th and 13th.
+/// Fields of `stat` after the command's closing parenthesis: the state is the first, utime and
+/// stime the 12th and 13th.
 fn fields(stat: &str) -> Vec<&str> {
     stat.rsplit(')').next().unwrap_or("").split_whitespace().collect()
 }
@@ -103,8 +107,10 @@ fn cpu_by_thread(pid: Option<u32>) -> anyhow::Result<BTreeMap<String, f64>> {
     for task in fs::read_dir(&tasks).with_context(|| format!("read {tasks}"))? {
         // A thread may end between the listing and this read.
         let Ok(stat) = fs::read_to_string(task?.path().join("stat")) else { continue };
-        let name =
-            stat.split_once('(').and_then(|(_, rest)| rest.rsplit_once(')')).map_or("", |(name, _)| name);
+        let name = stat
+            .split_once('(')
+            .and_then(|(_, rest)| rest.rsplit_once(')'))
+            .map_or("", |(name, _)| name);
         let name = name.trim_end_matches(|c: char| c.is_ascii_digit() || c == '-');
         *seconds.entry(name.to_owned()).or_insert(0.0) += cpu_of(&stat);
     }
@@ -113,8 +119,8 @@ fn cpu_by_thread(pid: Option<u32>) -> anyhow::Result<BTreeMap<String, f64>> {
 
 /// Whether a child process has ended. Before somebody waits for it, its figures can still be read.
 pub(crate) fn has_ended(pid: u32) -> anyhow::Result<bool> {
-    let stat =
-        fs::read_to_string(format!("/proc/{pid}/stat")).context("read the state of a child process")?;
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat"))
+        .context("read the state of a child process")?;
     Ok(fields(&stat).first() == Some(&"Z"))
 }
 

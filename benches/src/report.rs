@@ -64,7 +64,10 @@ impl Report {
         }
     }
 
-    pub(crate) fn with_latency(mut self, (percentiles, timeline): (Percentiles, Vec<Second>)) -> Self {
+    pub(crate) fn with_latency(
+        mut self,
+        (percentiles, timeline): (Percentiles, Vec<Second>),
+    ) -> Self {
         self.latency_micros = Some(percentiles);
         self.timeline = timeline;
         self
@@ -96,9 +99,11 @@ impl Report {
         self.figures.insert(format!("speed/{}", baseline.name), self.speed() / baseline.speed());
     }
 
-    /// For a baseline that runs after the benchmark: adds the speed of the benchmark divided by that of this baseline.
+    /// For a baseline that runs after the benchmark: adds the speed of the benchmark divided by
+    /// that of this baseline.
     pub(crate) fn add_ratio_of(&mut self, benchmark: &Report) {
-        self.figures.insert(format!("speed of {}/this", benchmark.name), benchmark.speed() / self.speed());
+        self.figures
+            .insert(format!("speed of {}/this", benchmark.name), benchmark.speed() / self.speed());
     }
 
     pub(crate) fn json(&self) -> anyhow::Result<String> {

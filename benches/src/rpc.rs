@@ -29,8 +29,8 @@ pub(crate) struct Target {
     pub(crate) pid: Option<u32>,
 }
 
-/// Hands out timestamps that lie 2 ms ahead of the clock. So they are above all timestamps that the pump has fetched from an
-/// oracle on this machine, as those of a new commit must be.
+/// Hands out timestamps that lie 2 ms ahead of the clock. So they are above all timestamps that the
+/// pump has fetched from an oracle on this machine, as those of a new commit must be.
 struct WallOracle {
     clock: ClockHandle,
     last: AtomicU64,
@@ -46,7 +46,8 @@ impl WallOracle {
     fn next(&self) -> u64 {
         let now = Ts::compose(self.clock.unix_millis() + Self::AHEAD_MILLIS, 0).raw();
         let next = |last: u64| now.max(last + 1);
-        let before = self.last.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |last| Some(next(last)));
+        let before =
+            self.last.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |last| Some(next(last)));
         next(before.unwrap_or_else(|last| last))
     }
 }
@@ -66,7 +67,8 @@ pub(crate) async fn connect(addr: &str) -> anyhow::Result<Channel> {
     endpoint.connect().await.with_context(|| format!("connect to {addr}"))
 }
 
-/// Asks the pump at `addr` for its cluster id. Fails until the pump is online, and if it is not one of ours.
+/// Asks the pump at `addr` for its cluster id. Fails until the pump is online, and if it is not one
+/// of ours.
 pub(crate) fn fetch_cluster_id(addr: &str) -> anyhow::Result<u64> {
     runtime()?.block_on(async {
         let mut client = StoreClient::new(connect(addr).await?);
@@ -93,10 +95,15 @@ pub(crate) struct Calls {
 }
 
 impl Calls {
-    /// Makes the report. `stopped` is what the server had used when it stopped, if this program stopped it.
+    /// Makes the report. `stopped` is what the server had used when it stopped, if this program
+    /// stopped it.
     pub(crate) fn report(self, name: &'static str, stopped: Option<Usage>) -> Report {
         let per_op = |seconds: f64| seconds * 1e6 / self.transactions.max(1) as f64;
-        let until = if stopped.is_some() { "until everything is in files" } else { "until the last answer" };
+        let until = if stopped.is_some() {
+            "until everything is in files"
+        } else {
+            "until the last answer"
+        };
         // Report the time and memory of the calls, without those of stopping.
         let usage = stopped.map_or(self.usage, |stopped| Usage {
             elapsed: self.usage.elapsed,
@@ -114,7 +121,8 @@ impl Calls {
         }
         let whose = if self.server_pid_known { "server" } else { "client" };
         report.with_note(format!(
-            "an op is a prewrite and a commit; latencies are of one call; cpu, bytes and memory of the {whose}, {until}"
+            "an op is a prewrite and a commit; latencies are of one call; cpu, bytes and memory of \
+             the {whose}, {until}"
         ))
     }
 }
@@ -174,7 +182,12 @@ struct Writer {
 }
 
 impl Writer {
-    async fn run(mut self, options: Options, number: usize, mut quota: Quota) -> anyhow::Result<(u64, u64)> {
+    async fn run(
+        mut self,
+        options: Options,
+        number: usize,
+        mut quota: Quota,
+    ) -> anyhow::Result<(u64, u64)> {
         let mut payloads = load::payloads(&options, number);
         let latencies = Arc::clone(&self.latencies);
         let mut recorder = latencies.recorder();
@@ -182,13 +195,15 @@ impl Writer {
         let mut bytes = 0;
         while quota.take() {
             let prewrite = payloads.prewrite(self.oracle.next());
-            let commit = Binlog { tp: BinlogType::Commit as i32, prewrite_value: None, ..prewrite.clone() };
+            let commit =
+                Binlog { tp: BinlogType::Commit as i32, prewrite_value: None, ..prewrite.clone() };
             let payload = prewrite.encode_to_vec();
             bytes += payload.len() as u64;
             let begun = Instant::now();
             self.call(payload).await?;
             recorder.record_since(begun);
-            let commit = Binlog { commit_ts: self.oracle.next().cast_signed(), ..commit }.encode_to_vec();
+            let commit =
+                Binlog { commit_ts: self.oracle.next().cast_signed(), ..commit }.encode_to_vec();
             let begun = Instant::now();
             self.call(commit).await?;
             recorder.record_since(begun);
@@ -200,7 +215,11 @@ impl Writer {
     async fn call(&mut self, payload: Vec<u8>) -> anyhow::Result<()> {
         let request = WriteBinlogReq { cluster_id: self.cluster_id, payload: payload.into() };
         let response = self.client.write_binlog(request).await?.into_inner();
-        anyhow::ensure!(response.errmsg.is_empty(), "the pump refused a binlog: {}", response.errmsg);
+        anyhow::ensure!(
+            response.errmsg.is_empty(),
+            "the pump refused a binlog: {}",
+            response.errmsg
+        );
         Ok(())
     }
 }

@@ -29,7 +29,8 @@ pub(crate) struct Session {
 
 impl Session {
     pub(crate) fn new(options: Options) -> Self {
-        let temporary = || std::env::temp_dir().join(format!("binlog-bench-{}", std::process::id()));
+        let temporary =
+            || std::env::temp_dir().join(format!("binlog-bench-{}", std::process::id()));
         let dir = options.db.clone().unwrap_or_else(temporary);
         Session { options, reports: Vec::new(), written: None, pump: None, dir }
     }
@@ -60,7 +61,8 @@ impl Session {
         self.reports.iter().rev().find(|report| report.name == name)
     }
 
-    /// The address of the pump that the grpc benchmarks measure. With `--pump`, starts that pump if it does not run.
+    /// The address of the pump that the grpc benchmarks measure. With `--pump`, starts that pump if
+    /// it does not run.
     pub(crate) fn connect_pump(&mut self) -> anyhow::Result<rpc::Target> {
         let Some(program) = self.options.pump.clone() else {
             let Options { addr, cluster_id, pid, .. } = &self.options;
@@ -78,8 +80,9 @@ impl Session {
         self.written.map_or((0, self.options.num), |written| (written.after, written.transactions))
     }
 
-    /// Stops the pump that this program started, if any, so that all its data is in files. Returns what the pump used since
-    /// `meter` started. The next call of [`Self::connect_pump`] starts it again.
+    /// Stops the pump that this program started, if any, so that all its data is in files. Returns
+    /// what the pump used since `meter` started. The next call of [`Self::connect_pump`] starts it
+    /// again.
     pub(crate) fn stop_pump(&mut self, meter: &Meter) -> anyhow::Result<Option<Usage>> {
         self.pump.take().map(|pump| pump.stop_metered(meter)).transpose()
     }

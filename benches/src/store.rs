@@ -21,8 +21,12 @@ pub(crate) fn open(dir: &Path) -> anyhow::Result<Store> {
 }
 
 /// Opens the store in `dir` with settings that `change` has changed.
-pub(crate) fn open_with(dir: &Path, change: impl FnOnce(&mut StoreOptions)) -> anyhow::Result<Store> {
-    let mut settings = StoreOptions::new(ClusterId(1), NodeId::new("bench")?, SystemClock::handle());
+pub(crate) fn open_with(
+    dir: &Path,
+    change: impl FnOnce(&mut StoreOptions),
+) -> anyhow::Result<Store> {
+    let mut settings =
+        StoreOptions::new(ClusterId(1), NodeId::new("bench")?, SystemClock::handle());
     settings.oracle_ts = CommitTs::MAX;
     change(&mut settings);
     Ok(Store::open(dir, settings)?)
@@ -38,7 +42,11 @@ pub(crate) fn wait_for_watermark(store: &Store, last: CommitTs) -> anyhow::Resul
     let deadline = Instant::now() + WATERMARK_TIMEOUT;
     store.offer_ts(last);
     while store.watermark() < last {
-        anyhow::ensure!(Instant::now() < deadline, "the watermark stopped at {}", store.watermark());
+        anyhow::ensure!(
+            Instant::now() < deadline,
+            "the watermark stopped at {}",
+            store.watermark()
+        );
         std::thread::sleep(Duration::from_millis(2));
     }
     Ok(())

@@ -1,4 +1,5 @@
-//! Connects to the configured cluster: through PD, or through the local directory of an embedded cluster.
+//! Connects to the configured cluster: through PD, or through the local directory of an embedded
+//! cluster.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,9 +22,11 @@ pub(crate) struct Cluster {
     pub(crate) oracle: Oracle,
     /// None in an embedded cluster.
     pub(crate) pd: Option<PdClient>,
-    /// Reads the schema history from TiKV, for pumps that do not have it. None in an embedded cluster.
+    /// Reads the schema history from TiKV, for pumps that do not have it. None in an embedded
+    /// cluster.
     pub(crate) schema_source: Option<Arc<dyn SchemaSource>>,
-    /// Whether TiDB compares all strings bytewise, ignoring collations, as clusters from before TiDB 6.0 may do.
+    /// Whether TiDB compares all strings bytewise, ignoring collations, as clusters from before
+    /// TiDB 6.0 may do.
     pub(crate) compares_bytes: bool,
 }
 
@@ -31,8 +34,8 @@ impl Cluster {
     /// `None`: there is a relay log, and the source is gone.
     pub(crate) async fn connect(settings: &Settings) -> Result<Option<Self>, Error> {
         if let Some(dir) = &settings.cluster_dir {
-            let cluster =
-                EmbeddedCluster::open_or_create(dir).map_err(Error::cluster("open the cluster directory"))?;
+            let cluster = EmbeddedCluster::open_or_create(dir)
+                .map_err(Error::cluster("open the cluster directory"))?;
             return Ok(Some(Cluster {
                 id: cluster.cluster_id(),
                 registry: cluster.registry(),
@@ -47,8 +50,10 @@ impl Cluster {
         let limit = if settings.relay.is_some() { SOURCE_TIMEOUT } else { Duration::MAX };
         let Ok(pd) = timeout(limit, PdClient::connect(urls, tls)).await else { return Ok(None) };
         let pd = pd.map_err(Error::cluster("connect to PD"))?;
-        let registry = Registry::etcd(urls, tls).await.map_err(Error::cluster("connect to PD's etcd"))?;
-        let schema: Arc<dyn SchemaSource> = Arc::new(TikvSchema::new(pd.clone(), SystemClock::handle()));
+        let registry =
+            Registry::etcd(urls, tls).await.map_err(Error::cluster("connect to PD's etcd"))?;
+        let schema: Arc<dyn SchemaSource> =
+            Arc::new(TikvSchema::new(pd.clone(), SystemClock::handle()));
         let id = pd.cluster_id();
         let oracle = Oracle::pd(pd.clone());
         Ok(Some(Cluster {

@@ -50,7 +50,8 @@ pub(crate) struct Context {
     pub(crate) discovery_requests: mpsc::Sender<ReplySender>,
     /// Until then, no pump has binlogs that the stream does not read.
     pub(crate) members_valid_until: watch::Sender<Instant>,
-    /// The commit_ts values to skip: those in `ignore-txn-commit-ts`, and those that operators added at run time.
+    /// The commit_ts values to skip: those in `ignore-txn-commit-ts`, and those that operators
+    /// added at run time.
     pub(crate) skipped_commits: SkippedCommits,
     /// The sink's tables in doubt, once it is open.
     pub(crate) doubts: OnceLock<Doubts>,
@@ -68,7 +69,8 @@ pub(crate) struct Context {
     copy_snapshot: Mutex<Option<CommitTs>>,
     /// The last saved checkpoint. 0: none yet.
     checkpoint: AtomicU64,
-    /// The position at which this run started. Used until a checkpoint is saved. 0: not known yet, or the present.
+    /// The position at which this run started. Used until a checkpoint is saved. 0: not known yet,
+    /// or the present.
     start_position: AtomicU64,
     /// Everything at or below this commit_ts is durable in the destination.
     applied_through: AtomicU64,
@@ -101,8 +103,9 @@ impl Context {
         let (pauses, pause_requests) = mpsc::channel(1);
         let now = clock.monotonic();
         let saved_skips = reader_state.skips().into_iter().map(|skip| skip.commit_ts());
-        let skipped_commits =
-            SkippedCommits::new(settings.event_filter.ignored_commits.iter().copied().chain(saved_skips));
+        let skipped_commits = SkippedCommits::new(
+            settings.event_filter.ignored_commits.iter().copied().chain(saved_skips),
+        );
         let context = Context {
             tables: TableStates::new(&settings.data_dir),
             members: Mutex::default(),
@@ -193,12 +196,18 @@ impl Context {
 
     /// What the drainer is waiting for, as a text for operators.
     pub(crate) fn waits_for(&self) -> String {
-        let busy_for = self.busy_since.lock().map(|since| self.clock.monotonic().saturating_sub(since));
+        let busy_for =
+            self.busy_since.lock().map(|since| self.clock.monotonic().saturating_sub(since));
         if let Some(time) = busy_for.filter(|time| *time >= BUSY_AFTER) {
-            return format!("the destination: it has had work for {} s without a pause", time.as_secs());
+            return format!(
+                "the destination: it has had work for {} s without a pause",
+                time.as_secs()
+            );
         }
         match self.stream_status() {
-            Some(_) if !self.knows_all_pumps() => "the registry: the list of pumps cannot be read".to_owned(),
+            Some(_) if !self.knows_all_pumps() => {
+                "the registry: the list of pumps cannot be read".to_owned()
+            }
             Some(status) => status.waits_for(),
             None => self.startup_wait.lock().clone(),
         }
@@ -212,7 +221,8 @@ impl Context {
         let checkpoint = self.checkpoint();
         if commit_ts <= checkpoint {
             return Err(format!(
-                "cannot skip commit_ts {commit_ts}: the checkpoint is {checkpoint}, so it is already applied"
+                "cannot skip commit_ts {commit_ts}: the checkpoint is {checkpoint}, so it is \
+                 already applied"
             ));
         }
         self.reader_state.add_skip(commit_ts, self.clock.unix_millis())?;
@@ -220,11 +230,13 @@ impl Context {
         Ok(())
     }
 
-    /// Takes the orders to skip that binlogctl has left in the registry while this drainer did not run.
+    /// Takes the orders to skip that binlogctl has left in the registry while this drainer did not
+    /// run.
     pub(crate) async fn take_ordered_skips(&self) -> Result<(), Error> {
         let registry = &self.cluster.registry;
         let id = self.node.id();
-        let orders = registry.ordered_skips(id).await.map_err(Error::cluster("read the orders to skip"))?;
+        let orders =
+            registry.ordered_skips(id).await.map_err(Error::cluster("read the orders to skip"))?;
         if orders.is_empty() {
             return Ok(());
         }
@@ -244,8 +256,9 @@ impl Context {
     /// A text for the operator.
     pub(crate) async fn trust(&self, table: &str) -> Result<(), String> {
         let doubts = self.doubts.get().filter(|doubts| doubts.trust(table));
-        let doubts = doubts
-            .ok_or_else(|| format!("{table} is not in doubt; GET /status lists the tables that are"))?;
+        let doubts = doubts.ok_or_else(|| {
+            format!("{table} is not in doubt; GET /status lists the tables that are")
+        })?;
         doubts.save().await.map_err(|error| error.to_string())
     }
 
@@ -255,10 +268,12 @@ impl Context {
 
     /// Whether more than `synced_after` has passed since a transaction was last applied.
     pub(crate) fn is_synced(&self) -> bool {
-        self.clock.monotonic().saturating_sub(*self.last_applied_at.lock()) > self.settings.synced_after
+        self.clock.monotonic().saturating_sub(*self.last_applied_at.lock())
+            > self.settings.synced_after
     }
 
-    /// PD's time. An embedded cluster has the time of this machine, and may have no running pump to ask.
+    /// PD's time. An embedded cluster has the time of this machine, and may have no running pump to
+    /// ask.
     pub(crate) async fn cluster_now(&self) -> Result<Ts, binlog_cluster::Error> {
         match self.settings.cluster_dir {
             Some(_) => Ok(self.approximate_now()),
@@ -266,7 +281,8 @@ impl Context {
         }
     }
 
-    /// This machine's time as a timestamp. It is not exact: use it only for messages and the registry.
+    /// This machine's time as a timestamp. It is not exact: use it only for messages and the
+    /// registry.
     pub(crate) fn approximate_now(&self) -> Ts {
         Ts::compose(self.clock.unix_millis(), 0)
     }

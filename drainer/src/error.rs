@@ -42,17 +42,22 @@ pub enum Error {
         /// Why it failed.
         source: binlog_cluster::Error,
     },
-    /// The name lease expired while the registry was unreachable, and another process has taken this drainer's name.
-    #[error("another process has taken this drainer's name, and may write to the same destination: {0}")]
+    /// The name lease expired while the registry was unreachable, and another process has taken
+    /// this drainer's name.
+    #[error(
+        "another process has taken this drainer's name, and may write to the same destination: {0}"
+    )]
     NameTaken(binlog_cluster::Error),
     /// The destination cannot be opened.
     #[error("cannot open the destination: {0}")]
     DestinationUnavailable(binlog_sink::Error),
     /// The registry knows a position of this drainer, but the destination has no checkpoint.
     #[error(
-        "the destination has no checkpoint, but this drainer has replicated up to commit_ts {position}. A start at the present would skip \
-         binlogs. Check that this is the right destination. Then set -initial-commit-ts to the commit_ts up to which it has the data. \
-         To start at the present on purpose, first run `binlogctl update-drainer -node-id ID -state offline`"
+        "the destination has no checkpoint, but this drainer has replicated up to commit_ts \
+         {position}. A start at the present would skip binlogs. Check that this is the right \
+         destination. Then set -initial-commit-ts to the commit_ts up to which it has the data. To \
+         start at the present on purpose, first run `binlogctl update-drainer -node-id ID -state \
+         offline`"
     )]
     CheckpointLost {
         /// The position in the registry.
@@ -67,10 +72,13 @@ pub enum Error {
         may_pass: bool,
     },
     /// The destination has failed while a copy was taking the place of its table.
-    #[error("the swap of a copy may be half done. Start the drainer again, and it finishes the swap")]
+    #[error(
+        "the swap of a copy may be half done. Start the drainer again, and it finishes the swap"
+    )]
     SwapUnfinished,
     /// MySQL's binlog has reached a doubt.
-    #[error("MySQL's binlog stops before a table in doubt: {0}. To go on, start with -accept-doubts-through {since}, and give the clients a new snapshot of the table", since = .0.since)]
+    #[error("MySQL's binlog stops before a table in doubt: {0}. To go on, start with \
+             -accept-doubts-through {since}, and give the clients a new snapshot of the table", since = .0.since)]
     InDoubt(binlog_types::Doubt),
     /// The destination refused a change.
     #[error("cannot apply the binlogs after commit_ts {after}: {source}")]
@@ -88,7 +96,8 @@ pub enum Error {
     Relay(#[from] RelayError),
     /// PD did not answer at the start, and the relay log has repaired the destination.
     #[error(
-        "the source cluster is gone. The destination is consistent: it equals the source at commit_ts {commit_ts} ({})",
+        "the source cluster is gone. The destination is consistent: it equals the source at \
+         commit_ts {commit_ts} ({})",
         utc(commit_ts.ts())
     )]
     Recovered {
@@ -110,8 +119,8 @@ pub enum Error {
 }
 
 impl Error {
-    /// The exit code of the process: 1 for an invalid configuration or a failed start, 2 for a later failure, 3
-    /// for [`Error::Recovered`].
+    /// The exit code of the process: 1 for an invalid configuration or a failed start, 2 for a
+    /// later failure, 3 for [`Error::Recovered`].
     pub fn exit_code(&self) -> u8 {
         match self {
             Error::Config(_)
@@ -140,7 +149,10 @@ impl Error {
         move |source| Error::ClusterUnavailable { action, source }
     }
 
-    pub(crate) fn file(action: &'static str, path: &std::path::Path) -> impl FnOnce(std::io::Error) -> Error {
+    pub(crate) fn file(
+        action: &'static str,
+        path: &std::path::Path,
+    ) -> impl FnOnce(std::io::Error) -> Error {
         let path = path.to_owned();
         move |source| Error::File { action, path, source }
     }

@@ -22,15 +22,21 @@ fn configuration(data: &[u8]) {
 
 #[test]
 fn no_configuration_makes_the_drainer_panic() {
-    let head = "addr = '127.0.0.1:8249'\npd-urls = 'http://a:1,b:2'\ndetect-interval = 10\ninitial-commit-ts = 5\n[syncer]\n";
+    let head = "addr = '127.0.0.1:8249'\npd-urls = 'http://a:1,b:2'\ndetect-interval = 10\n\
+                initial-commit-ts = 5\n[syncer]\n";
     let seeds = [
-        "db-type = 'mysql'\nworker-count = 16\ntxn-batch = 20\nsql-mode = 'A,B'\nignore-schemas = 'a,~^b.*'\nignore-txn-commit-ts = [1]\n\
-         [syncer.relay]\nlog-dir = 'r'\nmax-file-size = 10\n[syncer.to]\nhost = 'h'\nport = 1\nread-timeout = '1h2m3.5s'\n\
+        "db-type = 'mysql'\nworker-count = 16\ntxn-batch = 20\nsql-mode = 'A,B'\nignore-schemas = \
+         'a,~^b.*'\nignore-txn-commit-ts = [1]\n\
+         [syncer.relay]\nlog-dir = 'r'\nmax-file-size = 10\n[syncer.to]\nhost = 'h'\nport = 1\n\
+         read-timeout = '1h2m3.5s'\n\
          params = { time_zone = '+08:00' }\n[syncer.to.checkpoint]\ntype = 'mysql'\nport = 2",
-        "db-type = 'tidb'\n[syncer.to]\nread-timeout = 5\nencrypted_password = 'AAAAAAAAAAAAAAAAAAAAAEA='",
-        "db-type = 'file'\n[syncer.to]\ndir = 's3://b/p?region=r'\nobject-size = '64MiB'\nobject-age = '1m'",
+        "db-type = 'tidb'\n[syncer.to]\nread-timeout = 5\nencrypted_password = \
+         'AAAAAAAAAAAAAAAAAAAAAEA='",
+        "db-type = 'file'\n[syncer.to]\ndir = 's3://b/p?region=r'\nobject-size = '64MiB'\n\
+         object-age = '1m'",
         "db-type = 'file'\n[syncer.to]\ndir = 'd'\nretention-time = 7",
-        "db-type = 'kafka'\n[syncer.to]\nkafka-addrs = 'k:1'\nkafka-max-messages = 9\nkafka-max-message-size = 5000\nkafka.linger.ms = 7",
+        "db-type = 'kafka'\n[syncer.to]\nkafka-addrs = 'k:1'\nkafka-max-messages = 9\n\
+         kafka-max-message-size = 5000\nkafka.linger.ms = 7",
     ];
     drive::drive(
         &[("drainer_configuration", configuration)],
@@ -41,7 +47,11 @@ fn no_configuration_makes_the_drainer_panic() {
 fn reader_state(data: &[u8]) {
     drive::with_file("pumps.json", data, |dir| {
         if let Ok(state) = ReaderStateFile::open(dir, ClusterId(5), AcceptSettings::default()) {
-            let _ = (state.accepted_gaps(), state.skips(), state.last_seen_store(&NodeId::new("p").unwrap()));
+            let _ = (
+                state.accepted_gaps(),
+                state.skips(),
+                state.last_seen_store(&NodeId::new("p").unwrap()),
+            );
         }
     });
 }

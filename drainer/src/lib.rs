@@ -1,4 +1,5 @@
-//! The drainer: replicates the merged stream of all pumps into a database, into binlog files, or to Kafka.
+//! The drainer: replicates the merged stream of all pumps into a database, into binlog files, or to
+//! Kafka.
 //!
 //! This crate is internal: its items may change in any release.
 //!
@@ -8,13 +9,14 @@
 //!    └───────────────── heartbeat: state, checkpoint ◄──────────────────┘
 //! ```
 //!
-//! `fetch` reads, merges and decodes the next batches while `apply` hands the previous ones to the sink. The checkpoint
-//! covers only events that are durable in the destination. It advances even if nothing is committed. [`Drainer::start`]
-//! and [`Drainer::run_until`] show the order of starting and stopping. With a relay log, `apply` writes the events to
-//! it first. With `-source`, `upkeep` copies and compares tables beside them.
+//! `fetch` reads, merges and decodes the next batches while `apply` hands the previous ones to the
+//! sink. The checkpoint covers only events that are durable in the destination. It advances even if
+//! nothing is committed. [`Drainer::start`] and [`Drainer::run_until`] show the order of starting
+//! and stopping. With a relay log, `apply` writes the events to it first. With `-source`, `upkeep`
+//! copies and compares tables beside them.
 //!
-//! **Invariant:** everything at or below a saved checkpoint was applied, or skipped because a setting or an
-//! operator says so.
+//! **Invariant:** everything at or below a saved checkpoint was applied, or skipped because a
+//! setting or an operator says so.
 
 mod cluster;
 mod context;
@@ -42,7 +44,7 @@ pub use process::main;
 pub use relay::RelayError;
 pub use run::{Drainer, run};
 pub use settings::config::{
-    CheckpointConfig, Config, Destination, FilterRule, MigrateRule, Relay, Route, SourceConfig, SourceName,
-    Syncer, TableName,
+    CheckpointConfig, Config, Destination, FilterRule, MigrateRule, Relay, Route, SourceConfig,
+    SourceName, Syncer, TableName,
 };
 pub use settings::help::PROGRAM;

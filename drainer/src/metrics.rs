@@ -1,4 +1,5 @@
-//! The drainer's metrics. They have the same names as in the Go version of TiDB Binlog ("the original").
+//! The drainer's metrics. They have the same names as in the Go version of TiDB Binlog ("the
+//! original").
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,8 +10,8 @@ use binlog_database::{NotApplied, StatementKind, StatementObserver};
 use binlog_pull::ReceiveObserver;
 use binlog_types::{ClockHandle, CommitTs, NodeId};
 use prometheus::{
-    Encoder as _, Gauge, GaugeVec, Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, Opts,
-    Registry, TextEncoder, exponential_buckets,
+    Encoder as _, Gauge, GaugeVec, Histogram, HistogramOpts, HistogramVec, IntCounter,
+    IntCounterVec, Opts, Registry, TextEncoder, exponential_buckets,
 };
 
 use crate::Error;
@@ -33,7 +34,8 @@ pub(crate) struct Metrics {
     checkpoint_delay: Histogram,
     pub(crate) apply_duration: Histogram,
     queue_sizes: GaugeVec,
-    /// Always 0. The original counts skipped records of its relay log here, and its dashboards expect the metric.
+    /// Always 0. The original counts skipped records of its relay log here, and its dashboards
+    /// expect the metric.
     corrupt_files: IntCounter,
     pumps: Arc<PumpMetrics>,
     queries: Arc<QueryMetrics>,
@@ -84,7 +86,8 @@ impl StatementObserver for QueryMetrics {
 
 impl Metrics {
     pub(crate) fn new(clock: ClockHandle) -> Result<Self, Error> {
-        let opts = |name: &str, help: &str| Opts::new(name, help).namespace("binlog").subsystem("drainer");
+        let opts =
+            |name: &str, help: &str| Opts::new(name, help).namespace("binlog").subsystem("drainer");
         let delay_options = HistogramOpts::from(opts(
             "checkpoint_delay_seconds",
             "seconds from the checkpoint until now, when the checkpoint advances",
@@ -127,7 +130,10 @@ impl Metrics {
         let metrics = Metrics {
             registry: Registry::new(),
             pump_position: GaugeVec::new(
-                opts("pump_position", "milliseconds: physical time up to which a pump has been read"),
+                opts(
+                    "pump_position",
+                    "milliseconds: physical time up to which a pump has been read",
+                ),
                 &["nodeID"],
             )?,
             errors: IntCounterVec::new(opts("error_count", "errors by type"), &["type"])?,
@@ -161,7 +167,8 @@ impl Metrics {
                 not_applied: IntCounterVec::new(
                     opts(
                         "left_out_total",
-                        "changes not applied, because the destination does not have what they change",
+                        "changes not applied, because the destination does not have what they \
+                         change",
                     ),
                     &["type"],
                 )?,
@@ -208,8 +215,9 @@ impl Metrics {
         Arc::<QueryMetrics>::clone(&self.queries)
     }
 
-    /// Reports the number of batches waiting for the sink, and the number of jobs in the sink. The original has one
-    /// queue per worker and reports up to ten. Our workers share one queue, so its length is split evenly among them.
+    /// Reports the number of batches waiting for the sink, and the number of jobs in the sink. The
+    /// original has one queue per worker and reports up to ten. Our workers share one queue, so its
+    /// length is split evenly among them.
     pub(crate) fn set_queue_sizes(&self, batches: usize, jobs: usize, workers: usize) {
         self.queue_sizes.with_label_values(&["syncer_input"]).set(batches as f64);
         self.queue_sizes.with_label_values(&["workers"]).set(jobs as f64);
@@ -287,7 +295,8 @@ mod tests {
             assert!(text.contains(&line), "{line}: {text}");
         }
         assert!(
-            !text.contains("worker_10") && text.contains("binlog_binlogfile_corruption_binlog_count 0\n"),
+            !text.contains("worker_10")
+                && text.contains("binlog_binlogfile_corruption_binlog_count 0\n"),
             "{text}"
         );
         metrics.set_queue_sizes(0, 1, 1);

@@ -7,7 +7,8 @@ use binlog_cli::{EarlyExit, LoadedConfig, LogTo, init_logging, log_welcome, shut
 
 use crate::{Config, PROGRAM, run};
 
-/// Runs a drainer until it stops, and returns the exit code. `args` does not contain the program's name.
+/// Runs a drainer until it stops, and returns the exit code. `args` does not contain the program's
+/// name.
 pub fn main(args: Vec<OsString>) -> ExitCode {
     binlog_cli::prevent_core_dumps();
     let environment = |name: &str| std::env::var(name).ok();
@@ -34,7 +35,8 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
         match shutdown_signal().await {
             Ok(signal) => tracing::info!(signal, "got a signal to exit"),
             Err(error) => {
-                tracing::error!(%error, "cannot handle signals; stop this drainer with binlogctl, so that it saves its checkpoint");
+                tracing::error!(%error, "cannot handle signals; stop this drainer with binlogctl, \
+                    so that it saves its checkpoint");
                 std::future::pending::<()>().await;
             }
         }

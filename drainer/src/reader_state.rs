@@ -1,5 +1,6 @@
-//! Reads and writes the file `pumps.json` in the drainer's data directory. It contains the last known entry and
-//! store of each pump, the missing binlogs (gaps) that the operator has accepted, and the transactions to skip.
+//! Reads and writes the file `pumps.json` in the drainer's data directory. It contains the last
+//! known entry and store of each pump, the missing binlogs (gaps) that the operator has accepted,
+//! and the transactions to skip.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -22,8 +23,8 @@ pub(crate) struct AcceptSettings {
 }
 
 impl AcceptSettings {
-    /// Parses `accept-gap` (`PUMP:AFTER-THROUGH`) and `accept-store` (`PUMP:UUID`). A pump's name may contain
-    /// colons, too.
+    /// Parses `accept-gap` (`PUMP:AFTER-THROUGH`) and `accept-store` (`PUMP:UUID`). A pump's name
+    /// may contain colons, too.
     pub(crate) fn parse(gaps: &[String], stores: &[String]) -> Result<Self, Error> {
         let parse_gap = |text: &str| -> Option<(NodeId, Range)> {
             let (pump, range) = text.trim().rsplit_once(':')?;
@@ -46,7 +47,9 @@ impl AcceptSettings {
         });
         let stores = stores.iter().map(|text| {
             parse_store(text).ok_or_else(|| {
-                Error::Config(format!("invalid accept-store {text:?}: copy PUMP:UUID from the error message"))
+                Error::Config(format!(
+                    "invalid accept-store {text:?}: copy PUMP:UUID from the error message"
+                ))
             })
         });
         Ok(AcceptSettings {
@@ -58,13 +61,14 @@ impl AcceptSettings {
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct FileContent {
-    /// The id of the cluster whose pumps and transactions are in the file. 0 in files of earlier versions.
+    /// The id of the cluster whose pumps and transactions are in the file. 0 in files of earlier
+    /// versions.
     #[serde(default)]
     cluster: u64,
     #[serde(default)]
     stores: BTreeMap<String, StoreRecord>,
-    /// The accepted gaps that the drainer has reached. Once a gap is recorded here, it can be removed from
-    /// `accept-gap`.
+    /// The accepted gaps that the drainer has reached. Once a gap is recorded here, it can be
+    /// removed from `accept-gap`.
     #[serde(default)]
     accepted: Vec<SourceGap>,
     #[serde(default)]
@@ -79,7 +83,9 @@ impl FileContent {
     fn read(path: &Path) -> Result<Self, Error> {
         let unreadable = |why: String| {
             Error::Config(format!(
-                "{} is unreadable ({why}); correct it, or move it away. Without it, the drainer does not notice if a pump has lost its store, and forgets accepted gaps and skipped transactions",
+                "{} is unreadable ({why}); correct it, or move it away. Without it, the drainer \
+                 does not notice if a pump has lost its store, and forgets accepted gaps and \
+                 skipped transactions",
                 path.display()
             ))
         };
@@ -91,8 +97,8 @@ impl FileContent {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => FileContent::default(),
             Err(error) => return Err(Error::file("read", path)(error)),
         };
-        // Refuse an unreadable uuid. If we ignored it, the drainer would accept any store of this pump as
-        // new.
+        // Refuse an unreadable uuid. If we ignored it, the drainer would accept any store of this
+        // pump as new.
         if let Some((pump, store)) =
             content.stores.iter().find(|(_, store)| parse_uuid(&store.uuid).is_none())
         {
@@ -128,16 +134,22 @@ pub(crate) struct ReaderStateFile {
     path: PathBuf,
     settings: AcceptSettings,
     content: Mutex<FileContent>,
-    /// The pumps whose new store this run has accepted, each with the last known watermark of its old store.
+    /// The pumps whose new store this run has accepted, each with the last known watermark of its
+    /// old store.
     accepted_stores: Mutex<Vec<(NodeId, CommitTs)>>,
-    /// Serializes writes to the file. It is separate from the lock on `content`, so that readers do not wait for I/O.
+    /// Serializes writes to the file. It is separate from the lock on `content`, so that readers do
+    /// not wait for I/O.
     write_lock: Mutex<()>,
 }
 
 impl ReaderStateFile {
-    /// Opens the file. A file of another cluster is renamed to `pumps-CLUSTER.json`. When the drainer returns
-    /// to that cluster, it uses that file again.
-    pub(crate) fn open(data_dir: &Path, cluster: ClusterId, settings: AcceptSettings) -> Result<Self, Error> {
+    /// Opens the file. A file of another cluster is renamed to `pumps-CLUSTER.json`. When the
+    /// drainer returns to that cluster, it uses that file again.
+    pub(crate) fn open(
+        data_dir: &Path,
+        cluster: ClusterId,
+        settings: AcceptSettings,
+    ) -> Result<Self, Error> {
         let path = data_dir.join("pumps.json");
         let archive_path = |cluster: u64| data_dir.join(format!("pumps-{cluster}.json"));
         let old_cluster = FileContent::read(&path)?.cluster;
@@ -145,7 +157,8 @@ impl ReaderStateFile {
             let old_path = archive_path(old_cluster);
             tracing::warn!(
                 old_cluster, now = cluster.0, kept = %old_path.display(),
-                "the data directory was used for another cluster; that cluster's pumps.json is kept under another name"
+                "the data directory was used for another cluster; that cluster's pumps.json is \
+                 kept under another name"
             );
             fs::rename(&path, &old_path).map_err(Error::file("rename", &path))?;
         }
@@ -168,7 +181,8 @@ impl ReaderStateFile {
         self.content.lock().accepted.clone()
     }
 
-    /// The pumps whose new store this run has accepted, each with the last known watermark of its old store.
+    /// The pumps whose new store this run has accepted, each with the last known watermark of its
+    /// old store.
     pub(crate) fn accepted_stores(&self) -> Vec<(NodeId, CommitTs)> {
         self.accepted_stores.lock().clone()
     }
@@ -208,7 +222,8 @@ impl ReaderStateFile {
         }
     }
 
-    /// Forgets the store of an offline pump. A later pump with the same name may have a different store.
+    /// Forgets the store of an offline pump. A later pump with the same name may have a different
+    /// store.
     pub(crate) fn forget_store(&self, pump: &NodeId) {
         let is_known = self.content.lock().stores.contains_key(pump.as_str());
         if is_known
@@ -216,7 +231,8 @@ impl ReaderStateFile {
                 content.stores.remove(pump.as_str());
             })
         {
-            tracing::warn!(%pump, error, "cannot delete the record of an offline pump's store; if a pump of this name returns with another store, it needs accept-store");
+            tracing::warn!(%pump, error, "cannot delete the record of an offline pump's store; if \
+                a pump of this name returns with another store, it needs accept-store");
         }
     }
 
@@ -261,7 +277,8 @@ impl ReaderState for ReaderStateFile {
         let is_accepted =
             self.settings.stores.iter().any(|(known, accepted)| known == pump && *accepted == uuid);
         if is_accepted {
-            let last_watermark = self.last_seen_store(pump).map(|store| store.watermark).unwrap_or_default();
+            let last_watermark =
+                self.last_seen_store(pump).map(|store| store.watermark).unwrap_or_default();
             let mut accepted_stores = self.accepted_stores.lock();
             accepted_stores.retain(|(known, _)| known != pump);
             accepted_stores.push((pump.clone(), last_watermark));
@@ -270,12 +287,14 @@ impl ReaderState for ReaderStateFile {
     }
 
     fn accept_gap(&self, pump: &NodeId, gap: &Gap) -> Result<bool, String> {
-        let covers = |holder: &str, range: Range| holder == pump.as_str() && range.covers(gap.range);
+        let covers =
+            |holder: &str, range: Range| holder == pump.as_str() && range.covers(gap.range);
         let is_recorded = |known: &SourceGap| covers(&known.holder, known.gap.range);
         if self.content.lock().accepted.iter().any(is_recorded) {
             return Ok(true);
         }
-        let is_accepted = self.settings.gaps.iter().any(|(pump, range)| covers(pump.as_str(), *range));
+        let is_accepted =
+            self.settings.gaps.iter().any(|(pump, range)| covers(pump.as_str(), *range));
         if is_accepted {
             let accepted = SourceGap { holder: pump.to_string(), gap: gap.clone() };
             self.change(|content| content.accepted.push(accepted))?;
@@ -305,10 +324,14 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let pump = NodeId::new("host:8250").unwrap();
         let open = |cluster| {
-            ReaderStateFile::open(dir.path(), ClusterId(cluster), AcceptSettings::default()).unwrap()
+            ReaderStateFile::open(dir.path(), ClusterId(cluster), AcceptSettings::default())
+                .unwrap()
         };
-        let last_seen =
-            |n| LastSeenStore { uuid: StoreUuid([n; 16]), incarnation: 1, watermark: CommitTs::new(9) };
+        let last_seen = |n| LastSeenStore {
+            uuid: StoreUuid([n; 16]),
+            incarnation: 1,
+            watermark: CommitTs::new(9),
+        };
         for cluster in [1, 2] {
             let state_file = open(cluster);
             assert_eq!(state_file.last_seen_store(&pump), None);
@@ -329,21 +352,28 @@ mod tests {
         };
         let last_seen =
             LastSeenStore { uuid: StoreUuid([7; 16]), incarnation: 3, watermark: CommitTs::new(9) };
-        let without_settings = ReaderStateFile::open(dir.path(), CLUSTER, AcceptSettings::default()).unwrap();
+        let without_settings =
+            ReaderStateFile::open(dir.path(), CLUSTER, AcceptSettings::default()).unwrap();
         assert!(!without_settings.accept_gap(&pump, &gap(20)).unwrap());
         without_settings.save_store(&pump, last_seen).unwrap();
         let other = StoreUuid([8; 16]);
         let accepted =
-            AcceptSettings::parse(&[format!("{pump}:10-20")], &[format!("{pump}:{other}")]).unwrap();
+            AcceptSettings::parse(&[format!("{pump}:10-20")], &[format!("{pump}:{other}")])
+                .unwrap();
         let with_settings = ReaderStateFile::open(dir.path(), CLUSTER, accepted).unwrap();
         assert_eq!(with_settings.last_seen_store(&pump), Some(last_seen));
         assert!(
-            with_settings.accepts_store(&pump, other) && !with_settings.accepts_store(&pump, last_seen.uuid)
+            with_settings.accepts_store(&pump, other)
+                && !with_settings.accepts_store(&pump, last_seen.uuid)
         );
         assert_eq!(with_settings.accepted_stores(), [(pump.clone(), last_seen.watermark)]);
         assert!(with_settings.accept_gap(&pump, &gap(20)).unwrap());
-        assert!(!with_settings.accept_gap(&pump, &gap(21)).unwrap(), "more is gone than was accepted");
-        let reopened = ReaderStateFile::open(dir.path(), CLUSTER, AcceptSettings::default()).unwrap();
+        assert!(
+            !with_settings.accept_gap(&pump, &gap(21)).unwrap(),
+            "more is gone than was accepted"
+        );
+        let reopened =
+            ReaderStateFile::open(dir.path(), CLUSTER, AcceptSettings::default()).unwrap();
         assert!(reopened.accept_gap(&pump, &gap(20)).unwrap(), "it is on record");
         assert_eq!(reopened.accepted_gaps().len(), 1);
         reopened.forget_store(&pump);
@@ -384,7 +414,8 @@ mod tests {
   ]
 }"#;
         fs::write(&path, text).unwrap();
-        let state_file = ReaderStateFile::open(dir.path(), CLUSTER, AcceptSettings::default()).unwrap();
+        let state_file =
+            ReaderStateFile::open(dir.path(), CLUSTER, AcceptSettings::default()).unwrap();
         let range = Range { after: CommitTs::new(12), through: CommitTs::new(20) };
         let pump = NodeId::new("host:8250").unwrap();
         assert!(state_file.accept_gap(&pump, &Gap { range, reason: GapReason::Purged }).unwrap());
@@ -405,11 +436,14 @@ mod tests {
     #[test]
     fn a_file_with_an_invalid_uuid_is_refused() {
         let dir = tempfile::tempdir().unwrap();
-        for uuid in ["", "07", "zz070707070707070707070707070707", "070707070707070707070707070707070707"] {
+        for uuid in
+            ["", "07", "zz070707070707070707070707070707", "070707070707070707070707070707070707"]
+        {
             let store = StoreRecord { uuid: uuid.to_owned(), incarnation: 1, watermark: 9 };
             let stores = BTreeMap::from([("host:8250".to_owned(), store)]);
             let content = FileContent { stores, ..FileContent::default() };
-            fs::write(dir.path().join("pumps.json"), serde_json::to_vec(&content).unwrap()).unwrap();
+            fs::write(dir.path().join("pumps.json"), serde_json::to_vec(&content).unwrap())
+                .unwrap();
             let refused = ReaderStateFile::open(dir.path(), CLUSTER, AcceptSettings::default())
                 .unwrap_err()
                 .to_string();

@@ -31,20 +31,23 @@ use crate::settings::checked::Settings;
 use crate::settings::destination::Output;
 use crate::{Config, Error, mysql_server, relay};
 
-/// How many decoded batches may wait between the fetching and the applying task. The memory budget limits
-/// them, too.
+/// How many decoded batches may wait between the fetching and the applying task. The memory budget
+/// limits them, too.
 const MAX_QUEUED_BATCHES: usize = 16;
-/// How long a stopping drainer keeps submitting fetched events to the sink. The next start fetches the rest again.
+/// How long a stopping drainer keeps submitting fetched events to the sink. The next start fetches
+/// the rest again.
 const APPLY_REST_TIMEOUT: Duration = Duration::from_secs(10);
-/// The extra time after `APPLY_REST_TIMEOUT` in which the destination may apply the submitted events.
+/// The extra time after `APPLY_REST_TIMEOUT` in which the destination may apply the submitted
+/// events.
 const APPLY_GRACE: Duration = Duration::from_secs(20);
 /// How long the drainer tries to open the destination again after a failover.
 const REOPEN_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long a stopping drainer waits for the registry, and for open requests.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Runs a drainer until `shutdown`, until an operator pauses or closes it, or until it fails. If the destination may
-/// have lost changes, for example after a failover, the drainer starts again from the checkpoint in the destination.
+/// Runs a drainer until `shutdown`, until an operator pauses or closes it, or until it fails. If
+/// the destination may have lost changes, for example after a failover, the drainer starts again
+/// from the checkpoint in the destination.
 ///
 /// # Errors
 /// When the drainer cannot start or cannot continue. See [`Error::exit_code`].
@@ -53,8 +56,11 @@ pub async fn run(config: Config, shutdown: impl Future<Output = ()>) -> Result<(
     let mut drainer = Drainer::start(config.clone()).await?;
     loop {
         match drainer.run_and_stop(shutdown.as_mut()).await {
-            (Err(Error::ApplyFailed { source, .. }), StopCause::Failure) if source.may_have_lost_rows() => {
-                tracing::warn!(error = %source, "the destination may have lost changes, for example after a failover; starting again from the checkpoint that it has");
+            (Err(Error::ApplyFailed { source, .. }), StopCause::Failure)
+                if source.may_have_lost_rows() =>
+            {
+                tracing::warn!(error = %source, "the destination may have lost changes, for \
+                    example after a failover; starting again from the checkpoint that it has");
             }
             (result, _) => return result,
         }
@@ -126,7 +132,8 @@ enum StopCause {
 type TaskHandle = JoinHandle<Result<(), Error>>;
 
 impl Drainer {
-    /// Starts a drainer. When this returns, the drainer is registered, and replicates or waits for pumps.
+    /// Starts a drainer. When this returns, the drainer is registered, and replicates or waits for
+    /// pumps.
     ///
     /// # Errors
     /// When the drainer cannot start.
@@ -153,7 +160,8 @@ impl Drainer {
         let Some(cluster) = Cluster::connect(&settings).await? else {
             return Err(Box::pin(recover(&settings)).await);
         };
-        let reader_state = ReaderStateFile::open(&settings.data_dir, cluster.id, settings.accepted.clone())?;
+        let reader_state =
+            ReaderStateFile::open(&settings.data_dir, cluster.id, settings.accepted.clone())?;
         let clock = SystemClock::handle();
         let metrics = Metrics::new(clock.clone())?;
         metrics.runtime.add_runtime(tokio::runtime::Handle::current());
@@ -162,16 +170,21 @@ impl Drainer {
         let (context, requests) =
             Context::new(settings, cluster, node, metrics, Arc::new(reader_state), clock);
         let context = Arc::new(context);
-        let mysql_server = match context.settings.binlog.as_ref().and_then(|binlog| binlog.addr.as_ref()) {
-            Some(addr) => Some((listen(addr).await?.0, Box::pin(mysql_server::open(&context)).await?)),
-            None => None,
-        };
-        let lease = registrar::claim_name(&context).await.map_err(Error::cluster("take this node's name"))?;
+        let mysql_server =
+            match context.settings.binlog.as_ref().and_then(|binlog| binlog.addr.as_ref()) {
+                Some(addr) => {
+                    Some((listen(addr).await?.0, Box::pin(mysql_server::open(&context)).await?))
+                }
+                None => None,
+            };
+        let lease = registrar::claim_name(&context)
+            .await
+            .map_err(Error::cluster("take this node's name"))?;
         let release_name = CancellationToken::new();
         let name_renewal = tokio::spawn(registrar::hold_name(release_name.clone(), lease));
         let claims = Claims { name_renewal, release_name, _directories: directories };
-        // Read the checkpoint only after taking the name. Until then, another drainer with this name may
-        // change it.
+        // Read the checkpoint only after taking the name. Until then, another drainer with this
+        // name may change it.
         let opened = match open_sink(&context).await {
             Ok(opened) => opened,
             Err(error) => {
@@ -182,7 +195,9 @@ impl Drainer {
         };
         tracing::info!(node_id = %context.node.id(), %addr, cluster = %context.cluster.id, downstream = ?context.settings.destination, checkpoint = ?opened.checkpoint, "drainer starts");
         if let Some((listener, server)) = mysql_server {
-            tokio::spawn(context.stop.clone().run_until_cancelled_owned(mysql_server::run(server, listener)));
+            tokio::spawn(
+                context.stop.clone().run_until_cancelled_owned(mysql_server::run(server, listener)),
+            );
         }
         let listener = listener::Listener { listener, handshake };
         Ok(Self::spawn(context, addr, listener, requests, opened, claims))
@@ -206,7 +221,12 @@ impl Drainer {
             tokio::spawn(async move {
                 let gather_context = Arc::clone(&context);
                 let gather = move || report::metrics_text(&gather_context);
-                let push = binlog_cli::push_metrics(&address, context.node.id().as_str(), interval, gather);
+                let push = binlog_cli::push_metrics(
+                    &address,
+                    context.node.id().as_str(),
+                    interval,
+                    gather,
+                );
                 stop.run_until_cancelled(push).await;
             });
         }
@@ -214,8 +234,16 @@ impl Drainer {
         let applier = Applier::new(Arc::clone(&context), sink, relay, checkpoint, start_receiver);
         Drainer {
             addr,
-            serving: tokio::spawn(listener::run(Arc::clone(&context), listener, stop_serving.clone())),
-            discovery: tokio::spawn(pump_discovery::run(Arc::clone(&context), requests.discovery, members)),
+            serving: tokio::spawn(listener::run(
+                Arc::clone(&context),
+                listener,
+                stop_serving.clone(),
+            )),
+            discovery: tokio::spawn(pump_discovery::run(
+                Arc::clone(&context),
+                requests.discovery,
+                members,
+            )),
             fetching: tokio::spawn(fetch::run(
                 Arc::clone(&context),
                 checkpoint,
@@ -223,7 +251,11 @@ impl Drainer {
                 start_sender,
                 batches,
             )),
-            applying: tokio::spawn(applier.run(fetched_batches, requests.pauses, APPLY_REST_TIMEOUT)),
+            applying: tokio::spawn(applier.run(
+                fetched_batches,
+                requests.pauses,
+                APPLY_REST_TIMEOUT,
+            )),
             upkeep: match upkeep {
                 Some(upkeep) => tokio::spawn(upkeep.run()),
                 None => tokio::spawn(std::future::pending()),
@@ -251,7 +283,8 @@ impl Drainer {
         self.context.checkpoint()
     }
 
-    /// Everything at or below this position is durable in the destination. The checkpoint follows it.
+    /// Everything at or below this position is durable in the destination. The checkpoint follows
+    /// it.
     pub fn applied_through(&self) -> binlog_types::CommitTs {
         self.context.applied_through()
     }
@@ -261,9 +294,9 @@ impl Drainer {
         self.context.waits_for()
     }
 
-    /// Replicates until `shutdown`, until an operator pauses or closes the drainer, or until something
-    /// fails. Then applies the events that are already fetched, saves the checkpoint, and writes the
-    /// drainer's new state to the registry.
+    /// Replicates until `shutdown`, until an operator pauses or closes the drainer, or until
+    /// something fails. Then applies the events that are already fetched, saves the checkpoint, and
+    /// writes the drainer's new state to the registry.
     ///
     /// # Errors
     /// The first failure.
@@ -271,7 +304,10 @@ impl Drainer {
         self.run_and_stop(shutdown).await.0
     }
 
-    async fn run_and_stop(mut self, shutdown: impl Future<Output = ()>) -> (Result<(), Error>, StopCause) {
+    async fn run_and_stop(
+        mut self,
+        shutdown: impl Future<Output = ()>,
+    ) -> (Result<(), Error>, StopCause) {
         let mut state_changes = self.context.node.state_changes();
         let mut failure = None;
         let mut cause = StopCause::Failure;
@@ -283,15 +319,16 @@ impl Drainer {
                 let _ = self.context.node.request(Action::Pause);
             }
             _ = state_changes.wait_for(|state| matches!(state, NodeState::Pausing | NodeState::Closing)) => cause = StopCause::Request,
-            // This also ends, without an error, when the applying task fails. Stopping then finds that error.
+            // This also ends, without an error, when the applying task fails. Stopping then finds
+            // that error.
             end = &mut self.fetching => { fetching_ended = true; failure = task_error("fetch", end); }
             end = &mut self.applying => { applying_ended = true; failure = task_error("apply", end); }
             end = &mut self.heartbeat => failure = task_error("heartbeat", end),
             end = &mut self.upkeep => failure = task_error("upkeep", end),
             end = &mut self.serving => failure = task_error("serve", end),
             end = &mut self.claims.name_renewal => {
-                // Another drainer may write to the destination now. So stop at once, as in a crash, without any further
-                // writes.
+                // Another drainer may write to the destination now. So stop at once, as in a crash,
+                // without any further writes.
                 let error = task_error("name lease", end).unwrap_or(Error::TaskPanicked("name lease"));
                 tracing::error!(%error, "the drainer stops at once");
                 return (Err(error), StopCause::Failure);
@@ -310,8 +347,8 @@ impl Drainer {
         (failure.map_or(stop_result, Err), cause)
     }
 
-    /// Stops in this order: fetching ends, fetched events are applied and the checkpoint is saved, the
-    /// registry is updated, and the port closes.
+    /// Stops in this order: fetching ends, fetched events are applied and the checkpoint is saved,
+    /// the registry is updated, and the port closes.
     async fn stop(mut self, fetching_ended: bool, applying_ended: bool) -> Result<(), Error> {
         self.context.stop.cancel();
         if let Err(error) = registrar::publish(&self.context).await {
@@ -327,7 +364,8 @@ impl Drainer {
                 Ok(end) => result = result.and(task_error("apply", end).map_or(Ok(()), Err)),
                 Err(_) => {
                     tracing::warn!(
-                        "stopping before the destination has applied all fetched binlogs; the next start continues from the checkpoint"
+                        "stopping before the destination has applied all fetched binlogs; the next \
+                         start continues from the checkpoint"
                     );
                     self.applying.abort();
                 }
@@ -335,14 +373,19 @@ impl Drainer {
         }
         // Only now, so that a running swap has ended.
         self.upkeep.abort();
-        // Wait for the heartbeat task first: an in-flight heartbeat could overwrite the final registry entry.
-        if !self.heartbeat.is_finished() && timeout(CLOSE_TIMEOUT, &mut self.heartbeat).await.is_err() {
+        // Wait for the heartbeat task first: an in-flight heartbeat could overwrite the final
+        // registry entry.
+        if !self.heartbeat.is_finished()
+            && timeout(CLOSE_TIMEOUT, &mut self.heartbeat).await.is_err()
+        {
             self.heartbeat.abort();
         }
-        let finish = self.context.node.finish(self.context.kept_position(), self.context.approximate_now());
+        let finish =
+            self.context.node.finish(self.context.kept_position(), self.context.approximate_now());
         if timeout(CLOSE_TIMEOUT, finish).await.is_err() {
             tracing::error!(
-                "the registry does not answer, so it does not show that this drainer has stopped; binlogctl shows its old state"
+                "the registry does not answer, so it does not show that this drainer has stopped; \
+                 binlogctl shows its old state"
             );
         }
         if timeout(CLOSE_TIMEOUT, &mut self.action_log).await.is_err() {
@@ -383,7 +426,8 @@ fn task_error(name: &'static str, result: Result<Result<(), Error>, JoinError>) 
     }
 }
 
-/// Locks the data directory, and the directory of binlog files or of the relay log if that is another one.
+/// Locks the data directory, and the directory of binlog files or of the relay log if that is
+/// another one.
 fn lock_directories(settings: &Settings) -> Result<Vec<DirLock>, Error> {
     let mut locks = vec![DirLock::take(&settings.data_dir)?];
     if let Output::Files(files) = &settings.destination
@@ -411,8 +455,11 @@ async fn listen(addr: &HostPort) -> Result<(TcpListener, SocketAddr), Error> {
 
 /// Repairs the destination from the relay log. Returns the reason why the drainer ends.
 async fn recover(settings: &Settings) -> Error {
-    tracing::warn!(pd_urls = ?settings.pd_urls, waited = ?SOURCE_TIMEOUT, "the source cluster is gone: PD does not answer. Bringing the destination to a consistent point from the relay log");
-    let (Output::Database(destination), Some(relay)) = (&settings.destination, &settings.relay) else {
+    tracing::warn!(pd_urls = ?settings.pd_urls, waited = ?SOURCE_TIMEOUT, "the source cluster is \
+        gone: PD does not answer. Bringing the destination to a consistent point from the relay \
+        log");
+    let (Output::Database(destination), Some(relay)) = (&settings.destination, &settings.relay)
+    else {
         return Error::Config("only a database can have a relay log".to_owned());
     };
     match relay::recover(settings, destination, &relay.dir).await {

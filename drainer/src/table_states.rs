@@ -1,6 +1,8 @@
-//! What the drainer has found out about each table, and which copies and comparisons wait. Names are the source's.
+//! What the drainer has found out about each table, and which copies and comparisons wait. Names
+//! are the source's.
 //!
-//! The states are in `tables.json` in the data directory. Without that file, a replica is still right, but unproven.
+//! The states are in `tables.json` in the data directory. Without that file, a replica is still
+//! right, but unproven.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -54,7 +56,8 @@ pub(crate) struct TableState {
     pub(crate) is_lossy: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_view: bool,
-    /// When the source created it. `None`: the comparison that follows the creation is ordered, or none is due.
+    /// When the source created it. `None`: the comparison that follows the creation is ordered, or
+    /// none is due.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) created_at: Option<CommitTs>,
     /// Its last DDL in this run.
@@ -68,7 +71,8 @@ pub(crate) struct TableState {
 impl TableState {
     pub(crate) fn order_comparison(&mut self, at: CommitTs, repairs: bool) {
         let earlier = self.comparison.unwrap_or_default();
-        self.comparison = Some(CompareOrder { at: at.max(earlier.at), repairs: repairs || earlier.repairs });
+        self.comparison =
+            Some(CompareOrder { at: at.max(earlier.at), repairs: repairs || earlier.repairs });
     }
 
     fn report(&self, with_keys: bool) -> TableReport {
@@ -114,7 +118,10 @@ struct Saved {
 pub(crate) fn parse_versioned<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     let json: serde_json::Value = serde_json::from_str(text).map_err(|error| error.to_string())?;
     if json["version"].as_u64() > Some(VERSION.into()) {
-        return Err(format!("a later version of this program has written it, in format {}", json["version"]));
+        return Err(format!(
+            "a later version of this program has written it, in format {}",
+            json["version"]
+        ));
     }
     serde_json::from_value(json).map_err(|error| error.to_string())
 }
@@ -128,8 +135,9 @@ impl States {
 
     /// Returns the new tables whose time of creation `is_due`, each only once.
     pub(crate) fn take_created(&mut self, is_due: impl Fn(CommitTs) -> bool) -> Vec<Name> {
-        let take =
-            |state: &mut TableState| state.created_at.take_if(|at| is_due(*at)).map(|_| state.name.clone());
+        let take = |state: &mut TableState| {
+            state.created_at.take_if(|at| is_due(*at)).map(|_| state.name.clone())
+        };
         self.tables.values_mut().filter_map(take).collect()
     }
 
@@ -153,7 +161,8 @@ impl States {
                         has_changed |= self.tables.remove(&Name::of(table).key()).is_some();
                     }
                 }
-                // The next planning saves this. A save for each of many new tables would be too slow.
+                // The next planning saves this. A save for each of many new tables would be too
+                // slow.
                 SchemaChange::CreateTable(table)
                     if is_new && table.table.kind == TableKind::Table && !table.table.temporary =>
                 {
@@ -172,7 +181,9 @@ impl States {
         has_changed |= !renamed.is_empty();
         self.tables.extend(renamed.into_iter().map(|state| (state.name.key(), state)));
         for table in ddl.changes.iter().flat_map(SchemaChange::tables) {
-            self.tables.entry(Name::of(table).key()).and_modify(|state| state.changed_at = ddl.commit_ts);
+            self.tables
+                .entry(Name::of(table).key())
+                .and_modify(|state| state.changed_at = ddl.commit_ts);
         }
         self.last_ddl = self.last_ddl.max(ddl.commit_ts);
         has_changed
@@ -183,8 +194,10 @@ fn converts_values(before: &Table, after: &Table) -> bool {
     // TiDB gives a converted column a new id, also when the same statement renames it.
     let is_gone = |old: &&binlog_catalog::Column| after.columns.iter().all(|new| new.id != old.id);
     after.columns.iter().any(|new| {
-        let old = before.columns.iter().find(|old| old.id == new.id).or_else(|| before.column(&new.name));
-        old.or_else(|| before.columns.iter().find(is_gone)).is_some_and(|old| !old.is_compatible_with(new))
+        let old =
+            before.columns.iter().find(|old| old.id == new.id).or_else(|| before.column(&new.name));
+        old.or_else(|| before.columns.iter().find(is_gone))
+            .is_some_and(|old| !old.is_compatible_with(new))
     })
 }
 
@@ -199,7 +212,11 @@ pub(crate) struct TableStates {
 impl TableStates {
     /// Starts without states.
     pub(crate) fn new(data_dir: &Path) -> Self {
-        TableStates { path: data_dir.join("tables.json"), states: Mutex::default(), saved: Mutex::default() }
+        TableStates {
+            path: data_dir.join("tables.json"),
+            states: Mutex::default(),
+            saved: Mutex::default(),
+        }
     }
 
     pub(crate) fn load(&self) -> Result<(), Error> {
@@ -207,12 +224,13 @@ impl TableStates {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
             text => text.map_err(Error::file("read", &self.path))?,
         };
-        let Saved { last_ddl, scheduled_at, tables, .. } = parse_versioned(&text).map_err(|why| {
-            Error::Config(format!(
-                "cannot read {}: {why}. Delete it, and compare the tables again",
-                self.path.display()
-            ))
-        })?;
+        let Saved { last_ddl, scheduled_at, tables, .. } =
+            parse_versioned(&text).map_err(|why| {
+                Error::Config(format!(
+                    "cannot read {}: {why}. Delete it, and compare the tables again",
+                    self.path.display()
+                ))
+            })?;
         let states = States {
             tables: tables.into_iter().map(|state| (state.name.key(), state)).collect(),
             last_ddl,
@@ -226,11 +244,16 @@ impl TableStates {
     /// Writes the file, if the states have changed.
     pub(crate) fn save(&self) -> Result<(), Error> {
         let mut saved = self.saved.lock();
-        let changed = Some(self.lock()).filter(|states| **states != *saved).map(|states| states.clone());
+        let changed =
+            Some(self.lock()).filter(|states| **states != *saved).map(|states| states.clone());
         let Some(states) = changed else { return Ok(()) };
         let tables = states.tables.values().cloned().collect();
-        let file =
-            Saved { version: VERSION, last_ddl: states.last_ddl, scheduled_at: states.scheduled_at, tables };
+        let file = Saved {
+            version: VERSION,
+            last_ddl: states.last_ddl,
+            scheduled_at: states.scheduled_at,
+            tables,
+        };
         let write = || binlog_disk::replace_file(&self.path, &serde_json::to_vec(&file)?);
         write().map_err(Error::file("write", &self.path))?;
         *saved = states;
@@ -242,7 +265,11 @@ impl TableStates {
     }
 
     /// Reads or changes the state of a table. `None`: a DDL has dropped or renamed it.
-    pub(crate) fn with<T>(&self, name: &Name, visit: impl FnOnce(&mut TableState) -> T) -> Option<T> {
+    pub(crate) fn with<T>(
+        &self,
+        name: &Name,
+        visit: impl FnOnce(&mut TableState) -> T,
+    ) -> Option<T> {
         self.lock().tables.get_mut(&name.key()).map(visit)
     }
 
@@ -271,8 +298,10 @@ mod tests {
             table: Table { name: name.into(), ..Table::default() }.into(),
         };
         let mut states = States::default();
-        states
-            .follow(&binlog_snapshot::ddl_of(CommitTs::new(10), vec![SchemaChange::CreateTable(table("a"))]));
+        states.follow(&binlog_snapshot::ddl_of(
+            CommitTs::new(10),
+            vec![SchemaChange::CreateTable(table("a"))],
+        ));
         let rename = SchemaChange::RenameTable { before: table("a"), after: table("b") };
         states.follow(&binlog_snapshot::ddl_of(CommitTs::new(20), vec![rename]));
         assert_eq!(states.take_created(|at| at < CommitTs::new(10)), []);
@@ -303,6 +332,8 @@ mod tests {
             "{orders:?}"
         );
         assert!(states.reports(false)[0].differences.is_empty());
-        assert!(parse_versioned::<Name>(r#"{"version": 2}"#).unwrap_err().contains("a later version"));
+        assert!(
+            parse_versioned::<Name>(r#"{"version": 2}"#).unwrap_err().contains("a later version")
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! Fuzz targets for binlog files. No input may cause a panic, an endless loop, or a huge allocation.
+//! Fuzz targets for binlog files. No input may cause a panic, an endless loop, or a huge
+//! allocation.
 
 use std::fs;
 use std::path::PathBuf;
@@ -31,8 +32,8 @@ thread_local! {
     static DIR: PathBuf = std::env::temp_dir().join(format!("binlog-fuzz-{}-{:?}", std::process::id(), std::thread::current().id()));
 }
 
-/// Reads a binlog file with these bytes, and another one with a valid record around them. Skips corrupt
-/// records.
+/// Reads a binlog file with these bytes, and another one with a valid record around them. Skips
+/// corrupt records.
 pub fn file(data: &[u8]) {
     let _ = FileName::parse(&String::from_utf8_lossy(data));
     read(data, &mut []);

@@ -1,4 +1,5 @@
-//! Fuzz targets for the SQL that a sink makes from DDL jobs. No input may cause a panic or an endless loop.
+//! Fuzz targets for the SQL that a sink makes from DDL jobs. No input may cause a panic or an
+//! endless loop.
 
 use binlog_catalog::Event;
 use binlog_sink::{SqlDialect, render_ddl_sql};

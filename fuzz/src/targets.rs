@@ -1,18 +1,20 @@
-//! Fuzz targets for everything that TiDB writes. No input may cause a panic, an endless loop, or a huge
-//! allocation.
+//! Fuzz targets for everything that TiDB writes. No input may cause a panic, an endless loop, or a
+//! huge allocation.
 
 use std::cell::RefCell;
 
 use binlog_catalog::codec::{
-    Datum, Duration, JsonBinary, PackedTime, Reader, decode_bytes_key, decode_decimal, encode_decimal,
+    Datum, Duration, JsonBinary, PackedTime, Reader, decode_bytes_key, decode_decimal,
+    encode_decimal,
 };
 use binlog_catalog::encode::{Mutation, prewrite_value};
 use binlog_catalog::meta::{
-    database_object, has_no_running_ddl, job_of_key, objects_of_job, parse_diff, parse_table, table_json,
-    unreadable_job,
+    database_object, has_no_running_ddl, job_of_key, objects_of_job, parse_diff, parse_table,
+    table_json, unreadable_job,
 };
 use binlog_catalog::{
-    Column, ColumnType, Event, Interpreted, Interpreter, Start, Table, TableBuilder, TimeKind, flag, sql, tp,
+    Column, ColumnType, Event, Interpreted, Interpreter, Start, Table, TableBuilder, TimeKind,
+    flag, sql, tp,
 };
 use binlog_proto::binlog::{Binlog, BinlogType, PullBinlogResp};
 use binlog_proto::store::{ObjectKind, SchemaObject};
@@ -49,7 +51,10 @@ pub fn datum(data: &[u8]) {
         let mut again = Reader::new(out.into());
         // NaN is not equal to itself. All other values must be the same.
         let back = Datum::decode(&mut again);
-        assert!(matches!(datum, Datum::Float(_)) || back.as_ref() == Ok(&datum), "{datum:?} {back:?}");
+        assert!(
+            matches!(datum, Datum::Float(_)) || back.as_ref() == Ok(&datum),
+            "{datum:?} {back:?}"
+        );
     }
 }
 
@@ -90,7 +95,8 @@ pub fn texts(data: &[u8]) {
     let Some((kind, default)) = data.split_first() else { return };
     let types = types();
     let Some(ty) = types.get(usize::from(*kind) % types.len()) else { return };
-    let id = || TableBuilder::new(TableId(10), "t", SchemaVersion(1)).column("id", ColumnType::bigint());
+    let id =
+        || TableBuilder::new(TableId(10), "t", SchemaVersion(1)).column("id", ColumnType::bigint());
     let mut wider = id().column("c", ty.clone()).build();
     for column in wider.columns.iter_mut().skip(1) {
         column.default = Some(default.to_vec());
@@ -99,9 +105,14 @@ pub fn texts(data: &[u8]) {
     let wider = Table { version: SchemaVersion(2), ..wider };
     // Decode a row that is older than a column, so that the column's default is used.
     let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(2)));
-    let _ = interpreter.add_schema_objects(vec![object(&id().build()), object(&wider)], SchemaVersion(2));
-    let old = prewrite_value(SchemaVersion(1), vec![(TableId(10), vec![Mutation::Insert(Bytes::new())])]);
-    let _ = step(&mut interpreter, PrewriteBody { prewrite_value: Some(old), ..PrewriteBody::default() });
+    let _ = interpreter
+        .add_schema_objects(vec![object(&id().build()), object(&wider)], SchemaVersion(2));
+    let old =
+        prewrite_value(SchemaVersion(1), vec![(TableId(10), vec![Mutation::Insert(Bytes::new())])]);
+    let _ = step(
+        &mut interpreter,
+        PrewriteBody { prewrite_value: Some(old), ..PrewriteBody::default() },
+    );
 }
 
 /// Decodes a key.
@@ -127,7 +138,8 @@ pub fn job(data: &[u8]) {
 /// The event of a DDL job; `None` if the job is invalid or has no effect.
 pub fn event_of_job(data: &[u8]) -> Option<Event> {
     let objects = objects_of_job(data).unwrap_or_else(|_| vec![unreadable_job(7, data)]);
-    let id = objects.iter().rev().find(|o| o.kind == ObjectKind::Job as i32).map_or(7, |job| job.id);
+    let id =
+        objects.iter().rev().find(|o| o.kind == ObjectKind::Job as i32).map_or(7, |job| job.id);
     let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(0)));
     interpreter.add_schema_objects(objects, SchemaVersion(i64::MAX)).ok()?;
     let ddl = PrewriteBody {
@@ -140,8 +152,10 @@ pub fn event_of_job(data: &[u8]) -> Option<Event> {
     for table in interpreter.tables() {
         let rows = vec![Mutation::Insert(Bytes::new()), Mutation::Delete(Bytes::from_static(&[0]))];
         let rows = prewrite_value(table.table.version, vec![(table.table.id, rows)]);
-        let _ =
-            step(&mut interpreter, PrewriteBody { prewrite_value: Some(rows), ..PrewriteBody::default() });
+        let _ = step(
+            &mut interpreter,
+            PrewriteBody { prewrite_value: Some(rows), ..PrewriteBody::default() },
+        );
     }
     match done {
         Some(Interpreted::Event(event)) => Some(event),
@@ -160,9 +174,14 @@ pub fn wire(data: &[u8]) {
             let key = binlog.prewrite_key.as_deref();
             let start_ts = binlog.start_ts;
             let commit_ts = binlog.commit_ts;
-            let Envelope { head, tail } = Envelope::new(kind, start_ts, commit_ts, key, stored.len() as u64);
-            let sent = PullBinlogResp::decode(&[head, stored, tail].concat()[..]).unwrap_or_default();
-            assert_eq!(Binlog::decode(sent.entity.unwrap_or_default().payload).as_ref(), Ok(&binlog));
+            let Envelope { head, tail } =
+                Envelope::new(kind, start_ts, commit_ts, key, stored.len() as u64);
+            let sent =
+                PullBinlogResp::decode(&[head, stored, tail].concat()[..]).unwrap_or_default();
+            assert_eq!(
+                Binlog::decode(sent.entity.unwrap_or_default().payload).as_ref(),
+                Ok(&binlog)
+            );
         }
     }
     let _ = decode_extra(data);
@@ -188,7 +207,10 @@ pub fn row(data: &[u8]) {
         1 => Mutation::Update(row),
         _ => Mutation::Delete(row),
     };
-    interpret(prewrite_value(SchemaVersion(1), vec![(TableId(10 + i64::from(kind >> 6)), vec![mutation])]));
+    interpret(prewrite_value(
+        SchemaVersion(1),
+        vec![(TableId(10 + i64::from(kind >> 6)), vec![mutation])],
+    ));
 }
 
 /// Decodes the rows of a transaction.
@@ -217,9 +239,13 @@ fn of(tp: u8, flen: i64, decimal: i64) -> ColumnType {
 /// A column type of each kind.
 fn types() -> Vec<ColumnType> {
     let names = || ColumnType::enumeration(["x", "y", "z"]);
-    let collated = |collate: &str| ColumnType { collate: collate.to_owned(), ..ColumnType::varchar(20) };
-    let gbk =
-        ColumnType { charset: "gbk".to_owned(), collate: "gbk_chinese_ci".to_owned(), ..ColumnType::char(9) };
+    let collated =
+        |collate: &str| ColumnType { collate: collate.to_owned(), ..ColumnType::varchar(20) };
+    let gbk = ColumnType {
+        charset: "gbk".to_owned(),
+        collate: "gbk_chinese_ci".to_owned(),
+        ..ColumnType::char(9)
+    };
     vec![
         ColumnType::bigint().unsigned(),
         ColumnType::varchar(20),
@@ -281,7 +307,8 @@ fn table(id: i64, clustered: &[usize], prefix: Option<u32>) -> Table {
         table.columns.push(Column { id, name, offset, ..column });
     }
     for part in table.indexes.iter_mut().flat_map(|index| &mut index.columns) {
-        part.prefix = prefix.filter(|_| table.columns.get(part.offset).is_some_and(|c| c.ty.is_string()));
+        part.prefix =
+            prefix.filter(|_| table.columns.get(part.offset).is_some_and(|c| c.ty.is_string()));
     }
     if let Some(key) = table.columns.first_mut() {
         key.ty.flag |= flag::AUTO_INCREMENT;
@@ -301,8 +328,8 @@ fn object(table: &Table) -> SchemaObject {
     }
 }
 
-/// An interpreter with tables that have different kinds of handles: an integer, text and time, prefixes, and
-/// text in a collation that ignores case.
+/// An interpreter with tables that have different kinds of handles: an integer, text and time,
+/// prefixes, and text in a collation that ignores case.
 fn interpreter() -> Interpreter {
     let tables = [
         table(10, &[0], None),

@@ -9,7 +9,8 @@ use crate::programs;
 /// A subcommand. If none is given, reparo restores, as the original does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Command {
-    /// `reparo -flags`: restore. As in earlier versions, `-full-backup` only sets the start of the range.
+    /// `reparo -flags`: restore. As in earlier versions, `-full-backup` only sets the start of the
+    /// range.
     Restore,
     /// `reparo restore -flags`: load the backup named by `-full-backup`, then restore.
     RestoreWithBackup,
@@ -53,11 +54,15 @@ const COMMAND_NAMES: [(&str, Command); 12] = [
 
 impl Command {
     fn from_name(name: &str) -> Option<Self> {
-        COMMAND_NAMES.iter().find(|(known_name, _)| *known_name == name).map(|(_, command)| *command)
+        COMMAND_NAMES
+            .iter()
+            .find(|(known_name, _)| *known_name == name)
+            .map(|(_, command)| *command)
     }
 
-    /// Detects a request for help or a mistyped command. Help is shown for `reparo help`, `reparo help COMMAND` and
-    /// `reparo -help`. It is also shown if there are no arguments and no settings in the environment.
+    /// Detects a request for help or a mistyped command. Help is shown for `reparo help`,
+    /// `reparo help COMMAND` and `reparo -help`. It is also shown if there are no arguments and no
+    /// settings in the environment.
     ///
     /// # Errors
     /// The text to show, if the arguments ask for help or name no command.
@@ -72,7 +77,9 @@ impl Command {
                 Some(command) => EarlyExit::Help(command.program().help()),
                 None => unknown_command(name),
             }),
-            (Some("-h" | "--h" | "-help" | "--help"), _) => Err(EarlyExit::Help(programs::PROGRAM.help())),
+            (Some("-h" | "--h" | "-help" | "--help"), _) => {
+                Err(EarlyExit::Help(programs::PROGRAM.help()))
+            }
             (Some(name), _) if !name.starts_with('-') && Command::from_name(name).is_none() => {
                 Err(unknown_command(name))
             }
@@ -80,17 +87,20 @@ impl Command {
         }
     }
 
-    /// Splits the arguments into the command and its flags. A first word that is not a command is left for the flag
-    /// parser to handle. Without a command, `-rollback` selects `undo`.
+    /// Splits the arguments into the command and its flags. A first word that is not a command is
+    /// left for the flag parser to handle. Without a command, `-rollback` selects `undo`.
     pub fn split(args: impl IntoIterator<Item = OsString>) -> (Self, Vec<OsString>) {
         let mut args: Vec<OsString> = args.into_iter().collect();
-        let command = match args.first().and_then(|word| word.to_str()).and_then(Command::from_name) {
+        let command = match args.first().and_then(|word| word.to_str()).and_then(Command::from_name)
+        {
             Some(command) => command,
             None => {
-                let is_rollback = |arg: &OsString| matches!(arg.to_str(), Some("-rollback" | "--rollback"));
+                let is_rollback =
+                    |arg: &OsString| matches!(arg.to_str(), Some("-rollback" | "--rollback"));
                 let original_len = args.len();
                 args.retain(|arg| !is_rollback(arg));
-                let command = if args.len() < original_len { Command::Undo } else { Command::Restore };
+                let command =
+                    if args.len() < original_len { Command::Undo } else { Command::Restore };
                 return (command, args);
             }
         };
@@ -101,7 +111,9 @@ impl Command {
     /// Returns the flags and the help of the command.
     pub fn program(self) -> &'static Program {
         match self {
-            Command::Restore | Command::RestoreWithBackup | Command::Plan => &programs::RESTORE_PROGRAM,
+            Command::Restore | Command::RestoreWithBackup | Command::Plan => {
+                &programs::RESTORE_PROGRAM
+            }
             Command::Undo => &programs::UNDO,
             Command::Look => &programs::LOOK,
             Command::Activity => &programs::ACTIVITY,
@@ -144,17 +156,25 @@ mod tests {
         for (name, _) in shown_commands() {
             assert!(introduction.contains(&format!("\n  {name} ")), "{name}: {introduction}");
         }
-        assert!(!introduction.contains("prove") && !introduction.contains("plan"), "{introduction}");
+        assert!(
+            !introduction.contains("prove") && !introduction.contains("plan"),
+            "{introduction}"
+        );
         assert_eq!(asked(&[], false), Err(EarlyExit::Usage(introduction.clone())));
         assert_eq!(asked(&["help"], true), Err(EarlyExit::Help(introduction)));
         let Err(EarlyExit::Help(undo)) = asked(&["help", "undo"], false) else { panic!("no help") };
         assert!(undo.contains("Usage: reparo undo") && undo.contains("-leave-conflicts"), "{undo}");
-        assert!(undo.contains("-stop-tso") && !undo.contains("-stop-tso TSO"), "only the names: {undo}");
+        assert!(
+            undo.contains("-stop-tso") && !undo.contains("-stop-tso TSO"),
+            "only the names: {undo}"
+        );
         let Err(EarlyExit::Help(all)) = asked(&["-help"], false) else { panic!("no help") };
         assert!(all.contains("Examples:") && all.contains("-full-backup"), "{all}");
         assert_eq!((asked(&[], true), asked(&["undo"], false)), (Ok(()), Ok(())));
         for mistyped in [&["undos", "-txn=5"][..], &["help", "undos"]] {
-            let Err(EarlyExit::Usage(text)) = asked(mistyped, false) else { panic!("{mistyped:?}") };
+            let Err(EarlyExit::Usage(text)) = asked(mistyped, false) else {
+                panic!("{mistyped:?}")
+            };
             assert!(text.contains("no command undos"), "{text}");
         }
     }

@@ -7,8 +7,8 @@ use binlog_types::TlsConfig;
 use serde::Deserialize;
 
 use crate::groups::{
-    CHANGES, CONFLICTS, DESTINATION, DRILL, HISTOGRAM, MEMORY, OLDER_NAMES, PARTS, RANGE, RESTORE, ROWS,
-    SCHEMA, SOURCE, TABLES, TLS,
+    CHANGES, CONFLICTS, DESTINATION, DRILL, HISTOGRAM, MEMORY, OLDER_NAMES, PARTS, RANGE, RESTORE,
+    ROWS, SCHEMA, SOURCE, TABLES, TLS,
 };
 
 /// The value of a flag that leaves the decision to the files.
@@ -17,23 +17,26 @@ pub(crate) const AUTO: &str = "auto";
 /// The value of `-from-pump` for all pumps of the registry.
 pub(crate) const REGISTRY: &str = "registry";
 binlog_cli::settings! {
-    /// The flags of all commands, as the user has given them. Each command has some of their groups.
+    /// The flags of all commands, as the user has given them. Each command has some of their
+    /// groups.
     ///
-    /// This is for the console. Other programs should use [`Task::load`](crate::Task::load): fields come and go.
+    /// This is for the console. Other programs should use [`Task::load`](crate::Task::load): fields
+    /// come and go.
     #[doc(hidden)]
     #[derive(Clone, Debug)]
     pub struct Flags {
         SOURCE => {
-            /// pd://HOST:PORT: all pumps that are registered in this PD. tikv://HOST:PORT, also with the
-            /// address of PD: the last minutes from TiKV itself, without any pump. A directory: the data of a
-            /// stopped pump, an embedded cluster, or the binlog files of a drainer. s3://BUCKET/PREFIX: the
-            /// archives of pumps, or binlog files. Repeat it to add the data of a dead pump to those that
-            /// run.
+            /// pd://HOST:PORT: all pumps that are registered in this PD. tikv://HOST:PORT, also
+            /// with the address of PD: the last minutes from TiKV itself, without any pump. A
+            /// directory: the data of a stopped pump, an embedded cluster, or the binlog files of a
+            /// drainer. s3://BUCKET/PREFIX: the archives of pumps, or binlog files. Repeat it to
+            /// add the data of a dead pump to those that run.
             from: Vec<String> = list("WHERE").repeatable(),
-            /// The time zone of the host whose original drainer wrote the binlog files. They have TIMESTAMPs
-            /// in this zone. Default: the zone of this machine.
+            /// The time zone of the host whose original drainer wrote the binlog files. They have
+            /// TIMESTAMPs in this zone. Default: the zone of this machine.
             archive_timezone: String = text("ZONE"),
-            /// The directory for temporary files, for example of large transactions. Default: the system's.
+            /// The directory for temporary files, for example of large transactions. Default: the
+            /// system's.
             temp_dir: PathBuf = text("DIR"),
         }
         RANGE => {
@@ -43,12 +46,12 @@ binlog_cli::settings! {
             stop: String = text("TIME"),
             /// Stop before this moment or transaction. `latest`: take everything there is.
             before: String = text("TIME"),
-            /// The time zone of TIMEs without one, and of all times that people read: UTC, +08:00 or
-            /// Europe/Berlin. Default: the zone of this machine.
+            /// The time zone of TIMEs without one, and of all times that people read: UTC, +08:00
+            /// or Europe/Berlin. Default: the zone of this machine.
             time_zone: String = text("ZONE"),
-            /// Start where this full backup ends: a directory of `reparo backup`, Dumpling or mydumper, BR's
-            /// `backupmeta`, or a dump by mysqldump --master-data. `reparo restore` loads a directory first.
-            /// The backup can be in a bucket: s3://BUCKET/PREFIX.
+            /// Start where this full backup ends: a directory of `reparo backup`, Dumpling or
+            /// mydumper, BR's `backupmeta`, or a dump by mysqldump --master-data. `reparo restore`
+            /// loads a directory first. The backup can be in a bucket: s3://BUCKET/PREFIX.
             full_backup: PathBuf = text("PATH"),
             /// Start after this TSO, for example the one of a backup.
             after_tso: i64 = integer("TSO").default("0"),
@@ -56,11 +59,11 @@ binlog_cli::settings! {
             allow_gaps: bool = switch(),
         }
         DRILL => {
-            /// Restore this time up to now, if neither a start nor a backup is given: 30m, 3h, or 2 for two
-            /// days. Default: 3h.
+            /// Restore this time up to now, if neither a start nor a backup is given: 30m, 3h, or 2
+            /// for two days. Default: 3h.
             last: String = text("DURATION"),
-            /// Write the result to this file for Prometheus, in the directory of the node exporter's textfile
-            /// collector. Its name must end with .prom.
+            /// Write the result to this file for Prometheus, in the directory of the node
+            /// exporter's textfile collector. Its name must end with .prom.
             metrics: PathBuf = text("FILE"),
         }
         TABLES => {
@@ -78,40 +81,41 @@ binlog_cli::settings! {
             replicate_ignore_table: Vec<TableName> = listed(),
         }
         CHANGES => {
-            /// Only rows for which this is true, before or after the change: "id = 5 AND old.state = 'open'".
+            /// Only rows for which this is true, before or after the change: "id = 5 AND
+            /// old.state = 'open'".
             condition as "where": String = text("CONDITION"),
-            /// Only the transactions with one of these as commit_ts or start_ts. COMMIT_TS-START_TS names
-            /// exactly one.
+            /// Only the transactions with one of these as commit_ts or start_ts. COMMIT_TS-START_TS
+            /// names exactly one.
             txn: String = text("TSO,…").repeatable(),
         }
         CONFLICTS => {
-            /// Take back only the columns that an UPDATE changed. Later changes of other columns stay, and are
-            /// no conflict.
+            /// Take back only the columns that an UPDATE changed. Later changes of other columns
+            /// stay, and are no conflict.
             by_column: bool = switch(),
-            /// Also take back, as a whole, the later transactions that changed the same rows, and those that
-            /// depend on them. With -by-column: the same values.
+            /// Also take back, as a whole, the later transactions that changed the same rows, and
+            /// those that depend on them. With -by-column: the same values.
             with_dependents: bool = switch(),
             /// Also undo rows that changed again later. Those later changes are lost.
             overwrite: bool = switch(),
-            /// Skip rows that changed again, also while the undo or its script runs, and undo the others. Without
-            /// this flag, such rows stop an undo in a database.
+            /// Skip rows that changed again, also while the undo or its script runs, and undo the
+            /// others. Without this flag, such rows stop an undo in a database.
             leave_conflicts: bool = switch(),
             /// Look for conflicting later changes up to this TSO. 0: up to now.
             seen_tso: i64 = integer("TSO").default("0"),
         }
         PARTS => {
-            /// In a database: check all rows, then commit after this many. 0: all rows in one transaction,
-            /// which TiDB refuses above 1 GiB (before version 6.5: 100 MiB).
+            /// In a database: check all rows, then commit after this many. 0: all rows in one
+            /// transaction, which TiDB refuses above 1 GiB (before version 6.5: 100 MiB).
             batch: i64 = integer("ROWS").default("0"),
             /// With -batch: change at most this many rows a second. 0: no limit.
             rate: i64 = integer("ROWS").default("0"),
-            /// Only changes that this undo made in the database. In TiDB, each undo prints the command with
-            /// this flag.
+            /// Only changes that this undo made in the database. In TiDB, each undo prints the
+            /// command with this flag.
             of_undo: String = text("ID"),
         }
         ROWS => {
-            /// Only the row with this key: values separated by commas, or columns by name, as in id=5. Needs
-            /// -table.
+            /// Only the row with this key: values separated by commas, or columns by name, as in
+            /// id=5. Needs -table.
             key: String = text("KEY"),
             /// Stop after this many changes. 0: show all.
             limit: i64 = integer("N").default("0"),
@@ -130,12 +134,12 @@ binlog_cli::settings! {
             /// mysql://USER@HOST:PORT (also MariaDB and TiDB) or sqlite:FILE. The password is in
             /// $Reparo_DEST_DB_PASSWORD, or in the configuration file.
             into: String = text("DATABASE"),
-            /// The form of the output: text, sql, json, csv, or csv-excel for spreadsheets. look and diff
-            /// also write parquet, into the directory of -out. activity, check and actions write text or
-            /// json. Default: text.
+            /// The form of the output: text, sql, json, csv, or csv-excel for spreadsheets. look
+            /// and diff also write parquet, into the directory of -out. activity, check and actions
+            /// write text or json. Default: text.
             format: String = text("FORMAT"),
-            /// Write to this new file, or backup directory. A directory can be s3://BUCKET/PREFIX. Default:
-            /// standard output.
+            /// Write to this new file, or backup directory. A directory can be s3://BUCKET/PREFIX.
+            /// Default: standard output.
             out: PathBuf = text("PATH"),
             /// Only show what would be done.
             dry_run: bool = switch(),
@@ -153,14 +157,14 @@ binlog_cli::settings! {
         RESTORE => {
             /// Restore even if somebody changed rows in the destination. Those changes are lost.
             overwrite_live: bool = switch(),
-            /// You have loaded the backup of -full-backup yourself, so only apply the binlogs after it.
-            /// `backup` ignores it.
+            /// You have loaded the backup of -full-backup yourself, so only apply the binlogs after
+            /// it. `backup` ignores it.
             loaded: bool = switch(),
-            /// The time zone of the TIMESTAMPs in a backup by Dumpling, which does not save it: that of the
-            /// dumped TiDB, such as +08:00. `backup` ignores it.
+            /// The time zone of the TIMESTAMPs in a backup by Dumpling, which does not save it:
+            /// that of the dumped TiDB, such as +08:00. `backup` ignores it.
             backup_time_zone: String = text("ZONE"),
-            /// Dumpling's --escape-backslash for this backup. auto: read the files first, and take true
-            /// unless they show otherwise.
+            /// Dumpling's --escape-backslash for this backup. auto: read the files first, and take
+            /// true unless they show otherwise.
             backup_escapes: String = text("true|false|auto").default(AUTO),
             /// Dumpling's --csv-null-value for this backup. auto: what the files show.
             backup_null: String = text("TEXT").default(AUTO),
@@ -170,17 +174,18 @@ binlog_cli::settings! {
             allow_doubts: bool = switch(),
             /// Start where the last restore into this destination ended.
             continue_last as "continue": bool = switch(),
-            /// Stop before the next DDL. Add -continue to the same command to apply that DDL and stop before
-            /// the one after it.
+            /// Stop before the next DDL. Add -continue to the same command to apply that DDL and
+            /// stop before the one after it.
             until_next_ddl: bool = switch(),
             /// Start anew in a destination where another restore or undo was interrupted.
             restart: bool = switch(),
-            /// A running TiDB, which is only read: mysql://USER@HOST:PORT. `restore` copies its tables as
-            /// they were at -before, without a backup: to -into, or with -rename into another database there.
-            /// The password is in $Reparo_LIVE_DB_PASSWORD; default: that of the destination.
+            /// A running TiDB, which is only read: mysql://USER@HOST:PORT. `restore` copies its
+            /// tables as they were at -before, without a backup: to -into, or with -rename into
+            /// another database there. The password is in $Reparo_LIVE_DB_PASSWORD; default: that
+            /// of the destination.
             live: String = text("DATABASE"),
-            /// Apply every change of a row in a database. Without this flag, reparo writes each row once, as
-            /// it is at the end, which is faster.
+            /// Apply every change of a row in a database. Without this flag, reparo writes each row
+            /// once, as it is at the end, which is faster.
             replay: bool = switch(),
         }
         MEMORY => {
@@ -188,11 +193,11 @@ binlog_cli::settings! {
             memory: String = text("SIZE").default("512MiB"),
         }
         SCHEMA => {
-            /// Set this if the cluster was created before TiDB 6.0: it compares texts by their bytes. With
-            /// pd://…, reparo finds out by itself.
+            /// Set this if the cluster was created before TiDB 6.0: it compares texts by their
+            /// bytes. With pd://…, reparo finds out by itself.
             old_collations: bool = switch(),
-            /// What to do with a kind of DDL that this version does not know: change the tables as the DDL
-            /// job describes (store), skip it, or stop.
+            /// What to do with a kind of DDL that this version does not know: change the tables as
+            /// the DDL job describes (store), skip it, or stop.
             unknown_ddl: String = text("store|skip|stop").default("store"),
         }
         TLS => {
@@ -206,8 +211,8 @@ binlog_cli::settings! {
             pd_urls: Vec<String> = list("URL,…"),
             /// The directory of a cluster without PD.
             cluster_dir: PathBuf = text("DIR"),
-            /// Read the data directories of stopped pumps, or the archives under s3://BUCKET/PREFIX; changes
-            /// nothing there. Add -from-pump if other pumps still run.
+            /// Read the data directories of stopped pumps, or the archives under
+            /// s3://BUCKET/PREFIX; changes nothing there. Add -from-pump if other pumps still run.
             from_store: Vec<PathBuf> = list("PATH,…").repeatable(),
             /// Read the binlog files of a drainer in this directory or bucket.
             data_dir: String = text("PATH"),
@@ -219,8 +224,8 @@ binlog_cli::settings! {
             start_tso: i64 = integer("TSO").default("0"),
             /// Stop here, inclusive. 0: at the end.
             stop_tso: i64 = integer("TSO").default("0"),
-            /// Text: print, sql, json or csv. A database: mysql (also for MariaDB), tidb or sqlite. memory:
-            /// only read and check all binlogs. Default: print.
+            /// Text: print, sql, json or csv. A database: mysql (also for MariaDB), tidb or sqlite.
+            /// memory: only read and check all binlogs. Default: print.
             #[serde(deserialize_with = "binlog_cli::lower_case")]
             dest_type: String = text("TYPE"),
             /// The SQLite file, or a new file for text. Default for text: standard output.

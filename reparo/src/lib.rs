@@ -1,7 +1,7 @@
 //! Reparo: restores a database to any moment, takes changes back, and shows the history of rows.
 //!
-//! Every command reads a checked range of binlogs ([`binlog_range`]). A command succeeds only if it has read the whole
-//! range.
+//! Every command reads a checked range of binlogs ([`binlog_range`]). A command succeeds only if it
+//! has read the whole range.
 //!
 //! - [`Task`]: a command with its settings, read from flags, environment and file. Start here.
 //! - [`restore`], [`plan`]: apply a range to a destination, or say what that would do.
@@ -29,14 +29,15 @@ mod report_output;
 mod settings;
 
 pub use binlog_recovery::{
-    ActionsSettings, Activity, ActivitySettings, BackupReport, BackupSettings, BackupToLoad, BackupWindow,
-    BoundCondition, ChangeFormat, Condition, ConditionError, Conflict, CopiedTable, Counts, DdlSummary,
-    DestinationSettings, DiffReport, DiffSettings, DrillReport, DrillSettings, Error, FollowedKey, Format,
-    LookSettings, LookSummary, Loss, MemoryLimits, Plan, ProveReport, ProveSettings, RestoreSettings,
-    RowCounts, Summary, TableChanges, TableComparison, TableCopyReport, TableCopySettings, TableDigest,
-    TransactionId, TransactionSummary, UndoError, UndoOptions, UndoPlan, UndoReport, UndoScope, UndoSettings,
-    Window, actions, advice_for_losses, deletes_rows, end_of_interval, source_arguments, start_of_interval,
-    with_progress, write_undo_script,
+    ActionsSettings, Activity, ActivitySettings, BackupReport, BackupSettings, BackupToLoad,
+    BackupWindow, BoundCondition, ChangeFormat, Condition, ConditionError, Conflict, CopiedTable,
+    Counts, DdlSummary, DestinationSettings, DiffReport, DiffSettings, DrillReport, DrillSettings,
+    Error, FollowedKey, Format, LookSettings, LookSummary, Loss, MemoryLimits, Plan, ProveReport,
+    ProveSettings, RestoreSettings, RowCounts, Summary, TableChanges, TableComparison,
+    TableCopyReport, TableCopySettings, TableDigest, TransactionId, TransactionSummary, UndoError,
+    UndoOptions, UndoPlan, UndoReport, UndoScope, UndoSettings, Window, actions, advice_for_losses,
+    deletes_rows, end_of_interval, source_arguments, start_of_interval, with_progress,
+    write_undo_script,
 };
 pub use binlog_types::utc;
 pub use command::{Command, shown_commands};

@@ -1,19 +1,20 @@
-//! The commands as functions, with the signatures that are released. Each stops at a safe place when `shutdown` ends, and
-//! then returns an error that says so.
+//! The commands as functions, with the signatures that are released. Each stops at a safe place
+//! when `shutdown` ends, and then returns an error that says so.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use binlog_catalog::Event;
 use binlog_recovery::{
-    ActionLog, Activity, ActivitySettings, BackupReport, BackupSettings, Context, DiffReport, DiffSettings,
-    DrillReport, DrillSettings, Error, LookSettings, LookSummary, Masks, MemoryLimits, Plan, ProveReport,
-    ProveSettings, RestoreSettings, Summary, TableCopyReport, TableCopySettings, UndoOptions, UndoPlan,
-    UndoReport, UndoScope, UndoSettings,
+    ActionLog, Activity, ActivitySettings, BackupReport, BackupSettings, Context, DiffReport,
+    DiffSettings, DrillReport, DrillSettings, Error, LookSettings, LookSummary, Masks,
+    MemoryLimits, Plan, ProveReport, ProveSettings, RestoreSettings, Summary, TableCopyReport,
+    TableCopySettings, UndoOptions, UndoPlan, UndoReport, UndoScope, UndoSettings,
 };
 use binlog_types::{ClockHandle, CommitTs, hide_values};
 
-/// Set by [`LogSettings::install`](crate::LogSettings::install), because the released formats cannot gain one.
+/// Set by [`LogSettings::install`](crate::LogSettings::install), because the released formats
+/// cannot gain one.
 pub(crate) static IS_CSV_FOR_SPREADSHEETS: AtomicBool = AtomicBool::new(false);
 
 /// The masks that the released functions pass on, because their signatures have no place for them.
@@ -43,10 +44,16 @@ pub async fn restore(
     shutdown: impl Future<Output = ()>,
 ) -> Result<Summary, Error> {
     let context = context();
-    context.run_until(shutdown, binlog_recovery::restore(settings, &context, &mut ActionLog::new(None))).await
+    context
+        .run_until(
+            shutdown,
+            binlog_recovery::restore(settings, &context, &mut ActionLog::new(None)),
+        )
+        .await
 }
 
-/// Loads the full backup that the settings name, unless the destination has it already. Then does a [`restore`].
+/// Loads the full backup that the settings name, unless the destination has it already. Then does a
+/// [`restore`].
 pub async fn restore_with_backup(
     settings: &RestoreSettings,
     shutdown: impl Future<Output = ()>,
@@ -61,7 +68,10 @@ pub async fn restore_with_backup(
 }
 
 /// Says what a [`restore`] would do. Changes nothing.
-pub async fn plan(settings: &RestoreSettings, shutdown: impl Future<Output = ()>) -> Result<Plan, Error> {
+pub async fn plan(
+    settings: &RestoreSettings,
+    shutdown: impl Future<Output = ()>,
+) -> Result<Plan, Error> {
     let context = context();
     context.run_until(shutdown, binlog_recovery::plan(settings, &context)).await
 }
@@ -76,7 +86,10 @@ pub async fn plan_with_backup(
 }
 
 /// Takes changes back in a database, or writes a script that does.
-pub async fn undo(settings: &UndoSettings, shutdown: impl Future<Output = ()>) -> Result<UndoReport, Error> {
+pub async fn undo(
+    settings: &UndoSettings,
+    shutdown: impl Future<Output = ()>,
+) -> Result<UndoReport, Error> {
     undo_with(settings, UndoOptions::default(), shutdown).await
 }
 
@@ -88,7 +101,9 @@ pub async fn undo_with(
 ) -> Result<UndoReport, Error> {
     let mut context = context();
     context.undo = options;
-    context.run_until(shutdown, binlog_recovery::undo(settings, &context, &mut ActionLog::new(None))).await
+    context
+        .run_until(shutdown, binlog_recovery::undo(settings, &context, &mut ActionLog::new(None)))
+        .await
 }
 
 /// Reads the changes to take back. Changes nothing.
@@ -145,12 +160,18 @@ pub async fn copy_tables(
 ) -> Result<TableCopyReport, Error> {
     let context = context();
     context
-        .run_until(shutdown, binlog_recovery::copy_tables(settings, &context, &mut ActionLog::new(None)))
+        .run_until(
+            shutdown,
+            binlog_recovery::copy_tables(settings, &context, &mut ActionLog::new(None)),
+        )
         .await
 }
 
 /// Writes the changes of rows in commit order.
-pub async fn look(settings: &LookSettings, shutdown: impl Future<Output = ()>) -> Result<LookSummary, Error> {
+pub async fn look(
+    settings: &LookSettings,
+    shutdown: impl Future<Output = ()>,
+) -> Result<LookSummary, Error> {
     let context = context();
     context.run_until(shutdown, binlog_recovery::look(settings, &context)).await
 }
@@ -165,7 +186,10 @@ pub async fn activity(
 }
 
 /// Writes how rows differ between the start and the end of a range.
-pub async fn diff(settings: &DiffSettings, shutdown: impl Future<Output = ()>) -> Result<DiffReport, Error> {
+pub async fn diff(
+    settings: &DiffSettings,
+    shutdown: impl Future<Output = ()>,
+) -> Result<DiffReport, Error> {
     let context = context();
     context.run_until(shutdown, binlog_recovery::diff(settings, &context)).await
 }
@@ -185,7 +209,9 @@ pub async fn drill(
     shutdown: impl Future<Output = ()>,
 ) -> Result<DrillReport, Error> {
     let context = context();
-    context.run_until(shutdown, binlog_recovery::drill(settings, &context, &mut ActionLog::new(None))).await
+    context
+        .run_until(shutdown, binlog_recovery::drill(settings, &context, &mut ActionLog::new(None)))
+        .await
 }
 
 /// Like [`look`], but gives the changes to `each` until it returns false.

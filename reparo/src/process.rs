@@ -1,4 +1,5 @@
-//! Runs reparo as a process: handles the command line, the log, signals and the exit code. Writes data to stdout, and messages to stderr.
+//! Runs reparo as a process: handles the command line, the log, signals and the exit code. Writes
+//! data to stdout, and messages to stderr.
 
 use std::ffi::OsString;
 use std::io::Write as _;
@@ -6,8 +7,8 @@ use std::process::ExitCode;
 
 use binlog_cli::{LogTo, error_text, init_terminal_logging, shutdown_signal, version_text};
 use binlog_recovery::{
-    ActionLog, Context, DrillReport, Error, LookSummary, RowCounts, Summary, TableCopyReport, UndoReport,
-    advice_for_losses, allow_if_harmless, announce_flashback, bytes_text,
+    ActionLog, Context, DrillReport, Error, LookSummary, RowCounts, Summary, TableCopyReport,
+    UndoReport, advice_for_losses, allow_if_harmless, announce_flashback, bytes_text,
 };
 use binlog_types::{CommitTs, Range, SystemClock, Ts};
 
@@ -17,16 +18,16 @@ use crate::report_json::{activity_json, check_json};
 use crate::report_output::ReportOutput;
 use crate::settings::{LogSettings, RunOptions, Task};
 
-/// The tracing target for messages that belong only in the log file. The terminal filters this target out; see
-/// [`init_terminal_logging`].
+/// The tracing target for messages that belong only in the log file. The terminal filters this
+/// target out; see [`init_terminal_logging`].
 const FILE_ONLY: &str = "reparo";
 
 /// The crates whose notes a terminal shows. Of the others, it shows only warnings and errors.
 const TALKING_CRATES: [&str; 5] =
     ["binlog_reparo", "binlog_recovery", "binlog_snapshot", "binlog_changes", "binlog_range"];
 
-/// Runs one command, and returns the process's exit code. The code is 0 only if the command read the whole range and
-/// found no problem. `args` excludes the program name.
+/// Runs one command, and returns the process's exit code. The code is 0 only if the command read
+/// the whole range and found no problem. `args` excludes the program name.
 pub fn main(args: Vec<OsString>) -> ExitCode {
     binlog_cli::prevent_core_dumps();
     binlog_cli::raise_open_files();
@@ -51,7 +52,12 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
     }
 }
 
-fn run(command: Command, mut task: Task, log: &LogSettings, options: &RunOptions) -> anyhow::Result<()> {
+fn run(
+    command: Command,
+    mut task: Task,
+    log: &LogSettings,
+    options: &RunOptions,
+) -> anyhow::Result<()> {
     log.install()?;
     init_terminal_logging(&TALKING_CRATES, &log.log_level, &log.log_file, LogTo::Stderr)?;
     tracing::info!(target: FILE_ONLY, version = version_text().lines().next().unwrap_or_default(), "Welcome to Reparo");
@@ -60,7 +66,9 @@ fn run(command: Command, mut task: Task, log: &LogSettings, options: &RunOptions
     context.dump_form = options.dump_form.clone();
     context.undo = options.undo;
     runtime.block_on(async {
-        if let (Command::Restore, Task::Restore(settings) | Task::Plan(settings)) = (command, &mut task) {
+        if let (Command::Restore, Task::Restore(settings) | Task::Plan(settings)) =
+            (command, &mut task)
+        {
             *settings = Box::pin(allow_if_harmless(settings)).await?;
         }
         context.run_until(shutdown(), run_task(&task, log, options, &context)).await
@@ -89,13 +97,15 @@ async fn run_task(
             settings.check_stop()?;
             announce_flashback(&settings.range, settings.range.bounds.through).await;
             let mut actions = ActionLog::new(settings.database());
-            let result = binlog_recovery::restore_with_backup(settings, context, &mut actions).await;
+            let result =
+                binlog_recovery::restore_with_backup(settings, context, &mut actions).await;
             let summary = log_end(actions, result, restored_changes).await?;
             // Use stderr, because stdout may carry the restored data.
             writeln!(std::io::stderr(), "{summary}")?;
             anyhow::ensure!(
                 options.allow_doubts || summary.tables_in_doubt().next().is_none(),
-                "the restore has ended, but the tables IN DOUBT may differ from the source. Restore them from a later full backup, or add -allow-doubts"
+                "the restore has ended, but the tables IN DOUBT may differ from the source. \
+                 Restore them from a later full backup, or add -allow-doubts"
             );
         }
         Task::Undo(settings) => {
@@ -122,7 +132,11 @@ async fn run_task(
                 _ => "",
             };
             let LookSummary { shown, read, bytes, .. } = summary;
-            writeln!(std::io::stderr(), "{shown} of {read} changes shown{hint}{}", bytes_text(bytes))?;
+            writeln!(
+                std::io::stderr(),
+                "{shown} of {read} changes shown{hint}{}",
+                bytes_text(bytes)
+            )?;
         }
         Task::Activity(settings) => {
             let mut output = ReportOutput::open(&log.format, &log.out)?;
@@ -186,7 +200,10 @@ async fn log_end<T>(
 ) -> anyhow::Result<T> {
     let result = result.map_err(anyhow::Error::new);
     if let Err(why) = log.end(result.as_ref().map(changes)).await {
-        writeln!(std::io::stderr(), "This command is missing in the action log of the database: {why}")?;
+        writeln!(
+            std::io::stderr(),
+            "This command is missing in the action log of the database: {why}"
+        )?;
     }
     result
 }
@@ -205,12 +222,14 @@ fn copied_tables(report: &TableCopyReport) -> (Range, u64, &'static str) {
 }
 
 fn rehearsed_changes(report: &DrillReport) -> (Range, u64, &'static str) {
-    let detail = if report.comparison.matches() { "" } else { "the restored rows differ from the binlogs" };
+    let detail =
+        if report.comparison.matches() { "" } else { "the restored rows differ from the binlogs" };
     (report.comparison.summary.range, report.rows, detail)
 }
 
 fn undone_changes(report: &UndoReport) -> (Range, u64, &'static str) {
-    let detail = if report.is_complete() { "" } else { "some of the selected changes are not undone" };
+    let detail =
+        if report.is_complete() { "" } else { "some of the selected changes are not undone" };
     (report.range, report.tables.values().map(RowCounts::total).sum(), detail)
 }
 
@@ -218,7 +237,8 @@ async fn shutdown() {
     match shutdown_signal().await {
         Ok(name) => tracing::info!(target: FILE_ONLY, signal = name, "got signal to exit."),
         Err(error) => {
-            tracing::warn!(%error, "cannot listen for signals; Ctrl-C may end reparo before it has closed the destination");
+            tracing::warn!(%error, "cannot listen for signals; Ctrl-C may end reparo before it has \
+                closed the destination");
             std::future::pending::<()>().await;
         }
     }

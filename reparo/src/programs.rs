@@ -6,15 +6,16 @@ use binlog_cli::shared_flags::LOG;
 
 use crate::flags::Flags;
 use crate::groups::{
-    CHANGES, COMPATIBILITY, CONFLICTS, DESTINATION, DRILL, HISTOGRAM, MEMORY, OLDER_NAMES, PARTS, RANGE,
-    RESTORE, ROWS, SCHEMA, SOURCE, TABLES, TLS, WINDOW,
+    CHANGES, COMPATIBILITY, CONFLICTS, DESTINATION, DRILL, HISTOGRAM, MEMORY, OLDER_NAMES, PARTS,
+    RANGE, RESTORE, ROWS, SCHEMA, SOURCE, TABLES, TLS, WINDOW,
 };
 
 /// `reparo` without a command, which restores as the original does. Its help lists all commands.
 pub const PROGRAM: Program = Program {
     name: "reparo",
     usage: "reparo COMMAND [FLAGS]",
-    about: "Shows what happened to the rows of a TiDB cluster, and brings them back. Reads the binlogs from pumps.",
+    about: "Shows what happened to the rows of a TiDB cluster, and brings them back. Reads the \
+            binlogs from pumps.",
     examples: &[
         ("When did it happen?", "reparo activity -from pd://pd:2379"),
         ("Which rows?", "reparo look -from pd://pd:2379 -table shop.orders -key 4711"),
@@ -24,11 +25,13 @@ pub const PROGRAM: Program = Program {
         ),
         (
             "Restore to the moment before the mistake, on top of a full backup:",
-            "reparo restore -from pd://pd:2379 -full-backup backup.sql \\\n  -before '2026-11-22 12:30 Europe/Berlin' -into mysql://root@db2:3306",
+            "reparo restore -from pd://pd:2379 -full-backup backup.sql \\\n  -before '2026-11-22 \
+             12:30 Europe/Berlin' -into mysql://root@db2:3306",
         ),
         (
             "Check the result:",
-            "reparo check -from pd://pd:2379 -full-backup backup.sql \\\n  -before '2026-11-22 12:30 Europe/Berlin' -into mysql://root@db2:3306",
+            "reparo check -from pd://pd:2379 -full-backup backup.sql \\\n  -before '2026-11-22 \
+             12:30 Europe/Berlin' -into mysql://root@db2:3306",
         ),
     ],
     commands: &[
@@ -65,20 +68,24 @@ pub const PROGRAM: Program = Program {
 pub(crate) const RESTORE_PROGRAM: Program = Program {
     name: "reparo restore",
     usage: "reparo restore [FLAGS]",
-    about: "Restores a database to any moment: applies the binlogs since a full backup, or since the start of the range. Without -into, writes the changes as \
-            text. With -dry-run, shows the range and its gaps, rows, bytes, tables, DDL, and how long it may take.",
+    about: "Restores a database to any moment: applies the binlogs since a full backup, or since \
+            the start of the range. Without -into, writes the changes as text. With -dry-run, \
+            shows the range and its gaps, rows, bytes, tables, DDL, and how long it may take.",
     examples: &[
         (
             "Restore to the moment before a mistake:",
-            "reparo restore -from pd://pd:2379 -full-backup backup.sql \\\n  -before COMMIT_TS -into mysql://root@db2:3306",
+            "reparo restore -from pd://pd:2379 -full-backup backup.sql \\\n  -before COMMIT_TS \
+             -into mysql://root@db2:3306",
         ),
         (
             "Restore beside the live data:",
-            "reparo restore -from pd://pd:2379 -full-backup backup.sql \\\n  -before COMMIT_TS -into mysql://root@db:4000 \\\n  -db shop -rename shop:shop_restored",
+            "reparo restore -from pd://pd:2379 -full-backup backup.sql \\\n  -before COMMIT_TS \
+             -into mysql://root@db:4000 \\\n  -db shop -rename shop:shop_restored",
         ),
         (
             "One table as it was, without a backup:",
-            "reparo restore -from pd://pd:2379 -live mysql://root@db:4000 \\\n  -table shop.orders -before COMMIT_TS -rename shop:shop_restored",
+            "reparo restore -from pd://pd:2379 -live mysql://root@db:4000 \\\n  -table shop.orders \
+             -before COMMIT_TS -rename shop:shop_restored",
         ),
     ],
     commands: &[],
@@ -88,17 +95,20 @@ pub(crate) const RESTORE_PROGRAM: Program = Program {
 pub(crate) const UNDO: Program = Program {
     name: "reparo undo",
     usage: "reparo undo [FLAGS]",
-    about: "Undoes the changes of a range. Writes SQL that commits only if all rows are as the binlogs say. With -into, changes the database \
-            itself. The report on standard error names conflicts with later changes, and what cannot be undone.",
+    about: "Undoes the changes of a range. Writes SQL that commits only if all rows are as the \
+            binlogs say. With -into, changes the database itself. The report on standard error \
+            names conflicts with later changes, and what cannot be undone.",
     examples: &[
         ("Undo one transaction:", "reparo undo -from pd://pd:2379 -txn COMMIT_TS > undo.sql"),
         (
             "Undo a wrong UPDATE in a busy table:",
-            "reparo undo -from pd://pd:2379 -txn COMMIT_TS -by-column \\\n  -leave-conflicts -into mysql://root@tidb:4000",
+            "reparo undo -from pd://pd:2379 -txn COMMIT_TS -by-column \\\n  -leave-conflicts -into \
+             mysql://root@tidb:4000",
         ),
         (
             "Undo the deletes of five minutes in one table:",
-            "reparo undo -from pd://pd:2379 -table shop.orders \\\n  -start '2026-11-22 12:00' -stop '2026-11-22 12:05' \\\n  -where \"old.state = 'open'\" > undo.sql",
+            "reparo undo -from pd://pd:2379 -table shop.orders \\\n  -start '2026-11-22 12:00' \
+             -stop '2026-11-22 12:05' \\\n  -where \"old.state = 'open'\" > undo.sql",
         ),
     ],
     commands: &[],
@@ -133,7 +143,8 @@ pub(crate) const LOOK: Program = Program {
         ),
         (
             "All orders that left a state, as JSON:",
-            "reparo look -from pd://pd:2379 -table shop.orders \\\n  -where \"old.state = 'open'\" -format json",
+            "reparo look -from pd://pd:2379 -table shop.orders \\\n  -where \"old.state = 'open'\" \
+             -format json",
         ),
         (
             "All changes of a database, for DuckDB, Spark or Trino:",
@@ -162,12 +173,14 @@ pub(crate) const LOOK: Program = Program {
 pub(crate) const ACTIVITY: Program = Program {
     name: "reparo activity",
     usage: "reparo activity [FLAGS]",
-    about: "Shows what changed when: DROP and TRUNCATE statements, the rows of each table over time, and the largest and the longest transactions.",
+    about: "Shows what changed when: DROP and TRUNCATE statements, the rows of each table over \
+            time, and the largest and the longest transactions.",
     examples: &[
         ("Everything that the pumps have:", "reparo activity -from pd://pd:2379"),
         (
             "One hour, in steps of ten seconds, also as a picture:",
-            "reparo activity -from pd://pd:2379 -by 10s -svg deletes.svg \\\n  -start '2026-11-22 12:00' -stop '2026-11-22 13:00'",
+            "reparo activity -from pd://pd:2379 -by 10s -svg deletes.svg \\\n  -start '2026-11-22 \
+             12:00' -stop '2026-11-22 13:00'",
         ),
     ],
     commands: &[],
@@ -197,31 +210,42 @@ pub(crate) const ACTIVITY: Program = Program {
 pub(crate) const DIFF: Program = Program {
     name: "reparo diff",
     usage: "reparo diff [FLAGS]",
-    about: "Shows how rows differ between the start and the end of a range, whatever happened to them in between. Counts them by table on standard error. \
-            -format sql writes statements that change the first state into the last one.",
+    about: "Shows how rows differ between the start and the end of a range, whatever happened to \
+            them in between. Counts them by table on standard error. -format sql writes statements \
+            that change the first state into the last one.",
     examples: &[
         (
             "What did the deployment change?",
-            "reparo diff -from pd://pd:2379 -db shop \\\n  -start '2026-11-22 12:00' -stop '2026-11-22 13:00'",
+            "reparo diff -from pd://pd:2379 -db shop \\\n  -start '2026-11-22 12:00' -stop \
+             '2026-11-22 13:00'",
         ),
         (
             "Deleted orders, as JSON:",
-            "reparo diff -from pd://pd:2379 -table shop.orders -format json \\\n  -start '2026-11-22 12:00' | jq 'select(.type == \"delete\").old'",
+            "reparo diff -from pd://pd:2379 -table shop.orders -format json \\\n  -start \
+             '2026-11-22 12:00' | jq 'select(.type == \"delete\").old'",
         ),
     ],
     commands: &[],
-    flags_of_other_commands: &[RESTORE_ONLY, REFUSED_RESTART, REFUSED_RENAME, READS_ONLY, REFUSED_BY_DIFF],
+    flags_of_other_commands: &[
+        RESTORE_ONLY,
+        REFUSED_RESTART,
+        REFUSED_RENAME,
+        READS_ONLY,
+        REFUSED_BY_DIFF,
+    ],
     ..PROGRAM
 };
 
 pub(crate) const CHECK: Program = Program {
     name: "reparo check",
     usage: "reparo check [FLAGS]",
-    about: "Compares a database with the binlogs: every row that the range changed, and all rows of tables that it created. Tables that it dropped must \
-            not exist. The exit code is 0 if nothing differs. Without -into, prints counts and digests of the range.",
+    about: "Compares a database with the binlogs: every row that the range changed, and all rows \
+            of tables that it created. Tables that it dropped must not exist. The exit code is 0 \
+            if nothing differs. Without -into, prints counts and digests of the range.",
     examples: &[(
         "Check a restore. Use the flags of the restore:",
-        "reparo check -from pd://pd:2379 -full-backup backup.sql \\\n  -before COMMIT_TS -into mysql://root@db2:3306",
+        "reparo check -from pd://pd:2379 -full-backup backup.sql \\\n  -before COMMIT_TS -into \
+         mysql://root@db2:3306",
     )],
     commands: &[],
     flags_of_other_commands: &[RESTORE_ONLY, REFUSED_RESTART, REFUSED_DRY_RUN, REFUSED_BY_CHECK],
@@ -231,7 +255,8 @@ pub(crate) const CHECK: Program = Program {
 pub(crate) const ACTIONS: Program = Program {
     name: "reparo actions",
     usage: "reparo actions -into DATABASE [FLAGS]",
-    about: "Shows who ran which undo, restore or drill in a database, when, and how it ended. `binlogctl actions` shows who changed the cluster.",
+    about: "Shows who ran which undo, restore or drill in a database, when, and how it ended. \
+            `binlogctl actions` shows who changed the cluster.",
     examples: &[("What has reparo done there?", "reparo actions -into mysql://root@db2:3306")],
     commands: &[],
     flags_of_other_commands: &[
@@ -247,8 +272,8 @@ pub(crate) const ACTIONS: Program = Program {
 pub(crate) const WINDOW_PROGRAM: Program = Program {
     name: "reparo window",
     usage: "reparo window [FLAGS]",
-    about: "Shows what can be restored: the binlogs of each pump, their gaps, and the full backups that they continue. The exit code is 0 if a restore up to \
-            the present is possible.",
+    about: "Shows what can be restored: the binlogs of each pump, their gaps, and the full backups \
+            that they continue. The exit code is 0 if a restore up to the present is possible.",
     examples: &[
         ("How far back can I go?", "reparo window -from pd://pd:2379"),
         ("Which backups can I use?", "reparo window -from pd://pd:2379 -full-backup /backups"),
@@ -267,15 +292,23 @@ pub(crate) const WINDOW_PROGRAM: Program = Program {
         OLDER_NAMES,
         COMPATIBILITY,
     ],
-    flags_of_other_commands: &[RESTORE_ONLY, REFUSED_RESTART, REFUSED_RENAME, READS_ONLY, REFUSED_BY_WINDOW],
+    flags_of_other_commands: &[
+        RESTORE_ONLY,
+        REFUSED_RESTART,
+        REFUSED_RENAME,
+        READS_ONLY,
+        REFUSED_BY_WINDOW,
+    ],
     ..PROGRAM
 };
 
 pub(crate) const DRILL_PROGRAM: Program = Program {
     name: "reparo drill",
     usage: "reparo drill [FLAGS]",
-    about: "Rehearses a restore into a scratch database, compares the result with the binlogs, and deletes it. The scratch database is a temporary SQLite \
-            file. With -into, it consists of new databases on a server. The exit code is 0 only if everything was restored correctly.",
+    about: "Rehearses a restore into a scratch database, compares the result with the binlogs, and \
+            deletes it. The scratch database is a temporary SQLite file. With -into, it consists \
+            of new databases on a server. The exit code is 0 only if everything was restored \
+            correctly.",
     examples: &[
         (
             "Every night, with an alert if it fails:",
@@ -283,7 +316,8 @@ pub(crate) const DRILL_PROGRAM: Program = Program {
         ),
         (
             "With the full backup:",
-            "reparo drill -from pd://pd:2379 -full-backup /backups/monday \\\n  -into mysql://root@scratch:3306",
+            "reparo drill -from pd://pd:2379 -full-backup /backups/monday \\\n  -into \
+             mysql://root@scratch:3306",
         ),
     ],
     commands: &[],
@@ -308,11 +342,13 @@ pub(crate) const DRILL_PROGRAM: Program = Program {
 pub(crate) const BACKUP: Program = Program {
     name: "reparo backup",
     usage: "reparo backup [FLAGS]",
-    about: "Copies a running TiDB into a new directory, as it is at one moment. The files are those of Dumpling, compressed with zstd, so Dumpling's loaders \
-            accept them. `restore -full-backup` continues with the binlogs. The database is only read.",
+    about: "Copies a running TiDB into a new directory, as it is at one moment. The files are \
+            those of Dumpling, compressed with zstd, so Dumpling's loaders accept them. `restore \
+            -full-backup` continues with the binlogs. The database is only read.",
     examples: &[(
         "Back up everything, then restore to a later moment:",
-        "reparo backup -live mysql://root@db:4000 -out monday\nreparo restore -from pd://pd:2379 -full-backup monday \\\n  -before COMMIT_TS -into mysql://root@db2:3306",
+        "reparo backup -live mysql://root@db:4000 -out monday\nreparo restore -from pd://pd:2379 \
+         -full-backup monday \\\n  -before COMMIT_TS -into mysql://root@db2:3306",
     )],
     commands: &[],
     flags_of_other_commands: &[REFUSED_BY_BACKUP],
@@ -325,7 +361,8 @@ type RefusedFlags = &'static [(&'static str, &'static str)];
 const FOR_RESTORES: &str = "works only for a restore";
 
 const RESTORE_ONLY: RefusedFlags = &[(
-    "continue, until-next-ddl, replay, txn-batch, c, safe-mode, overwrite-live, loaded, backup-time-zone, live, backup-escapes, backup-null, backup-max-row, allow-doubts",
+    "continue, until-next-ddl, replay, txn-batch, c, safe-mode, overwrite-live, loaded, \
+     backup-time-zone, live, backup-escapes, backup-null, backup-max-row, allow-doubts",
     FOR_RESTORES,
 )];
 
@@ -333,7 +370,8 @@ const REFUSED_RESTART: RefusedFlags = &[("restart", "works only for a restore an
 
 const REFUSED_RENAME: RefusedFlags = &[("rename", "works only for a restore and `reparo check`")];
 
-const NEVER_CHANGES: &str = "works only for a restore and `reparo undo`: this command never changes anything";
+const NEVER_CHANGES: &str =
+    "works only for a restore and `reparo undo`: this command never changes anything";
 
 const REFUSED_DRY_RUN: RefusedFlags = &[("dry-run", NEVER_CHANGES)];
 
@@ -356,8 +394,9 @@ const REFUSED_BY_ACTIVITY: RefusedFlags = &[
 
 const REFUSED_BY_BACKUP: RefusedFlags = &[
     (
-        "from, archive-timezone, temp-dir, start, full-backup, after-tso, allow-gaps, continue, until-next-ddl, restart, replay, memory, \
-         old-collations, unknown-ddl, from-pump, pd-urls, cluster-dir, from-store, data-dir, start-datetime, start-tso, safe-mode",
+        "from, archive-timezone, temp-dir, start, full-backup, after-tso, allow-gaps, continue, \
+         until-next-ddl, restart, replay, memory, old-collations, unknown-ddl, from-pump, pd-urls, \
+         cluster-dir, from-store, data-dir, start-datetime, start-tso, safe-mode",
         "has no effect here: backup reads no binlogs",
     ),
     (
@@ -366,15 +405,19 @@ const REFUSED_BY_BACKUP: RefusedFlags = &[
     ),
 ];
 
-const REFUSED_BY_DIFF: RefusedFlags =
-    &[("archive-timezone", "works only with the binlog files of a drainer, which diff does not read")];
+const REFUSED_BY_DIFF: RefusedFlags = &[(
+    "archive-timezone",
+    "works only with the binlog files of a drainer, which diff does not read",
+)];
 
-const REFUSED_BY_CHECK: RefusedFlags = &[("sql-dialect", "chooses the form of DDL, but check writes none")];
+const REFUSED_BY_CHECK: RefusedFlags =
+    &[("sql-dialect", "chooses the form of DDL, but check writes none")];
 
 const REFUSED_BY_ACTIONS: RefusedFlags = &[(
-    "from, archive-timezone, temp-dir, start, stop, before, full-backup, after-tso, allow-gaps, db, table, sql-dialect, memory, old-collations, \
-     unknown-ddl, ssl-ca, ssl-cert, ssl-key, from-pump, pd-urls, cluster-dir, from-store, data-dir, start-datetime, stop-datetime, start-tso, \
-     stop-tso",
+    "from, archive-timezone, temp-dir, start, stop, before, full-backup, after-tso, allow-gaps, \
+     db, table, sql-dialect, memory, old-collations, unknown-ddl, ssl-ca, ssl-cert, ssl-key, \
+     from-pump, pd-urls, cluster-dir, from-store, data-dir, start-datetime, stop-datetime, \
+     start-tso, stop-tso",
     "has no effect here: actions reads no binlogs",
 )];
 
@@ -393,5 +436,8 @@ const REFUSED_BY_DRILL: RefusedFlags = &[
     ("replay, txn-batch, safe-mode", FOR_RESTORES),
     ("format, out", "has no effect here: drill writes a report to stdout"),
     ("sql-dialect", "chooses the form of DDL, but drill writes none"),
-    ("archive-timezone", "works only with the binlog files of a drainer, which drill does not read"),
+    (
+        "archive-timezone",
+        "works only with the binlog files of a drainer, which drill does not read",
+    ),
 ];

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use binlog_catalog::accidents::{Accident, Undone};
 use binlog_recovery::{
-    Activity, DdlSummary, ProveReport, RowCounts, Summary, TableComparison, TableDigest, TransactionSummary,
+    Activity, DdlSummary, ProveReport, RowCounts, Summary, TableComparison, TableDigest,
+    TransactionSummary,
 };
 use binlog_types::{CommitTs, SourceGap, Ts, utc};
 use serde_json::{Value, json};
@@ -53,8 +54,8 @@ fn accident_json(activity: &Activity, accident: &Accident) -> Value {
 }
 
 fn transactions_json(transactions: &[TransactionSummary]) -> Value {
-    let transactions =
-        transactions.iter().map(|TransactionSummary { commit_ts, start_ts, rows, tables, .. }| {
+    let transactions = transactions.iter().map(
+        |TransactionSummary { commit_ts, start_ts, rows, tables, .. }| {
             json!({
                 "commit_ts": commit_ts.to_string(),
                 "time": utc(commit_ts.ts()),
@@ -62,7 +63,8 @@ fn transactions_json(transactions: &[TransactionSummary]) -> Value {
                 "rows": rows,
                 "tables": tables,
             })
-        });
+        },
+    );
     transactions.collect()
 }
 

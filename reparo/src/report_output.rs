@@ -16,11 +16,12 @@ pub(crate) struct ReportOutput {
 }
 
 impl ReportOutput {
-    /// Opens `path`, or stdout if `path` is empty. Call this before the work starts, to fail early if the file already
-    /// exists.
+    /// Opens `path`, or stdout if `path` is empty. Call this before the work starts, to fail early
+    /// if the file already exists.
     ///
     /// # Errors
-    /// [`Error::Config`] for an unknown format, [`Error::Output`] if the file exists or cannot be created.
+    /// [`Error::Config`] for an unknown format, [`Error::Output`] if the file exists or cannot be
+    /// created.
     pub(crate) fn open(format: &str, path: &Path) -> Result<Self, Error> {
         let is_json = is_json(format)?;
         let (out, name) = open_output(path)?;
@@ -28,9 +29,16 @@ impl ReportOutput {
     }
 
     /// Writes one report: `text`, or the JSON object on one line.
-    pub(crate) fn write(&mut self, text: &dyn Display, json: impl FnOnce() -> Value) -> Result<(), Error> {
-        let written =
-            if self.is_json { writeln!(self.out, "{}", json()) } else { writeln!(self.out, "{text}") };
+    pub(crate) fn write(
+        &mut self,
+        text: &dyn Display,
+        json: impl FnOnce() -> Value,
+    ) -> Result<(), Error> {
+        let written = if self.is_json {
+            writeln!(self.out, "{}", json())
+        } else {
+            writeln!(self.out, "{text}")
+        };
         written
             .and_then(|()| self.out.flush())
             .map_err(|source| Error::Output { path: self.name.clone(), source })

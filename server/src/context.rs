@@ -91,8 +91,8 @@ impl Context {
 
 pub(crate) type SharedContext = Arc<Context>;
 
-/// Publishes the latest complete version of the schema history to readers. Also passes the readers' requests to
-/// [`crate::writing::schema_follower`], which extends the history.
+/// Publishes the latest complete version of the schema history to readers. Also passes the readers'
+/// requests to [`crate::writing::schema_follower`], which extends the history.
 #[derive(Debug)]
 pub(crate) struct SchemaNotifier {
     complete_version: watch::Sender<SchemaVersion>,
@@ -124,7 +124,8 @@ impl SchemaNotifier {
         self.poll_request.notify_one();
     }
 
-    /// Asks the follower to look for this job now. In an embedded cluster there is no follower, and this has no effect.
+    /// Asks the follower to look for this job now. In an embedded cluster there is no follower, and
+    /// this has no effect.
     pub(crate) fn request_job(&self, job: JobId) {
         self.job_requests.add(job);
         self.request_poll();
@@ -153,16 +154,22 @@ pub(crate) struct DiskSpace {
 impl DiskSpace {
     /// The pump refuses prewrites when `limit` bytes or fewer are free. 0: never.
     pub(crate) fn new(limit: u64) -> Self {
-        DiskSpace { available: AtomicU64::new(u64::MAX), limit, has_room_again: CancellationToken::new() }
+        DiskSpace {
+            available: AtomicU64::new(u64::MAX),
+            limit,
+            has_room_again: CancellationToken::new(),
+        }
     }
 
     pub(crate) fn record(&self, available: u64) {
         self.available.store(available, Ordering::Relaxed);
     }
 
-    /// Returns the shortage if the free space is at or below the limit, so that the pump must refuse prewrites.
+    /// Returns the shortage if the free space is at or below the limit, so that the pump must
+    /// refuse prewrites.
     pub(crate) fn shortage(&self) -> Option<DiskShortage> {
-        let shortage = DiskShortage { available: self.available.load(Ordering::Relaxed), limit: self.limit };
+        let shortage =
+            DiskShortage { available: self.available.load(Ordering::Relaxed), limit: self.limit };
         (shortage.available <= self.limit && self.limit > 0).then_some(shortage)
     }
 }

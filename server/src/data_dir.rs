@@ -1,4 +1,5 @@
-//! The pump's data directory: its locks, the node's name, and the file that keeps the Go version of TiDB Binlog from starting there.
+//! The pump's data directory: its locks, the node's name, and the file that keeps the Go version of
+//! TiDB Binlog from starting there.
 //!
 //! ```text
 //! DATA-DIR/.lock        locked while the pump runs
@@ -8,9 +9,10 @@
 //! DATA-DIR/kv/, value/  the files of a pump of the Go version ("the original"), if one ran here before
 //! ```
 //!
-//! The original cannot read `binlog/`. If it ran here while our pump is only paused, drainers would miss the binlogs that they have not read yet.
-//! So until our pump is offline, `value/` also contains the *barrier*: a file whose name makes the original's start fail. The original shows this
-//! name in its error.
+//! The original cannot read `binlog/`. If it ran here while our pump is only paused, drainers would
+//! miss the binlogs that they have not read yet. So until our pump is offline, `value/` also
+//! contains the *barrier*: a file whose name makes the original's start fail. The original shows
+//! this name in its error.
 
 use std::fs::{self, File};
 use std::io;
@@ -22,7 +24,8 @@ use binlog_types::NodeId;
 
 use crate::Error;
 
-/// The file name of the barrier. The original's error says `parse file take-the-other-pump-offline-first.vlog err: …`.
+/// The file name of the barrier. The original's error says `parse file
+/// take-the-other-pump-offline-first.vlog err: …`.
 const BARRIER_NAME: &str = "take-the-other-pump-offline-first.vlog";
 /// The barrier's content, for an operator who opens it.
 const BARRIER_TEXT: &str = "\
@@ -79,7 +82,8 @@ impl DataDir {
         self.path.join("binlog")
     }
 
-    /// Returns the directory for temporary copies of archived objects, without those of the last run.
+    /// Returns the directory for temporary copies of archived objects, without those of the last
+    /// run.
     pub(crate) fn empty_archive_cache(&self) -> Result<PathBuf, Error> {
         let path = self.path.join("archive");
         let entries = fs::create_dir_all(&path).and_then(|()| fs::read_dir(&path));
@@ -95,16 +99,21 @@ impl DataDir {
         &self.path
     }
 
-    /// Returns the node's name. The first start takes the configured name, or `HOSTNAME:PORT`, and writes it to
-    /// `.node`. Later starts read the name from `.node`, so that changed settings do not create a second node by
-    /// accident.
-    pub(crate) fn node_id(&self, configured: Option<&NodeId>, addr: &HostPort) -> Result<NodeId, Error> {
+    /// Returns the node's name. The first start takes the configured name, or `HOSTNAME:PORT`, and
+    /// writes it to `.node`. Later starts read the name from `.node`, so that changed settings do
+    /// not create a second node by accident.
+    pub(crate) fn node_id(
+        &self,
+        configured: Option<&NodeId>,
+        addr: &HostPort,
+    ) -> Result<NodeId, Error> {
         let path = self.path.join(".node");
         match fs::read_to_string(&path) {
             Ok(text) => {
                 let id = NodeId::new(&text).map_err(|e| Error::Config(format!("{path:?}: {e}")))?;
                 if configured.is_some_and(|configured| configured != &id) {
-                    tracing::warn!(node_id = %id, configured = ?configured.map(NodeId::as_str), "you had a node ID in local file, which is used");
+                    tracing::warn!(node_id = %id, configured = ?configured.map(NodeId::as_str), "you \
+                        had a node ID in local file, which is used");
                 }
                 Ok(id)
             }
@@ -113,7 +122,9 @@ impl DataDir {
                     Some(id) => id.clone(),
                     None => {
                         let name = hostname().map_err(|e| {
-                            Error::Config(format!("cannot read this machine's name ({e}); set node-id"))
+                            Error::Config(format!(
+                                "cannot read this machine's name ({e}); set node-id"
+                            ))
                         })?;
                         NodeId::new(&format!("{name}:{}", addr.port))
                             .map_err(|e| Error::Config(format!("{e}; set node-id")))?
@@ -127,8 +138,9 @@ impl DataDir {
     }
 }
 
-/// Locks the original's key-value store, if it exists. A running original holds this lock. Its `.lock` file is not a
-/// reliable sign, because Go's garbage collector releases that lock two minutes after startup.
+/// Locks the original's key-value store, if it exists. A running original holds this lock. Its
+/// `.lock` file is not a reliable sign, because Go's garbage collector releases that lock two
+/// minutes after startup.
 fn lock_original(data_dir: &Path) -> Result<Option<FileLock>, Error> {
     let path = data_dir.join("kv/LOCK");
     let file = match File::open(&path) {
@@ -169,10 +181,15 @@ mod tests {
         assert!(matches!(refused, Error::DataDirLock(DirLockError::InUse(_))), "{refused}");
         index.unlock().unwrap();
         let held = DataDir::lock(dir.path()).unwrap();
-        assert!(matches!(index.try_lock(), Err(fs::TryLockError::WouldBlock)), "the original could start");
+        assert!(
+            matches!(index.try_lock(), Err(fs::TryLockError::WouldBlock)),
+            "the original could start"
+        );
         drop(held);
         // The child process of another test has the file open until it has started.
-        assert!(binlog_testkit::wait_until(std::time::Duration::from_secs(20), || index.try_lock().is_ok()));
+        assert!(binlog_testkit::wait_until(std::time::Duration::from_secs(20), || index
+            .try_lock()
+            .is_ok()));
     }
 
     #[test]

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use binlog_types::{ClusterId, CommitTs, NodeId};
 
-/// An error that ends the process. Each text includes its cause, so there is no separate source. Errors of single requests are gRPC statuses, see
-/// `grpc::status`.
+/// An error that ends the process. Each text includes its cause, so there is no separate source.
+/// Errors of single requests are gRPC statuses, see `grpc::status`.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -25,11 +25,13 @@ pub enum Error {
     /// The data directory cannot be locked.
     #[error(transparent)]
     DataDirLock(#[from] binlog_disk::DirLockError),
-    /// Another pump used this name before, and drainers may still need binlogs that only that pump has.
+    /// Another pump used this name before, and drainers may still need binlogs that only that pump
+    /// has.
     #[error(
-        "another pump used the name {node} before, and drainers may still need its binlogs: {unread}. Start that pump again and take it offline \
-         (binlogctl -cmd offline-pump -node-id {node}); it stops once every drainer has read everything. Then start this one. \
-         If those binlogs are lost, start this one with -accept-loss={through}, which records the gap"
+        "another pump used the name {node} before, and drainers may still need its binlogs: \
+         {unread}. Start that pump again and take it offline (binlogctl -cmd offline-pump -node-id \
+         {node}); it stops once every drainer has read everything. Then start this one. If those \
+         binlogs are lost, start this one with -accept-loss={through}, which records the gap"
     )]
     UnreadBinlogs {
         /// The name.
@@ -41,7 +43,8 @@ pub enum Error {
     },
     /// The store belongs to another cluster.
     #[error(
-        "the store in {dir:?} belongs to cluster {stored}, but this cluster is {configured}: correct data-dir, or the cluster's address (pd-urls or cluster-dir)"
+        "the store in {dir:?} belongs to cluster {stored}, but this cluster is {configured}: \
+         correct data-dir, or the cluster's address (pd-urls or cluster-dir)"
     )]
     WrongCluster {
         /// The data directory.
@@ -53,7 +56,8 @@ pub enum Error {
     },
     /// Binlogs of TiDB and changes captured from TiKV would meet in one store or one cluster.
     #[error(
-        "binlogs of TiDB and the capture from TiKV cannot be mixed, because every change would be stored twice; {0}"
+        "binlogs of TiDB and the capture from TiKV cannot be mixed, because every change would be \
+         stored twice; {0}"
     )]
     MixedSources(String),
     /// The first capture cannot begin.
@@ -103,12 +107,13 @@ pub enum Error {
 }
 
 impl Error {
-    /// Whether the pump failed to listen, to fetch its first timestamp or to register. For these errors, the Go version
-    /// of TiDB Binlog exits with 2 instead of 1.
+    /// Whether the pump failed to listen, to fetch its first timestamp or to register. For these
+    /// errors, the Go version of TiDB Binlog exits with 2 instead of 1.
     pub fn is_start_failure(&self) -> bool {
         matches!(
             self,
-            Error::Listen { .. } | Error::Cluster { action: REGISTER_ACTION | FIRST_TSO_ACTION, .. }
+            Error::Listen { .. }
+                | Error::Cluster { action: REGISTER_ACTION | FIRST_TSO_ACTION, .. }
         )
     }
 
@@ -137,7 +142,8 @@ impl Error {
     }
 }
 
-/// The action of [`Error::Cluster`] when the pump cannot fetch its first timestamp, in the original's words.
+/// The action of [`Error::Cluster`] when the pump cannot fetch its first timestamp, in the
+/// original's words.
 pub(crate) const FIRST_TSO_ACTION: &str = "fail to get tso from pd";
 /// The action of [`Error::Cluster`] when the pump cannot register, in the original's words.
 pub(crate) const REGISTER_ACTION: &str = "fail to register node to etcd";

@@ -19,9 +19,15 @@ fn configuration(data: &[u8]) {
 #[test]
 fn no_configuration_makes_the_pump_panic() {
     let seeds = [
-        "addr = '127.0.0.1:8250'\nadvertise-addr = '[::1]:1'\npd-urls = 'http://a:1,b:2'\ngc = 7\nheartbeat-interval = 2",
-        "gc = '1h30m'\ngc-hard-cap = '30'\ngen-binlog-interval = 3\n[storage]\nstop-write-at-available-space = '10 gib'\nsync-log = true",
-        "socket = 'unix:///tmp/s'\nnode-id = 'p'\n[storage]\nstop-write-at-available-space = 42\n[storage.kv]\nblock-size = 4096",
+        "addr = '127.0.0.1:8250'\nadvertise-addr = '[::1]:1'\npd-urls = 'http://a:1,b:2'\ngc = 7\n\
+         heartbeat-interval = 2",
+        "gc = '1h30m'\ngc-hard-cap = '30'\ngen-binlog-interval = 3\n[storage]\n\
+         stop-write-at-available-space = '10 gib'\nsync-log = true",
+        "socket = 'unix:///tmp/s'\nnode-id = 'p'\n[storage]\nstop-write-at-available-space = 42\n\
+         [storage.kv]\nblock-size = 4096",
     ];
-    drive::drive(&[("pump_configuration", configuration)], &seeds.map(|text| text.as_bytes().to_vec()));
+    drive::drive(
+        &[("pump_configuration", configuration)],
+        &seeds.map(|text| text.as_bytes().to_vec()),
+    );
 }

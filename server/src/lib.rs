@@ -8,7 +8,8 @@
 //! drainer ◄──PullBinlogs, Scan── grpc ◄─────────────────── storage
 //! ```
 //!
-//! The storage engine is synchronous and has its own threads. This crate adds the rest, in one folder for each job:
+//! The storage engine is synchronous and has its own threads. This crate adds the rest, in one
+//! folder for each job:
 //!
 //! - `run` starts and stops all parts. Read it first, for the order of the steps.
 //! - `settings` checks what the user has written.
@@ -21,7 +22,8 @@
 //!
 //! **Invariant:** a write is acknowledged only after the store has synced it.
 //!
-//! **Invariant:** no stream goes beyond the store's watermark. No new binlog can arrive at or below the watermark.
+//! **Invariant:** no stream goes beyond the store's watermark. No new binlog can arrive at or below
+//! the watermark.
 
 mod context;
 mod data_dir;

@@ -7,7 +7,8 @@ use binlog_cli::{EarlyExit, LoadedConfig, LogTo, catch_signals, init_logging, lo
 
 use crate::{Config, Error, PROGRAM, raise_open_files, run};
 
-/// Runs a pump until it is stopped, and returns the exit code of the process. `args` is the command line without the program's name.
+/// Runs a pump until it is stopped, and returns the exit code of the process. `args` is the command
+/// line without the program's name.
 pub fn main(args: Vec<OsString>) -> ExitCode {
     binlog_cli::prevent_core_dumps();
     let environment = |name: &str| std::env::var(name).ok();
@@ -23,11 +24,18 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
     }
     raise_open_files();
     // Connections have their own threads. This runtime runs the background tasks.
-    let runtime = match tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build() {
+    let runtime = match tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(1)
+        .enable_all()
+        .build()
+    {
         Ok(runtime) => runtime,
-        Err(cause) => return log_failure(&Error::System { action: "start the runtime's threads", cause }),
+        Err(cause) => {
+            return log_failure(&Error::System { action: "start the runtime's threads", cause });
+        }
     };
-    // Catch signals before the start, so that a signal during startup also causes a graceful shutdown.
+    // Catch signals before the start, so that a signal during startup also causes a graceful
+    // shutdown.
     let signals = {
         let _entered = runtime.enter();
         match catch_signals() {
@@ -50,8 +58,8 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
     }
 }
 
-/// Logs why the pump ends, and returns its exit code: 1 if the pump cannot be created, 2 if it cannot start. Texts and exit codes are those of
-/// TiDB Binlog's Go version.
+/// Logs why the pump ends, and returns its exit code: 1 if the pump cannot be created, 2 if it
+/// cannot start. Texts and exit codes are those of TiDB Binlog's Go version.
 fn log_failure(error: &Error) -> ExitCode {
     let reason = error.to_string();
     if error.is_start_failure() {

@@ -21,7 +21,9 @@ use tokio_util::sync::CancellationToken;
 
 use self::joining::{take_over_name, time_source};
 use self::store_opening::open_store_for_source;
-use crate::context::{CallCounts, Context, DiskSpace, GcTrigger, Samples, SchemaNotifier, SharedContext};
+use crate::context::{
+    CallCounts, Context, DiskSpace, GcTrigger, Samples, SchemaNotifier, SharedContext,
+};
 use crate::data_dir::DataDir;
 use crate::error::{Error, FIRST_TSO_ACTION, REGISTER_ACTION};
 use crate::membership::cluster_access::connect_to_cluster;
@@ -45,7 +47,8 @@ use crate::writing::{capture, indexer, schema_follower, timestamps};
 
 /// How long open requests may take when the pump stops.
 const OPEN_REQUESTS_TIMEOUT: Duration = Duration::from_secs(10);
-/// The memory budget for requests that are not stored yet. It is much larger than a batch of the store.
+/// The memory budget for requests that are not stored yet. It is much larger than a batch of the
+/// store.
 const REQUEST_BUDGET_BYTES: u64 = 256 << 20;
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(2);
 /// How many connections may wait to be accepted.
@@ -95,8 +98,12 @@ pub async fn start(config: Config) -> Result<Pump, Error> {
     start_unless_shutdown(config, &CancellationToken::new()).await
 }
 
-/// Starts a pump. Returns [`Error::Interrupted`] if `shutdown` is cancelled while the start waits for PD or for drainers.
-async fn start_unless_shutdown(config: Config, shutdown: &CancellationToken) -> Result<Pump, Error> {
+/// Starts a pump. Returns [`Error::Interrupted`] if `shutdown` is cancelled while the start waits
+/// for PD or for drainers.
+async fn start_unless_shutdown(
+    config: Config,
+    shutdown: &CancellationToken,
+) -> Result<Pump, Error> {
     let mut settings = config.to_settings()?;
     let clock = SystemClock::handle();
     let data_dir = DataDir::lock(&settings.data_dir)?;
@@ -139,8 +146,13 @@ async fn start_unless_shutdown(config: Config, shutdown: &CancellationToken) -> 
         owner: store.uuid().to_string(),
         incarnation: store.incarnation(),
     };
-    let node = RunningNode::new(cluster_access.registry.clone(), NodeKind::Pump, holder, NodeState::Offline)
-        .with_capture(settings.capture.is_some(), capture::tables::label(&settings.captured_tables));
+    let node = RunningNode::new(
+        cluster_access.registry.clone(),
+        NodeKind::Pump,
+        holder,
+        NodeState::Offline,
+    )
+    .with_capture(settings.capture.is_some(), capture::tables::label(&settings.captured_tables));
     let lease = tokio::select! {
         lease = node.claim_name(settings.heartbeat_interval, now) => lease.map_err(Error::cluster(REGISTER_ACTION))?,
         () = shutdown.cancelled() => return Err(Error::Interrupted),
@@ -148,14 +160,15 @@ async fn start_unless_shutdown(config: Config, shutdown: &CancellationToken) -> 
     match take_over_name(&cluster_access, &data_dir, &store, settings.accepted_loss, now).await {
         Ok(previous_state) => node.set_state(previous_state),
         Err(error) => {
-            // If drainers still need binlogs of the last pump with this name, that pump has to run again. So release the name.
+            // If drainers still need binlogs of the last pump with this name, that pump has to run
+            // again. So release the name.
             let _ = lease.release().await;
             return Err(error);
         }
     }
     let captured_tables = capture::tables::remember(&settings.captured_tables, &store, now.into())?;
-    let run_time =
-        RunTime::open(&store, clock.monotonic()).map_err(Error::store("read the store's metadata"))?;
+    let run_time = RunTime::open(&store, clock.monotonic())
+        .map_err(Error::store("read the store's metadata"))?;
     let registry_copy = RegistryCopy::open(cluster_access.registry.clone(), store.clone())
         .map_err(Error::store("read the store's metadata"))?;
     let budget = Budget::new(REQUEST_BUDGET_BYTES);
@@ -167,7 +180,10 @@ async fn start_unless_shutdown(config: Config, shutdown: &CancellationToken) -> 
         registry: cluster_access.registry,
         registry_copy,
         time,
-        outcomes: cluster_access.pd.clone().map(|pd| OutcomeClient::new(pd, settings.rollback_after)),
+        outcomes: cluster_access
+            .pd
+            .clone()
+            .map(|pd| OutcomeClient::new(pd, settings.rollback_after)),
         run_time: Mutex::new(run_time),
         watermark: WatermarkNotifier::new(&store),
         schema: SchemaNotifier::new(&store, clock.clone()),
@@ -190,7 +206,8 @@ async fn start_unless_shutdown(config: Config, shutdown: &CancellationToken) -> 
         archive: ArchiveControl::default(),
         settings,
     });
-    // Listen only now, when the pump can answer. Before that, connections are refused, so TiDB uses another pump instead of waiting.
+    // Listen only now, when the pump can answer. Before that, connections are refused, so TiDB uses
+    // another pump instead of waiting.
     let listener = tcp_socket
         .listen(MAX_UNACCEPTED_CONNECTIONS)
         .map_err(|cause| Error::Listen { addr: context.settings.addr.to_string(), cause })?;
@@ -244,13 +261,14 @@ impl Pump {
         let context = &self.context;
         self.tasks.spawn(registrar::hold_name(context.clone(), lease));
         self.tasks.spawn(report::run(context.clone()));
-        // Start this before `register`, which may wait until every drainer is notified. Drainers that know this pump earlier already wait for
-        // its watermark, so it has to advance.
+        // Start this before `register`, which may wait until every drainer is notified. Drainers
+        // that know this pump earlier already wait for its watermark, so it has to advance.
         self.tasks.spawn(timestamps::run(context.clone()));
         if let (Some(settings), Some(pd)) = (context.settings.capture, pd.clone()) {
             let runtime = Handle::current();
             let context = context.clone();
-            self.tasks.spawn_blocking(move || runtime.block_on(capture::run(context, pd, settings)));
+            self.tasks
+                .spawn_blocking(move || runtime.block_on(capture::run(context, pd, settings)));
         }
         registrar::register(context, now).await?;
         self.tasks.spawn(registrar::notify_online(context.clone()));
@@ -273,7 +291,8 @@ impl Pump {
             let context = context.clone();
             self.tasks.spawn(async move {
                 let reported = context.clone();
-                let gather = move || report::metrics_text(&reported).unwrap_or_else(|e| format!("# {e}\n"));
+                let gather =
+                    move || report::metrics_text(&reported).unwrap_or_else(|e| format!("# {e}\n"));
                 let instance = context.node.id().as_str();
                 let push = binlog_cli::push_metrics(&address, instance, interval, gather);
                 context.stop.run_until_cancelled(push).await;
@@ -282,7 +301,8 @@ impl Pump {
         if let Some(pd) = pd.filter(|_| context.settings.capture.is_none()) {
             self.tasks.spawn(resolver::run(context.clone()));
             self.tasks.spawn(resolver::service_safe_point::run(context.clone(), pd.clone()));
-            // A cluster can have tens of thousands of schema versions. Reading them must not block the thread that accepts connections.
+            // A cluster can have tens of thousands of schema versions. Reading them must not block
+            // the thread that accepts connections.
             let runtime = Handle::current();
             let context = context.clone();
             self.tasks.spawn_blocking(move || runtime.block_on(schema_follower::run(context, pd)));
@@ -292,7 +312,8 @@ impl Pump {
 
     /// Serves until `shutdown` ends, or until an operator pauses or closes the pump. Then stops it.
     ///
-    /// If a write fails because the disk is full, the pump stops and starts again once there is room.
+    /// If a write fails because the disk is full, the pump stops and starts again once there is
+    /// room.
     ///
     /// # Errors
     /// When the store cannot be closed cleanly, or the pump cannot start again.
@@ -336,15 +357,19 @@ impl Pump {
                 result = drain::wait_until_drained(context) => match result {
                     DrainResult::Complete => {}
                     DrainResult::Forced(waiting) => {
-                        tracing::error!(?waiting, "an operator took the pump offline before every drainer had read all binlogs; the drainers in `waiting` lose the rest, and unresolved transactions are lost");
+                        tracing::error!(?waiting, "an operator took the pump offline before every \
+                            drainer had read all binlogs; the drainers in `waiting` lose the rest, \
+                            and unresolved transactions are lost");
                     }
                     DrainResult::TimedOut(waiting) => {
-                        tracing::warn!(?waiting, "drain-timeout is over before every drainer has read all binlogs; the pump stops as paused, and keeps them");
+                        tracing::warn!(?waiting, "drain-timeout is over before every drainer has \
+                            read all binlogs; the pump stops as paused, and keeps them");
                         context.node.set_state(NodeState::Pausing);
                     }
                 },
                 () = shutdown.cancelled() => {
-                    tracing::warn!("a signal stopped the pump before every drainer had read all binlogs; the pump stops as paused, and keeps them");
+                    tracing::warn!("a signal stopped the pump before every drainer had read all \
+                                    binlogs; the pump stops as paused, and keeps them");
                     context.node.set_state(NodeState::Pausing);
                 }
             }
@@ -352,16 +377,18 @@ impl Pump {
         Next::Stop
     }
 
-    /// Stops the pump in this order: publish the new state, end the streams, answer open requests, end the background tasks, publish the
-    /// final state, close the store.
+    /// Stops the pump in this order: publish the new state, end the streams, answer open requests,
+    /// end the background tasks, publish the final state, close the store.
     async fn stop(mut self) -> Result<(), Error> {
         let context = self.context;
-        // TiDB uses another pump as soon as it sees the new state, so publish it while this pump still answers.
+        // TiDB uses another pump as soon as it sees the new state, so publish it while this pump
+        // still answers.
         if context.registration_ts().raw() > 0 {
             let publishing = registrar::publish(&context, context.store.watermark().ts());
             if !matches!(tokio::time::timeout(PUBLISH_TIMEOUT, publishing).await, Ok(Ok(_))) {
                 tracing::warn!(
-                    "cannot write to the registry that this pump is stopping; TiDB may still send binlogs to it"
+                    "cannot write to the registry that this pump is stopping; TiDB may still send \
+                     binlogs to it"
                 );
             }
         }
@@ -388,7 +415,9 @@ impl Pump {
         let store = context.store.clone();
         match tokio::task::spawn_blocking(move || store.close()).await {
             Ok(result) => result.map_err(Error::store("close the store"))?,
-            Err(panic) => return Err(Error::system("close the store")(std::io::Error::other(panic))),
+            Err(panic) => {
+                return Err(Error::system("close the store")(std::io::Error::other(panic)));
+            }
         }
         if context.node.state() == NodeState::Offline {
             self.data_dir.unblock_original()?;

@@ -1,4 +1,5 @@
-//! Decides which objects of the schema history a reader gets, without reading them from the store each time.
+//! Decides which objects of the schema history a reader gets, without reading them from the store
+//! each time.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -13,7 +14,8 @@ use prost::Message as _;
 const TABLE: u8 = ObjectKind::Table as u8;
 const JOB: u8 = ObjectKind::Job as u8;
 
-/// The stored schema objects without their JSON, in order. A reader's start visits all of them, so they lie side by side.
+/// The stored schema objects without their JSON, in order. A reader's start visits all of them, so
+/// they lie side by side.
 #[derive(Debug, Default)]
 pub(crate) struct SchemaOutline(Mutex<Vec<(SchemaId, Summary)>>);
 
@@ -46,10 +48,16 @@ pub(crate) struct Chosen {
 type Entry<'a> = &'a (SchemaId, Summary);
 
 impl SchemaOutline {
-    /// Reads the objects that are new, so that the next reader need not wait for that. It stops early if `is_stopped`.
-    pub(crate) fn prepare(&self, store: &Store, is_stopped: impl Fn() -> bool) -> Result<(), Error> {
+    /// Reads the objects that are new, so that the next reader need not wait for that. It stops
+    /// early if `is_stopped`.
+    pub(crate) fn prepare(
+        &self,
+        store: &Store,
+        is_stopped: impl Fn() -> bool,
+    ) -> Result<(), Error> {
         let last = self.0.lock().last().map_or(-1, |(id, _)| id.schema_version.0);
-        for ids in store.schema_ids(SchemaVersion(last))?.chunks(1000).take_while(|_| !is_stopped()) {
+        for ids in store.schema_ids(SchemaVersion(last))?.chunks(1000).take_while(|_| !is_stopped())
+        {
             let mut known = self.0.lock();
             // A reader may have added some in the meantime.
             let new = known.last().map_or(0, |(last, _)| ids.partition_point(|id| id <= last));
@@ -65,10 +73,15 @@ impl SchemaOutline {
         let ids = store.schema_ids(wanted.after)?;
         let Some(first) = ids.first() else { return Ok(Chosen::default()) };
         let start = known.partition_point(|(id, _)| id < first);
-        let equal = known[start..].iter().zip(&ids).take_while(|((known, _), id)| known == *id).count();
+        let equal =
+            known[start..].iter().zip(&ids).take_while(|((known, _), id)| known == *id).count();
         let mut others = BTreeMap::from_iter(known.drain(start + equal..));
         for id in &ids[equal..] {
-            known.extend(others.remove_entry(id).map_or_else(|| read(store, *id), |entry| Ok(Some(entry)))?);
+            known.extend(
+                others
+                    .remove_entry(id)
+                    .map_or_else(|| read(store, *id), |entry| Ok(Some(entry)))?,
+            );
         }
         let mut entries = Vec::from_iter(&known[start..]);
         let mut chosen = Chosen::default();
@@ -98,8 +111,8 @@ fn read(store: &Store, id: SchemaId) -> Result<Option<(SchemaId, Summary)>, Erro
     Ok(Some((id, summary.unwrap_or_default())))
 }
 
-/// Leaves out the tables that never had a selected name, unless a DDL has changed them together with an object that stays.
-/// Also leaves out the jobs of versions of which nothing else stays.
+/// Leaves out the tables that never had a selected name, unless a DDL has changed them together
+/// with an object that stays. Also leaves out the jobs of versions of which nothing else stays.
 fn without_other_tables<'a>(
     entries: &[Entry<'a>],
     tables: &TableFilter,
@@ -146,8 +159,12 @@ fn without_other_tables<'a>(
     rest
 }
 
-/// Of the versions before the reader's start, keeps only the last one of each object, and neither jobs nor dropped objects.
-fn without_superseded(entries: &[Entry<'_>], (version, ts): (SchemaVersion, CommitTs)) -> Vec<SchemaId> {
+/// Of the versions before the reader's start, keeps only the last one of each object, and neither
+/// jobs nor dropped objects.
+fn without_superseded(
+    entries: &[Entry<'_>],
+    (version, ts): (SchemaVersion, CommitTs),
+) -> Vec<SchemaId> {
     let has_start = version.0 > 0 || ts > CommitTs::ZERO;
     let mut next_is_old = HashMap::new();
     let needed = entries.iter().rev().filter(|(id, summary)| {
@@ -157,7 +174,8 @@ fn without_superseded(entries: &[Entry<'_>], (version, ts): (SchemaVersion, Comm
         let object = SchemaObject { kind, schema_version, finished_ts, ..SchemaObject::default() };
         // The reader gets an unreadable entry, and with it an error that names it.
         let is_old = has_start && summary.is_readable && precedes_start(&object, version, ts);
-        let is_superseded = id.kind == JOB || next_is_old.insert((id.kind, id.id), is_old) == Some(true);
+        let is_superseded =
+            id.kind == JOB || next_is_old.insert((id.kind, id.id), is_old) == Some(true);
         !(is_old && (is_superseded || summary.dropped))
     });
     let mut ids: Vec<SchemaId> = needed.map(|(id, _)| *id).collect();
@@ -179,12 +197,19 @@ mod tests {
         let store = Store::open(dir.path(), options).unwrap();
         let outline = SchemaOutline::default();
         let put = |id| {
-            let object =
-                SchemaObject { kind: TABLE.into(), id, schema_version: id, ..SchemaObject::default() };
-            store.put_schema(vec![binlog_capture::schema_entry(&object)], SchemaVersion(0)).unwrap();
+            let object = SchemaObject {
+                kind: TABLE.into(),
+                id,
+                schema_version: id,
+                ..SchemaObject::default()
+            };
+            store
+                .put_schema(vec![binlog_capture::schema_entry(&object)], SchemaVersion(0))
+                .unwrap();
         };
         let ids_after = |version| {
-            let wanted = Wanted { after: SchemaVersion(version), base: Default::default(), tables: None };
+            let wanted =
+                Wanted { after: SchemaVersion(version), base: Default::default(), tables: None };
             Vec::from_iter(outline.choose(&store, &wanted).unwrap().objects.iter().map(|id| id.id))
         };
         [1, 3, 5].into_iter().for_each(put);
@@ -192,8 +217,9 @@ mod tests {
         [4, 6].into_iter().for_each(put);
         outline.prepare(&store, || false).unwrap();
         assert_eq!(ids_after(-1), [1, 3, 4, 5, 6]);
-        let relevance =
-            |id| if id % 3 == 0 { SchemaRelevance::NotNeeded } else { SchemaRelevance::MayBeNeeded };
+        let relevance = |id| {
+            if id % 3 == 0 { SchemaRelevance::NotNeeded } else { SchemaRelevance::MayBeNeeded }
+        };
         store.gc_schema(|entry| relevance(entry.id), JOB).unwrap();
         assert_eq!(ids_after(1), [4, 5]);
         assert_eq!(ids_after(-1), [1, 4, 5]);
@@ -235,7 +261,10 @@ mod tests {
         let filter = TableFilter::new(&[], &[("shop".into(), "orders".into())], &[], &[]).unwrap();
         let mut chosen = Chosen::default();
         let rest = without_other_tables(&Vec::from_iter(&known), &filter, &mut chosen);
-        assert_eq!((chosen.omitted_tables, chosen.omitted_jobs, rest.len()), (vec![10, 13], vec![101], 10));
+        assert_eq!(
+            (chosen.omitted_tables, chosen.omitted_jobs, rest.len()),
+            (vec![10, 13], vec![101], 10)
+        );
         let late = without_superseded(&rest, (SchemaVersion(3), CommitTs::ZERO));
         assert_eq!(Vec::from_iter(late.iter().map(|id| id.id)), [1, 11, 14, 104]);
     }

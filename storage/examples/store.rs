@@ -17,7 +17,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     let options = Options::new(ClusterId(1), NodeId::new("pump-1")?, SystemClock::handle());
     let store = Store::open(dir.path(), options)?;
 
-    // TiDB sends the rows before it commits, and the commit_ts afterwards. Each call returns once the write is durable.
+    // TiDB sends the rows before it commits, and the commit_ts afterwards. Each call returns once
+    // the write is durable.
     let start_ts = StartTs::new(100);
     let commit_ts = CommitTs::new(105);
     store.write(Write::Prewrite(Prewrite {
@@ -29,8 +30,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     }))?;
     store.write(Write::Commit(Commit { start_ts, commit_ts, extra: Bytes::new() }))?;
 
-    // A pump offers the store a timestamp that it has fetched from PD. The watermark then moves there, because all
-    // transactions below it have an outcome.
+    // A pump offers the store a timestamp that it has fetched from PD. The watermark then moves
+    // there, because all transactions below it have an outcome.
     store.offer_ts(CommitTs::new(110));
     while store.watermark() < commit_ts {
         std::thread::yield_now();

@@ -44,8 +44,9 @@ impl std::fmt::Debug for Callbacks {
     }
 }
 
-/// Unregisters a callback, such as one passed to [`Store::on_watermark`](crate::Store::on_watermark), when
-/// dropped. A call in progress may still finish.
+/// Unregisters a callback, such as one passed to
+/// [`Store::on_watermark`](crate::Store::on_watermark), when dropped. A call in progress may still
+/// finish.
 #[derive(Debug)]
 #[must_use = "the function is unregistered when this is dropped"]
 pub struct WatermarkGuard {

@@ -1,33 +1,35 @@
 //! Stores records that the pump captures from TiKV, in place of binlogs that TiDB sends.
 //!
-//! Captured records are complete and in order, and the capture says up to which commit_ts none is missing. So
-//! they go into the column family `log` at once, without the write-ahead log, and readers see them as soon as the
-//! watermark has passed.
+//! Captured records are complete and in order, and the capture says up to which commit_ts none is
+//! missing. So they go into the column family `log` at once, without the write-ahead log, and
+//! readers see them as soon as the watermark has passed.
 //!
 //! # Crashes
 //!
-//! A crash loses the records that were only in memory. The pump then captures them again. A record depends only on
-//! what TiKV has, so readers that have seen the lost ones get the same.
+//! A crash loses the records that were only in memory. The pump then captures them again. A record
+//! depends only on what TiKV has, so readers that have seen the lost ones get the same.
 //!
 //! There are two watermarks:
 //!
 //! - Readers see the one in memory.
-//! - The stored one follows when its records are in a file (`write/flusher.rs`). The store opens with it.
+//! - The stored one follows when its records are in a file (`write/flusher.rs`). The store opens
+//!   with it.
 //!
-//! So after a crash, a reader may be ahead of the store. It gets new records once the capture has passed its
-//! position.
+//! So after a crash, a reader may be ahead of the store. It gets new records once the capture has
+//! passed its position.
 //!
-//! **Invariant:** a captured store has every record at or below its stored watermark, or names a gap.
+//! **Invariant:** a captured store has every record at or below its stored watermark, or names a
+//! gap.
 //!
 //! **Invariant:** readers see nothing above the watermark, and [`CaptureWriter::begin`] deletes it.
 //!
-//! **Invariant:** TiKV keeps the versions above the stored watermark, or the pump records a gap. The pump ensures
-//! this with a service safe point.
+//! **Invariant:** TiKV keeps the versions above the stored watermark, or the pump records a gap.
+//! The pump ensures this with a service safe point.
 //!
 //! # The switch
 //!
-//! A new store is one of binlogs. It can be switched to captured records before it has received anything. Earlier
-//! versions refuse a store with captured records.
+//! A new store is one of binlogs. It can be switched to captured records before it has received
+//! anything. Earlier versions refuse a store with captured records.
 
 use binlog_types::{CommitTs, Fragment, Range, RecordId, StartTs};
 
@@ -60,10 +62,11 @@ pub(crate) fn switch(shared: &Shared, db: &Db, after: CommitTs) -> Result<(), Er
     db.write(batch, Durability::Synced).map_err(|error| shared.health.poison(&error))
 }
 
-/// Deletes the records above `watermark`. The next flush of `log` makes this durable, together with the records
-/// that replace them.
+/// Deletes the records above `watermark`. The next flush of `log` makes this durable, together with
+/// the records that replace them.
 fn delete_records_above(db: &Db, watermark: CommitTs) -> Result<(), Error> {
-    let mut cursor = db.cursor(Cf::Log, &LogKey::first_above(watermark), None, ReadPattern::Everything);
+    let mut cursor =
+        db.cursor(Cf::Log, &LogKey::first_above(watermark), None, ReadPattern::Everything);
     let mut batch = db.batch(0);
     while let Some((key, _)) = cursor.entry()? {
         batch.delete(Cf::Log, key);
@@ -101,7 +104,8 @@ impl CaptureWriter {
         let watermark = shared.watermark();
         if !shared.is_captured() || after < watermark || after > CommitTs::MAX {
             return Err(Error::invalid(format!(
-                "the capture cannot begin at {after}: the store is complete up to {watermark}, and captured after {:?}",
+                "the capture cannot begin at {after}: the store is complete up to {watermark}, and \
+                 captured after {:?}",
                 shared.identity.captured_after
             )));
         }
@@ -118,28 +122,33 @@ impl CaptureWriter {
         self.complete_through
     }
 
-    /// Writes the next records, in order of (commit_ts, start_ts). Then lets readers see all records at or below
-    /// `complete_through`: there must be no others.
+    /// Writes the next records, in order of (commit_ts, start_ts). Then lets readers see all
+    /// records at or below `complete_through`: there must be no others.
     ///
-    /// A large record may continue in the next call. Its fragments but the last must have payloads of the same
-    /// length.
+    /// A large record may continue in the next call. Its fragments but the last must have payloads
+    /// of the same length.
     ///
     /// # Errors
-    /// [`Error::Invalid`] if the order is wrong; then nothing is written. [`Error::Poisoned`] if a write fails, now or
-    /// earlier, [`Error::Closed`].
-    pub fn write(&mut self, fragments: Vec<Fragment>, complete_through: CommitTs) -> Result<(), Error> {
+    /// [`Error::Invalid`] if the order is wrong; then nothing is written. [`Error::Poisoned`] if a
+    /// write fails, now or earlier, [`Error::Closed`].
+    pub fn write(
+        &mut self,
+        fragments: Vec<Fragment>,
+        complete_through: CommitTs,
+    ) -> Result<(), Error> {
         let mut last = self.last;
         for fragment in &fragments {
             last = Some(self.check_fragment(fragment, last)?);
         }
-        let is_complete = |last: &LastFragment| last.is_last || complete_through < last.record.commit_ts;
+        let is_complete =
+            |last: &LastFragment| last.is_last || complete_through < last.record.commit_ts;
         if complete_through < self.complete_through
             || complete_through > CommitTs::MAX
             || !last.as_ref().is_none_or(is_complete)
         {
             return Err(Error::invalid(format!(
-                "captured records cannot be complete up to {complete_through}: they were complete up to {}, and the last \
-                 one is {last:?}",
+                "captured records cannot be complete up to {complete_through}: they were complete \
+                 up to {}, and the last one is {last:?}",
                 self.complete_through
             )));
         }
@@ -150,11 +159,16 @@ impl CaptureWriter {
     }
 
     /// Checks that a fragment may follow `last`.
-    fn check_fragment(&self, fragment: &Fragment, last: Option<LastFragment>) -> Result<LastFragment, Error> {
+    fn check_fragment(
+        &self,
+        fragment: &Fragment,
+        last: Option<LastFragment>,
+    ) -> Result<LastFragment, Error> {
         let Fragment { commit_ts, start_ts, sequence, last: is_last, .. } = *fragment;
         let record = RecordId { commit_ts, start_ts };
-        let has_valid_ts =
-            start_ts > StartTs::ZERO && start_ts.ts() < commit_ts.ts() && commit_ts <= CommitTs::MAX;
+        let has_valid_ts = start_ts > StartTs::ZERO
+            && start_ts.ts() < commit_ts.ts()
+            && commit_ts <= CommitTs::MAX;
         let payload_len = fragment.payload.len();
         let (follows, fragment_len) = match last {
             Some(last) if !last.is_last => {
@@ -168,7 +182,8 @@ impl CaptureWriter {
         };
         if !follows || !has_valid_ts || fragment.fake {
             return Err(Error::invalid(format!(
-                "a captured record is out of order: fragment {sequence} of {record} follows {last:?}, and the records up to {} are complete",
+                "a captured record is out of order: fragment {sequence} of {record} follows \
+                 {last:?}, and the records up to {} are complete",
                 self.complete_through
             )));
         }

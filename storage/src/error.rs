@@ -14,7 +14,8 @@ pub enum Error {
     Closed,
     /// A durable write has failed. The store refuses all writes until it is opened again.
     #[error(
-        "the store refuses writes, because a durable write failed: {reason}. Remove the cause. Unless that was a full disk, also restart the pump"
+        "the store refuses writes, because a durable write failed: {reason}. Remove the cause. \
+         Unless that was a full disk, also restart the pump"
     )]
     Poisoned {
         /// The first failure.
@@ -24,7 +25,9 @@ pub enum Error {
     #[error("the store is open for reading only")]
     ReadOnly,
     /// The store is fed by capture from TiKV, so it accepts no binlogs.
-    #[error("the store contains changes that were captured from TiKV, and takes no binlogs from TiDB")]
+    #[error(
+        "the store contains changes that were captured from TiKV, and takes no binlogs from TiDB"
+    )]
     Captured,
     /// The caller passed an invalid write.
     #[error("invalid request: {problem}")]
@@ -32,7 +35,8 @@ pub enum Error {
         /// What is invalid.
         problem: String,
     },
-    /// A write contradicts an earlier one: the same transaction has a different payload, commit_ts or outcome.
+    /// A write contradicts an earlier one: the same transaction has a different payload, commit_ts
+    /// or outcome.
     #[error("transaction {start_ts}: {problem}")]
     Conflict {
         /// The start_ts of the transaction.
@@ -40,11 +44,13 @@ pub enum Error {
         /// How the writes differ.
         problem: String,
     },
-    /// A commit arrived too late: readers were already told that the stream is complete up to `watermark`.
-    /// The store records a gap, except for [`Write::CommitUnlessLate`](crate::Write::CommitUnlessLate).
+    /// A commit arrived too late: readers were already told that the stream is complete up to
+    /// `watermark`. The store records a gap, except for
+    /// [`Write::CommitUnlessLate`](crate::Write::CommitUnlessLate).
     #[error(
-        "the commit of transaction {start_ts} at {commit_ts} arrived too late: the stream is already complete up to {watermark}. \
-         The commit becomes a gap. Check that all timestamps come from one oracle"
+        "the commit of transaction {start_ts} at {commit_ts} arrived too late: the stream is \
+         already complete up to {watermark}. The commit becomes a gap. Check that all timestamps \
+         come from one oracle"
     )]
     LateCommit {
         /// The start_ts of the transaction.
@@ -54,11 +60,11 @@ pub enum Error {
         /// The watermark when the commit arrived.
         watermark: CommitTs,
     },
-    /// The store tracks too many transactions, because an unresolved prewrite holds the watermark back. The
-    /// store refuses prewrites, but accepts commits and rollbacks.
+    /// The store tracks too many transactions, because an unresolved prewrite holds the watermark
+    /// back. The store refuses prewrites, but accepts commits and rollbacks.
     #[error(
-        "the store refuses prewrites, because {transactions} transactions wait for the outcome of transaction {oldest}, \
-         whose prewrite arrived {} s ago; check that the pump reaches TiKV", age.as_secs()
+        "the store refuses prewrites, because {transactions} transactions wait for the outcome of \
+         transaction {oldest}, whose prewrite arrived {} s ago; check that the pump reaches TiKV", age.as_secs()
     )]
     WatermarkStuck {
         /// The start_ts of the oldest unresolved prewrite.
@@ -68,11 +74,12 @@ pub enum Error {
         /// The number of tracked transactions.
         transactions: usize,
     },
-    /// The store tracks too many gaps: commits that arrived too late or without their prewrites. It refuses
-    /// prewrites until GC has deleted these gaps.
+    /// The store tracks too many gaps: commits that arrived too late or without their prewrites. It
+    /// refuses prewrites until GC has deleted these gaps.
     #[error(
-        "the store refuses prewrites, because {gaps} commits arrived too late or without their prewrites: that is the \
-         limit until GC deletes them. Check that all timestamps come from one oracle"
+        "the store refuses prewrites, because {gaps} commits arrived too late or without their \
+         prewrites: that is the limit until GC deletes them. Check that all timestamps come from \
+         one oracle"
     )]
     TooManyGaps {
         /// The number of gaps.
@@ -80,8 +87,9 @@ pub enum Error {
     },
     /// Too many commits are above the oracle's last known timestamp. The store refuses prewrites.
     #[error(
-        "the store refuses prewrites, because {commits} commits are above {oracle_ts}, the last known timestamp of the oracle. \
-         Check the connection to PD, and whether a client makes up timestamps"
+        "the store refuses prewrites, because {commits} commits are above {oracle_ts}, the last \
+         known timestamp of the oracle. Check the connection to PD, and whether a client makes up \
+         timestamps"
     )]
     TooFarAhead {
         /// The number of commits above `oracle_ts`.
@@ -90,7 +98,9 @@ pub enum Error {
         oracle_ts: CommitTs,
     },
     /// The schema object is already stored with different content.
-    #[error("schema object kind {kind} id {id} version {version} is already stored with other content")]
+    #[error(
+        "schema object kind {kind} id {id} version {version} is already stored with other content"
+    )]
     SchemaConflict {
         /// The kind of object.
         kind: u8,
@@ -107,10 +117,12 @@ pub enum Error {
         /// What is wrong with the bytes.
         problem: String,
     },
-    /// A durable entry of the write-ahead log is lost. The store has changed nothing, and can be opened for reading.
+    /// A durable entry of the write-ahead log is lost. The store has changed nothing, and can be
+    /// opened for reading.
     #[error(
-        "the write-ahead log is corrupt: {message}. Binlogs above {readable_through} may be lost; reparo can read the earlier ones \
-         from this directory. Replace the data directory with a copy; or move it away, and start with an empty one"
+        "the write-ahead log is corrupt: {message}. Binlogs above {readable_through} may be lost; \
+         reparo can read the earlier ones from this directory. Replace the data directory with a \
+         copy; or move it away, and start with an empty one"
     )]
     CorruptWal {
         /// The file and the offset.
@@ -125,7 +137,9 @@ pub enum Error {
         safe_point: CommitTs,
     },
     /// The store in the directory belongs to another cluster.
-    #[error("the store belongs to cluster {stored}, not to cluster {given}: set another data directory")]
+    #[error(
+        "the store belongs to cluster {stored}, not to cluster {given}: set another data directory"
+    )]
     WrongCluster {
         /// The cluster of the store.
         stored: ClusterId,
@@ -133,7 +147,9 @@ pub enum Error {
         given: ClusterId,
     },
     /// A later version of this software wrote the store or the entry.
-    #[error("{position} has format {found}, this version reads up to {supported}: use the newer version")]
+    #[error(
+        "{position} has format {found}, this version reads up to {supported}: use the newer version"
+    )]
     NewerFormat {
         /// The column family and the key of the entry.
         position: String,

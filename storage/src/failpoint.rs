@@ -7,7 +7,8 @@ use std::sync::Arc;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum FailPoint {
-    /// After a fragment of a large prewrite is written to the write-ahead log. Not hit for the last fragment.
+    /// After a fragment of a large prewrite is written to the write-ahead log. Not hit for the last
+    /// fragment.
     AfterFragment,
     /// Before a batch of writes is stored.
     BeforeBatch,
@@ -21,9 +22,11 @@ pub enum FailPoint {
     BeforeLogFlush,
     /// After `log` is flushed, before the prewrites of its records are deleted.
     AfterLogFlush,
-    /// Between the deletion of large prewrites and the deletion of bundle entries (small prewrites and commits).
+    /// Between the deletion of large prewrites and the deletion of bundle entries (small prewrites
+    /// and commits).
     BeforeBundleDeletions,
-    /// Between the deletion of bundle entries and the deletion of markers in the column family `commit`.
+    /// Between the deletion of bundle entries and the deletion of markers in the column family
+    /// `commit`.
     BeforeMarkerDeletions,
     /// After all deletions, before the other column families are flushed.
     BeforeOtherFlushes,
@@ -33,7 +36,8 @@ pub enum FailPoint {
     AfterSafePoint,
 }
 
-/// A function that the store calls at every point. If it returns a reason, the step fails with this reason.
+/// A function that the store calls at every point. If it returns a reason, the step fails with this
+/// reason.
 pub type FailHook = dyn Fn(FailPoint) -> Option<String> + Send + Sync;
 
 /// The failpoints of one store.

@@ -1,12 +1,12 @@
 //! Deletes old records.
 //!
-//! GC first stores the safe point, the commit_ts up to which it deletes. From then on, reads at or below the
-//! safe point fail, so no reader sees a partly deleted range. Then GC deletes files of the column family `log`,
-//! but not those that also hold newer records. When such a file reaches the age
-//! [`crate::Tuning::rewrite_after`], RocksDB rewrites it without the expired records.
+//! GC first stores the safe point, the commit_ts up to which it deletes. From then on, reads at or
+//! below the safe point fail, so no reader sees a partly deleted range. Then GC deletes files of
+//! the column family `log`, but not those that also hold newer records. When such a file reaches
+//! the age [`crate::Tuning::rewrite_after`], RocksDB rewrites it without the expired records.
 //!
-//! [`crate::Store::gc_schema`] deletes old schema objects, since only the caller knows which of them are
-//! still needed. Unresolved prewrites are never deleted, however old they are.
+//! [`crate::Store::gc_schema`] deletes old schema objects, since only the caller knows which of
+//! them are still needed. Unresolved prewrites are never deleted, however old they are.
 
 use binlog_types::{CommitTs, Range};
 
@@ -19,9 +19,9 @@ use crate::shared::Shared;
 use crate::stored_gaps::{self, StoredGaps};
 use crate::write::queue::WriterCommand;
 
-/// Raises the safe point to `target`, but not above the watermark, and returns the resulting safe point. If
-/// `read_through` is set, drainers have read only that far, and the deleted range above it is recorded as a
-/// gap.
+/// Raises the safe point to `target`, but not above the watermark, and returns the resulting safe
+/// point. If `read_through` is set, drainers have read only that far, and the deleted range above
+/// it is recorded as a gap.
 pub(crate) fn gc(
     shared: &Shared,
     target: CommitTs,
@@ -36,28 +36,40 @@ pub(crate) fn gc(
     }
     let mut gaps = shared.stored_gaps.lock().purged_unread.clone();
     if let Some(read_through) = read_through {
-        stored_gaps::add(&mut gaps, Range { after: read_through.max(old_safe_point), through: safe_point });
+        stored_gaps::add(
+            &mut gaps,
+            Range { after: read_through.max(old_safe_point), through: safe_point },
+        );
     }
     let store_safe_point = || {
         let mut batch = db.batch(64);
         batch.put(Cf::Meta, meta::PURGED_UNREAD, &checked::encode(&meta::encode_ranges(&gaps)));
-        batch.put(Cf::Meta, meta::SAFE_POINT, &checked::encode(&meta::encode_number(safe_point.raw())));
+        batch.put(
+            Cf::Meta,
+            meta::SAFE_POINT,
+            &checked::encode(&meta::encode_number(safe_point.raw())),
+        );
         db.write(batch, Durability::Synced)
     };
     store_safe_point().map_err(|error| shared.health.poison(&error))?;
     shared.set_safe_point(safe_point);
     shared.stored_gaps.lock().purged_unread = gaps;
     shared.failpoints().hit(FailPoint::AfterSafePoint)?;
-    // Sending fails if the store is being closed. Then recovery deletes these gaps at the next start.
+    // Sending fails if the store is being closed. Then recovery deletes these gaps at the next
+    // start.
     let _ = shared.queue.push(WriterCommand::ForgetGaps(safe_point));
-    let last_deleted =
-        LogKey { commit_ts: safe_point, start_ts: binlog_types::StartTs::new(u64::MAX), fragment: u32::MAX };
+    let last_deleted = LogKey {
+        commit_ts: safe_point,
+        start_ts: binlog_types::StartTs::new(u64::MAX),
+        fragment: u32::MAX,
+    };
     db.delete_files_through(Cf::Log, &last_deleted.encode())?;
     tracing::info!(%safe_point, "GC deletes the binlogs at or below the safe point");
     Ok(safe_point)
 }
 
-/// Durably records `range` as a gap, because another pump received its binlogs under this pump's name.
+/// Durably records `range` as a gap, because another pump received its binlogs under this pump's
+/// name.
 pub(crate) fn record_gap_of_other_pump(shared: &Shared, range: Range) -> Result<(), Error> {
     record_gap(shared, meta::OF_OTHER_PUMP, |gaps| &mut gaps.of_other_pump, range)
 }

@@ -5,8 +5,8 @@ use std::sync::{Arc, OnceLock};
 
 use crate::Error;
 
-/// The first failure of a durable write. The store never retries a durable write: after a failed sync, only a
-/// restart shows what is on the disk.
+/// The first failure of a durable write. The store never retries a durable write: after a failed
+/// sync, only a restart shows what is on the disk.
 #[derive(Debug, Default)]
 pub(crate) struct Health {
     reason: OnceLock<Arc<str>>,
@@ -22,7 +22,8 @@ impl Health {
         }
     }
 
-    /// Makes the store refuse all further writes. Returns the error for them, which has the first reason.
+    /// Makes the store refuse all further writes. Returns the error for them, which has the first
+    /// reason.
     pub(crate) fn poison(&self, error: &Error) -> Error {
         let mut is_first_failure = false;
         let reason = self.reason.get_or_init(|| {
@@ -31,7 +32,8 @@ impl Health {
         });
         if is_first_failure {
             self.is_out_of_space.store(matches!(error, Error::NoSpace { .. }), Ordering::Relaxed);
-            tracing::error!(error = %error, "a durable write failed, so the store refuses writes until the pump is restarted; all acknowledged binlogs are safe");
+            tracing::error!(error = %error, "a durable write failed, so the store refuses writes \
+                until the pump is restarted; all acknowledged binlogs are safe");
         }
         Error::Poisoned { reason: Arc::clone(reason) }
     }

@@ -1,5 +1,5 @@
-//! Reads and checks the identity of a store: its cluster, its pump and its uuid. The store does this before
-//! it reads anything else.
+//! Reads and checks the identity of a store: its cluster, its pump and its uuid. The store does
+//! this before it reads anything else.
 
 use std::path::Path;
 
@@ -107,7 +107,11 @@ impl StoreIdentity {
     pub(crate) fn put_captured_after(&self, after: CommitTs, batch: &mut Batch<'_>) {
         let captured = StoreIdentity { captured_after: Some(after), ..self.clone() };
         batch.put(Cf::Meta, meta::STAMP, &checked::encode(&captured.stamp().encode()));
-        batch.put(Cf::Meta, meta::CAPTURED_AFTER, &checked::encode(&meta::encode_number(after.raw())));
+        batch.put(
+            Cf::Meta,
+            meta::CAPTURED_AFTER,
+            &checked::encode(&meta::encode_number(after.raw())),
+        );
     }
 
     /// Adds the entries to `batch` which say that the records lack some tables.
@@ -117,8 +121,8 @@ impl StoreIdentity {
         batch.put(Cf::Meta, meta::CAPTURED_TABLES, &checked::encode(description));
     }
 
-    /// Reads the identity, or creates it in a new store. Also increments the incarnation, and upgrades the
-    /// format to the current one.
+    /// Reads the identity, or creates it in a new store. Also increments the incarnation, and
+    /// upgrades the format to the current one.
     pub(crate) fn open(db: &Db, dir: &Path, options: &Options) -> Result<Self, Error> {
         let mut batch = db.batch(256);
         let mut identity = match StoreIdentity::read(db, dir) {
@@ -141,10 +145,14 @@ impl StoreIdentity {
             Err(error) => return Err(error),
         };
         if identity.cluster_id != options.cluster_id {
-            return Err(Error::WrongCluster { stored: identity.cluster_id, given: options.cluster_id });
+            return Err(Error::WrongCluster {
+                stored: identity.cluster_id,
+                given: options.cluster_id,
+            });
         }
         if identity.node_id != options.node_id {
-            tracing::warn!(stored = %identity.node_id, given = %options.node_id, "the store was written under another node id; it now belongs to the new one");
+            tracing::warn!(stored = %identity.node_id, given = %options.node_id, "the store was \
+                written under another node id; it now belongs to the new one");
             identity.node_id = options.node_id.clone();
         }
         // Write all entries again, so that the copy of `meta` also has those of earlier versions.
@@ -155,14 +163,22 @@ impl StoreIdentity {
         }
         if identity.format < meta::FORMAT {
             identity.format = meta::FORMAT;
-            // Existing entries stay readable. The new format prevents earlier versions, which cannot read the
-            // new entries, from opening the store.
+            // Existing entries stay readable. The new format prevents earlier versions, which
+            // cannot read the new entries, from opening the store.
             batch.put(Cf::Meta, meta::STAMP, &checked::encode(&identity.stamp().encode()));
         }
         identity.incarnation += 1;
         batch.put(Cf::Meta, meta::NODE_ID, &checked::encode(identity.node_id.as_str().as_bytes()));
-        batch.put(Cf::Meta, meta::WRITTEN_BY, &checked::encode(env!("CARGO_PKG_VERSION").as_bytes()));
-        batch.put(Cf::Meta, meta::INCARNATION, &checked::encode(&meta::encode_number(identity.incarnation)));
+        batch.put(
+            Cf::Meta,
+            meta::WRITTEN_BY,
+            &checked::encode(env!("CARGO_PKG_VERSION").as_bytes()),
+        );
+        batch.put(
+            Cf::Meta,
+            meta::INCARNATION,
+            &checked::encode(&meta::encode_number(identity.incarnation)),
+        );
         db.write(batch, Durability::Synced)?;
         Ok(identity)
     }
@@ -176,7 +192,9 @@ fn decode_text(body: &[u8]) -> Result<String, crate::format::FormatError> {
 fn name_newer_version(error: Error, db: &Db, dir: &Path) -> Error {
     let Error::NewerFormat { found, supported, .. } = error else { return error };
     let position = match read_meta(db, meta::WRITTEN_BY, decode_text) {
-        Ok(Some(version)) => format!("the store in {}, which version {version} has written,", dir.display()),
+        Ok(Some(version)) => {
+            format!("the store in {}, which version {version} has written,", dir.display())
+        }
         _ => format!("the store in {}", dir.display()),
     };
     Error::NewerFormat { position, found, supported }
@@ -186,9 +204,9 @@ fn name_newer_version(error: Error, db: &Db, dir: &Path) -> Error {
 fn random_uuid() -> Result<StoreUuid, Error> {
     use std::io::Read;
     let mut uuid = StoreUuid::default();
-    std::fs::File::open("/dev/urandom")
-        .and_then(|mut file| file.read_exact(&mut uuid.0))
-        .map_err(|error| Error::Internal { action: "create its uuid", message: error.to_string() })?;
+    std::fs::File::open("/dev/urandom").and_then(|mut file| file.read_exact(&mut uuid.0)).map_err(
+        |error| Error::Internal { action: "create its uuid", message: error.to_string() },
+    )?;
     uuid.0[6] = uuid.0[6] & 0x0f | 0x40;
     uuid.0[8] = uuid.0[8] & 0x3f | 0x80;
     Ok(uuid)

@@ -1,8 +1,8 @@
 //! Stores the binlogs of a pump in RocksDB, and returns them in commit order.
 //!
-//! A [`Store`] accepts prewrites, commits and rollbacks in any order, and matches them by start_ts. Readers
-//! get the committed transactions as records, in order of (commit_ts, start_ts). They see the records up to
-//! the [watermark](Store::watermark): no record at or below it can still arrive.
+//! A [`Store`] accepts prewrites, commits and rollbacks in any order, and matches them by start_ts.
+//! Readers get the committed transactions as records, in order of (commit_ts, start_ts). They see
+//! the records up to the [watermark](Store::watermark): no record at or below it can still arrive.
 //!
 //! The store treats payloads as bytes. It knows nothing about rows, schemas, gRPC or SQL.
 //!
@@ -34,16 +34,17 @@
 //! # Guarantees
 //!
 //! - An acknowledged write survives a power failure, unless [`Options::sync`] is off.
-//! - Records at or below the watermark never change, until GC deletes them. Reading a purged range fails with
-//!   [`Error::Purged`].
+//! - Records at or below the watermark never change, until GC deletes them. Reading a purged range
+//!   fails with [`Error::Purged`].
 //! - If records are missing, [`Store::gaps`] names the range.
-//! - After a durable write has failed, the store refuses writes until it is opened again. Reads still work.
+//! - After a durable write has failed, the store refuses writes until it is opened again. Reads
+//!   still work.
 //!
 //! # Captured records
 //!
 //! Instead of binlogs, a store can contain records that the pump captures from TiKV: see
-//! [`Store::switch_to_capture`] and [`CaptureWriter`]. Captured records arrive complete and in order. They are
-//! not synced individually, because the pump can capture them again after a crash.
+//! [`Store::switch_to_capture`] and [`CaptureWriter`]. Captured records arrive complete and in
+//! order. They are not synced individually, because the pump can capture them again after a crash.
 //!
 //! # On the disk
 //!
@@ -57,8 +58,8 @@
 //! | `meta` | watermark, safe point (all up to it is purged), identity of the store, some of the gaps |
 //! | `default` | a copy of `meta`, for readers |
 //!
-//! The store writes each payload about twice: to the write-ahead log with its prewrite, and to a file of
-//! `log` with its record. Most prewrites are deleted before their memtable is flushed.
+//! The store writes each payload about twice: to the write-ahead log with its prewrite, and to a
+//! file of `log` with its record. Most prewrites are deleted before their memtable is flushed.
 //!
 //! # Where to start reading
 //!
@@ -106,7 +107,7 @@ pub use options::{Options, Tuning};
 pub use read::scan::Scan;
 pub use read::verify::VerifyReport;
 pub use record::{
-    Commit, CorruptRange, LookupResult, Prewrite, SchemaEntry, SchemaId, SchemaRelevance, Unresolved, Write,
-    WriteCallback, WriteResult,
+    Commit, CorruptRange, LookupResult, Prewrite, SchemaEntry, SchemaId, SchemaRelevance,
+    Unresolved, Write, WriteCallback, WriteResult,
 };
 pub use store::{ImportedRecords, Origin, Store};

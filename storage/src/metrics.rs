@@ -44,7 +44,8 @@ counters! {
     read_back_records,
     /// Flushes of `log`.
     log_flushes,
-    /// Records whose prewrites and commits were deleted, because a flush has made the records durable.
+    /// Records whose prewrites and commits were deleted, because a flush has made the records
+    /// durable.
     covered_records,
     /// Batches that had to wait for a flush.
     flush_waits,

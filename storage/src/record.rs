@@ -28,7 +28,8 @@ pub struct Prewrite {
 pub struct Commit {
     /// The start_ts of the transaction.
     pub start_ts: StartTs,
-    /// The commit_ts of the transaction; above `start_ts`. Several transactions can share a commit_ts.
+    /// The commit_ts of the transaction; above `start_ts`. Several transactions can share a
+    /// commit_ts.
     pub commit_ts: CommitTs,
     /// Extra bytes of the commit binlog. The store keeps them beside the payload.
     pub extra: Bytes,
@@ -41,13 +42,14 @@ pub enum Write {
     Prewrite(Prewrite),
     /// A transaction has committed.
     Commit(Commit),
-    /// Like `Commit`, for a commit that the pump discovered itself. If the commit is too late, it fails with
-    /// [`Error::LateCommit`] and changes nothing: the prewrite still waits for an outcome.
+    /// Like `Commit`, for a commit that the pump discovered itself. If the commit is too late, it
+    /// fails with [`Error::LateCommit`] and changes nothing: the prewrite still waits for an
+    /// outcome.
     CommitUnlessLate(Commit),
     /// A transaction has rolled back.
     Rollback(StartTs),
-    /// The outcome of a prewrite can no longer be determined. The prewrite becomes a gap, unless its commit
-    /// arrives after all. A rollback does not remove the gap.
+    /// The outcome of a prewrite can no longer be determined. The prewrite becomes a gap, unless
+    /// its commit arrives after all. A rollback does not remove the gap.
     OutcomeLost {
         /// The start_ts of the transaction.
         start_ts: StartTs,
@@ -56,8 +58,8 @@ pub enum Write {
     },
     /// A fake binlog: it has no transaction, only this timestamp. Readers get it as a record.
     Fake(CommitTs),
-    /// Writes nothing, but is acknowledged after a sync of the disk. This checks whether the store accepts
-    /// writes.
+    /// Writes nothing, but is acknowledged after a sync of the disk. This checks whether the store
+    /// accepts writes.
     Probe,
 }
 
@@ -66,8 +68,8 @@ pub type WriteResult = Result<(), Error>;
 
 /// Receives the results of writes, all results of a batch in one call.
 pub trait WriteCallback: Send + Sync {
-    /// Receives the token and the result of each write, exactly once per write. It must not block, because the
-    /// writer thread calls it.
+    /// Receives the token and the result of each write, exactly once per write. It must not block,
+    /// because the writer thread calls it.
     fn completed(&self, results: Vec<(u64, WriteResult)>);
 }
 
@@ -78,23 +80,25 @@ pub struct Unresolved {
     pub start_ts: StartTs,
     /// Whether it has a [primary key](crate::Store::primary_key).
     pub has_key: bool,
-    /// The time since the prewrite arrived. For a recovered prewrite, the time since the store was opened.
+    /// The time since the prewrite arrived. For a recovered prewrite, the time since the store was
+    /// opened.
     pub age: Duration,
     /// Whether the prewrite arrived before the store was opened.
     pub recovered: bool,
-    /// Whether its client has [reported](crate::Store::report_rollback) a rollback. The store forgets this
-    /// when it is closed.
+    /// Whether its client has [reported](crate::Store::report_rollback) a rollback. The store
+    /// forgets this when it is closed.
     pub rolled_back: bool,
 }
 
-/// Whether a reader needs a version of a schema object. This depends on where in the stream the reader
-/// starts.
+/// Whether a reader needs a version of a schema object. This depends on where in the stream the
+/// reader starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SchemaRelevance {
-    /// The reader may need this version. The version is after the reader's start, or shortly before it.
+    /// The reader may need this version. The version is after the reader's start, or shortly before
+    /// it.
     MayBeNeeded,
-    /// The version is before the reader's start. It is needed only if it is the object's last version before
-    /// that start.
+    /// The version is before the reader's start. It is needed only if it is the object's last
+    /// version before that start.
     NeededIfLast,
     /// The version is before the reader's start, and drops the object. The reader does not need it.
     NotNeeded,
@@ -129,8 +133,8 @@ impl SchemaEntry {
     }
 }
 
-/// A prewrite, commit or record that the store has under a timestamp, for debugging. Large payloads are cut off
-/// after about 4 MiB.
+/// A prewrite, commit or record that the store has under a timestamp, for debugging. Large payloads
+/// are cut off after about 4 MiB.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LookupResult {
@@ -145,8 +149,8 @@ pub enum LookupResult {
     },
     /// The timestamp is the start_ts or the commit_ts of a commit without a prewrite.
     Commit(Commit),
-    /// The fragments of a record. The timestamp is its commit_ts, or the start_ts of a recent transaction. If
-    /// the record is large, the last fragments are missing.
+    /// The fragments of a record. The timestamp is its commit_ts, or the start_ts of a recent
+    /// transaction. If the record is large, the last fragments are missing.
     Record(Vec<Fragment>),
 }
 
@@ -189,7 +193,8 @@ impl fmt::Display for LookupResult {
                 let Some(first) = fragments.first() else { return f.write_str("empty record") };
                 write!(
                     f,
-                    "record start_ts={} commit_ts={} schema_version={} ddl={} fake={} fragments={} extra={}B payload={payload}B",
+                    "record start_ts={} commit_ts={} schema_version={} ddl={} fake={} fragments={} \
+                     extra={}B payload={payload}B",
                     first.start_ts,
                     first.commit_ts,
                     first.schema_version,

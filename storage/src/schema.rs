@@ -1,5 +1,5 @@
-//! Stores schema objects (definitions of tables and the like) and small caller-defined values. They change
-//! rarely, so each write syncs the disk.
+//! Stores schema objects (definitions of tables and the like) and small caller-defined values. They
+//! change rarely, so each write syncs the disk.
 
 use std::collections::{BTreeSet, HashMap};
 use std::ops::Bound;
@@ -15,7 +15,8 @@ use crate::rocks::{Batch, Cf, Durability, ReadPattern};
 use crate::shared::Shared;
 use crate::{Error, identity};
 
-/// After this many bytes of schema objects, the store flushes. Otherwise only records would make it do so.
+/// After this many bytes of schema objects, the store flushes. Otherwise only records would make it
+/// do so.
 const FLUSH_BYTES: usize = 32 << 20;
 
 /// Describes the position of a schema object, for error messages.
@@ -32,16 +33,24 @@ fn write_synced(shared: &Shared, db: &crate::rocks::Db, batch: Batch<'_>) -> Res
 }
 
 /// Returns whether the caller should flush the store.
-pub(crate) fn put(shared: &Shared, entries: Vec<SchemaEntry>, up_to: SchemaVersion) -> Result<bool, Error> {
+pub(crate) fn put(
+    shared: &Shared,
+    entries: Vec<SchemaEntry>,
+    up_to: SchemaVersion,
+) -> Result<bool, Error> {
     let mut unflushed_bytes = shared.schema_lock.lock();
     let db = shared.writable_db()?;
     let mut batch = db.batch(1 << 10);
     let mut values = HashMap::with_capacity(entries.len());
     for entry in &entries {
         let key = SchemaKey { kind: entry.kind, id: entry.id, version: entry.schema_version };
-        let conflict_error =
-            || Error::SchemaConflict { kind: entry.kind, id: entry.id, version: entry.schema_version };
-        if values.insert(key.encode(), &entry.value).is_some_and(|earlier| earlier != &entry.value) {
+        let conflict_error = || Error::SchemaConflict {
+            kind: entry.kind,
+            id: entry.id,
+            version: entry.schema_version,
+        };
+        if values.insert(key.encode(), &entry.value).is_some_and(|earlier| earlier != &entry.value)
+        {
             return Err(conflict_error());
         }
         match db.get(Cf::Schema, &key.encode())? {
@@ -69,7 +78,8 @@ pub(crate) fn put(shared: &Shared, entries: Vec<SchemaEntry>, up_to: SchemaVersi
     Ok(needs_flush)
 }
 
-/// The keys are sorted by object, but readers ask by version. So the first call builds an index in memory.
+/// The keys are sorted by object, but readers ask by version. So the first call builds an index in
+/// memory.
 pub(crate) fn ids(shared: &Shared, after: SchemaVersion) -> Result<Vec<SchemaId>, Error> {
     shared.db()?;
     let mut index = shared.schema_ids.lock();
@@ -111,7 +121,8 @@ pub(crate) fn read(
     Ok(entries)
 }
 
-/// Like [`read`], without the versions that a reader does not need; see [`crate::Store::schema_for_reader`].
+/// Like [`read`], without the versions that a reader does not need; see
+/// [`crate::Store::schema_for_reader`].
 pub(crate) fn read_needed(
     shared: &Shared,
     after: SchemaVersion,
@@ -138,13 +149,20 @@ pub(crate) fn gc(
     let mut batch = db.batch(1 << 10);
     let mut deleted = Vec::new();
     // Start below every version, to visit all.
-    visit_with_need(shared, SchemaVersion(i64::MIN), relevance, temporary_kind, |entry, is_needed| {
-        if !is_needed {
-            let key = SchemaKey { kind: entry.kind, id: entry.id, version: entry.schema_version };
-            batch.delete(Cf::Schema, &key.encode());
-            deleted.push(entry.schema_id());
-        }
-    })?;
+    visit_with_need(
+        shared,
+        SchemaVersion(i64::MIN),
+        relevance,
+        temporary_kind,
+        |entry, is_needed| {
+            if !is_needed {
+                let key =
+                    SchemaKey { kind: entry.kind, id: entry.id, version: entry.schema_version };
+                batch.delete(Cf::Schema, &key.encode());
+                deleted.push(entry.schema_id());
+            }
+        },
+    )?;
     if !deleted.is_empty() {
         write_synced(shared, &db, batch)?;
         if let Some(ids) = &mut *shared.schema_ids.lock() {
@@ -155,7 +173,8 @@ pub(crate) fn gc(
     Ok(deleted.len())
 }
 
-/// Calls `visitor` for every entry above `after`. The second argument says whether a reader needs the entry.
+/// Calls `visitor` for every entry above `after`. The second argument says whether a reader needs
+/// the entry.
 fn visit_with_need(
     shared: &Shared,
     after: SchemaVersion,
@@ -163,8 +182,8 @@ fn visit_with_need(
     temporary_kind: u8,
     mut visitor: impl FnMut(SchemaEntry, bool),
 ) -> Result<(), Error> {
-    // The last entry from before the reader's start. The reader needs it, unless the next entry is a later
-    // version of the same object, also from before the start.
+    // The last entry from before the reader's start. The reader needs it, unless the next entry is
+    // a later version of the same object, also from before the start.
     let mut last_old_entry: Option<SchemaEntry> = None;
     visit(
         shared,
@@ -180,7 +199,9 @@ fn visit_with_need(
             }
             match entry_relevance {
                 SchemaRelevance::MayBeNeeded => visitor(entry, true),
-                SchemaRelevance::NeededIfLast if entry.kind != temporary_kind => last_old_entry = Some(entry),
+                SchemaRelevance::NeededIfLast if entry.kind != temporary_kind => {
+                    last_old_entry = Some(entry)
+                }
                 SchemaRelevance::NeededIfLast | SchemaRelevance::NotNeeded => visitor(entry, false),
             }
         },
@@ -224,5 +245,7 @@ pub(crate) fn put_meta(shared: &Shared, name: &str, value: &[u8]) -> Result<(), 
 }
 
 pub(crate) fn get_meta(shared: &Shared, name: &str) -> Result<Option<Bytes>, Error> {
-    identity::read_meta(&*shared.db()?, &meta::user_key(name), |body| Ok(Bytes::copy_from_slice(body)))
+    identity::read_meta(&*shared.db()?, &meta::user_key(name), |body| {
+        Ok(Bytes::copy_from_slice(body))
+    })
 }

@@ -20,11 +20,11 @@ use crate::write::bundles::Bundles;
 use crate::write::queue::Queue;
 use crate::{Error, Tuning};
 
-/// The minimum time between log messages about bad timestamps. After an oracle fault, every commit may have a
-/// bad timestamp.
+/// The minimum time between log messages about bad timestamps. After an oracle fault, every commit
+/// may have a bad timestamp.
 const WARNING_INTERVAL: Duration = Duration::from_secs(1);
-/// How far a commit may be above the oracle's last known timestamp without a log message. A small lead is
-/// normal: a commit can arrive before the pump fetches the next timestamp.
+/// How far a commit may be above the oracle's last known timestamp without a log message. A small
+/// lead is normal: a commit can arrive before the pump fetches the next timestamp.
 const MAX_MILLIS_AHEAD: u64 = 60_000;
 const CLOSE_POLL_INTERVAL: Duration = Duration::from_millis(1);
 const CLOSE_POLLS: u32 = 10_000;
@@ -52,7 +52,8 @@ pub(crate) struct Shared {
     pub(crate) schema_ids: Mutex<Option<std::collections::BTreeSet<crate::record::SchemaId>>>,
     /// Serializes GC and changes to the stored gaps.
     pub(crate) gc_lock: Mutex<()>,
-    /// Records that a read-only store has recovered in memory. `None` if the store is open for writing.
+    /// Records that a read-only store has recovered in memory. `None` if the store is open for
+    /// writing.
     pub(crate) recovered_records: Option<RecoveredRecords>,
     pub(crate) schema_version: AtomicI64,
     pub(crate) stored_gaps: Mutex<StoredGaps>,
@@ -72,7 +73,10 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    #[expect(clippy::too_many_arguments, reason = "only this function puts the parts of the state together")]
+    #[expect(
+        clippy::too_many_arguments,
+        reason = "only this function puts the parts of the state together"
+    )]
     pub(crate) fn new(
         db: Arc<Db>,
         identity: StoreIdentity,
@@ -129,8 +133,8 @@ impl Shared {
         self.db()
     }
 
-    /// Closes the database. Waits for reads that are under way, so that the directory can be opened again. If they take too
-    /// long, the last of them closes it.
+    /// Closes the database. Waits for reads that are under way, so that the directory can be opened
+    /// again. If they take too long, the last of them closes it.
     pub(crate) fn close_db(&self) {
         let Some(db) = self.db.write().take() else { return };
         for _ in (0..CLOSE_POLLS).take_while(|_| Arc::strong_count(&db) > 1) {
@@ -149,7 +153,10 @@ impl Shared {
     /// Lets readers see the records in `log` up to `watermark`.
     pub(crate) fn publish_watermark(&self, watermark: CommitTs) {
         let previous = self.watermark.swap(watermark.raw(), Ordering::AcqRel);
-        debug_assert!(previous <= watermark.raw(), "the watermark fell from {previous} to {watermark}");
+        debug_assert!(
+            previous <= watermark.raw(),
+            "the watermark fell from {previous} to {watermark}"
+        );
         self.max_commit_ts.fetch_max(watermark.raw(), Ordering::AcqRel);
         if previous < watermark.raw() {
             self.watermark_callbacks.call_all(watermark);
@@ -164,9 +171,14 @@ impl Shared {
         }
     }
 
-    /// Logs a commit that is far above the last timestamp of the oracle, at most once a second. Does nothing
-    /// while no timestamp of the oracle is known.
-    pub(crate) fn warn_if_far_ahead(&self, start_ts: StartTs, commit_ts: CommitTs, oracle_ts: CommitTs) {
+    /// Logs a commit that is far above the last timestamp of the oracle, at most once a second.
+    /// Does nothing while no timestamp of the oracle is known.
+    pub(crate) fn warn_if_far_ahead(
+        &self,
+        start_ts: StartTs,
+        commit_ts: CommitTs,
+        oracle_ts: CommitTs,
+    ) {
         let millis = commit_ts.ts().physical().saturating_sub(oracle_ts.ts().physical());
         if oracle_ts > CommitTs::ZERO
             && millis > MAX_MILLIS_AHEAD
@@ -174,8 +186,8 @@ impl Shared {
         {
             tracing::error!(
                 %start_ts, %commit_ts, %oracle_ts,
-                "a commit is {} s ahead of the oracle's last known timestamp; drainers receive it when that time comes. \
-                 If PD can be reached, a client makes up timestamps",
+                "a commit is {} s ahead of the oracle's last known timestamp; drainers receive it \
+                 when that time comes. If PD can be reached, a client makes up timestamps",
                 millis / 1000
             );
         }
@@ -185,8 +197,8 @@ impl Shared {
     fn take_due_warning(&self, last_warning: &Mutex<Option<Duration>>) -> bool {
         let now = self.clock.monotonic();
         let mut last_warning = last_warning.lock();
-        let is_due =
-            last_warning.is_none_or(|last_warning| now.saturating_sub(last_warning) >= WARNING_INTERVAL);
+        let is_due = last_warning
+            .is_none_or(|last_warning| now.saturating_sub(last_warning) >= WARNING_INTERVAL);
         if is_due {
             *last_warning = Some(now);
         }

@@ -1,7 +1,8 @@
-//! Tracks the gaps (ranges in which records may be missing) that are not caused by a single transaction.
+//! Tracks the gaps (ranges in which records may be missing) that are not caused by a single
+//! transaction.
 //!
-//! These gaps are stored in the column family `meta`. The gaps of single transactions, such as late commits,
-//! are in [`Pairing`](crate::pairing::Pairing).
+//! These gaps are stored in the column family `meta`. The gaps of single transactions, such as late
+//! commits, are in [`Pairing`](crate::pairing::Pairing).
 
 use binlog_types::{CommitTs, Gap, GapReason, Range};
 
@@ -19,14 +20,15 @@ pub(crate) struct StoredGaps {
     pub(crate) of_other_pump: Vec<Range>,
     /// Ranges that could not be captured from TiKV.
     pub(crate) not_captured: Vec<Range>,
-    /// The range before the first record, if the write-ahead log has lost an entry: it may have raised the safe point. This
-    /// gap is not stored.
+    /// The range before the first record, if the write-ahead log has lost an entry: it may have
+    /// raised the safe point. This gap is not stored.
     pub(crate) may_be_purged: Option<Range>,
 }
 
 impl StoredGaps {
     pub(crate) fn load(db: &Db) -> Result<Self, Error> {
-        let ranges = |key| Ok::<_, Error>(read_meta(db, key, meta::decode_ranges)?.unwrap_or_default());
+        let ranges =
+            |key| Ok::<_, Error>(read_meta(db, key, meta::decode_ranges)?.unwrap_or_default());
         Ok(StoredGaps {
             purged_unread: ranges(meta::PURGED_UNREAD)?,
             of_other_pump: ranges(meta::OF_OTHER_PUMP)?,
@@ -35,15 +37,17 @@ impl StoredGaps {
         })
     }
 
-    /// The gaps to report to readers. Gaps at or below the safe point are omitted, except those in `purged_unread`.
+    /// The gaps to report to readers. Gaps at or below the safe point are omitted, except those in
+    /// `purged_unread`.
     pub(crate) fn gaps(&self, safe_point: CommitTs) -> Vec<Gap> {
         let purged_unread = self.purged_unread.iter().map(|range| (range, GapReason::Purged));
         let of_other_pump = self.of_other_pump.iter().map(|range| (range, GapReason::OtherPump));
         let not_captured = self.not_captured.iter().map(|range| (range, GapReason::NotCaptured));
-        let missing = of_other_pump.chain(not_captured).filter(|(range, _)| range.through > safe_point);
-        let unknown = self
-            .may_be_purged
-            .map(|range| Gap::new(range, "the damaged store does not know whether GC has deleted binlogs"));
+        let missing =
+            of_other_pump.chain(not_captured).filter(|(range, _)| range.through > safe_point);
+        let unknown = self.may_be_purged.map(|range| {
+            Gap::new(range, "the damaged store does not know whether GC has deleted binlogs")
+        });
         purged_unread
             .chain(missing)
             .map(|(range, reason)| Gap { range: *range, reason })
@@ -67,7 +71,8 @@ mod tests {
 
     #[test]
     fn ranges_that_meet_become_one() {
-        let range = |after, through| Range { after: CommitTs::new(after), through: CommitTs::new(through) };
+        let range =
+            |after, through| Range { after: CommitTs::new(after), through: CommitTs::new(through) };
         let mut ranges = Vec::new();
         for (after, through) in [(10, 20), (30, 40), (7, 7), (20, 25), (5, 8), (24, 31)] {
             add(&mut ranges, range(after, through));

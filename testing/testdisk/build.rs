@@ -6,6 +6,16 @@ fn main() {
     println!("cargo::rerun-if-changed=src/syncs.c");
     let library = format!("{}/syncs.so", std::env::var("OUT_DIR").expect("cargo sets OUT_DIR"));
     let mut cc = Command::new("cc");
-    cc.args(["-shared", "-fPIC", "-O1", "-Wall", "-Werror", "-pthread", "-o", &library, "src/syncs.c"]);
+    cc.args([
+        "-shared",
+        "-fPIC",
+        "-O1",
+        "-Wall",
+        "-Werror",
+        "-pthread",
+        "-o",
+        &library,
+        "src/syncs.c",
+    ]);
     assert!(cc.status().is_ok_and(|status| status.success()), "{cc:?}");
 }

@@ -66,7 +66,8 @@ impl Command {
         if args.is_empty() {
             return Err(EarlyExit::Usage(PROGRAM.introduction()));
         }
-        let word = |index: usize| args.get(index).and_then(|word| word.to_str()).unwrap_or_default();
+        let word =
+            |index: usize| args.get(index).and_then(|word| word.to_str()).unwrap_or_default();
         let name = word(0).to_owned();
         if matches!(name.as_str(), "help" | "-h" | "--h" | "-help" | "--help") {
             let command = COMMANDS.iter().find(|(command, _)| *command == word(1));
@@ -81,11 +82,15 @@ impl Command {
             "verify" => load(&VERIFY, flags).map(Command::Verify),
             "playground" => load(&PLAYGROUND, flags).map(Command::Playground),
             "workload" => load(&WORKLOAD, flags).map(Command::Workload),
-            "generate" => {
-                Ok(Command::Generate(flags.iter().map(|word| word.to_string_lossy().into_owned()).collect()))
+            "generate" => Ok(Command::Generate(
+                flags.iter().map(|word| word.to_string_lossy().into_owned()).collect(),
+            )),
+            "-V" | "--V" | "-version" | "--version" => {
+                Err(EarlyExit::Print(binlog_cli::version_text()))
             }
-            "-V" | "--V" | "-version" | "--version" => Err(EarlyExit::Print(binlog_cli::version_text())),
-            _ => Err(EarlyExit::Usage(format!("tools: there is no command {name}. `tools help` lists all"))),
+            _ => Err(EarlyExit::Usage(format!(
+                "tools: there is no command {name}. `tools help` lists all"
+            ))),
         }
     }
 
@@ -113,7 +118,10 @@ impl Command {
             }
             Command::Workload(options) => {
                 check_sessions(options.sessions)?;
-                ensure!(!options.cluster_dir.as_os_str().is_empty(), "say where to write: -cluster-dir DIR");
+                ensure!(
+                    !options.cluster_dir.as_os_str().is_empty(),
+                    "say where to write: -cluster-dir DIR"
+                );
                 workload::run(&options).await
             }
             Command::Generate(words) => generate::run(&words),
@@ -132,7 +140,8 @@ fn check_sessions(sessions: usize) -> anyhow::Result<()> {
 }
 
 impl SourceFlags {
-    /// Moves each value of `-from` to the equivalent specific flag. Only pump addresses remain in `from`.
+    /// Moves each value of `-from` to the equivalent specific flag. Only pump addresses remain in
+    /// `from`.
     fn sorted(mut self) -> anyhow::Result<Self> {
         let named = NamedSources::parse(&self.from)?;
         ensure!(
@@ -158,14 +167,16 @@ impl SourceFlags {
 
     /// Whether to read the stores of stopped pumps. Otherwise, the command reads running pumps.
     fn reads_stores(&self) -> anyhow::Result<bool> {
-        let names_pumps =
-            !self.from.is_empty() || !self.pd_urls.is_empty() || !self.cluster_dir.as_os_str().is_empty();
+        let names_pumps = !self.from.is_empty()
+            || !self.pd_urls.is_empty()
+            || !self.cluster_dir.as_os_str().is_empty();
         match (!self.store.is_empty(), names_pumps) {
             (false, false) => {
                 bail!("say what to read: -from pd://HOST:PORT, or -from DIR")
             }
             (true, true) => bail!(
-                "this command reads either running pumps or the data directories of stopped ones: give one kind"
+                "this command reads either running pumps or the data directories of stopped ones: \
+                 give one kind"
             ),
             (names_stores, _) => Ok(names_stores),
         }
@@ -197,15 +208,20 @@ impl DumpFlags {
         } else {
             (Source::Pumps { running: source.running()?, stores: Vec::new() }, source.cluster())
         };
-        let style =
-            if self.raw { Style::Raw { json: self.json } } else { Style::Decoded { json: self.json } };
+        let style = if self.raw {
+            Style::Raw { json: self.json }
+        } else {
+            Style::Decoded { json: self.json }
+        };
         if self.raw && !(self.db.is_empty() && self.table.is_empty()) {
             bail!("-raw does not decode rows, so it cannot filter by -db or -table");
         }
         let names = self.table.iter().map(|name| {
-            let parts =
-                name.split_once('.').filter(|(database, table)| !database.is_empty() && !table.is_empty());
-            let (database, table) = parts.with_context(|| format!("-table: {name:?} is not DB.TABLE"))?;
+            let parts = name
+                .split_once('.')
+                .filter(|(database, table)| !database.is_empty() && !table.is_empty());
+            let (database, table) =
+                parts.with_context(|| format!("-table: {name:?} is not DB.TABLE"))?;
             Ok((database.to_owned(), table.to_owned()))
         });
         let names = names.collect::<anyhow::Result<Vec<_>>>()?;
@@ -238,7 +254,8 @@ mod tests {
     #[test]
     fn a_dump_reads_either_pumps_or_stores() {
         let options =
-            load_dump(&["--from", "a:1,b:2", "-from", "c:3", "-table", "x.y", "-limit", "5"]).unwrap();
+            load_dump(&["--from", "a:1,b:2", "-from", "c:3", "-table", "x.y", "-limit", "5"])
+                .unwrap();
         let running = RunningPumps::from_addresses(["a:1", "b:2", "c:3"]).unwrap();
         assert_eq!(options.range.source, Source::Pumps { running, stores: Vec::new() });
         assert_eq!(options.limit, Some(5));
@@ -246,7 +263,9 @@ mod tests {
         assert_eq!(options.range.cluster.pd_urls, ["http://a:1"]);
         let options = load_dump(&["-store", "d", "-store", "e", "-raw"]).unwrap();
         assert_eq!(options.range.source, Source::stores(vec!["d".into(), "e".into()]));
-        for bad in [&[][..], &["-store", "d", "-from", "a:1"], &["-from", "a:1", "-raw", "-db", "x"]] {
+        for bad in
+            [&[][..], &["-store", "d", "-from", "a:1"], &["-from", "a:1", "-raw", "-db", "x"]]
+        {
             assert!(load_dump(bad).is_err(), "{bad:?}");
         }
     }
@@ -256,11 +275,13 @@ mod tests {
         for (name, program) in COMMANDS {
             Command::load(vec![name.into()]).unwrap();
             for args in [vec!["help", name], vec![name, "-help"]] {
-                let exit = Command::load(args.into_iter().map(OsString::from).collect()).unwrap_err();
+                let exit =
+                    Command::load(args.into_iter().map(OsString::from).collect()).unwrap_err();
                 assert_eq!(exit, EarlyExit::Help(program.help()));
             }
         }
-        let usage = |word: &str| matches!(Command::load(vec![word.into()]), Err(EarlyExit::Usage(_)));
+        let usage =
+            |word: &str| matches!(Command::load(vec![word.into()]), Err(EarlyExit::Usage(_)));
         assert!(usage("nonsense") && !usage("help"));
     }
 }

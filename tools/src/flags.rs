@@ -6,11 +6,15 @@ use binlog_cli::{Flag, Group, Program};
 pub(crate) const PROGRAM: Program = Program {
     name: "tools",
     usage: "tools COMMAND [FLAGS]",
-    about: "Shows what pumps and their stores contain, and plays a demo. It also contains the other programs: `tools pump` runs pump, for example.",
+    about: "Shows what pumps and their stores contain, and plays a demo. It also contains the \
+            other programs: `tools pump` runs pump, for example.",
     examples: &[
         ("Play the demo:", "tools playground"),
         ("What do the pumps of a cluster hold?", "tools stat -from pd://pd:2379"),
-        ("Show the last changes of a table:", "tools dump-range -from pd://pd:2379 -table shop.orders"),
+        (
+            "Show the last changes of a table:",
+            "tools dump-range -from pd://pd:2379 -table shop.orders",
+        ),
     ],
     commands: &[
         ("dump-range", "Print the changes in a range of binlogs."),
@@ -39,7 +43,10 @@ pub(crate) const DUMP_RANGE: Program = Program {
     name: "tools dump-range",
     usage: "tools dump-range [FLAGS]",
     about: "Prints the changes in a range of binlogs.",
-    examples: &[("The last changes of a table:", "tools dump-range -from pd://pd:2379 -table shop.orders")],
+    examples: &[(
+        "The last changes of a table:",
+        "tools dump-range -from pd://pd:2379 -table shop.orders",
+    )],
     commands: &[],
     groups: &[RUNNING_PUMPS, STOPPED_PUMPS, RANGE, FILTER, OUTPUT],
     ..PROGRAM
@@ -69,7 +76,10 @@ pub(crate) const PLAYGROUND: Program = Program {
     name: "tools playground",
     usage: "tools playground [FLAGS]",
     about: "Plays a demo on this machine: replicates a database, destroys it, and restores it.",
-    examples: &[("Keep the pumps and the drainer, to try more:", "tools playground -dir play -keep")],
+    examples: &[(
+        "Keep the pumps and the drainer, to try more:",
+        "tools playground -dir play -keep",
+    )],
     commands: &[],
     groups: &[DEMO, TRANSACTIONS],
     ..PROGRAM
@@ -91,7 +101,9 @@ const RUNNING_PUMPS: Group = Group::new(
         Flag::list(
             "from",
             "WHERE",
-            "pd://HOST:PORT: all pumps that are registered in this PD. HOST:PORT: this pump. A directory: a cluster without PD, or the data of a stopped pump. s3://BUCKET/PREFIX: the archives of pumps.",
+            "pd://HOST:PORT: all pumps that are registered in this PD. HOST:PORT: this pump. A \
+             directory: a cluster without PD, or the data of a stopped pump. s3://BUCKET/PREFIX: \
+             the archives of pumps.",
         )
         .repeatable(),
         Flag::list("pd-urls", "URL,…", "Addresses of PD, as in -from.").repeatable(),
@@ -104,7 +116,8 @@ const STOPPED_PUMPS: Group = Group::new(
     &[Flag::list(
         "store",
         "PATH,…",
-        "Read these stores, data directories of stopped pumps, or the archives under s3://BUCKET/PREFIX.",
+        "Read these stores, data directories of stopped pumps, or the archives under \
+         s3://BUCKET/PREFIX.",
     )
     .repeatable()],
 );
@@ -141,9 +154,13 @@ const DEMO: Group = Group::new(
         Flag::text(
             "dir",
             "DIR",
-            "The directory for all files. It must be empty or not exist. Default: a new temporary directory.",
+            "The directory for all files. It must be empty or not exist. Default: a new temporary \
+             directory.",
         ),
-        Flag::switch("keep", "Leave the pumps and the drainer running at the end, and start the console."),
+        Flag::switch(
+            "keep",
+            "Leave the pumps and the drainer running at the end, and start the console.",
+        ),
     ],
 );
 

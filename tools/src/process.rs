@@ -22,9 +22,11 @@ fn program(name: &str) -> Option<fn(Vec<OsString>) -> ExitCode> {
     }
 }
 
-/// Runs the program under whose name the executable was called. Under any other name, it is `tools`.
+/// Runs the program under whose name the executable was called. Under any other name, it is
+/// `tools`.
 pub fn run_as_called(mut command_line: impl Iterator<Item = OsString>) -> ExitCode {
-    if let Some((commit, time)) = option_env!("BINLOG_COMMIT").and_then(|text| text.split_once(' ')) {
+    if let Some((commit, time)) = option_env!("BINLOG_COMMIT").and_then(|text| text.split_once(' '))
+    {
         binlog_cli::set_build(commit, time);
     }
     let path = std::path::PathBuf::from(command_line.next().unwrap_or_default());
@@ -32,10 +34,11 @@ pub fn run_as_called(mut command_line: impl Iterator<Item = OsString>) -> ExitCo
     program.unwrap_or(main)(command_line.collect())
 }
 
-/// Runs one command of `tools`, and returns the exit code of the process. `args` is the command line without the program's name.
+/// Runs one command of `tools`, and returns the exit code of the process. `args` is the command
+/// line without the program's name.
 ///
-/// `tools pump …` runs the pump, and likewise for `drainer`, `arbiter`, `reparo` and `binlogctl`. So the playground needs
-/// only one executable, and building it takes only one link step.
+/// `tools pump …` runs the pump, and likewise for `drainer`, `arbiter`, `reparo` and `binlogctl`.
+/// So the playground needs only one executable, and building it takes only one link step.
 pub fn main(mut args: Vec<OsString>) -> ExitCode {
     binlog_cli::prevent_core_dumps();
     if let Some(program) = args.first().and_then(|word| program(word.to_str()?)) {
@@ -58,7 +61,8 @@ pub fn main(mut args: Vec<OsString>) -> ExitCode {
     }
 }
 
-/// Runs one command of `binlogctl`, and returns the exit code of the process. `args` is the command line without the program's name.
+/// Runs one command of `binlogctl`, and returns the exit code of the process. `args` is the command
+/// line without the program's name.
 pub fn binlogctl(mut args: Vec<OsString>) -> ExitCode {
     binlog_cli::prevent_core_dumps();
     // The console has the flags of reparo, because it reads binlogs.

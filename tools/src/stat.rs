@@ -108,14 +108,25 @@ mod tests {
 
     #[test]
     fn a_block_names_what_is_wrong() {
-        let hello =
-            HelloResponse { node_id: "p1".into(), state: "online".into(), ..HelloResponse::default() };
-        let healthy = StatsResponse { watermark: 405_367_742_791_680_000, ..StatsResponse::default() };
+        let hello = HelloResponse {
+            node_id: "p1".into(),
+            state: "online".into(),
+            ..HelloResponse::default()
+        };
+        let healthy =
+            StatsResponse { watermark: 405_367_742_791_680_000, ..StatsResponse::default() };
         let text = block("at h:1", &hello, &healthy);
-        assert!(text.contains("2019-01-01T15:07:00.000Z") && text.contains("0 prewrite(s)"), "{text}");
+        assert!(
+            text.contains("2019-01-01T15:07:00.000Z") && text.contains("0 prewrite(s)"),
+            "{text}"
+        );
         assert!(!text.contains("REFUSES WRITES"), "{text}");
-        let sick =
-            StatsResponse { poisoned: "disk full".into(), pending: 2, oldest_pending_ts: 7, ..healthy };
+        let sick = StatsResponse {
+            poisoned: "disk full".into(),
+            pending: 2,
+            oldest_pending_ts: 7,
+            ..healthy
+        };
         assert!(block("at h:1", &hello, &sick).contains("disk full"));
     }
 }

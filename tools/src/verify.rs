@@ -8,15 +8,17 @@ use binlog_types::{CommitTs, GapReason, Range};
 
 use crate::stdout;
 
-/// Reads each store in full, and prints what is corrupt or missing. `stores` are the data directories of stopped pumps,
-/// or URLs of archives.
+/// Reads each store in full, and prints what is corrupt or missing. `stores` are the data
+/// directories of stopped pumps, or URLs of archives.
 ///
 /// # Errors
 /// If something is corrupt or missing, or if a store cannot be opened.
 pub fn run(stores: &[PathBuf]) -> anyhow::Result<()> {
     let mut bad = 0;
     let mut harmless = 0;
-    for dir in stores.iter().map(|path| StoreDir::open_all(path)).collect::<Result<Vec<_>, _>>()?.concat() {
+    for dir in
+        stores.iter().map(|path| StoreDir::open_all(path)).collect::<Result<Vec<_>, _>>()?.concat()
+    {
         let path = &dir.path;
         let store = dir.store();
         let found = if dir.is_archive() {
@@ -45,18 +47,21 @@ pub fn run(stores: &[PathBuf]) -> anyhow::Result<()> {
         for gap in &found.gaps {
             stdout::print(&format!("GAP {gap}\n"))?;
         }
-        // A gap from purging means that a drainer had not read binlogs before they were deleted. The store itself is fine.
+        // A gap from purging means that a drainer had not read binlogs before they were deleted.
+        // The store itself is fine.
         let missing = found.gaps.iter().filter(|gap| gap.reason != GapReason::Purged);
         bad += missing.count();
     }
     if bad > 0 {
         bail!(
-            "{bad} range(s) of binlogs are corrupt or missing. Use a copy of the data directory if you have one, or else take a new full backup"
+            "{bad} range(s) of binlogs are corrupt or missing. Use a copy of the data directory if \
+             you have one, or else take a new full backup"
         );
     }
     ensure!(
         harmless == 0,
-        "files have changed on the disk, but no binlog is lost. Check the disk and the memory of this machine"
+        "files have changed on the disk, but no binlog is lost. Check the disk and the memory of \
+         this machine"
     );
     Ok(())
 }

@@ -35,10 +35,14 @@ pub struct WorkloadOptions {
 pub async fn run(options: &WorkloadOptions) -> anyhow::Result<()> {
     let cluster = EmbeddedCluster::open(&options.cluster_dir)
         .with_context(|| format!("open the cluster in {}", options.cluster_dir.display()))?;
-    let settings = Options { seed: options.seed, database: options.database.clone(), ..Options::default() };
+    let settings =
+        Options { seed: options.seed, database: options.database.clone(), ..Options::default() };
     let mut workload = Workload::connect(&cluster, settings).await?;
     workload.create_schema().await?;
     let limit = Limit::Time(Duration::from_secs(options.seconds));
     let done = workload.run(options.sessions, limit, |_| {}).await?;
-    stdout::print(&format!("{} transactions committed, {} rows changed\n", done.committed, done.rows))
+    stdout::print(&format!(
+        "{} transactions committed, {} rows changed\n",
+        done.committed, done.rows
+    ))
 }

@@ -54,7 +54,8 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
         .with("speed/receiver", baseline.as_secs_f64() / usage.elapsed.as_secs_f64())
         .with("resolved to readable p99 us", since_resolved.summary().0.p99 as f64)
         .with_note(
-            "an op is an updated row; cpu and peak of the pump; latencies are from commit to readable",
+            "an op is an updated row; cpu and peak of the pump; latencies are from commit to \
+             readable",
         ))
 }
 
@@ -104,8 +105,12 @@ fn only_receive(feed: &Feed, messages: Vec<Message>) -> anyhow::Result<Duration>
     rpc::runtime()?.block_on(async {
         let mut client = ChangeDataClient::new(rpc::connect(&feed.store_addr()).await?);
         let header = Some(Header { cluster_id: feed.cluster_id().0, ..Header::default() });
-        let request =
-            ChangeDataRequest { header, region_id: 1, request_id: 1, ..ChangeDataRequest::default() };
+        let request = ChangeDataRequest {
+            header,
+            region_id: 1,
+            request_id: 1,
+            ..ChangeDataRequest::default()
+        };
         let requests = futures::stream::iter([request]).chain(futures::stream::pending());
         let mut events = client.event_feed_v2(requests).await?.into_inner();
         // The first message ends the scan.
@@ -121,9 +126,13 @@ fn only_receive(feed: &Feed, messages: Vec<Message>) -> anyhow::Result<Duration>
     })
 }
 
-/// Commits at a steady rate while a reader follows the pump. Returns the times until a transaction is readable: from
-/// its commit, and from its resolved timestamp.
-fn measure_latency(feed: &mut Feed, pump: &Target, seconds: u64) -> anyhow::Result<(Latencies, Latencies)> {
+/// Commits at a steady rate while a reader follows the pump. Returns the times until a transaction
+/// is readable: from its commit, and from its resolved timestamp.
+fn measure_latency(
+    feed: &mut Feed,
+    pump: &Target,
+    seconds: u64,
+) -> anyhow::Result<(Latencies, Latencies)> {
     let since_commit = Latencies::new();
     let since_resolved = Latencies::new();
     rpc::runtime()?.block_on(async {
@@ -172,7 +181,11 @@ fn stored_bytes(pump: &Target, after: Ts, through: Ts) -> anyhow::Result<u64> {
         let mut responses = client.scan(request).await?.into_inner();
         let mut bytes = 0;
         while let Some(response) = responses.message().await? {
-            bytes += response.fragments.iter().map(|fragment| fragment.payload.len() as u64).sum::<u64>();
+            bytes += response
+                .fragments
+                .iter()
+                .map(|fragment| fragment.payload.len() as u64)
+                .sum::<u64>();
         }
         Ok(bytes)
     })

@@ -27,9 +27,11 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     let mut cluster = TidbCluster::without_tidb(&programs, false)?;
     cluster.start(TidbPart::Tidb)?;
     cluster.client().sql(&format!(
-        "SET GLOBAL tidb_enable_auto_analyze = 0; SET cte_max_recursion_depth = {TABLE_ROWS}; CREATE DATABASE sb;
+        "SET GLOBAL tidb_enable_auto_analyze = 0; SET cte_max_recursion_depth = {TABLE_ROWS}; \
+         CREATE DATABASE sb;
          CREATE TABLE sb.t (id BIGINT PRIMARY KEY, k INT, c CHAR(128), pad CHAR(40), KEY (k));
-         INSERT INTO sb.t WITH RECURSIVE n (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i + 1 < {TABLE_ROWS})
+         INSERT INTO sb.t WITH RECURSIVE n (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i \
+         + 1 < {TABLE_ROWS})
          SELECT i, CRC32(i) % 100000, SHA2(i, 512), SHA1(i) FROM n"
     ))?;
     let setups: [Option<&[&str]>; ROUNDS] = [None, Some(&[]), Some(&["-table=sb.t"])];
@@ -38,7 +40,8 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     for round in 0..ROUNDS {
         print_error(&format!("round {} of {ROUNDS}", round + 1));
         for index in (round..round + ROUNDS).map(|turn| turn % ROUNDS) {
-            let pump = setups[index].map(|flags| start_pump(session, &cluster, flags)).transpose()?;
+            let pump =
+                setups[index].map(|flags| start_pump(session, &cluster, flags)).transpose()?;
             cpu[index] += cpu_of_updates(&cluster, session.options.num)?;
             if let Some(pump) = pump {
                 catch_up(&cluster, &pump)?;
@@ -53,7 +56,11 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
         .with_note("an op is an updated row with one index; cpu and peak of TiKV"))
 }
 
-fn start_pump(session: &Session, cluster: &TidbCluster, selection: &[&str]) -> anyhow::Result<Pump> {
+fn start_pump(
+    session: &Session,
+    cluster: &TidbCluster,
+    selection: &[&str],
+) -> anyhow::Result<Pump> {
     let dir = session.create_dir(&format!("cost-{}", cluster.now()?))?;
     let pd_url = cluster.pd_url();
     let flags = ["-capture", "-pd-urls", &pd_url];
@@ -71,7 +78,10 @@ fn catch_up(cluster: &TidbCluster, pump: &Pump) -> anyhow::Result<()> {
 fn cpu_of_updates(cluster: &TidbCluster, transactions: u64) -> anyhow::Result<f64> {
     let update = |number: u64| {
         let first = number * ROWS_PER_TRANSACTION % TABLE_ROWS;
-        format!("UPDATE sb.t SET k = k + 1 WHERE id >= {first} AND id < {};\n", first + ROWS_PER_TRANSACTION)
+        format!(
+            "UPDATE sb.t SET k = k + 1 WHERE id >= {first} AND id < {};\n",
+            first + ROWS_PER_TRANSACTION
+        )
     };
     let meter = Meter::start(cluster.pid(TidbPart::Tikv))?;
     cluster.client().run_script(&(0..transactions).map(update).collect::<String>())?;

@@ -5,7 +5,8 @@ use std::hint::black_box;
 use anyhow::{Context as _, ensure};
 use binlog_catalog::encode::{Mutation, delete_row, insert_row, prewrite_value, update_row};
 use binlog_catalog::{
-    ColumnType, Event, Interpreted, Interpreter, JsonBinary, Row, Start, Table, TableBuilder, Value, codec,
+    ColumnType, Event, Interpreted, Interpreter, JsonBinary, Row, Start, Table, TableBuilder,
+    Value, codec,
 };
 use binlog_proto::PrewriteBody;
 use binlog_proto::store::{ObjectKind, SchemaObject};
@@ -50,7 +51,8 @@ fn row(rng: &mut SmallRng, id: i64) -> anyhow::Result<Row> {
     let number = rng.next_u32();
     let second = rng.next_u32() % 60;
     let text = |prefix: &str, n: u32| Value::Text(format!("{prefix} {n:0>24}").into());
-    let document = serde_json::json!({ "colour": "green", "count": number % 100, "tags": ["a", "b"] });
+    let document =
+        serde_json::json!({ "colour": "green", "count": number % 100, "tags": ["a", "b"] });
     let values = [
         Value::Int(id),
         Value::UInt(u64::from(number)),
@@ -104,8 +106,10 @@ fn decode(session: &Session, is_parallel: bool) -> anyhow::Result<Report> {
     let transactions: Vec<PrewriteBody> = (0..DISTINCT.min(session.options.num.max(1)))
         .map(|n| transaction(&table, &mut rng, n as i64 * 1000))
         .collect::<anyhow::Result<_>>()?;
-    let payloads = Vec::from_iter(transactions.iter().map(|body| Bytes::from(body.encode_to_vec())));
-    let transactions = payloads.iter().cloned().map(PrewriteBody::decode).collect::<Result<Vec<_>, _>>()?;
+    let payloads =
+        Vec::from_iter(transactions.iter().map(|body| Bytes::from(body.encode_to_vec())));
+    let transactions =
+        payloads.iter().cloned().map(PrewriteBody::decode).collect::<Result<Vec<_>, _>>()?;
     let mut batches = payloads.chunks(BATCH as usize).cycle();
     let object = SchemaObject {
         kind: ObjectKind::Table as i32,

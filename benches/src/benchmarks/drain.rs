@@ -15,7 +15,12 @@ pub(super) fn sqlite(session: &mut Session) -> anyhow::Result<Report> {
 
 pub(super) fn file(session: &mut Session) -> anyhow::Result<Report> {
     let folder = tempfile::tempdir_in(session.create_dir("files")?)?;
-    run(session, "drain-file", &Destination::BinlogFiles(folder.path().to_owned()), drain::replicate)
+    run(
+        session,
+        "drain-file",
+        &Destination::BinlogFiles(folder.path().to_owned()),
+        drain::replicate,
+    )
 }
 
 pub(super) fn mysql_binlog(session: &mut Session) -> anyhow::Result<Report> {

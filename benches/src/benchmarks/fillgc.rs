@@ -50,12 +50,18 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
         .with("written by compaction/payload", rewritten as f64 / written.bytes.max(1) as f64)
         .with("files left MB", left as f64 / 1e6)
         .with_note(
-            "an op is a prewrite and a commit; latencies are of one write; measured until everything is in files",
+            "an op is a prewrite and a commit; latencies are of one write; measured until \
+             everything is in files",
         ))
 }
 
 /// Keeps the safe point `retention` behind the oracle.
-fn run_gc(store: &Store, oracle: &Oracle, retention: Duration, stop: &AtomicBool) -> anyhow::Result<()> {
+fn run_gc(
+    store: &Store,
+    oracle: &Oracle,
+    retention: Duration,
+    stop: &AtomicBool,
+) -> anyhow::Result<()> {
     let mut history: VecDeque<(Instant, CommitTs)> = VecDeque::new();
     while !stop.load(Ordering::Relaxed) {
         history.push_back((Instant::now(), oracle.last()));

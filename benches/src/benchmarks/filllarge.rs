@@ -55,8 +55,14 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
         .with("large s", (done - begun).as_secs_f64() / LARGE_TRANSACTIONS as f64)
         .with("p99 us before", usual.p99 as f64)
         .with("p99 us during", during.p99 as f64)
-        .with("extra memory/large transaction", (usage.peak.saturating_sub(usual_peak)) as f64 / LARGE as f64)
-        .with_note("an op is a small transaction beside the large ones; latencies are of one write of them"))
+        .with(
+            "extra memory/large transaction",
+            (usage.peak.saturating_sub(usual_peak)) as f64 / LARGE as f64,
+        )
+        .with_note(
+            "an op is a small transaction beside the large ones; latencies are of one write of \
+             them",
+        ))
 }
 
 /// A payload of [`LARGE`] bytes. Half of it is compressible.

@@ -25,7 +25,8 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
                 return Ok(());
             }
             if open.len() >= OPEN || !more {
-                let commit = writer.new_commit(open.swap_remove(random.random_range(0..open.len())));
+                let commit =
+                    writer.new_commit(open.swap_remove(random.random_range(0..open.len())));
                 writer.write(vec![commit])?;
             }
         }

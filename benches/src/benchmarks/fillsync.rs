@@ -1,4 +1,5 @@
-//! Transactions as TiDB writes them: the prewrite, its acknowledgement, a commit_ts from the oracle, the commit.
+//! Transactions as TiDB writes them: the prewrite, its acknowledgement, a commit_ts from the
+//! oracle, the commit.
 
 use crate::fill::{fill, write_transactions};
 use crate::report::Report;

@@ -20,8 +20,8 @@ const GC_TIMEOUT: Duration = Duration::from_secs(120);
 /// The time between two GC calls.
 const PAUSE: Duration = Duration::from_millis(500);
 const POLL: Duration = Duration::from_millis(100);
-/// GC counts as finished when only this much of the older half is left. One file also holds newer records, and keeps the
-/// older ones until it is compacted.
+/// GC counts as finished when only this much of the older half is left. One file also holds newer
+/// records, and keeps the older ones until it is compacted.
 const RESIDUE: u64 = 80 << 20;
 
 pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
@@ -67,10 +67,14 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
         .with("p99 us during", during.p99 as f64)
         .with("max us before", usual.max as f64)
         .with("max us during", during.max as f64)
-        .with_note("an op is a transaction written during GC; latencies are of one write; during: from the first GC call until the space is free"))
+        .with_note(
+            "an op is a transaction written during GC; latencies are of one write; during: from \
+             the first GC call until the space is free",
+        ))
 }
 
-/// Moves the safe point to `point` in ten steps. Returns how long the GC calls took, and after which time the space was free.
+/// Moves the safe point to `point` in ten steps. Returns how long the GC calls took, and after
+/// which time the space was free.
 fn run_gc(store: &Store, dir: &Path, point: CommitTs) -> anyhow::Result<(Duration, Duration)> {
     const STEPS: u64 = 10;
     let begun = Instant::now();

@@ -15,8 +15,12 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
         let channel = rpc::connect(&target.addr).await?;
         let mut client = StoreClient::new(channel).max_decoding_message_size(usize::MAX);
         let meter = Meter::start(target.pid)?;
-        let request =
-            ScanRequest { cluster_id: target.cluster_id, after, follow: true, ..ScanRequest::default() };
+        let request = ScanRequest {
+            cluster_id: target.cluster_id,
+            after,
+            follow: true,
+            ..ScanRequest::default()
+        };
         let mut stream = client.scan(request).await?.into_inner();
         let mut records = 0;
         let mut bytes = 0;

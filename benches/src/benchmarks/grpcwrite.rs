@@ -8,7 +8,8 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     let target = session.connect_pump()?;
     let calls = rpc::write(&session.options, &target)?;
     let after = calls.after;
-    // Stop the pump, if this program started it: then its figures include the work to bring all data into files.
+    // Stop the pump, if this program started it: then its figures include the work to bring all
+    // data into files.
     let stopped = session.stop_pump(&calls.meter)?;
     let mut report = calls.report("grpcwrite", stopped);
     session.written = Some(Written { after, transactions: report.operations });

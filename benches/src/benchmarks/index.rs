@@ -1,4 +1,5 @@
-//! Writes rows of many tables, in turns with and without the indexer, then finds single rows with the index.
+//! Writes rows of many tables, in turns with and without the indexer, then finds single rows with
+//! the index.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -72,7 +73,9 @@ fn put_schema(store: &Store, tables: &[Table]) -> anyhow::Result<()> {
         }
     };
     let mut objects = vec![object(ObjectKind::Database, 1, database_json(&database))];
-    objects.extend(tables.iter().map(|table| object(ObjectKind::Table, table.id.0, table_json(table))));
+    objects.extend(
+        tables.iter().map(|table| object(ObjectKind::Table, table.id.0, table_json(table))),
+    );
     let entry = |object: SchemaObject| SchemaEntry {
         kind: object.kind as u8,
         id: object.id,
@@ -82,7 +85,8 @@ fn put_schema(store: &Store, tables: &[Table]) -> anyhow::Result<()> {
     Ok(store.put_schema(objects.into_iter().map(entry).collect(), VERSION)?)
 }
 
-/// Writes a part of `--num` transactions. Adds some of their rows to `samples`. Returns the bytes of payload.
+/// Writes a part of `--num` transactions. Adds some of their rows to `samples`. Returns the bytes
+/// of payload.
 fn write(
     options: &Options,
     store: &Store,
@@ -104,8 +108,12 @@ fn write(
                 Value::Text(words.collect::<String>().into())
             };
             let rows = (first_id..first_id + ROWS).map(|id| {
-                let values =
-                    [Value::Int(id), Value::Int(id % 1_000_003), text(&mut rng, 12), text(&mut rng, 80)];
+                let values = [
+                    Value::Int(id),
+                    Value::Int(id % 1_000_003),
+                    text(&mut rng, 12),
+                    text(&mut rng, 80),
+                ];
                 insert_row(table, id, &values.map(Some).to_vec())
             });
             let rows = rows.collect::<Result<_, _>>()?;
@@ -127,7 +135,11 @@ fn write(
 }
 
 /// Builds the index until `stops` is set, or everything has an index.
-fn build_index(store: &Store, directory: &IndexDirectory, stops: &AtomicBool) -> anyhow::Result<()> {
+fn build_index(
+    store: &Store,
+    directory: &IndexDirectory,
+    stops: &AtomicBool,
+) -> anyhow::Result<()> {
     rustix::process::nice(LOWEST_PRIORITY)?;
     let mut indexer = Indexer::new(store.clone(), directory.clone())?;
     let is_stopped = || stops.load(Ordering::Relaxed);
@@ -135,13 +147,15 @@ fn build_index(store: &Store, directory: &IndexDirectory, stops: &AtomicBool) ->
     Ok(())
 }
 
-/// Finds a row. Returns the bytes read, those skipped, the time until the row was found, and the time of the whole scan.
+/// Finds a row. Returns the bytes read, those skipped, the time until the row was found, and the
+/// time of the whole scan.
 fn look_up(
     store: &Store,
     directory: &IndexDirectory,
     row: WrittenRow,
 ) -> anyhow::Result<(u64, u64, Duration, Duration)> {
-    let tables = TableFilter::new(&[], &[("bench".to_owned(), format!("t{}", row.table))], &[], &[])?;
+    let tables =
+        TableFilter::new(&[], &[("bench".to_owned(), format!("t{}", row.table))], &[], &[])?;
     let keys = vec![RowKey { columns: Vec::new(), values: vec![row.id.to_string().into_bytes()] }];
     let selection = Arc::new(Selection { tables, keys, counting: None });
     let begun = Instant::now();
@@ -158,8 +172,8 @@ fn look_up(
             found_after.get_or_insert(begun.elapsed());
         }
         if batch.is_last {
-            let found_after =
-                found_after.with_context(|| format!("row {} of t{} is not found", row.id, row.table))?;
+            let found_after = found_after
+                .with_context(|| format!("row {} of t{} is not found", row.id, row.table))?;
             return Ok((read, skipped, found_after, begun.elapsed()));
         }
     }

@@ -45,17 +45,22 @@ pub(crate) struct Benchmark {
 #[rustfmt::skip]
 const BENCHMARKS: &[Benchmark] = &[
     Benchmark { name: "fillsync", run: fillsync::run, baseline: Some("rawappend"),
-        about: "--threads writers write the prewrite and the commit of each transaction, and wait for each acknowledgement" },
+        about: "--threads writers write the prewrite and the commit of each transaction, and wait \
+                for each acknowledgement" },
     Benchmark { name: "fillbatch", run: fillbatch::run, baseline: None,
         about: "like fillsync, but each writer submits 100 transactions at once" },
     Benchmark { name: "fillrandomcommit", run: fillrandomcommit::run, baseline: None,
-        about: "like fillsync, but each writer has 8 open transactions, and commits them in random order" },
+        about: "like fillsync, but each writer has 8 open transactions, and commits them in random \
+                order" },
     Benchmark { name: "filllarge", run: filllarge::run, baseline: None,
-        about: "fillsync twice, the second time beside transactions of 100 MB; compares latency and memory" },
+        about: "fillsync twice, the second time beside transactions of 100 MB; compares latency \
+                and memory" },
     Benchmark { name: "fillgc", run: fillgc::run, baseline: None,
-        about: "like fillsync, while GC deletes all records older than --retention; shows how much compaction writes" },
+        about: "like fillsync, while GC deletes all records older than --retention; shows how much \
+                compaction writes" },
     Benchmark { name: "rawappend", run: rawappend::run, baseline: None,
-        about: "baseline: compress, append and fdatasync the same payloads, in batches as large as in the last fill" },
+        about: "baseline: compress, append and fdatasync the same payloads, in batches as large as \
+                in the last fill" },
     Benchmark { name: "readseq", run: readseq::run, baseline: Some("rawiterate"),
         about: "scan all records in order" },
     Benchmark { name: "rawiterate", run: rawiterate::run, baseline: None,
@@ -65,59 +70,77 @@ const BENCHMARKS: &[Benchmark] = &[
     Benchmark { name: "readwhilewriting", run: readwhilewriting::run, baseline: None,
         about: "scan all records again and again while --threads writers write" },
     Benchmark { name: "tail", run: tail::run, baseline: None,
-        about: "follow the watermark while --threads writers write; latency is from a commit's submission until it is read" },
+        about: "follow the watermark while --threads writers write; latency is from a commit's \
+                submission until it is read" },
     Benchmark { name: "gc", run: gc::run, baseline: None,
-        about: "fill the store, then delete the older half while --threads writers write; shows disk space and latency" },
+        about: "fill the store, then delete the older half while --threads writers write; shows \
+                disk space and latency" },
     Benchmark { name: "reopen", run: reopen::run, baseline: None,
         about: "open a store after a crash" },
     Benchmark { name: "index", run: index::run, baseline: None,
-        about: "write --num transactions of 10 rows into 1000 tables, in turns with and without the indexer; then find single rows" },
+        about: "write --num transactions of 10 rows into 1000 tables, in turns with and without \
+                the indexer; then find single rows" },
     Benchmark { name: "grpcwrite", run: grpcwrite::run, baseline: None,
         about: "--threads writers send prewrites and commits to a pump, ours or the original" },
     Benchmark { name: "grpcbare", run: grpcbare::run, baseline: None,
         about: "baseline: the same calls to a server that answers at once and stores nothing" },
     Benchmark { name: "grpcpull", run: grpcpull::run, baseline: None,
-        about: "read by PullBinlogs what grpcwrite wrote, or the first --num transactions of the pump" },
+        about: "read by PullBinlogs what grpcwrite wrote, or the first --num transactions of the \
+                pump" },
     Benchmark { name: "grpcscan", run: grpcscan::run, baseline: None,
         about: "like grpcpull, but by Store.Scan, which only our pumps have" },
     Benchmark { name: "capture", run: capture::run, baseline: None,
-        about: "a pump captures --num transactions of 10 updates from a local change feed; so does a client that only receives them" },
+        about: "a pump captures --num transactions of 10 updates from a local change feed; so does \
+                a client that only receives them" },
     Benchmark { name: "capture-large", run: capture::large, baseline: None,
-        about: "a pump captures one transaction with ten times --num rows of --value-size bytes; shows its memory" },
+        about: "a pump captures one transaction with ten times --num rows of --value-size bytes; \
+                shows its memory" },
     Benchmark { name: "capture-cost", run: capture_cost::run, baseline: None,
-        about: "the CPU that the real TiKV in $BINLOG_CLUSTER needs for --num transactions of 10 updates, with and without a capture" },
+        about: "the CPU that the real TiKV in $BINLOG_CLUSTER needs for --num transactions of 10 \
+                updates, with and without a capture" },
     Benchmark { name: "decode", run: decode::run, baseline: None,
         about: "decode the rows of --num transactions of 30 rows, on one thread, in memory" },
     Benchmark { name: "decode-parallel", run: decode::in_parallel, baseline: Some("decode"),
         about: "like decode, on several cores, as a reader does when it is behind" },
     Benchmark { name: "drain-mysql", run: drain::mysql, baseline: None,
-        about: "a drainer replicates --num rows, or --fixture, into a private MariaDB; then a raw loader inserts the same rows" },
+        about: "a drainer replicates --num rows, or --fixture, into a private MariaDB; then a raw \
+                loader inserts the same rows" },
     Benchmark { name: "drain-sqlite", run: drain::sqlite, baseline: None,
         about: "like drain-mysql, into an SQLite file" },
     Benchmark { name: "drain-file", run: drain::file, baseline: None,
-        about: "like drain-mysql, into binlog files; the raw loader writes and syncs as many bytes" },
+        about: "like drain-mysql, into binlog files; the raw loader writes and syncs as many \
+                bytes" },
     Benchmark { name: "drain-kafka", run: drain::kafka, baseline: None,
-        about: "like drain-mysql, to a private Kafka; the raw loader is a bare producer of the same messages" },
+        about: "like drain-mysql, to a private Kafka; the raw loader is a bare producer of the \
+                same messages" },
     Benchmark { name: "restore-mysql", run: drain::restore, baseline: None,
         about: "like drain-mysql, but reparo restores the rows" },
     Benchmark { name: "restore-net", run: drain::restore_net, baseline: None,
-        about: "reparo restores --num updates of a hundredth as many rows, by net changes and by -replay; compares the results" },
+        about: "reparo restores --num updates of a hundredth as many rows, by net changes and by \
+                -replay; compares the results" },
     Benchmark { name: "restore-net-inserts", run: drain::restore_net_inserts, baseline: None,
         about: "like restore-net, but the range inserts --num rows" },
     Benchmark { name: "undo", run: drain::undo, baseline: None,
-        about: "reparo takes back an UPDATE of --num rows by column, beside a writer; then a raw loader writes the same rows" },
+        about: "reparo takes back an UPDATE of --num rows by column, beside a writer; then a raw \
+                loader writes the same rows" },
     Benchmark { name: "mysql-binlog", run: drain::mysql_binlog, baseline: None,
-        about: "a drainer writes --num rows as MySQL's binlog and as our files; then it and a MySQL serve them to mysqlbinlog" },
+        about: "a drainer writes --num rows as MySQL's binlog and as our files; then it and a \
+                MySQL serve them to mysqlbinlog" },
     Benchmark { name: "keyless", run: growth::keyless, baseline: None,
-        about: "one batch updates a tenth of a keyless table in MariaDB and SQLite; with a tenth of --num rows, then with all" },
+        about: "one batch updates a tenth of a keyless table in MariaDB and SQLite; with a tenth \
+                of --num rows, then with all" },
     Benchmark { name: "tables", run: growth::tables, baseline: None,
-        about: "pumps, a drainer and reparo look work in a cluster with a tenth of --num tables, then with all" },
+        about: "pumps, a drainer and reparo look work in a cluster with a tenth of --num tables, \
+                then with all" },
     Benchmark { name: "regions", run: growth::regions, baseline: None,
-        about: "a pump captures from a tenth of --num idle regions, then from all, each for --duration or 10 s" },
+        about: "a pump captures from a tenth of --num idle regions, then from all, each for \
+                --duration or 10 s" },
     Benchmark { name: "copy", run: upkeep::copy, baseline: None,
-        about: "a drainer copies --num rows from the real cluster in $BINLOG_CLUSTER; then Dumpling and a parallel load do" },
+        about: "a drainer copies --num rows from the real cluster in $BINLOG_CLUSTER; then \
+                Dumpling and a parallel load do" },
     Benchmark { name: "compare", run: upkeep::compare, baseline: None,
-        about: "a drainer compares --num rows of that cluster with their replica; then a plain SELECT reads both" },
+        about: "a drainer compares --num rows of that cluster with their replica; then a plain \
+                SELECT reads both" },
 ];
 
 /// The benchmarks with these names, in this order.
@@ -146,7 +169,10 @@ mod tests {
     #[test]
     fn select_keeps_the_order_and_refuses_unknown_names() {
         let selected = select(&["gc".to_owned(), "fillsync".to_owned()]).unwrap();
-        assert_eq!(selected.iter().map(|benchmark| benchmark.name).collect::<Vec<_>>(), ["gc", "fillsync"]);
+        assert_eq!(
+            selected.iter().map(|benchmark| benchmark.name).collect::<Vec<_>>(),
+            ["gc", "fillsync"]
+        );
         assert!(select(&["nonsense".to_owned()]).unwrap_err().to_string().contains("nonsense"));
     }
 

@@ -1,5 +1,6 @@
-//! The baseline of the fill benchmarks: as many writers append the same payloads to one file. Batches have the size that they
-//! had in the last fill benchmark, and are compressed and synced as in the store.
+//! The baseline of the fill benchmarks: as many writers append the same payloads to one file.
+//! Batches have the size that they had in the last fill benchmark, and are compressed and synced as
+//! in the store.
 
 use std::fs::{File, OpenOptions};
 use std::io::Write as _;
@@ -127,8 +128,8 @@ impl Group {
         self.arrived.notify_one();
     }
 
-    /// Waits for the next batch: `size` writes, or one of each running writer if they are fewer. Empty after the last writer
-    /// has ended.
+    /// Waits for the next batch: `size` writes, or one of each running writer if they are fewer.
+    /// Empty after the last writer has ended.
     fn take(&self, size: usize) -> Vec<(Vec<u8>, Arc<Ticket>)> {
         let mut state = self.state.lock();
         loop {

@@ -20,7 +20,8 @@ const SHORT: u64 = 400;
 pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     let store = store::open(&session.store_dir()?)?;
     let batch = store.scan(store::readable(&store))?.next_batch(1)?;
-    let low = batch.first().context("the store is empty: put a fill benchmark first")?.commit_ts.raw();
+    let low =
+        batch.first().context("the store is empty: put a fill benchmark first")?.commit_ts.raw();
     let high = store.watermark().raw();
     let mut random = SmallRng::seed_from_u64(session.options.seed);
     let mut records = 0;

@@ -1,4 +1,5 @@
-//! Opens a store after a crash: a copy of the directory of a running store, whose write-ahead log is not flushed.
+//! Opens a store after a crash: a copy of the directory of a running store, whose write-ahead log
+//! is not flushed.
 
 use std::fs;
 use std::path::Path;
@@ -32,14 +33,18 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     let recovered = store.watermark();
     store.close()?;
     fs::remove_dir_all(&copy)?;
-    ensure!(recovered >= oracle.last(), "the store recovered only up to {recovered}, not {}", oracle.last());
+    ensure!(
+        recovered >= oracle.last(),
+        "the store recovered only up to {recovered}, not {}",
+        oracle.last()
+    );
     Ok(Report::new("reopen", 1, 0, &usage)
         .with("WAL MB", log_bytes as f64 / 1e6)
         .with("payload MB", written.bytes as f64 / 1e6))
 }
 
-/// Copies the directory of a running store: links finished files, and copies the others. Fails if the store deletes a file
-/// meanwhile.
+/// Copies the directory of a running store: links finished files, and copies the others. Fails if
+/// the store deletes a file meanwhile.
 fn copy_store(from: &Path, to: &Path) -> std::io::Result<()> {
     for old in fs::read_dir(to)? {
         fs::remove_file(old?.path())?;

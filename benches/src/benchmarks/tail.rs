@@ -38,8 +38,12 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
         }));
         let reader = scope.spawn(|| {
             let woken = woken;
-            let mut follower =
-                Follower { store: &store, at: before_writes, submitted: &submitted, lags: lags.recorder() };
+            let mut follower = Follower {
+                store: &store,
+                at: before_writes,
+                submitted: &submitted,
+                lags: lags.recorder(),
+            };
             loop {
                 let ended = woken.recv_timeout(Duration::from_secs(60));
                 while woken.try_recv().is_ok() {}
@@ -47,7 +51,9 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
                 match ended {
                     Ok(()) => {}
                     Err(RecvTimeoutError::Disconnected) => return Ok(follower.at),
-                    Err(RecvTimeoutError::Timeout) => anyhow::bail!("the watermark has not moved for 60 s"),
+                    Err(RecvTimeoutError::Timeout) => {
+                        anyhow::bail!("the watermark has not moved for 60 s")
+                    }
                 }
             }
         });
@@ -90,7 +96,8 @@ struct Follower<'a> {
 
 impl Follower<'_> {
     fn read(&mut self) -> anyhow::Result<()> {
-        let mut scan = self.store.scan(Range { after: self.at, through: self.store.watermark() })?;
+        let mut scan =
+            self.store.scan(Range { after: self.at, through: self.store.watermark() })?;
         loop {
             let batch = scan.next_batch(1 << 20)?;
             if batch.is_empty() {

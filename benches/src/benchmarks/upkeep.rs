@@ -33,8 +33,9 @@ struct Site {
 
 impl Site {
     fn start(rows: u64) -> anyhow::Result<Self> {
-        let programs = TidbPrograms::given()?
-            .context("set BINLOG_CLUSTER to a directory with pd-server, tikv-server and tidb-server")?;
+        let programs = TidbPrograms::given()?.context(
+            "set BINLOG_CLUSTER to a directory with pd-server, tikv-server and tidb-server",
+        )?;
         let own = std::env::current_exe()?;
         let folder = tempfile::tempdir()?;
         let mut source = TidbCluster::without_tidb(&programs, programs.has_binlogs())?;
@@ -49,13 +50,16 @@ impl Site {
         source.start(TidbPart::Tidb)?;
         let client = source.client();
         client.sql(
-            "SET GLOBAL tidb_enable_auto_analyze = 0; CREATE DATABASE sb; CREATE TABLE sb.other (id INT PRIMARY KEY, n INT);
-             INSERT INTO sb.other VALUES (1, 0); CREATE TABLE sb.t (id BIGINT PRIMARY KEY, k INT, c CHAR(128), pad CHAR(40), at DATETIME)",
+            "SET GLOBAL tidb_enable_auto_analyze = 0; CREATE DATABASE sb; CREATE TABLE sb.other \
+             (id INT PRIMARY KEY, n INT);
+             INSERT INTO sb.other VALUES (1, 0); CREATE TABLE sb.t (id BIGINT PRIMARY KEY, k INT, \
+             c CHAR(128), pad CHAR(40), at DATETIME)",
         )?;
         for first in (0..rows).step_by(INSERT_ROWS as usize) {
             client.sql(&format!(
                 "SET cte_max_recursion_depth = {INSERT_ROWS}; INSERT INTO sb.t
-                 WITH RECURSIVE n (i) AS (SELECT {first} UNION ALL SELECT i + 1 FROM n WHERE i + 1 < {})
+                 WITH RECURSIVE n (i) AS (SELECT {first} UNION ALL SELECT i + 1 FROM n WHERE i + 1 \
+                 < {})
                  SELECT i, CRC32(i) % 100000, SHA2(i, 512), SHA1(i), FROM_UNIXTIME(i) FROM n",
                 rows.min(first + INSERT_ROWS)
             ))?;
@@ -73,8 +77,12 @@ impl Site {
         Ok(Site { replica, destination, source, _pump: pump, programs, folder, runtime })
     }
 
-    /// Runs `work` beside a writer of another table. Returns the longest time that one of its changes took to arrive.
-    fn lag_beside(&self, work: impl FnOnce() -> anyhow::Result<String> + Send) -> anyhow::Result<f64> {
+    /// Runs `work` beside a writer of another table. Returns the longest time that one of its
+    /// changes took to arrive.
+    fn lag_beside(
+        &self,
+        work: impl FnOnce() -> anyhow::Result<String> + Send,
+    ) -> anyhow::Result<f64> {
         std::thread::scope(|threads| {
             let work = threads.spawn(work);
             let lag = self.runtime.block_on(async {
@@ -88,7 +96,8 @@ impl Site {
                     commits.push(Instant::now());
                     tokio::time::sleep(Duration::from_millis(20)).await;
                     let arrived =
-                        usize::try_from(read().fetch_one(&mut destination).await? - first).unwrap_or(0);
+                        usize::try_from(read().fetch_one(&mut destination).await? - first)
+                            .unwrap_or(0);
                     lag = lag.max(commits.get(arrived).map(Instant::elapsed).unwrap_or_default());
                 }
                 anyhow::Ok(lag.as_secs_f64() * 1000.0)
@@ -110,15 +119,20 @@ pub(super) fn copy(session: &mut Session) -> anyhow::Result<Report> {
     site.replica.ctl("compare", 0)?;
 
     let other = Mariadb::start()?;
-    let flags =
-        format!("-h127.0.0.1 -P{} -uroot -Tsb.t -r200000 -F8MiB --status-addr=", site.source.client().port());
+    let flags = format!(
+        "-h127.0.0.1 -P{} -uroot -Tsb.t -r200000 -F8MiB --status-addr=",
+        site.source.client().port()
+    );
     let flags = flags.split(' ').map(str::to_owned).chain([format!("-o{}", dump.display())]);
     let begun = Instant::now();
     TidbCluster::run_tool(&dumpling, &flags.collect::<Vec<_>>())?;
     let dump_time = begun.elapsed();
     site.runtime.block_on(load(*other, &dump))?;
     let baseline = begun.elapsed();
-    ensure!(other.sql("SELECT COUNT(*) FROM sb.t")?.trim() == rows.to_string(), "the load lacks rows");
+    ensure!(
+        other.sql("SELECT COUNT(*) FROM sb.t")?.trim() == rows.to_string(),
+        "the load lacks rows"
+    );
     drop(other);
 
     let alone = site.lag_beside(|| site.destination.sql("DO SLEEP(5)"))?;
@@ -185,10 +199,15 @@ pub(super) fn compare(session: &mut Session) -> anyhow::Result<Report> {
         Ok(String::new())
     })?;
     let id = rows / 2;
-    site.destination.sql(&format!("USE sb; DELETE FROM t WHERE id = 0; UPDATE t SET k = k + 1 WHERE id = {id}; INSERT INTO t (id) VALUES ({rows})"))?;
+    site.destination.sql(&format!(
+        "USE sb; DELETE FROM t WHERE id = 0; UPDATE t SET k = k + 1 WHERE id = {id}; INSERT INTO t \
+         (id) VALUES ({rows})"
+    ))?;
     let found = site.replica.ctl("compare -table sb.t", 3)?;
     ensure!(
-        found.ends_with(&format!("{rows}\n  missing: id = 0\n  changed: id = {id}\n  extra: id = {rows}\n")),
+        found.ends_with(&format!(
+            "{rows}\n  missing: id = 0\n  changed: id = {id}\n  extra: id = {rows}\n"
+        )),
         "{found}"
     );
     let usage = usage.context("no comparison has run")?;

@@ -5,7 +5,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, ensure};
 use binlog_formats::messages::message::Binlog;
 use binlog_kafka::rdkafka::consumer::{BaseConsumer, Consumer as _};
-use binlog_kafka::rdkafka::producer::{BaseRecord, DefaultProducerContext, Producer as _, ThreadedProducer};
+use binlog_kafka::rdkafka::producer::{
+    BaseRecord, DefaultProducerContext, Producer as _, ThreadedProducer,
+};
 use binlog_kafka::rdkafka::{Message as _, Offset, TopicPartitionList};
 use binlog_kafka::{ClientSettings, Context};
 use binlog_testkit::KafkaBroker;
@@ -17,10 +19,14 @@ pub(super) const TOPIC: &str = "drainer";
 const COPY: &str = "bare";
 const LIMIT: Duration = Duration::from_secs(300);
 
-/// Sends the drainer's messages after `after` to another topic. Returns how long that took, and their bytes.
+/// Sends the drainer's messages after `after` to another topic. Returns how long that took, and
+/// their bytes.
 pub(super) fn copy(broker: &KafkaBroker, after: CommitTs) -> anyhow::Result<(Duration, u64)> {
-    let settings =
-        ClientSettings { addrs: broker.address(), client_id: COPY.to_owned(), ..Default::default() };
+    let settings = ClientSettings {
+        addrs: broker.address(),
+        client_id: COPY.to_owned(),
+        ..Default::default()
+    };
     let messages = read(&settings, after)?;
     let properties = [
         ("enable.idempotence", "true"),
@@ -28,7 +34,8 @@ pub(super) fn copy(broker: &KafkaBroker, after: CommitTs) -> anyhow::Result<(Dur
         ("queue.buffering.max.messages", "2147483647"),
         ("queue.buffering.max.kbytes", "2147483647"),
     ];
-    let producer: ThreadedProducer<_> = settings.create(&properties, &[], DefaultProducerContext)?;
+    let producer: ThreadedProducer<_> =
+        settings.create(&properties, &[], DefaultProducerContext)?;
     let send = |messages: &[Vec<u8>]| {
         for message in messages {
             let record = BaseRecord::<(), _>::to(COPY).partition(0).payload(message);
@@ -53,7 +60,8 @@ pub(super) fn copy(broker: &KafkaBroker, after: CommitTs) -> anyhow::Result<(Dur
 }
 
 fn read(settings: &ClientSettings, after: CommitTs) -> anyhow::Result<Vec<Vec<u8>>> {
-    let properties = [("group.id", COPY), ("enable.auto.commit", "false"), ("fetch.queue.backoff.ms", "10")];
+    let properties =
+        [("group.id", COPY), ("enable.auto.commit", "false"), ("fetch.queue.backoff.ms", "10")];
     let consumer: BaseConsumer<_> = settings.create(&properties, &[], Context::default())?;
     let (_, count) = consumer.fetch_watermarks(TOPIC, 0, LIMIT)?;
     let mut partitions = TopicPartitionList::new();

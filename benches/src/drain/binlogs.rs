@@ -52,8 +52,8 @@ pub(super) struct Size {
     pub(super) bulk_bytes: u64,
 }
 
-/// How far the timestamps of the binlogs lie ahead of the clock. An idle pump moves its watermark to the present, and would
-/// refuse commits below it.
+/// How far the timestamps of the binlogs lie ahead of the clock. An idle pump moves its watermark
+/// to the present, and would refuse commits below it.
 const AHEAD_MS: u64 = 3_600_000;
 
 fn first_ts() -> u64 {
@@ -85,7 +85,8 @@ impl Work {
         }
     }
 
-    /// `options.num` updates of a hundredth as many rows. The second phase inserts the rows, and the third updates them.
+    /// `options.num` updates of a hundredth as many rows. The second phase inserts the rows, and
+    /// the third updates them.
     pub(crate) fn updates(options: &Options) -> anyhow::Result<Self> {
         Generator::new(options.seed)?.make_updates(options.num.div_ceil(100), options.num)
     }
@@ -95,23 +96,29 @@ impl Work {
         Self::generate(options.seed, 0, options.num)
     }
 
-    /// The second phase inserts `options.num` rows into `sb.products`, and the third sets all their prices to 0.
+    /// The second phase inserts `options.num` rows into `sb.products`, and the third sets all their
+    /// prices to 0.
     pub(crate) fn wrong_prices(options: &Options) -> anyhow::Result<Self> {
         Generator::new(options.seed)?.make_wrong_prices(options.num)
     }
 
     /// The capture in `dir`. All timestamps are moved by the same amount, to [`AHEAD_MS`] from now.
     fn from_capture(dir: &Path) -> anyhow::Result<Self> {
-        let name = dir.canonicalize().with_context(|| dir.display().to_string())?.display().to_string();
+        let name =
+            dir.canonicalize().with_context(|| dir.display().to_string())?.display().to_string();
         let mut work = Work::empty();
         let (start, end) = job_history_range();
-        for (_, json) in fixtures::meta(&name)?.into_iter().filter(|(key, _)| (&start..&end).contains(&key)) {
+        for (_, json) in
+            fixtures::meta(&name)?.into_iter().filter(|(key, _)| (&start..&end).contains(&key))
+        {
             work.objects.extend(objects_of_job(&json)?);
         }
-        work.version = SchemaVersion(work.objects.iter().map(|o| o.schema_version).max().unwrap_or(0));
+        work.version =
+            SchemaVersion(work.objects.iter().map(|o| o.schema_version).max().unwrap_or(0));
         let marks = fixtures::points(&name)?;
-        let mark =
-            |name: &str| marks.get(name).map(|m| m.tso.raw()).with_context(|| format!("no mark {name}"));
+        let mark = |name: &str| {
+            marks.get(name).map(|m| m.tso.raw()).with_context(|| format!("no mark {name}"))
+        };
         let created = mark("created")?;
         let small = mark("small")?;
         let last = mark("end")?;
@@ -283,7 +290,9 @@ impl Generator {
 
     fn text(&mut self, length: usize) -> Value {
         let digits: String = (0..length)
-            .map(|i| if i % 12 == 11 { '-' } else { char::from(self.rng.random_range(b'0'..=b'9')) })
+            .map(
+                |i| if i % 12 == 11 { '-' } else { char::from(self.rng.random_range(b'0'..=b'9')) },
+            )
             .collect();
         Value::Text(digits.into())
     }
@@ -357,7 +366,8 @@ impl Generator {
 
     fn make_wrong_prices(mut self, rows: u64) -> anyhow::Result<Work> {
         self.id += 1;
-        let table = TableBuilder::new(TableId(self.id), "products", SchemaVersion(self.work.version.0 + 1));
+        let table =
+            TableBuilder::new(TableId(self.id), "products", SchemaVersion(self.work.version.0 + 1));
         let table = ["id", "price", "stock", "maker", "weight", "shelf"]
             .iter()
             .fold(table, |table, name| table.column(*name, ColumnType::bigint()));

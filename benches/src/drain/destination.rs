@@ -55,7 +55,8 @@ impl Destination {
         }
     }
 
-    /// Syncs the binlog files. The drainer does so only for its next checkpoint, and the wait for that is not work.
+    /// Syncs the binlog files. The drainer does so only for its next checkpoint, and the wait for
+    /// that is not work.
     pub(super) fn sync_files(&self) -> anyhow::Result<()> {
         self.files()?.iter().try_for_each(|file| Ok(file.sync_data()?))
     }
@@ -65,7 +66,8 @@ impl Destination {
         self.files()?.iter().map(|file| Ok(file.metadata()?.len())).sum()
     }
 
-    /// Opens the files of the directory. The drainer may rename a temporary file after it was listed.
+    /// Opens the files of the directory. The drainer may rename a temporary file after it was
+    /// listed.
     fn files(&self) -> io::Result<Vec<File>> {
         let Destination::BinlogFiles(dir) = self else { return Ok(Vec::new()) };
         std::fs::read_dir(dir)?

@@ -1,5 +1,5 @@
-//! Measures the way of binlogs from a pump into a database, by the drainer or by reparo. Then a raw loader inserts the same
-//! rows into the same database, by ready-made multi-row INSERTs.
+//! Measures the way of binlogs from a pump into a database, by the drainer or by reparo. Then a raw
+//! loader inserts the same rows into the same database, by ready-made multi-row INSERTs.
 //!
 //! The binlogs come in three phases, as from a sysbench run:
 //!
@@ -57,7 +57,9 @@ impl Outcome {
             .with("small transactions/s", self.small_transactions_per_second)
             .with("small rows/s", self.small_rows_per_second)
             .with("server cpu s", self.bulk.server_cpu)
-            .with_note("an op is a row of the bulk phase; cpu of the pump and of the drainer or reparo")
+            .with_note(
+                "an op is a row of the bulk phase; cpu of the pump and of the drainer or reparo",
+            )
     }
 }
 
@@ -110,7 +112,11 @@ impl PhaseMeter {
 }
 
 /// Lets a drainer replicate the binlogs while the pump receives them.
-pub(crate) fn replicate(work: Work, batch: usize, destination: &Destination) -> anyhow::Result<Outcome> {
+pub(crate) fn replicate(
+    work: Work,
+    batch: usize,
+    destination: &Destination,
+) -> anyhow::Result<Outcome> {
     measure(work, batch, destination, async |site, ends, phases| {
         let drainer = binlog_drainer::Drainer::start(site.drainer(destination, batch)).await?;
         let mut usages = [PhaseUsage::default(); 3];
@@ -119,19 +125,31 @@ pub(crate) fn replicate(work: Work, batch: usize, destination: &Destination) -> 
             site.write_phase(phase).await?;
             let meter = PhaseMeter::start(destination.server_pid()?)?;
             while drainer.applied_through() < end {
-                anyhow::ensure!(meter.begun.elapsed() < PHASE_LIMIT, "stuck: {}", drainer.waits_for());
+                anyhow::ensure!(
+                    meter.begun.elapsed() < PHASE_LIMIT,
+                    "stuck: {}",
+                    drainer.waits_for()
+                );
                 tokio::time::sleep(Duration::from_millis(2)).await;
             }
             destination.sync_files()?;
-            *usage = PhaseUsage { file_bytes: destination.file_bytes()? - bytes_before, ..meter.usage()? };
+            *usage = PhaseUsage {
+                file_bytes: destination.file_bytes()? - bytes_before,
+                ..meter.usage()?
+            };
         }
         drainer.run_until(std::future::ready(())).await?;
         Ok(usages)
     })
 }
 
-/// Lets reparo restore the binlogs after the pump has received all of them, with one run for each phase.
-pub(crate) fn restore(work: Work, batch: usize, destination: &Destination) -> anyhow::Result<Outcome> {
+/// Lets reparo restore the binlogs after the pump has received all of them, with one run for each
+/// phase.
+pub(crate) fn restore(
+    work: Work,
+    batch: usize,
+    destination: &Destination,
+) -> anyhow::Result<Outcome> {
     measure(work, batch, destination, async |site, ends, phases| {
         for phase in phases {
             site.write_phase(phase).await?;
@@ -160,12 +178,15 @@ fn measure(
     runtime.block_on(async {
         let site = Site::start().await?;
         let size = work.size();
-        let (ends, phases) = site.split_phases(work).await.context("send the schema to the pump")?;
+        let (ends, phases) =
+            site.split_phases(work).await.context("send the schema to the pump")?;
         let [_, small_end, _] = ends.each();
         let [_, small, bulk] = apply(&site, ends, phases).await?;
         let mut bulk_bytes = if bulk.file_bytes > 0 { bulk.file_bytes } else { size.bulk_bytes };
         let raw_rows_per_second = match destination {
-            Destination::Server(server) => raw::mysql(server, batch, destination::CONNECTIONS).await?,
+            Destination::Server(server) => {
+                raw::mysql(server, batch, destination::CONNECTIONS).await?
+            }
             Destination::File(path) => raw::sqlite(path, batch).await?,
             Destination::BinlogFiles(dir) => {
                 size.bulk_rows as f64 / raw::file(dir, bulk.file_bytes)?.as_secs_f64()

@@ -1,4 +1,5 @@
-//! Measures how fast the drainer writes MySQL's binlog, and how fast and how soon `mysqlbinlog` gets it.
+//! Measures how fast the drainer writes MySQL's binlog, and how fast and how soon `mysqlbinlog`
+//! gets it.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -41,7 +42,11 @@ async fn wait(is_done: impl Fn() -> bool) -> anyhow::Result<()> {
 }
 
 /// Measures a drainer that finds all binlogs in the pump, until its files are durable.
-async fn write(work: Work, dir: &Path, port: Option<u16>) -> anyhow::Result<(Usage, Drainer, Site)> {
+async fn write(
+    work: Work,
+    dir: &Path,
+    port: Option<u16>,
+) -> anyhow::Result<(Usage, Drainer, Site)> {
     let site = Site::start().await?;
     let (ends, phases) = site.split_phases(work).await?;
     for phase in phases {
@@ -99,7 +104,8 @@ fn speed_of_mysql(original: &Path, dir: &Path) -> anyhow::Result<f64> {
     serving_speed(mysql.port(), original, &dir.join("copy"))
 }
 
-/// The p99 in microseconds, from before a transaction goes to the pump until a client has written it.
+/// The p99 in microseconds, from before a transaction goes to the pump until a client has written
+/// it.
 async fn latency(work: Work, dir: &Path) -> anyhow::Result<u64> {
     let site = Site::start().await?;
     let port = free_port();
@@ -134,8 +140,8 @@ pub(crate) fn write_and_serve(options: &Options, dir: &Path) -> anyhow::Result<R
         let (usage, drainer, site) = write(work()?, &files, Some(port)).await?;
         let meter = Meter::start(None)?;
         let alone = meter.usage()?.peak;
-        let followers =
-            (0..FOLLOWERS).map(|number| Ok(fetch(port, &dir.join(format!("followers/{number}")))?.spawn()?));
+        let followers = (0..FOLLOWERS)
+            .map(|number| Ok(fetch(port, &dir.join(format!("followers/{number}")))?.spawn()?));
         for mut follower in followers.collect::<anyhow::Result<Vec<_>>>()? {
             ensure!(follower.wait()?.success(), "a follower has failed");
         }
@@ -144,7 +150,10 @@ pub(crate) fn write_and_serve(options: &Options, dir: &Path) -> anyhow::Result<R
         let speed = serving_speed(port, &files, &dir.join("copy"))?;
         drop((drainer, site));
         Ok(Report::new("mysql-binlog", rows.bulk_rows + rows.small_rows, size(&files), &usage)
-            .with("writing/our binlog files", own.elapsed.as_secs_f64() / usage.elapsed.as_secs_f64())
+            .with(
+                "writing/our binlog files",
+                own.elapsed.as_secs_f64() / usage.elapsed.as_secs_f64(),
+            )
             .with("serving MB/s", speed)
             .with("serving/MySQL", speed / speed_of_mysql(&files, &dir.join("mysql"))?)
             .with("MB for ten followers", added as f64 / 1e6)

@@ -1,4 +1,5 @@
-//! Measures the program reparo: it restores a range by net changes, which write each row once, and then change by change (`-replay`).
+//! Measures the program reparo: it restores a range by net changes, which write each row once, and
+//! then change by change (`-replay`).
 
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -15,19 +16,22 @@ use crate::report::Report;
 
 const POLL: Duration = Duration::from_millis(20);
 
-/// Restores the bulk phase by both methods, each time on top of the rows of the phases before it. As for a user, reparo first checks that the
-/// destination has no live data.
+/// Restores the bulk phase by both methods, each time on top of the rows of the phases before it.
+/// As for a user, reparo first checks that the destination has no live data.
 pub(crate) fn compare_with_replay(
     name: &'static str,
     work: Work,
     destination: &Destination,
 ) -> anyhow::Result<Report> {
-    let Destination::Server(server) = destination else { anyhow::bail!("this benchmark needs a server") };
+    let Destination::Server(server) = destination else {
+        anyhow::bail!("this benchmark needs a server")
+    };
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     runtime.block_on(async {
         let site = Site::start().await?;
         let size = work.size();
-        let (ends, phases) = site.split_phases(work).await.context("send the schema to the pump")?;
+        let (ends, phases) =
+            site.split_phases(work).await.context("send the schema to the pump")?;
         for phase in phases {
             site.write_phase(phase).await?;
         }

@@ -1,4 +1,5 @@
-//! The raw loader: sends ready-made multi-row INSERTs, as fast as the database accepts them. Or writes a plain file.
+//! The raw loader: sends ready-made multi-row INSERTs, as fast as the database accepts them. Or
+//! writes a plain file.
 
 use std::collections::VecDeque;
 use std::io::Write as _;
@@ -24,14 +25,21 @@ pub(super) fn file(dir: &Path, bytes: u64) -> anyhow::Result<Duration> {
     Ok(begun.elapsed())
 }
 
-/// Copies the rows of `sb.bulk` into a new table with the same definition. Returns the rows per second.
-pub(super) async fn mysql(server: &SqlServer, batch: usize, connections: usize) -> anyhow::Result<f64> {
+/// Copies the rows of `sb.bulk` into a new table with the same definition. Returns the rows per
+/// second.
+pub(super) async fn mysql(
+    server: &SqlServer,
+    batch: usize,
+    connections: usize,
+) -> anyhow::Result<f64> {
     let connect = || {
-        let options = MySqlConnectOptions::new().host("127.0.0.1").port(server.port()).username("root");
+        let options =
+            MySqlConnectOptions::new().host("127.0.0.1").port(server.port()).username("root");
         options.charset("utf8mb4").ssl_mode(MySqlSslMode::Preferred).disable_statement_logging()
     };
     let mut first = connect().connect().await?;
-    let columns = "SELECT COLUMN_NAME FROM information_schema.columns WHERE table_schema = 'sb' AND table_name = 'bulk' ORDER BY ordinal_position";
+    let columns = "SELECT COLUMN_NAME FROM information_schema.columns WHERE table_schema = 'sb' \
+                   AND table_name = 'bulk' ORDER BY ordinal_position";
     let names: Vec<String> = sqlx::query_scalar(columns).fetch_all(&mut first).await?;
     let list: Vec<String> = names.iter().map(|name| format!("CAST(`{name}` AS CHAR)")).collect();
     let quoted = names.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(",");
@@ -45,7 +53,9 @@ pub(super) async fn mysql(server: &SqlServer, batch: usize, connections: usize) 
     let statements = statements(&rows, batch, &format!("INSERT INTO raw.bulk ({quoted}) VALUES "));
     let count = rows.len();
     drop(rows);
-    sqlx::raw_sql("CREATE DATABASE raw; CREATE TABLE raw.bulk LIKE sb.bulk").execute(&mut first).await?;
+    sqlx::raw_sql("CREATE DATABASE raw; CREATE TABLE raw.bulk LIKE sb.bulk")
+        .execute(&mut first)
+        .await?;
     let mut workers: Vec<MySqlConnection> = Vec::new();
     for _ in 0..connections {
         workers.push(connect().connect().await?);
@@ -73,7 +83,8 @@ pub(super) async fn mysql(server: &SqlServer, batch: usize, connections: usize) 
     Ok(speed)
 }
 
-/// Does the same in an SQLite file, over one connection, with a COMMIT every [`SQLITE_COMMIT`] rows.
+/// Does the same in an SQLite file, over one connection, with a COMMIT every [`SQLITE_COMMIT`]
+/// rows.
 pub(super) async fn sqlite(path: &Path, batch: usize) -> anyhow::Result<f64> {
     let options = SqliteConnectOptions::new()
         .filename(path)
@@ -81,9 +92,10 @@ pub(super) async fn sqlite(path: &Path, batch: usize) -> anyhow::Result<f64> {
         .synchronous(SqliteSynchronous::Full)
         .disable_statement_logging();
     let mut connection = options.connect().await?;
-    let names: Vec<String> = sqlx::query_scalar("SELECT name FROM pragma_table_info('sb.bulk') ORDER BY cid")
-        .fetch_all(&mut connection)
-        .await?;
+    let names: Vec<String> =
+        sqlx::query_scalar("SELECT name FROM pragma_table_info('sb.bulk') ORDER BY cid")
+            .fetch_all(&mut connection)
+            .await?;
     let list: Vec<String> = names.iter().map(|name| format!("CAST(\"{name}\" AS TEXT)")).collect();
     let select = format!("SELECT {} FROM \"sb.bulk\"", list.join(","));
     let mut rows = Vec::new();
@@ -93,7 +105,8 @@ pub(super) async fn sqlite(path: &Path, batch: usize) -> anyhow::Result<f64> {
         rows.push(values);
     }
     let create: Vec<String> = sqlx::query_scalar(
-        "SELECT replace(sql, 'sb.bulk', 'raw.bulk') FROM sqlite_master WHERE tbl_name = 'sb.bulk' AND sql IS NOT NULL",
+        "SELECT replace(sql, 'sb.bulk', 'raw.bulk') FROM sqlite_master WHERE tbl_name = 'sb.bulk' \
+         AND sql IS NOT NULL",
     )
     .fetch_all(&mut connection)
     .await?;

@@ -65,8 +65,11 @@ impl Site {
     /// Sends the schema to the pump, and splits the binlogs into phases.
     pub(super) async fn split_phases(&self, work: Work) -> anyhow::Result<(PhaseEnds, [Phase; 3])> {
         let cluster_id = self.cluster.cluster_id().0;
-        let request =
-            PutSchemaRequest { cluster_id, objects: work.objects, complete_version: work.version.0 };
+        let request = PutSchemaRequest {
+            cluster_id,
+            objects: work.objects,
+            complete_version: work.version.0,
+        };
         StoreClient::new(self.channel().await?).put_schema(request).await?;
         let created = work.ends.created.raw();
         let small = work.ends.small.raw();
@@ -78,7 +81,8 @@ impl Site {
             let at = binlog.commit_ts.max(binlog.start_ts) as u64;
             let number = usize::from(at > created) + usize::from(at > small);
             phase_by_start_ts.insert(binlog.start_ts, number);
-            // A phase ends with its last commit: the watermark stays there until the next phase begins.
+            // A phase ends with its last commit: the watermark stays there until the next phase
+            // begins.
             if let Some(end) = ends.get_mut(number) {
                 *end = CommitTs::new(binlog.commit_ts as u64).max(*end);
             }
@@ -87,18 +91,22 @@ impl Site {
             }
         }
         for payload in work.prewrites {
-            // Skip a prewrite whose outcome is not in the capture: the watermark could never pass it.
+            // Skip a prewrite whose outcome is not in the capture: the watermark could never pass
+            // it.
             let number = phase_by_start_ts.get(&Binlog::decode(payload.clone())?.start_ts);
             if let Some(phase) = number.and_then(|number| phases.get_mut(*number)) {
                 phase.prewrites.push(payload);
             }
         }
         let [created, small, end] = ends;
-        Ok((PhaseEnds { created, small: small.max(created), end: end.max(small).max(created) }, phases))
+        Ok((
+            PhaseEnds { created, small: small.max(created), end: end.max(small).max(created) },
+            phases,
+        ))
     }
 
-    /// Writes a phase: all prewrites, then all commits. Readers see the phase only at its end, because unresolved
-    /// prewrites hold the watermark back.
+    /// Writes a phase: all prewrites, then all commits. Readers see the phase only at its end,
+    /// because unresolved prewrites hold the watermark back.
     pub(super) async fn write_phase(&self, phase: Phase) -> anyhow::Result<()> {
         self.write(phase.prewrites).await?;
         self.write(phase.commits).await
@@ -111,7 +119,8 @@ impl Site {
         let write = |payload: Bytes| {
             let mut client = PumpClient::new(channel.clone()).max_encoding_message_size(usize::MAX);
             async move {
-                let answer = client.write_binlog(WriteBinlogReq { cluster_id, payload }).await?.into_inner();
+                let answer =
+                    client.write_binlog(WriteBinlogReq { cluster_id, payload }).await?.into_inner();
                 anyhow::ensure!(answer.errmsg.is_empty(), "{}", answer.errmsg);
                 Ok(())
             }
@@ -122,12 +131,14 @@ impl Site {
             .await
     }
 
-    /// Waits until readers see everything up to `through`. After many binlogs, this takes some time.
+    /// Waits until readers see everything up to `through`. After many binlogs, this takes some
+    /// time.
     pub(super) async fn wait_for_watermark(&self, through: CommitTs) -> anyhow::Result<()> {
         let mut pump = StoreClient::new(self.channel().await?);
         let started = Instant::now();
         loop {
-            let watermark = pump.hello(HelloRequest { cluster_id: 0 }).await?.into_inner().watermark;
+            let watermark =
+                pump.hello(HelloRequest { cluster_id: 0 }).await?.into_inner().watermark;
             if watermark >= through.raw() {
                 return Ok(());
             }
@@ -157,7 +168,9 @@ impl Site {
         batch: usize,
         (after, through): (CommitTs, CommitTs),
     ) -> anyhow::Result<RestoreSettings> {
-        let Destination::Server(server) = destination else { anyhow::bail!("this benchmark needs a server") };
+        let Destination::Server(server) = destination else {
+            anyhow::bail!("this benchmark needs a server")
+        };
         let source = Source::Pumps { running: RunningPumps::Registered, stores: Vec::new() };
         let cluster = ClusterAccess { cluster_dir: self.cluster_dir(), ..ClusterAccess::default() };
         let bounds = Bounds { after, through: Some(through), ..Bounds::default() };
@@ -168,12 +181,17 @@ impl Site {
             ..MySqlDestination::default()
         });
         let range = RangeSettings::new(source, cluster, bounds);
-        let settings = RestoreSettings::new(range, DestinationSettings::Database(Box::new(database)));
+        let settings =
+            RestoreSettings::new(range, DestinationSettings::Database(Box::new(database)));
         Ok(RestoreSettings { workers: CONNECTIONS, batch_rows: batch, ..settings })
     }
 
     /// The settings of a drainer that replicates everything into `destination`.
-    pub(super) fn drainer(&self, destination: &Destination, batch: usize) -> binlog_drainer::Config {
+    pub(super) fn drainer(
+        &self,
+        destination: &Destination,
+        batch: usize,
+    ) -> binlog_drainer::Config {
         let mut config = binlog_drainer::Config {
             addr: "127.0.0.1:0".to_owned(),
             node_id: "drainer".to_owned(),

@@ -1,5 +1,6 @@
-//! Measures the program reparo: it takes back `UPDATE products SET price = 0`, while a writer changes the stock of random
-//! rows. Then a raw loader writes the same rows beside the same writer, with one connection and transactions of the same size.
+//! Measures the program reparo: it takes back `UPDATE products SET price = 0`, while a writer
+//! changes the stock of random rows. Then a raw loader writes the same rows beside the same writer,
+//! with one connection and transactions of the same size.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -24,7 +25,9 @@ const BATCH: usize = 1000;
 const WRITER_PAUSE: Duration = Duration::from_millis(2);
 
 pub(crate) fn undo_beside_writer(work: Work, destination: &Destination) -> anyhow::Result<Report> {
-    let Destination::Server(server) = destination else { anyhow::bail!("this benchmark needs a server") };
+    let Destination::Server(server) = destination else {
+        anyhow::bail!("this benchmark needs a server")
+    };
     tokio::runtime::Builder::new_multi_thread().enable_all().build()?.block_on(async {
         let site = Site::start().await?;
         let size = work.size();
@@ -42,12 +45,18 @@ pub(crate) fn undo_beside_writer(work: Work, destination: &Destination) -> anyho
 
         server.sql(mistake)?;
         let flags = ["-by-column", "-leave-conflicts", &format!("-batch={BATCH}")];
-        let (usage, beside_undo) =
-            beside_writer(server, rows, reparo("undo", &site, server, (ends.small, ends.end), &flags))
-                .await?;
+        let (usage, beside_undo) = beside_writer(
+            server,
+            rows,
+            reparo("undo", &site, server, (ends.small, ends.end), &flags),
+        )
+        .await?;
         ensure!(prices()? == right_prices, "the undo has not brought all prices back");
         let stock = server.sql("SELECT SUM(stock) FROM sb.products")?;
-        ensure!(stock.trim() == beside_undo.updates.to_string(), "the undo has lost updates of the writer");
+        ensure!(
+            stock.trim() == beside_undo.updates.to_string(),
+            "the undo has lost updates of the writer"
+        );
 
         let wait = async {
             tokio::time::sleep(usage.elapsed).await;
@@ -64,17 +73,20 @@ pub(crate) fn undo_beside_writer(work: Work, destination: &Destination) -> anyho
             .with("writer p99 us alone", alone.p99 as f64)
             .with("writer p99/alone", beside_undo.p99 as f64 / alone.p99 as f64)
             .with("writer p99/alone beside raw loader", beside_raw.p99 as f64 / alone.p99 as f64)
-            .with_note("an op is a row; cpu and peak of reparo, which also reads the binlogs in this time"))
+            .with_note(
+                "an op is a row; cpu and peak of reparo, which also reads the binlogs in this time",
+            ))
     })
 }
 
 /// Statements that write all rows as they are now.
 fn raw_statements(server: &SqlServer) -> anyhow::Result<Vec<String>> {
     let rows = server.sql(
-        "SELECT CONCAT_WS(',', id, price, stock, maker, weight, shelf, QUOTE(code), QUOTE(title), QUOTE(color), QUOTE(note)) \
-         FROM sb.products ORDER BY id",
+        "SELECT CONCAT_WS(',', id, price, stock, maker, weight, shelf, QUOTE(code), QUOTE(title), \
+         QUOTE(color), QUOTE(note)) FROM sb.products ORDER BY id",
     )?;
-    let statement = |rows: &[&str]| format!("REPLACE INTO sb.products VALUES ({})", rows.join("),("));
+    let statement =
+        |rows: &[&str]| format!("REPLACE INTO sb.products VALUES ({})", rows.join("),("));
     Ok(rows.lines().collect::<Vec<_>>().chunks(BATCH).map(statement).collect())
 }
 
@@ -106,10 +118,13 @@ async fn beside_writer<T>(
         let mut rng = SmallRng::seed_from_u64(rows);
         let mut updates = 0;
         while !has_ended.load(Ordering::Relaxed) {
-            let sql =
-                format!("UPDATE sb.products SET stock = stock + 1 WHERE id = {}", rng.random_range(1..=rows));
+            let sql = format!(
+                "UPDATE sb.products SET stock = stock + 1 WHERE id = {}",
+                rng.random_range(1..=rows)
+            );
             let begun = Instant::now();
-            updates += sqlx::raw_sql(AssertSqlSafe(sql)).execute(&mut connection).await?.rows_affected();
+            updates +=
+                sqlx::raw_sql(AssertSqlSafe(sql)).execute(&mut connection).await?.rows_affected();
             recorder.record_since(begun);
             tokio::time::sleep(WRITER_PAUSE).await;
         }

@@ -1,5 +1,5 @@
-//! Runs `binlog-bench` with little work and checks its reports. With `--long`, also checks that the speed is still
-//! close to that of the baselines.
+//! Runs `binlog-bench` with little work and checks its reports. With `--long`, also checks that the
+//! speed is still close to that of the baselines.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -28,7 +28,10 @@ fn run(dir: &Path, arguments: &[&str]) -> Vec<Value> {
         .expect("binlog-bench starts");
     assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
     let stdout = String::from_utf8_lossy(&output.stdout);
-    stdout.lines().map(|line| serde_json::from_str(line).expect("each line is a JSON object")).collect()
+    stdout
+        .lines()
+        .map(|line| serde_json::from_str(line).expect("each line is a JSON object"))
+        .collect()
 }
 
 fn figure(report: &Value, name: &str) -> f64 {
@@ -75,7 +78,8 @@ fn grpc_benchmarks_measure_a_pump_and_a_bare_server() {
 #[test]
 fn the_benchmarks_of_growth_measure_two_sizes() {
     let dir = tempfile::tempdir().unwrap();
-    let reports = run(dir.path(), &["--benchmarks=keyless,tables,regions", "--num=200", "--duration=1"]);
+    let reports =
+        run(dir.path(), &["--benchmarks=keyless,tables,regions", "--num=200", "--duration=1"]);
     for (report, name) in reports.iter().zip(["MariaDB s", "median look s", "pump MB"]) {
         assert!(
             figure(report, name) > 0.0 && figure(report, &format!("{name} at a tenth")) > 0.0,
@@ -90,7 +94,8 @@ fn a_pump_captures_a_large_transaction_with_little_memory() {
     let dir = tempfile::tempdir().unwrap();
     let small = run(dir.path(), &["--benchmarks=capture", "--num=1000"]);
     assert!(figure(&small[0], "speed/receiver") > 0.0, "{}", small[0]);
-    let large = run(dir.path(), &["--benchmarks=capture-large", "--num=100000", "--value-size=1000"]);
+    let large =
+        run(dir.path(), &["--benchmarks=capture-large", "--num=100000", "--value-size=1000"]);
     assert!(figure(&large[0], "payload_bytes") > 1e9, "{}", large[0]);
     assert!(figure(&large[0], "peak_memory_mb") < 512.0, "{}", large[0]);
 }
@@ -107,15 +112,16 @@ fn mysql_and_the_drainer_serve_the_same_file() {
 fn restores_and_the_undo_give_the_right_rows() {
     let dir = tempfile::tempdir().unwrap();
     // The benchmarks fail if the results differ.
-    let reports = run(dir.path(), &["--benchmarks=restore-net,restore-net-inserts,undo", "--num=3000"]);
+    let reports =
+        run(dir.path(), &["--benchmarks=restore-net,restore-net-inserts,undo", "--num=3000"]);
     for report in &reports {
         assert!(figure(report, "operations") > 100.0, "{report}");
         assert!(figure(report, "peak_memory_mb") > 1.0, "{report}");
     }
 }
 
-/// The lowest speed in relation to a baseline that this test accepts: about half of what an undisturbed machine with two
-/// cores measures. `docs/benchmarks.md` has the figures.
+/// The lowest speed in relation to a baseline that this test accepts: about half of what an
+/// undisturbed machine with two cores measures. `docs/benchmarks.md` has the figures.
 const LOWEST_RATIOS: &[(&str, &str, &str, f64)] = &[
     ("fillsync,rawappend", "rawappend", "speed of fillsync/this", 0.4),
     ("readseq,rawiterate", "rawiterate", "speed of readseq/this", 0.4),
@@ -130,7 +136,8 @@ fn benchmarks_keep_close_to_their_baselines() {
     for (benchmarks, report, ratio, lowest) in LOWEST_RATIOS {
         let mut measured: Vec<f64> = (0..3)
             .map(|_| {
-                let reports = run(dir.path(), &[&format!("--benchmarks={benchmarks}"), "--num=100000"]);
+                let reports =
+                    run(dir.path(), &[&format!("--benchmarks={benchmarks}"), "--num=100000"]);
                 let report = reports.iter().find(|found| found["name"] == *report).unwrap();
                 figure(report, ratio)
             })
@@ -138,7 +145,10 @@ fn benchmarks_keep_close_to_their_baselines() {
         measured.sort_by(f64::total_cmp);
         println!("{benchmarks}: {measured:.2?}, at least {lowest} expected");
         if measured[1] < *lowest {
-            too_slow.push(format!("{benchmarks}: {ratio} is {:.2}, expected at least {lowest}", measured[1]));
+            too_slow.push(format!(
+                "{benchmarks}: {ratio} is {:.2}, expected at least {lowest}",
+                measured[1]
+            ));
         }
     }
     assert!(too_slow.is_empty(), "the median of three runs is too slow: {too_slow:#?}");

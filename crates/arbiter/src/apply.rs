@@ -66,7 +66,8 @@ impl<'a> Applier<'a> {
             unique_keys: UniqueKeys::default(),
             waiting: Default::default(),
             reported: None,
-            position: checkpoint.map_or(settings.initial_commit_ts, |checkpoint| checkpoint.commit_ts),
+            position: checkpoint
+                .map_or(settings.initial_commit_ts, |checkpoint| checkpoint.commit_ts),
             unsaved: None,
             saved_at: Instant::now(),
             has_checkpoint: checkpoint.is_some(),
@@ -76,7 +77,8 @@ impl<'a> Applier<'a> {
         }
     }
 
-    /// Runs until there are no more batches, or until `stop` and the end of a transaction. Then saves the checkpoint.
+    /// Runs until there are no more batches, or until `stop` and the end of a transaction. Then
+    /// saves the checkpoint.
     pub(crate) async fn run(
         mut self,
         mut batches: mpsc::Receiver<Batch>,
@@ -111,11 +113,16 @@ impl<'a> Applier<'a> {
         }
         self.mapper.close().await;
         self.bookmarks.close().await;
-        self.queue.sink.close().await.map_err(|source| Error::ApplyFailed { after: self.position, source })
+        self.queue
+            .sink
+            .close()
+            .await
+            .map_err(|source| Error::ApplyFailed { after: self.position, source })
     }
 
     async fn add_batch(&mut self, batch: Batch) -> Result<(), Error> {
-        // The first change needs a checkpoint, so that a restart begins at the same place whatever its settings.
+        // The first change needs a checkpoint, so that a restart begins at the same place whatever
+        // its settings.
         if !self.has_checkpoint && !batch.events.is_empty() {
             self.save_checkpoint(false).await?;
         }
@@ -124,9 +131,10 @@ impl<'a> Applier<'a> {
                 Event::Transaction(txn) => {
                     self.check_unique_keys(&txn).await?;
                     let txn = self.mapper.map_transaction(txn).await?;
-                    self.waiting
-                        .0
-                        .push(Event::Transaction(Transaction { start_ts: StartTs::new(number), ..txn }));
+                    self.waiting.0.push(Event::Transaction(Transaction {
+                        start_ts: StartTs::new(number),
+                        ..txn
+                    }));
                 }
                 Event::Ddl(ddl) => self.apply_ddl(ddl, offset).await?,
             }
@@ -143,7 +151,10 @@ impl<'a> Applier<'a> {
         self.finish_all().await?;
         // With this bookmark, a restart applies no row from before the DDL again.
         self.unsaved = None;
-        self.bookmarks.save(Bookmark { commit_ts, offset }).await.map_err(|source| self.failed(source))?;
+        self.bookmarks
+            .save(Bookmark { commit_ts, offset })
+            .await
+            .map_err(|source| self.failed(source))?;
         tracing::info!(%commit_ts, database = ddl.schema, statement = %binlog_database::shorten_sql(&ddl.query), "applying a DDL");
         let unsure = !mem::replace(&mut self.has_run_ddl, true) && self.unsure;
         Box::pin(self.mapper.apply_ddl(&mut self.queue.sink, ddl, unsure)).await?;
@@ -168,7 +179,8 @@ impl<'a> Applier<'a> {
                 // A file has only the source's keys.
                 let is_file = matches!(self.settings.destination, Destination::Sqlite(_));
                 if is_file || was_listed || policy == ExtraUniqueKeys::Relax {
-                    tracing::warn!(table, key, %commit_ts, "the source does not enforce this unique key; the destination stops enforcing it, too");
+                    tracing::warn!(table, key, %commit_ts, "the source does not enforce this \
+                        unique key; the destination stops enforcing it, too");
                     // The table may become keyless, so its earlier rows must not be applied again.
                     self.finish_all().await?;
                     self.save_checkpoint(false).await?;
@@ -200,11 +212,15 @@ impl<'a> Applier<'a> {
     fn finish(&mut self, finished: Result<Vec<Tally>, binlog_sink::Error>) -> Result<(), Error> {
         let durable = self.queue.durable();
         // A DDL may have moved the position further since the last report.
-        if let Some(end) = durable.filter(|_| mem::replace(&mut self.reported, durable) != durable) {
+        if let Some(end) = durable.filter(|_| mem::replace(&mut self.reported, durable) != durable)
+        {
             self.position = end.commit_ts;
             self.unsaved = Some(end);
         }
-        finished.map_err(|source| self.failed(source))?.iter().for_each(|tally| self.metrics.count(tally));
+        finished
+            .map_err(|source| self.failed(source))?
+            .iter()
+            .for_each(|tally| self.metrics.count(tally));
         Ok(())
     }
 

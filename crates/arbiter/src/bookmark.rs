@@ -1,7 +1,9 @@
-//! Saves how far the topic is applied, as an offset. The checkpoint has only a commit_ts, which does not tell
+//! Saves how far the topic is applied, as an offset. The checkpoint has only a commit_ts, which
+//! does not tell
 //!
 //! - whether the messages that Kafka has deleted were all applied, and
-//! - whether a message with the checkpoint's own commit_ts is applied: several transactions can share one.
+//! - whether a message with the checkpoint's own commit_ts is applied: several transactions can
+//!   share one.
 
 use binlog_database::{OwnTable, Session};
 use binlog_sink::Error;
@@ -9,7 +11,8 @@ use binlog_types::CommitTs;
 
 use crate::settings::Settings;
 
-/// A place in the topic. No message before `offset` is above `commit_ts`, and all of them are applied.
+/// A place in the topic. No message before `offset` is above `commit_ts`, and all of them are
+/// applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Bookmark {
     pub(crate) commit_ts: CommitTs,
@@ -25,7 +28,8 @@ pub(crate) struct BookmarkTable {
 }
 
 fn table(schema: &str) -> OwnTable<'_> {
-    let columns = "topic_name VARCHAR(255) PRIMARY KEY, ts BIGINT NOT NULL, next_offset BIGINT NOT NULL";
+    let columns =
+        "topic_name VARCHAR(255) PRIMARY KEY, ts BIGINT NOT NULL, next_offset BIGINT NOT NULL";
     OwnTable::new(schema, "arbiter_offset", columns).with_options("")
 }
 
@@ -38,21 +42,25 @@ impl BookmarkTable {
         table(&schema).create(&mut session).await?;
         let columns = "CAST(ts AS CHAR), CAST(next_offset AS CHAR)";
         let of_topic = format!("WHERE topic_name = {topic}");
-        let bookmark = table(&schema).select(&mut session, columns, &of_topic).await?.first().and_then(
-            |row| match &row[..] {
-                [Some(ts), Some(offset)] => Some(Bookmark {
-                    commit_ts: CommitTs::new(ts.parse().ok()?),
-                    offset: offset.parse().ok()?,
-                }),
-                _ => None,
-            },
-        );
+        let bookmark =
+            table(&schema).select(&mut session, columns, &of_topic).await?.first().and_then(
+                |row| match &row[..] {
+                    [Some(ts), Some(offset)] => Some(Bookmark {
+                        commit_ts: CommitTs::new(ts.parse().ok()?),
+                        offset: offset.parse().ok()?,
+                    }),
+                    _ => None,
+                },
+            );
         Ok((BookmarkTable { session, schema, topic }, bookmark))
     }
 
-    /// Call this before the checkpoint moves. After a crash in between, the bookmark is above the checkpoint, and is
-    /// ignored.
-    pub(crate) async fn save(&mut self, Bookmark { commit_ts, offset }: Bookmark) -> Result<(), Error> {
+    /// Call this before the checkpoint moves. After a crash in between, the bookmark is above the
+    /// checkpoint, and is ignored.
+    pub(crate) async fn save(
+        &mut self,
+        Bookmark { commit_ts, offset }: Bookmark,
+    ) -> Result<(), Error> {
         Ok(table(&self.schema)
             .replace(&mut self.session, &format!("{}, {commit_ts}, {offset}", self.topic))
             .await?)

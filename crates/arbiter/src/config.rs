@@ -1,4 +1,5 @@
-//! Declares the arbiter's settings, as the user writes them. A list has numbers in a file, and texts on the command line.
+//! Declares the arbiter's settings, as the user writes them. A list has numbers in a file, and
+//! texts on the command line.
 
 use binlog_cli::declare::{dotted_section, in_file, integer, list, listed, shared, switch, text};
 use binlog_cli::shared_flags::{LOG, LOG_LEVEL};
@@ -46,16 +47,18 @@ binlog_cli::settings! {
             kafka_addrs: String = text("HOST:PORT,…").default("127.0.0.1:9092"),
             /// Without a checkpoint, apply the transactions that committed after this TSO.
             initial_commit_ts: u64 = integer("TSO").default("0"),
-            /// The time zone of the drainer's machine, in which the messages have their TIMESTAMPs. Default:
-            /// that of this machine.
+            /// The time zone of the drainer's machine, in which the messages have their TIMESTAMPs.
+            /// Default: that of this machine.
             time_zone: String = text("ZONE"),
-            /// Set this if the cluster was created before TiDB 6.0: it compares texts by their bytes.
+            /// Set this if the cluster was created before TiDB 6.0: it compares texts by their
+            /// bytes.
             old_collations: bool = switch(),
             security: TlsConfig = listed(),
             kafka: Properties = listed(),
         }
         SKIPPING => {
-            /// Continue without messages that Kafka has deleted. Copy AFTER-THROUGH from the error message.
+            /// Continue without messages that Kafka has deleted. Copy AFTER-THROUGH from the error
+            /// message.
             accept_gap: Vec<String> = list("GAP,…"),
             /// Skip the transactions and DDLs with these commit_ts.
             skip_commit_ts: Vec<Value> = list("TSO,…"),
@@ -81,8 +84,9 @@ binlog_cli::settings! {
             worker_count: usize = integer("N").default("16"),
             /// Rows in a statement. If many rows wait, statements get longer.
             batch_size: usize = integer("N").default("64"),
-            /// What to do with a unique key that the destination has, but the source does not: stop, make it
-            /// an ordinary index (relax), or keep it, and let a row replace those that it conflicts with.
+            /// What to do with a unique key that the destination has, but the source does not:
+            /// stop, make it an ordinary index (relax), or keep it, and let a row replace those
+            /// that it conflicts with.
             extra_unique_keys: ExtraUniqueKeys = text("stop|relax|keep").default("stop"),
         }
     }

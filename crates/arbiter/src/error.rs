@@ -21,12 +21,14 @@ pub(crate) enum Error {
     #[error("cannot read the topic {topic}: {source}")]
     Topic { topic: String, source: ReadError },
     #[error(
-        "the topic has a gap: Kafka has deleted messages that may have had a commit_ts in {0}. Copy the tables from the source again, or \
-         continue without these messages: -up.accept-gap {after}-{through}", after = .0.after, through = .0.through
+        "the topic has a gap: Kafka has deleted messages that may have had a commit_ts in {0}. \
+         Copy the tables from the source again, or continue without these messages: -up.accept-gap \
+         {after}-{through}", after = .0.after, through = .0.through
     )]
     Gap(Range),
     #[error(
-        "the message at offset {offset} is no binlog: {why}. If something other than a drainer has written it, add -up.skip-offset {offset}"
+        "the message at offset {offset} is no binlog: {why}. If something other than a drainer has \
+         written it, add -up.skip-offset {offset}"
     )]
     Undecodable { offset: i64, why: String },
     #[error("cannot apply the messages after commit_ts {after}: {source}")]
@@ -34,8 +36,9 @@ pub(crate) enum Error {
     #[error("{0}. Repair the destination, or skip the message with -up.skip-commit-ts")]
     Mapping(#[from] MapperError),
     #[error(
-        "table {table} has the unique key {key} in the destination, but not in the source at commit_ts {commit_ts}, so a row could \
-         replace others. If the source is dropping the key, set -down.extra-unique-keys relax. If you have added it, set keep"
+        "table {table} has the unique key {key} in the destination, but not in the source at \
+         commit_ts {commit_ts}, so a row could replace others. If the source is dropping the key, \
+         set -down.extra-unique-keys relax. If you have added it, set keep"
     )]
     ExtraUniqueKey { table: String, key: String, commit_ts: CommitTs },
     #[error("the arbiter's reader has crashed, which is a defect; start the arbiter again")]
@@ -48,7 +51,8 @@ impl Error {
         move |source| Error::System { action: action.into(), source }
     }
 
-    /// The exit code of the process: 1 if it cannot reach or use something, 2 if it cannot apply a message.
+    /// The exit code of the process: 1 if it cannot reach or use something, 2 if it cannot apply a
+    /// message.
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
             Error::Setting(_)

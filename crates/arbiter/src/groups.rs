@@ -10,7 +10,11 @@ pub(crate) const TOPIC: Group = Group::new(
             "FILE",
             "The CA certificate of the brokers (PEM). It turns TLS on.",
         ),
-        Flag::in_file("up.security.ssl-cert", "FILE", "The arbiter's certificate for the brokers (PEM)."),
+        Flag::in_file(
+            "up.security.ssl-cert",
+            "FILE",
+            "The arbiter's certificate for the brokers (PEM).",
+        ),
         Flag::in_file("up.security.ssl-key", "FILE", "The key of this certificate (PEM)."),
         Flag::in_file("up.kafka.*", "VALUE", "Any property of librdkafka, such as sasl.username."),
     ],
@@ -24,7 +28,11 @@ pub(crate) const DESTINATION: Group = Group::new(
             "FILE",
             "The CA certificate of the server (PEM). It turns TLS on.",
         ),
-        Flag::in_file("down.security.ssl-cert", "FILE", "The arbiter's certificate for the server (PEM)."),
+        Flag::in_file(
+            "down.security.ssl-cert",
+            "FILE",
+            "The arbiter's certificate for the server (PEM).",
+        ),
         Flag::in_file("down.security.ssl-key", "FILE", "The key of this certificate (PEM)."),
     ],
 );
@@ -38,6 +46,10 @@ pub(crate) const COMPATIBILITY: Group = Group::compatibility(&[
         .key("down.safe-mode"),
     Flag::ignored("open-sarama-log", FlagKind::IgnoredBool).key("open-sarama-log"),
     Flag::in_file("up.kafka-version", "VERSION", "Ignored: the client asks the brokers."),
-    Flag::in_file("up.message-buffer-size", "N", "Ignored: the buffers have a fixed size in bytes."),
+    Flag::in_file(
+        "up.message-buffer-size",
+        "N",
+        "Ignored: the buffers have a fixed size in bytes.",
+    ),
     Flag::in_file("up.sarama-buffer-size", "N", "Ignored."),
 ]);

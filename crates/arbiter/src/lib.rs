@@ -6,11 +6,13 @@
 //! topic ──► reader ──batches of events──► apply ──► sink ──► destination: tables, checkpoint, bookmark
 //! ```
 //!
-//! `reader` runs in a thread of its own. It finds the checkpoint in the topic, drops the messages that a drainer has
-//! repeated, and decodes the others. `apply` maps their rows to the destination's tables, and hands them to the same
-//! sink that the drainer uses. `run` shows the order of starting and stopping.
+//! `reader` runs in a thread of its own. It finds the checkpoint in the topic, drops the messages
+//! that a drainer has repeated, and decodes the others. `apply` maps their rows to the
+//! destination's tables, and hands them to the same sink that the drainer uses. `run` shows the
+//! order of starting and stopping.
 //!
-//! **Invariant:** every message at or below a saved checkpoint was applied, or skipped because an operator says so.
+//! **Invariant:** every message at or below a saved checkpoint was applied, or skipped because an
+//! operator says so.
 
 #![cfg(feature = "kafka")]
 

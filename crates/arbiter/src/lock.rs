@@ -1,4 +1,5 @@
-//! Keeps a second arbiter from applying the same topic to the same destination. It would write old rows over new ones.
+//! Keeps a second arbiter from applying the same topic to the same destination. It would write old
+//! rows over new ones.
 
 use std::time::Duration;
 
@@ -24,11 +25,13 @@ impl Lock {
         let topic = settings.topic.clone();
         if let Destination::Sqlite(path) = &settings.destination {
             let path = path.with_added_extension(format!("{topic}.lock"));
-            let lock =
-                lock_file(&path, 0).await.map_err(Error::system(format!("lock {}", path.display())))?;
+            let lock = lock_file(&path, 0)
+                .await
+                .map_err(Error::system(format!("lock {}", path.display())))?;
             return lock.map(|lock| Lock::File { _lock: lock }).ok_or(Error::Locked { topic });
         }
-        let unavailable = |error: binlog_database::Error| Error::DestinationUnavailable(error.into());
+        let unavailable =
+            |error: binlog_database::Error| Error::DestinationUnavailable(error.into());
         let mut session = Session::open(&settings.destination).await.map_err(unavailable)?;
         let name = format!("tidb_binlog_arbiter_{}", settings.sink.cluster_id);
         if !session.lock(&name, WAIT_SECONDS, IDLE_SECONDS).await.map_err(unavailable)? {
@@ -37,16 +40,21 @@ impl Lock {
         Ok(Lock::Server { session, name, topic })
     }
 
-    /// Keeps the lock, and takes it again after a lost connection. Returns only if another arbiter has taken it.
+    /// Keeps the lock, and takes it again after a lost connection. Returns only if another arbiter
+    /// has taken it.
     pub(crate) async fn keep(&mut self) -> Error {
-        let Lock::Server { session, name, topic } = self else { return std::future::pending().await };
+        let Lock::Server { session, name, topic } = self else {
+            return std::future::pending().await;
+        };
         loop {
             tokio::time::sleep(KEEP_INTERVAL).await;
             match session.lock(name, WAIT_SECONDS, IDLE_SECONDS).await {
                 Ok(true) => {}
                 Ok(false) => return Error::Locked { topic: topic.clone() },
                 // The sink waits for the server, too, and gives up if it stays away.
-                Err(error) => tracing::warn!(%error, "cannot renew the lock of the topic; trying again"),
+                Err(error) => {
+                    tracing::warn!(%error, "cannot renew the lock of the topic; trying again")
+                }
             }
         }
     }

@@ -10,8 +10,8 @@ use binlog_types::{ClockHandle, CommitTs};
 use prometheus::core::Collector;
 use prometheus::process_collector::ProcessCollector;
 use prometheus::{
-    Gauge, GaugeVec, Histogram, HistogramOpts, HistogramVec, IntCounterVec, Opts, Registry, TextEncoder,
-    exponential_buckets,
+    Gauge, GaugeVec, Histogram, HistogramOpts, HistogramVec, IntCounterVec, Opts, Registry,
+    TextEncoder, exponential_buckets,
 };
 
 #[derive(Debug)]
@@ -56,7 +56,8 @@ impl Tally {
 
 impl Metrics {
     pub(crate) fn new(clock: ClockHandle) -> Result<Self, prometheus::Error> {
-        let opts = |name: &str, help: &str| Opts::new(name, help).namespace("binlog").subsystem("arbiter");
+        let opts =
+            |name: &str, help: &str| Opts::new(name, help).namespace("binlog").subsystem("arbiter");
         let seconds = |name: &str, help: &str, count: usize| {
             exponential_buckets(0.000_05, 2.0, count)
                 .map(|bounds| HistogramOpts::from(opts(name, help)).buckets(bounds))
@@ -81,7 +82,10 @@ impl Metrics {
                 &["type"],
             )?,
             queue_sizes: GaugeVec::new(
-                opts("queue_size", "batches before the sink (kafka_reader), jobs inside (loader_input)"),
+                opts(
+                    "queue_size",
+                    "batches before the sink (kafka_reader), jobs inside (loader_input)",
+                ),
                 &["name"],
             )?,
             latency: Histogram::with_opts(seconds(
@@ -124,8 +128,12 @@ impl Metrics {
     }
 
     pub(crate) fn count(&self, Tally { inserts, updates, deletes, commits }: &Tally) {
-        let counts =
-            [("Insert", *inserts), ("Update", *updates), ("Delete", *deletes), ("Txn", commits.len() as u64)];
+        let counts = [
+            ("Insert", *inserts),
+            ("Update", *updates),
+            ("Delete", *deletes),
+            ("Txn", commits.len() as u64),
+        ];
         for (kind, count) in counts {
             self.events.with_label_values(&[kind]).inc_by(count);
         }
@@ -171,7 +179,8 @@ mod tests {
     #[tokio::test]
     async fn no_metric_of_the_original_is_missing() {
         let original =
-            std::fs::read_to_string(fixtures::testdata_dir().join("surface/arbiter-metrics.txt")).unwrap();
+            std::fs::read_to_string(fixtures::testdata_dir().join("surface/arbiter-metrics.txt"))
+                .unwrap();
         let metrics = Metrics::new(SystemClock::handle()).unwrap();
         metrics.runtime.add_runtime(tokio::runtime::Handle::current());
         assert_eq!(missing_metrics(&original, &metrics.text()), [""; 0]);

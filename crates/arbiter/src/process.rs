@@ -12,7 +12,8 @@ use crate::flags::PROGRAM;
 use crate::run::run;
 use crate::settings::Settings;
 
-/// Runs an arbiter until it stops, and returns the exit code. `args` does not contain the program's name.
+/// Runs an arbiter until it stops, and returns the exit code. `args` does not contain the program's
+/// name.
 pub fn main(args: Vec<OsString>) -> ExitCode {
     binlog_cli::prevent_core_dumps();
     let mut checked = None;

@@ -17,7 +17,8 @@ use crate::repeats::Repeats;
 use crate::settings::Settings;
 use crate::topic::{POLL_INTERVAL, Topic};
 
-/// A batch has the events of about this many bytes of messages. A larger message is decoded in chunks.
+/// A batch has the events of about this many bytes of messages. A larger message is decoded in
+/// chunks.
 const BATCH_BYTES: usize = 256 << 10;
 
 /// An event, or a chunk of one.
@@ -35,7 +36,8 @@ pub(crate) struct Batch {
     pub(crate) events: Vec<Received>,
     /// The place after the events, and after the dropped messages that follow them.
     pub(crate) end: Option<Bookmark>,
-    /// Whether the reader has passed all that the topic had at the start. No earlier run has applied more.
+    /// Whether the reader has passed all that the topic had at the start. No earlier run has
+    /// applied more.
     pub(crate) has_caught_up: bool,
     bytes: usize,
 }
@@ -46,7 +48,8 @@ pub(crate) struct Reader {
     repeats: Repeats,
     decoder: Decoder,
     batch: Batch,
-    /// All messages before this offset are applied or on their way. `None`: only the checkpoint is known.
+    /// All messages before this offset are applied or on their way. `None`: only the checkpoint is
+    /// known.
     known_offset: Option<i64>,
     /// The end of the topic at the last search.
     end_offset: i64,
@@ -77,7 +80,8 @@ impl Reader {
         }
     }
 
-    /// Reads until the topic is stopped, or nobody takes the batches. Sends all events before an error. Blocks.
+    /// Reads until the topic is stopped, or nobody takes the batches. Sends all events before an
+    /// error. Blocks.
     pub(crate) fn run(mut self, batches: &mpsc::Sender<Batch>) -> Result<(), Error> {
         let result = self.read(batches);
         self.send(batches);
@@ -102,27 +106,36 @@ impl Reader {
     }
 
     fn seek(&mut self) -> Result<(), Error> {
-        let Some(offsets) = self.topic.seek_before(self.repeats.highest(), self.known_offset)? else {
+        let Some(offsets) = self.topic.seek_before(self.repeats.highest(), self.known_offset)?
+        else {
             return Ok(());
         };
         tracing::info!(offset = offsets.start, end = offsets.end, "reading the topic");
-        // Above the known offset, Kafka has deleted messages. Below it, the topic may be a new one of the same name.
+        // Above the known offset, Kafka has deleted messages. Below it, the topic may be a new one
+        // of the same name.
         self.may_have_gap = Some(offsets.start) != self.known_offset;
         self.end_offset = offsets.end;
         if self.may_have_gap && offsets.is_empty() {
             tracing::warn!(
-                "the topic is empty, and may have lost messages; the next message shows the end of the gap"
+                "the topic is empty, and may have lost messages; the next message shows the end of \
+                 the gap"
             );
         }
         Ok(())
     }
 
-    fn add(&mut self, message: ReceivedMessage, batches: &mpsc::Sender<Batch>) -> Result<(), Error> {
+    fn add(
+        &mut self,
+        message: ReceivedMessage,
+        batches: &mpsc::Sender<Batch>,
+    ) -> Result<(), Error> {
         let offset = message.offset;
         let bytes = Bytes::from(message.bytes);
         let undecodable = |why| Error::Undecodable { offset, why };
         // In another topic, this offset may have a good message.
-        if self.settings.skipped_offsets.contains(&offset.unsigned_abs()) && !self.can_decode(bytes.clone()) {
+        if self.settings.skipped_offsets.contains(&offset.unsigned_abs())
+            && !self.can_decode(bytes.clone())
+        {
             tracing::warn!(offset, "skipped as the operator ordered");
             return Ok(());
         }
@@ -133,7 +146,10 @@ impl Reader {
         };
         let commit_ts = chunks.commit_ts();
         if mem::take(&mut self.may_have_gap) {
-            self.check_gap(Range { after: self.repeats.highest(), through: commit_ts.ts().prev().into() })?;
+            self.check_gap(Range {
+                after: self.repeats.highest(),
+                through: commit_ts.ts().prev().into(),
+            })?;
         }
         let mut number = self.repeats.number(offset, commit_ts, chunks.is_ddl(), &bytes);
         if number.is_none() {
@@ -144,9 +160,11 @@ impl Reader {
         }
         let end = Bookmark { commit_ts: self.repeats.highest(), offset: offset + 1 };
         if let Some(number) = number {
-            let max_bytes = if self.settings.sink.keep_transactions_whole { usize::MAX } else { BATCH_BYTES };
+            let max_bytes =
+                if self.settings.sink.keep_transactions_whole { usize::MAX } else { BATCH_BYTES };
             loop {
-                let event = chunks.decode_next(&mut self.decoder, max_bytes).map_err(undecodable)?;
+                let event =
+                    chunks.decode_next(&mut self.decoder, max_bytes).map_err(undecodable)?;
                 let end = (!chunks.has_more()).then_some(end);
                 self.batch.events.push(Received { event, offset, number, end });
                 if end.is_some() {

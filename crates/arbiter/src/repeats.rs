@@ -1,7 +1,8 @@
 //! Tells new messages from those that are applied already.
 //!
-//! After a crash, a drainer sends everything after its checkpoint again, byte for byte. So a message below the highest
-//! commit_ts is a repeat. At the highest commit_ts, the bytes decide, because several transactions can share one.
+//! After a crash, a drainer sends everything after its checkpoint again, byte for byte. So a
+//! message below the highest commit_ts is a repeat. At the highest commit_ts, the bytes decide,
+//! because several transactions can share one.
 
 use binlog_types::CommitTs;
 use sha2::{Digest as _, Sha256};
@@ -20,7 +21,8 @@ pub(crate) struct Repeats {
 
 impl Repeats {
     pub(crate) fn new(checkpoint: CommitTs, bookmark: Option<Bookmark>) -> Self {
-        // With any other bookmark, the original or an operator has set the checkpoint, or a later message was applied.
+        // With any other bookmark, the original or an operator has set the checkpoint, or a later
+        // message was applied.
         let bookmark = bookmark.filter(|bookmark| bookmark.commit_ts == checkpoint);
         let first_new_offset = bookmark.map_or(i64::MAX, |bookmark| bookmark.offset);
         Repeats { checkpoint, first_new_offset, highest: checkpoint, digests: Vec::new() }
@@ -36,7 +38,8 @@ impl Repeats {
         !self.digests.is_empty()
     }
 
-    /// Returns how many different messages with the same commit_ts came before this one. `None`: it is not new.
+    /// Returns how many different messages with the same commit_ts came before this one. `None`: it
+    /// is not new.
     pub(crate) fn number(
         &mut self,
         offset: i64,
@@ -67,8 +70,10 @@ mod tests {
 
     /// The offsets and numbers of the new messages.
     fn new_messages(checkpoint: u64, bookmark: Option<(u64, i64)>) -> Vec<(i64, u64)> {
-        let topic = [(4, "a"), (5, "b"), (4, "a"), (5, "b"), (5, "c"), (5, "b"), (5, "c"), (6, "d")];
-        let bookmark = bookmark.map(|(ts, offset)| Bookmark { commit_ts: CommitTs::new(ts), offset });
+        let topic =
+            [(4, "a"), (5, "b"), (4, "a"), (5, "b"), (5, "c"), (5, "b"), (5, "c"), (6, "d")];
+        let bookmark =
+            bookmark.map(|(ts, offset)| Bookmark { commit_ts: CommitTs::new(ts), offset });
         let mut repeats = Repeats::new(CommitTs::new(checkpoint), bookmark);
         let number = |(offset, (ts, text)): (i64, (u64, &str))| {
             Some((offset, repeats.number(offset, CommitTs::new(ts), false, text.as_bytes())?))

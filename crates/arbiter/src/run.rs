@@ -29,7 +29,9 @@ pub(crate) async fn run(settings: Settings, stop: CancellationToken) -> Result<(
     let metrics = Arc::new(Metrics::new(SystemClock::handle())?);
     serve_metrics(&settings, &metrics).await?;
     // The lock comes first, because a new sink ends the statements of the previous one.
-    let Some(lock) = stop.run_until_cancelled(Box::pin(Lock::take(&settings))).await else { return Ok(()) };
+    let Some(lock) = stop.run_until_cancelled(Box::pin(Lock::take(&settings))).await else {
+        return Ok(());
+    };
     let mut lock = lock?;
     tokio::select! {
         error = lock.keep() => Err(error),
@@ -44,11 +46,14 @@ async fn apply_across_restarts(
     stop: CancellationToken,
 ) -> Result<(), Error> {
     loop {
-        match Box::pin(apply_topic(Arc::clone(&settings), Arc::clone(&metrics), stop.clone())).await {
-            Err(Error::ApplyFailed { source, .. } | Error::Mapping(MapperError::Sink { source, .. }))
-                if source.may_have_lost_rows() && !stop.is_cancelled() =>
-            {
-                tracing::warn!(error = %source, "the destination may have lost changes; starting again from the checkpoint that it has");
+        match Box::pin(apply_topic(Arc::clone(&settings), Arc::clone(&metrics), stop.clone())).await
+        {
+            Err(
+                Error::ApplyFailed { source, .. }
+                | Error::Mapping(MapperError::Sink { source, .. }),
+            ) if source.may_have_lost_rows() && !stop.is_cancelled() => {
+                tracing::warn!(error = %source, "the destination may have lost changes; starting \
+                    again from the checkpoint that it has");
             }
             result => return result,
         }
@@ -60,11 +65,14 @@ async fn apply_topic(
     metrics: Arc<Metrics>,
     stop: CancellationToken,
 ) -> Result<(), Error> {
-    let options = SinkOptions { observer: Some(metrics.statement_observer()), ..settings.sink.clone() };
-    let sink = Sink::open(&settings.destination, options).await.map_err(Error::DestinationUnavailable)?;
+    let options =
+        SinkOptions { observer: Some(metrics.statement_observer()), ..settings.sink.clone() };
+    let sink =
+        Sink::open(&settings.destination, options).await.map_err(Error::DestinationUnavailable)?;
     let checkpoint = sink.checkpoint().await.map_err(Error::DestinationUnavailable)?;
     let after = checkpoint.map_or(settings.initial_commit_ts, |checkpoint| checkpoint.commit_ts);
-    let mapper = TableMapper::open(&settings.destination, settings.sink.source_compares_bytes).await?;
+    let mapper =
+        TableMapper::open(&settings.destination, settings.sink.source_compares_bytes).await?;
     let mut mapper = mapper.with_doubts(sink.doubts().clone());
     mapper.read_definitions(&settings.sink, after).await?;
     let (bookmarks, bookmark) =
@@ -73,7 +81,8 @@ async fn apply_topic(
 
     let stop_reading = CancellationToken::new();
     let topic = Topic::new(Arc::clone(&settings), stop_reading.clone())?;
-    let reader = Reader::new(Arc::clone(&settings), topic, after, bookmark.filter(|_| checkpoint.is_some()));
+    let reader =
+        Reader::new(Arc::clone(&settings), topic, after, bookmark.filter(|_| checkpoint.is_some()));
     // The runtime waits for the reader's thread, so it must end however this function ends.
     let stop_reading = stop_reading.drop_guard();
     let (sender, batches) = mpsc::channel(MAX_WAITING_BATCHES);
@@ -97,9 +106,16 @@ async fn serve_metrics(settings: &Settings, metrics: &Arc<Metrics>) -> Result<()
         let host = binlog_cli::hostname().map_err(Error::system("read this machine's name"))?;
         let instance = format!("{host}_{port}");
         let gather = gather.clone();
-        tokio::spawn(async move { binlog_cli::push_metrics(&address, &instance, interval, gather).await });
+        tokio::spawn(async move {
+            binlog_cli::push_metrics(&address, &instance, interval, gather).await
+        });
     }
     let router = Router::new().route("/metrics", get(move || std::future::ready(gather())));
-    tokio::spawn(binlog_cli::serve_http(listener, Handshake::default(), router, CancellationToken::new()));
+    tokio::spawn(binlog_cli::serve_http(
+        listener,
+        Handshake::default(),
+        router,
+        CancellationToken::new(),
+    ));
     Ok(())
 }

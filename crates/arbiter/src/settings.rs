@@ -39,7 +39,9 @@ impl Settings {
         if up.topic.is_empty() {
             return Err("up.topic not config, please config the topic name".to_owned());
         }
-        if up.topic.len() > 249 || !up.topic.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c)) {
+        if up.topic.len() > 249
+            || !up.topic.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c))
+        {
             return Err(format!(
                 "invalid up.topic {:?}: Kafka allows up to 249 letters, digits, '.', '_' and '-'",
                 up.topic
@@ -66,14 +68,23 @@ impl Settings {
         };
         let pushes = !metrics.addr.is_empty() && metrics.interval > 0;
         Ok(Settings {
-            addr: HostPort::parse(addr).ok_or_else(|| format!("invalid addr {addr:?}: write HOST:PORT"))?,
+            addr: HostPort::parse(addr)
+                .ok_or_else(|| format!("invalid addr {addr:?}: write HOST:PORT"))?,
             metrics_push: pushes
                 .then(|| (metrics.addr.clone(), Duration::from_secs(metrics.interval.into()))),
             kafka,
             topic: up.topic.clone(),
             initial_commit_ts: CommitTs::new(up.initial_commit_ts),
-            zone: if up.time_zone.is_empty() { TimeZone::system() } else { parse_zone(&up.time_zone)? },
-            accepted_gaps: up.accept_gap.iter().map(|text| parse_gap(text)).collect::<Result<_, _>>()?,
+            zone: if up.time_zone.is_empty() {
+                TimeZone::system()
+            } else {
+                parse_zone(&up.time_zone)?
+            },
+            accepted_gaps: up
+                .accept_gap
+                .iter()
+                .map(|text| parse_gap(text))
+                .collect::<Result<_, _>>()?,
             skipped_commits: numbers("up.skip-commit-ts", &up.skip_commit_ts)?,
             skipped_offsets: numbers("up.skip-offset", &up.skip_offset)?,
             destination: match down.path.as_str() {
@@ -95,7 +106,8 @@ impl Settings {
     }
 }
 
-/// The messages do not name their cluster. So the sink's own tables have a hash of the topic as their key.
+/// The messages do not name their cluster. So the sink's own tables have a hash of the topic as
+/// their key.
 fn topic_id(topic: &str) -> ClusterId {
     ClusterId(Sha256::digest(topic).iter().take(7).fold(0, |id, byte| id << 8 | u64::from(*byte)))
 }
@@ -105,7 +117,9 @@ fn parse_gap(text: &str) -> Result<Range, String> {
     let range = text
         .split_once('-')
         .and_then(|(after, through)| Some(Range { after: ts(after)?, through: ts(through)? }));
-    range.ok_or_else(|| format!("invalid up.accept-gap {text:?}: copy AFTER-THROUGH from the error message"))
+    range.ok_or_else(|| {
+        format!("invalid up.accept-gap {text:?}: copy AFTER-THROUGH from the error message")
+    })
 }
 
 fn numbers(key: &str, values: &[Value]) -> Result<HashSet<u64>, String> {
@@ -122,8 +136,9 @@ mod tests {
     use crate::PROGRAM;
 
     fn load(args: &[&str]) -> Result<Settings, String> {
-        let config =
-            PROGRAM.load(args.iter().map(Into::into), |_| None).map_err(|exit| format!("{exit:?}"))?;
+        let config = PROGRAM
+            .load(args.iter().map(Into::into), |_| None)
+            .map_err(|exit| format!("{exit:?}"))?;
         Settings::new(&config)
     }
 
@@ -157,21 +172,35 @@ mod tests {
         "#;
         std::fs::write(&file, text).unwrap();
         let config = format!("-config={}", file.path().display());
-        let flags = ["-safe-mode", "-open-sarama-log=false", "-down.batch-size=6", "-up.skip-offset=1,2"];
+        let flags =
+            ["-safe-mode", "-open-sarama-log=false", "-down.batch-size=6", "-up.skip-offset=1,2"];
         let settings = load(&[&[config.as_str()], &flags[..]].concat()).unwrap();
-        assert_eq!((settings.destination.to_string().as_str(), settings.sink.workers), ("u@db:4000", 4));
+        assert_eq!(
+            (settings.destination.to_string().as_str(), settings.sink.workers),
+            ("u@db:4000", 4)
+        );
         assert_eq!((settings.sink.batch_rows, settings.initial_commit_ts.raw()), (6, 7));
-        assert_eq!((settings.skipped_commits, settings.skipped_offsets), ([8].into(), [1, 2].into()));
+        assert_eq!(
+            (settings.skipped_commits, settings.skipped_offsets),
+            ([8].into(), [1, 2].into())
+        );
         assert_eq!(settings.kafka.properties.get("fetch.min.bytes"), Some("2"));
-        assert_eq!(settings.metrics_push, Some(("gateway:9091".to_owned(), Duration::from_secs(5))));
+        assert_eq!(
+            settings.metrics_push,
+            Some(("gateway:9091".to_owned(), Duration::from_secs(5)))
+        );
     }
 
     #[test]
     fn invalid_settings_are_refused() {
         assert!(load(&[]).unwrap_err().contains("up.topic not config"));
-        for flag in
-            ["-up.topic=a b", "-down.worker-count=0", "-up.accept-gap=5", "-up.skip-offset=x", "-addr=x"]
-        {
+        for flag in [
+            "-up.topic=a b",
+            "-down.worker-count=0",
+            "-up.accept-gap=5",
+            "-up.skip-offset=x",
+            "-addr=x",
+        ] {
             assert!(load(&["-up.topic=t", flag]).is_err(), "{flag}");
         }
     }

@@ -44,18 +44,19 @@ impl Topic {
         self.consumer.receive(timeout)
     }
 
-    /// Moves to a message below `commit_ts`, as late as it can, or else to the oldest one. Returns the offsets from there
-    /// to the end of the topic. `None`: the arbiter stops.
+    /// Moves to a message below `commit_ts`, as late as it can, or else to the oldest one. Returns
+    /// the offsets from there to the end of the topic. `None`: the arbiter stops.
     ///
-    /// The commit_ts steps back where a drainer has repeated messages. But after any message, all higher ones follow. So
-    /// a binary search finds a valid place. It is before `known_offset`, so that the reader sees what was applied before
-    /// it sees a repeat of that.
+    /// The commit_ts steps back where a drainer has repeated messages. But after any message, all
+    /// higher ones follow. So a binary search finds a valid place. It is before `known_offset`, so
+    /// that the reader sees what was applied before it sees a repeat of that.
     pub(crate) fn seek_before(
         &mut self,
         commit_ts: CommitTs,
         known_offset: Option<i64>,
     ) -> Result<Option<Range<i64>>, Error> {
-        // Do not seek in a topic that no broker has confirmed. With `debug`, librdkafka could deadlock when it closes.
+        // Do not seek in a topic that no broker has confirmed. With `debug`, librdkafka could
+        // deadlock when it closes.
         let Some(Range { start: mut low, end }) = self.offsets()? else { return Ok(None) };
         let mut high = if commit_ts == CommitTs::ZERO { low } else { end };
         high = known_offset.filter(|offset| *offset > 0).map_or(high, |offset| high.min(offset));
@@ -76,7 +77,9 @@ impl Topic {
         let begun = Instant::now();
         while !self.is_stopped() {
             match self.consumer.offsets() {
-                Err(ReadError::Unavailable(why)) if self.has_answered || begun.elapsed() < START_TIMEOUT => {
+                Err(ReadError::Unavailable(why))
+                    if self.has_answered || begun.elapsed() < START_TIMEOUT =>
+                {
                     tracing::warn!(why, "Kafka does not answer; trying again");
                     std::thread::sleep(5 * POLL_INTERVAL);
                 }
@@ -97,7 +100,9 @@ impl Topic {
             match self.consumer.receive(POLL_INTERVAL) {
                 Ok(None) => {}
                 Ok(Some(message)) => {
-                    return Ok(Chunks::new(message.bytes.into()).ok().map(|found| found.commit_ts()));
+                    return Ok(Chunks::new(message.bytes.into())
+                        .ok()
+                        .map(|found| found.commit_ts()));
                 }
                 Err(ReadError::OutOfRange) => break,
                 Err(error) => return Err(error),

@@ -1,7 +1,7 @@
 //! Finds the unique keys that the destination enforces, but the source does not.
 //!
-//! TiDB stops enforcing a key before the DDL that drops it arrives. Rows in between may conflict in the destination,
-//! and would replace each other there. Their messages no longer list the key.
+//! TiDB stops enforcing a key before the DDL that drops it arrives. Rows in between may conflict in
+//! the destination, and would replace each other there. Their messages no longer list the key.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -33,7 +33,9 @@ struct Checked {
 impl UniqueKeys {
     pub(crate) fn is_checked(&self, source: &TableRef) -> bool {
         let checked = self.0.get(&name(source));
-        checked.is_some_and(|checked| checked.is_current && Arc::ptr_eq(&checked.source.table, &source.table))
+        checked.is_some_and(|checked| {
+            checked.is_current && Arc::ptr_eq(&checked.source.table, &source.table)
+        })
     }
 
     /// Call this after a DDL.
@@ -46,10 +48,13 @@ impl UniqueKeys {
         if self.0.len() >= MAX_TABLES {
             self.0.clear();
         }
-        let earlier = self.0.insert(name(source), Checked { source: source.clone(), is_current: true });
+        let earlier =
+            self.0.insert(name(source), Checked { source: source.clone(), is_current: true });
         // The messages do not describe keys over expressions.
         let is_extra = |index: &&Index| {
-            index.unique && index.columns.iter().all(|part| !part.name.is_empty()) && !enforces(source, index)
+            index.unique
+                && index.columns.iter().all(|part| !part.name.is_empty())
+                && !enforces(source, index)
         };
         let extra_key = |index: &Index| ExtraKey {
             index: index.clone(),
@@ -63,7 +68,8 @@ fn name(table: &TableRef) -> (Arc<str>, String) {
     (Arc::clone(&table.schema), table.table.name.clone())
 }
 
-/// Whether the source has a key over some of the columns of `index`. Unnamed keys get other names in other servers.
+/// Whether the source has a key over some of the columns of `index`. Unnamed keys get other names
+/// in other servers.
 fn enforces(source: &TableRef, index: &Index) -> bool {
     let has = |name: &String| index.columns.iter().any(|part| part.name.eq_ignore_ascii_case(name));
     let mut primary =
@@ -72,7 +78,8 @@ fn enforces(source: &TableRef, index: &Index) -> bool {
         || source.table.indexes.iter().any(|key| key.columns.iter().all(|part| has(&part.name)))
 }
 
-/// The DDL that ends the uniqueness of `index`. An ordinary index stays, so that the source's own DDL can drop it.
+/// The DDL that ends the uniqueness of `index`. An ordinary index stays, so that the source's own
+/// DDL can drop it.
 pub(crate) fn relaxing_ddl(table: &TableRef, index: &Index, commit_ts: CommitTs) -> Ddl {
     let parts = index.columns.iter().map(|part| {
         backtick(&part.name) + &part.prefix.map(|length| format!("({length})")).unwrap_or_default()
@@ -91,7 +98,11 @@ pub(crate) fn relaxing_ddl(table: &TableRef, index: &Index, commit_ts: CommitTs)
         job_type: 0,
         schema: table.schema.to_string(),
         schema_version: SchemaVersion(0),
-        query: format!("ALTER TABLE {}.{} {change}", backtick(&table.schema), backtick(&table.table.name)),
+        query: format!(
+            "ALTER TABLE {}.{} {change}",
+            backtick(&table.schema),
+            backtick(&table.table.name)
+        ),
         user_query: String::new(),
         zone: None,
         changes: Vec::new(),

@@ -52,7 +52,11 @@ impl Bucket {
     /// # Errors
     /// [`Error::Url`].
     pub fn open(url: &BucketUrl) -> Result<Self, Error> {
-        let key = url.option("key-file").map(FileKey::read).transpose().map_err(|text| url.invalid(text))?;
+        let key = url
+            .option("key-file")
+            .map(FileKey::read)
+            .transpose()
+            .map_err(|text| url.invalid(text))?;
         Ok(Bucket { store: connect(url)?, url: url.clone(), key: key.map(Arc::new) })
     }
 
@@ -88,7 +92,8 @@ impl Bucket {
         let listing = request::run(async move {
             prefix.store.list_with_delimiter(Some(&prefix.path)).await.map_err(prefix.error("list"))
         })?;
-        let mut names: Vec<String> = listing.common_prefixes.iter().map(|path| self.name_of(path)).collect();
+        let mut names: Vec<String> =
+            listing.common_prefixes.iter().map(|path| self.name_of(path)).collect();
         names.sort();
         Ok((self.objects_of(listing.objects), names))
     }
@@ -162,8 +167,9 @@ impl Bucket {
 
     /// Makes this program the only writer of the prefix. This also proves that it may write.
     ///
-    /// `owner` must name something that only one running program can have, such as a locked directory on a host. After a
-    /// crash, the same owner gets the lock at once, and another one after 30 seconds.
+    /// `owner` must name something that only one running program can have, such as a locked
+    /// directory on a host. After a crash, the same owner gets the lock at once, and another one
+    /// after 30 seconds.
     ///
     /// # Errors
     /// [`Error::Locked`] if another owner runs, or when a request fails.

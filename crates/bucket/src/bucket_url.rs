@@ -11,7 +11,8 @@ use crate::Error;
 
 const SCHEME: &str = "s3://";
 
-/// The options of a URL. `endpoint`, `region`, `force-path-style` and the two for `sse` mean the same as in BR and Dumpling.
+/// The options of a URL. `endpoint`, `region`, `force-path-style` and the two for `sse` mean the
+/// same as in BR and Dumpling.
 const OPTIONS: [&str; 8] = [
     "endpoint",
     "region",
@@ -25,7 +26,8 @@ const OPTIONS: [&str; 8] = [
 
 /// Whether the text has a scheme, such as `s3://`. If so, it is not a path.
 pub fn is_url(text: &str) -> bool {
-    let is_scheme = |scheme: &str| !scheme.is_empty() && scheme.chars().all(|c| c.is_ascii_alphanumeric());
+    let is_scheme =
+        |scheme: &str| !scheme.is_empty() && scheme.chars().all(|c| c.is_ascii_alphanumeric());
     text.split_once("://").is_some_and(|(scheme, _)| is_scheme(scheme))
 }
 
@@ -49,7 +51,8 @@ impl BucketUrl {
     /// Splits off the last part of the path. `None`: the URL names a whole bucket.
     pub fn split_name(&self) -> Option<(BucketUrl, String)> {
         let (parent, name) = self.path.rsplit_once('/').unwrap_or(("", &self.path));
-        (!name.is_empty()).then(|| (BucketUrl { path: parent.to_owned(), ..self.clone() }, name.to_owned()))
+        (!name.is_empty())
+            .then(|| (BucketUrl { path: parent.to_owned(), ..self.clone() }, name.to_owned()))
     }
 
     /// Whether this program encrypts the objects, so that other programs cannot read them.
@@ -77,7 +80,8 @@ impl BucketUrl {
         }
         // Do not repeat the name: it may be a part of a secret.
         let Some(name) = OPTIONS.into_iter().find(|known| *known == name) else {
-            return Err(self.invalid(format!("it has an unknown option. Known are: {}", OPTIONS.join(", "))));
+            return Err(self
+                .invalid(format!("it has an unknown option. Known are: {}", OPTIONS.join(", "))));
         };
         let expected = match name {
             _ if value.is_empty() => Some("a value"),
@@ -96,7 +100,8 @@ impl BucketUrl {
     }
 }
 
-const NO_SECRETS: &str = "credentials in a URL would appear in logs and process lists. Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use the option credentials-file";
+const NO_SECRETS: &str = "credentials in a URL would appear in logs and process lists. Set \
+    AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use the option credentials-file";
 
 pub(crate) const ENDPOINT_FORM: &str = "https://HOST[:PORT] or http://HOST[:PORT]";
 pub(crate) const REGION_FORM: &str = "a name such as eu-west-1";
@@ -119,8 +124,10 @@ impl FromStr for BucketUrl {
         let (location, query) = text.split_once('?').unwrap_or((text, ""));
         let (scheme, rest) = location.split_once("://").unwrap_or(("", location));
         let (bucket, path) = rest.split_once('/').unwrap_or((rest, ""));
-        let invalid =
-            |problem: &str| Error::Url { url: format!("{scheme}://…"), problem: problem.to_owned() };
+        let invalid = |problem: &str| Error::Url {
+            url: format!("{scheme}://…"),
+            problem: problem.to_owned(),
+        };
         if bucket.contains(['@', ':']) && rest.contains('@') {
             return Err(invalid(NO_SECRETS));
         }
@@ -160,7 +167,9 @@ mod tests {
 
     #[test]
     fn urls_are_printed_as_they_are_parsed() {
-        for text in ["s3://b", "s3://b/x/y", "s3://b/x?endpoint=http://h:9000&key-file=/a%26b&sse=aws:kms"] {
+        for text in
+            ["s3://b", "s3://b/x/y", "s3://b/x?endpoint=http://h:9000&key-file=/a%26b&sse=aws:kms"]
+        {
             assert_eq!(text.parse::<BucketUrl>().unwrap().to_string(), text);
         }
         let url: BucketUrl = "s3://b/?region=r".parse().unwrap();

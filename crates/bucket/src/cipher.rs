@@ -5,9 +5,10 @@
 //! piece  = up to 64 KiB, encrypted with AES-256-GCM │ tag (16 bytes)
 //! ```
 //!
-//! Each object has a key of its own, which HKDF-SHA256 derives from the file's key and the random salt. The nonce of a piece
-//! is its number, and whether it is the last one (the STREAM construction). So a reader can begin anywhere, and notices
-//! pieces that are changed, moved or cut off. Only the last piece may be short. An empty object has one empty piece.
+//! Each object has a key of its own, which HKDF-SHA256 derives from the file's key and the random
+//! salt. The nonce of a piece is its number, and whether it is the last one (the STREAM
+//! construction). So a reader can begin anywhere, and notices pieces that are changed, moved or cut
+//! off. Only the last piece may be short. An empty object has one empty piece.
 
 use std::fmt;
 
@@ -33,16 +34,19 @@ impl fmt::Debug for FileKey {
 impl FileKey {
     /// Reads a file with 64 hexadecimal digits. BR's key files have the same form.
     pub(crate) fn read(path: &str) -> Result<Self, String> {
-        let text =
-            std::fs::read(path).map_err(|error| format!("cannot read the key file {path}: {error}"))?;
+        let text = std::fs::read(path)
+            .map_err(|error| format!("cannot read the key file {path}: {error}"))?;
         let digit = |byte: u8| char::from(byte).to_digit(16);
         let (pairs, rest) = text.trim_ascii().as_chunks::<2>();
-        let bytes: Option<Vec<u8>> =
-            pairs.iter().map(|[high, low]| Some((digit(*high)? << 4 | digit(*low)?) as u8)).collect();
+        let bytes: Option<Vec<u8>> = pairs
+            .iter()
+            .map(|[high, low]| Some((digit(*high)? << 4 | digit(*low)?) as u8))
+            .collect();
         let key = bytes.filter(|_| rest.is_empty()).and_then(|bytes| bytes.try_into().ok());
         key.map(FileKey).ok_or_else(|| {
             format!(
-                "the key file {path} must contain 64 hexadecimal digits. `openssl rand -hex 32` makes a key"
+                "the key file {path} must contain 64 hexadecimal digits. `openssl rand -hex 32` \
+                 makes a key"
             )
         })
     }

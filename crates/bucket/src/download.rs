@@ -28,7 +28,9 @@ impl Download {
         let (bytes, meta) = request::run(async move {
             match requested.get(Some(0..MIN_RANGE_BYTES)).await {
                 // An empty object has no ranges.
-                Err(Error::Refused { .. }) if requested.size().await? == Some(0) => requested.get(None).await,
+                Err(Error::Refused { .. }) if requested.size().await? == Some(0) => {
+                    requested.get(None).await
+                }
                 result => result,
             }
         })?;

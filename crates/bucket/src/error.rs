@@ -27,7 +27,9 @@ pub enum Error {
         url: String,
     },
     /// The credentials are missing or wrong, or lack a permission.
-    #[error("no permission to {action} {url}: {reason}. Check the credentials and the bucket's policy")]
+    #[error(
+        "no permission to {action} {url}: {reason}. Check the credentials and the bucket's policy"
+    )]
     Denied {
         /// What failed, such as `write`.
         action: &'static str,
@@ -37,7 +39,10 @@ pub enum Error {
         reason: String,
     },
     /// The store does not accept the request. Repeating it does not help.
-    #[error("cannot {action} {url}: {reason}. Check the bucket's name, and the options endpoint and region")]
+    #[error(
+        "cannot {action} {url}: {reason}. Check the bucket's name, and the options endpoint and \
+         region"
+    )]
     Refused {
         /// What failed, such as `write`.
         action: &'static str,
@@ -85,11 +90,17 @@ impl Error {
 
     /// Converts an error of a request.
     ///
-    /// `object_store` shows the status only in its texts. The rest of the store's answer must not be passed on: S3 repeats a
-    /// request with a wrong signature, and that includes the session token.
-    pub(crate) fn of_request(action: &'static str, url: String, error: &object_store::Error) -> Self {
+    /// `object_store` shows the status only in its texts. The rest of the store's answer must not
+    /// be passed on: S3 repeats a request with a wrong signature, and that includes the session
+    /// token.
+    pub(crate) fn of_request(
+        action: &'static str,
+        url: String,
+        error: &object_store::Error,
+    ) -> Self {
         let text = error.to_string();
-        let between = |start: &str, end: &str| Some(text.split_once(start)?.1.split(end).next()?.trim());
+        let between =
+            |start: &str, end: &str| Some(text.split_once(start)?.1.split(end).next()?.trim());
         let status_text = between("status code: ", ":");
         let status: Option<u16> = status_text.and_then(|text| text.get(..3)?.parse().ok());
         let reason = match (between("<Code>", "<"), between("<Message>", "<"), status_text) {
@@ -99,10 +110,15 @@ impl Error {
         };
         match status {
             None | Some(400..=428) if text.contains(METADATA_TOKEN_PATH) => {
-                let reason = "there are no credentials in the environment, in ~/.aws/credentials, or from the machine's role";
+                let reason = "there are no credentials in the environment, in ~/.aws/credentials, \
+                              or from the machine's role";
                 Error::Denied { action, url, reason: reason.to_owned() }
             }
-            Some(404) if !["NoSuchBucket", "NoSuchUpload"].iter().any(|code| reason.starts_with(code)) => {
+            Some(404)
+                if !["NoSuchBucket", "NoSuchUpload"]
+                    .iter()
+                    .any(|code| reason.starts_with(code)) =>
+            {
                 Error::NotFound { url }
             }
             Some(401 | 403) => Error::Denied { action, url, reason },
@@ -110,18 +126,28 @@ impl Error {
                 Error::Unavailable { action, url, reason }
             }
             Some(300..=407 | 410..=428 | 501) => Error::Refused { action, url, reason },
-            None if text.contains("redirect without LOCATION") => Error::Refused { action, url, reason },
+            None if text.contains("redirect without LOCATION") => {
+                Error::Refused { action, url, reason }
+            }
             _ => Error::Unavailable { action, url, reason },
         }
     }
 }
 
-/// Without other credentials, the client asks the metadata service of a cloud machine. It begins with this path.
+/// Without other credentials, the client asks the metadata service of a cloud machine. It begins
+/// with this path.
 const METADATA_TOKEN_PATH: &str = "/latest/api/token";
 
-/// Errors that S3 reports as mistakes of the client, although a new attempt helps. KMS and STS throttle with the status 400.
-const TRANSIENT_CODES: [&str; 6] =
-    ["RequestTimeout", "IncompleteBody", "NoSuchUpload", "ExpiredToken", "Throttling", "KMS.Throttling"];
+/// Errors that S3 reports as mistakes of the client, although a new attempt helps. KMS and STS
+/// throttle with the status 400.
+const TRANSIENT_CODES: [&str; 6] = [
+    "RequestTimeout",
+    "IncompleteBody",
+    "NoSuchUpload",
+    "ExpiredToken",
+    "Throttling",
+    "KMS.Throttling",
+];
 
 pub(crate) fn root_cause(mut error: &dyn std::error::Error) -> String {
     while let Some(source) = error.source() {
@@ -156,20 +182,28 @@ mod tests {
     #[test]
     fn throttling_by_other_services_passes() {
         for code in ["Throttling", "ThrottlingException", "KMS.ThrottlingException"] {
-            let answer = format!("status code: 400 Bad Request: <Error><Code>{code}</Code></Error>");
+            let answer =
+                format!("status code: 400 Bad Request: <Error><Code>{code}</Code></Error>");
             let error = object_store::Error::Generic { store: "S3", source: answer.into() };
-            assert!(Error::of_request("write", "s3://b".to_owned(), &error).is_transient(), "{code}");
+            assert!(
+                Error::of_request("write", "s3://b".to_owned(), &error).is_transient(),
+                "{code}"
+            );
         }
     }
 
     #[test]
     fn the_session_token_in_an_answer_is_not_passed_on() {
-        let answer = "Server returned non-2xx status code: 403 Forbidden: <Error><Code>SignatureDoesNotMatch</Code>\
-            <Message>Check your key.</Message><CanonicalRequest>x-amz-security-token:hush</CanonicalRequest></Error>";
+        let answer = "Server returned non-2xx status code: 403 Forbidden: \
+                      <Error><Code>SignatureDoesNotMatch</Code><Message>Check your \
+                      key.</Message><CanonicalRequest>x-amz-security-token:hush</CanonicalRequest></Error>";
         let error = object_store::Error::Generic { store: "S3", source: answer.into() };
         let action = "list";
         let url = "s3://b".to_owned();
         let reason = "SignatureDoesNotMatch (Check your key)".into();
-        assert_eq!(Error::of_request(action, url.clone(), &error), Error::Denied { action, url, reason });
+        assert_eq!(
+            Error::of_request(action, url.clone(), &error),
+            Error::Denied { action, url, reason }
+        );
     }
 }

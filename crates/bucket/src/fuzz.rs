@@ -14,11 +14,14 @@ static KEY: LazyLock<FileKey> = LazyLock::new(|| read_key(&[b'a'; 64]).unwrap())
 
 fn read_key(text: &[u8]) -> Option<FileKey> {
     let mut key = None;
-    drive::with_file("key", text, |dir| key = FileKey::read(dir.join("key").to_str().unwrap()).ok());
+    drive::with_file("key", text, |dir| {
+        key = FileKey::read(dir.join("key").to_str().unwrap()).ok()
+    });
     key
 }
 
-/// Decrypts an object with one piece. If that succeeds, the content must be the one that was encrypted.
+/// Decrypts an object with one piece. If that succeeds, the content must be the one that was
+/// encrypted.
 fn object(data: &[u8]) {
     assert!(cipher::content_size(data.len() as u64) <= data.len() as u64);
     let Some((header, piece)) = data.split_at_checked(HEADER_LEN) else { return };

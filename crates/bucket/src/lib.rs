@@ -8,8 +8,8 @@
 //! - [`WriterLock`] keeps a second writer away from a prefix.
 //! - [`Location`] is a file or a directory that may be local or in a bucket.
 //!
-//! All calls block, like those of `std::fs`. Each call repeats failed requests for a few seconds. After that, the caller
-//! decides: see [`Error::is_transient`].
+//! All calls block, like those of `std::fs`. Each call repeats failed requests for a few seconds.
+//! After that, the caller decides: see [`Error::is_transient`].
 
 mod bucket;
 mod bucket_url;

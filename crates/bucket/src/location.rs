@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 
 use crate::{Bucket, BucketUrl, Error, ObjectWriter, is_url};
 
-/// A file or a directory that may or may not exist. In a bucket, a file is an object, and a directory is a prefix.
+/// A file or a directory that may or may not exist. In a bucket, a file is an object, and a
+/// directory is a prefix.
 #[derive(Clone, Debug)]
 pub struct Location {
     path: PathBuf,
@@ -25,7 +26,9 @@ impl Location {
     /// # Errors
     /// [`Error::Url`].
     pub fn new(path: &Path) -> Result<Self, Error> {
-        let Some(text) = path.to_str().filter(|text| is_url(text)) else { return Ok(Self::local(path)) };
+        let Some(text) = path.to_str().filter(|text| is_url(text)) else {
+            return Ok(Self::local(path));
+        };
         let url: BucketUrl = text.parse()?;
         let (prefix, name) = url.split_name().unwrap_or((url, String::new()));
         Ok(Self::in_bucket(Bucket::open(&prefix)?, name))
@@ -37,7 +40,10 @@ impl Location {
     }
 
     fn in_bucket(prefix: Bucket, name: String) -> Self {
-        Location { path: prefix.url().join(&name).without_options().into(), in_bucket: Some((prefix, name)) }
+        Location {
+            path: prefix.url().join(&name).without_options().into(),
+            in_bucket: Some((prefix, name)),
+        }
     }
 
     /// The path, or the URL without its options. For messages.
@@ -109,7 +115,9 @@ impl Location {
             // A broken link, or a file that has just been deleted, fails when it is opened.
             match fs::metadata(entry.path()) {
                 Ok(metadata) if metadata.is_dir() => listing.directories.push(name),
-                metadata => listing.files.push((name, metadata.map_or(0, |metadata| metadata.len()))),
+                metadata => {
+                    listing.files.push((name, metadata.map_or(0, |metadata| metadata.len())))
+                }
             }
         }
         listing.files.sort();

@@ -1,7 +1,8 @@
 //! Keeps a second writer away from a prefix.
 //!
-//! The holder rewrites the object `.lock` every few seconds, each time on condition that nobody else has changed it. Another
-//! program may take the lock after it has seen no change for [`TAKEOVER_AFTER`]. No clocks are compared.
+//! The holder rewrites the object `.lock` every few seconds, each time on condition that nobody
+//! else has changed it. Another program may take the lock after it has seen no change for
+//! [`TAKEOVER_AFTER`]. No clocks are compared.
 //!
 //! **Invariant:** [`WriterLock::check`] fails before another owner can take the lock.
 
@@ -75,7 +76,8 @@ impl WriterLock {
     /// Checks that this program still is the only writer. Call it before each upload.
     ///
     /// # Errors
-    /// [`Error::Locked`] if another program has taken the lock. Otherwise the reason why the lock was not renewed in time.
+    /// [`Error::Locked`] if another program has taken the lock. Otherwise the reason why the lock
+    /// was not renewed in time.
     pub fn check(&self) -> Result<(), Error> {
         let State { renewed_at, failure } = self.holder.state.lock().clone();
         match failure {
@@ -93,10 +95,9 @@ impl Drop for WriterLock {
         if self.check().is_ok() {
             let holder = Arc::clone(&self.holder);
             // If this fails, the next owner has to wait.
-            let _ =
-                request::run(
-                    async move { timeout(RELEASE_TIMEOUT, holder.release()).await.unwrap_or(Ok(())) },
-                );
+            let _ = request::run(async move {
+                timeout(RELEASE_TIMEOUT, holder.release()).await.unwrap_or(Ok(()))
+            });
         }
     }
 }
@@ -143,8 +144,8 @@ impl Holder {
             return Ok(());
         }
         self.release().await?;
-        let problem = "the store ignores the conditions of writes (If-Match, If-None-Match), so a second writer could replace \
-                       objects. Use a store that supports them";
+        let problem = "the store ignores the conditions of writes (If-Match, If-None-Match), so a \
+                       second writer could replace objects. Use a store that supports them";
         Err(Error::Url { url: self.url.clone(), problem: problem.to_owned() })
     }
 
@@ -199,7 +200,11 @@ impl Holder {
         let mut lines = text.lines().map(str::to_owned);
         let owner = lines.next().unwrap_or_default();
         let token = lines.next().unwrap_or_default();
-        Ok(Some(Entry { owner, token, version: UpdateVersion { e_tag: meta.e_tag, version: meta.version } }))
+        Ok(Some(Entry {
+            owner,
+            token,
+            version: UpdateVersion { e_tag: meta.e_tag, version: meta.version },
+        }))
     }
 
     /// Writes the object if it still has the version `previous`. `None`: it has another.
@@ -219,7 +224,8 @@ impl Holder {
         let started_at = Instant::now();
         // The version is a hash of the content, so each write needs new content.
         let text = format!("{}\n{}\n{:016x}\n", self.owner, self.token, rand::random::<u64>());
-        let written = self.object.put(text.into(), previous.map_or(PutMode::Create, PutMode::Update)).await?;
+        let written =
+            self.object.put(text.into(), previous.map_or(PutMode::Create, PutMode::Update)).await?;
         if written.is_some() {
             self.state.lock().renewed_at = started_at;
         }

@@ -28,13 +28,19 @@ impl std::fmt::Debug for ObjectHandle {
 
 impl ObjectHandle {
     /// For `map_err`: converts the error of a request.
-    pub(crate) fn error(&self, action: &'static str) -> impl Fn(object_store::Error) -> Error + use<> {
+    pub(crate) fn error(
+        &self,
+        action: &'static str,
+    ) -> impl Fn(object_store::Error) -> Error + use<> {
         let url = self.url.clone();
         move |error| Error::of_request(action, url.clone(), &error)
     }
 
     /// Reads the stored bytes of `range`, or all. The range may reach beyond the end.
-    pub(crate) async fn get(&self, range: Option<Range<u64>>) -> Result<(Bytes, ObjectMeta), Error> {
+    pub(crate) async fn get(
+        &self,
+        range: Option<Range<u64>>,
+    ) -> Result<(Bytes, ObjectMeta), Error> {
         let options = GetOptions { range: range.map(Into::into), ..GetOptions::default() };
         let result = self.store.get_opts(&self.path, options).await.map_err(self.error("read"))?;
         let meta = result.meta.clone();
@@ -50,7 +56,11 @@ impl ObjectHandle {
     }
 
     /// Writes the object in one request. `None`: the condition of `mode` is not met.
-    pub(crate) async fn put(&self, bytes: Bytes, mode: PutMode) -> Result<Option<PutResult>, Error> {
+    pub(crate) async fn put(
+        &self,
+        bytes: Bytes,
+        mode: PutMode,
+    ) -> Result<Option<PutResult>, Error> {
         use object_store::Error::{AlreadyExists, Precondition};
         match self.store.put_opts(&self.path, PutPayload::from(bytes), mode.into()).await {
             Err(AlreadyExists { .. } | Precondition { .. }) => Ok(None),

@@ -7,7 +7,8 @@ use crate::cipher::{self, Cipher, FileKey, HEADER_LEN, MAGIC, PIECE_LEN, STORED_
 use crate::download::Download;
 use crate::object::ObjectHandle;
 
-/// Reads the content of an object. It reads ahead, and needs at most 16 MiB. After an error, the same read can be repeated.
+/// Reads the content of an object. It reads ahead, and needs at most 16 MiB. After an error, the
+/// same read can be repeated.
 #[derive(Debug)]
 pub struct ObjectReader {
     download: Download,
@@ -29,7 +30,11 @@ impl Decryption {
         }
         let offset = HEADER_LEN as u64 + number * STORED_PIECE_LEN as u64;
         let mut piece = download.read_at(offset, STORED_PIECE_LEN)?;
-        if !self.cipher.decrypt(number, number + 1 == cipher::piece_count(download.size), &mut piece) {
+        if !self.cipher.decrypt(
+            number,
+            number + 1 == cipher::piece_count(download.size),
+            &mut piece,
+        ) {
             let problem = "it is damaged, or it was encrypted with another key file";
             return Err(Error::Unreadable { url: download.object.url.clone(), problem });
         }
@@ -41,12 +46,15 @@ impl ObjectReader {
     pub(crate) fn open(object: ObjectHandle, key: Option<&FileKey>) -> Result<Self, Error> {
         let mut download = Download::start(object)?;
         let header = download.read_at(0, HEADER_LEN)?;
-        let unreadable = |problem| Err(Error::Unreadable { url: download.object.url.clone(), problem });
+        let unreadable =
+            |problem| Err(Error::Unreadable { url: download.object.url.clone(), problem });
         let decryption = match (header.strip_prefix(MAGIC), key) {
             (None, None) => None,
             (Some(salt), Some(key)) => Some(Decryption { cipher: key.cipher(salt), piece: None }),
             (Some(_), None) => return unreadable("it is encrypted. Add ?key-file=FILE to the URL"),
-            (None, Some(_)) => return unreadable("it is not encrypted. Remove key-file from the URL"),
+            (None, Some(_)) => {
+                return unreadable("it is not encrypted. Remove key-file from the URL");
+            }
         };
         Ok(ObjectReader { download, decryption, position: 0 })
     }
@@ -60,9 +68,12 @@ impl ObjectReader {
     }
 
     fn next_bytes(&mut self) -> Result<&[u8], Error> {
-        let Some(decryption) = &mut self.decryption else { return self.download.bytes_at(self.position) };
+        let Some(decryption) = &mut self.decryption else {
+            return self.download.bytes_at(self.position);
+        };
         // At the end, this reads the last piece, which proves that nothing was cut off.
-        let number = (self.position / PIECE_LEN as u64).min(cipher::piece_count(self.download.size) - 1);
+        let number =
+            (self.position / PIECE_LEN as u64).min(cipher::piece_count(self.download.size) - 1);
         let piece = decryption.piece(&mut self.download, number)?;
         let offset = (self.position - number * PIECE_LEN as u64).min(piece.len() as u64);
         Ok(&piece[offset as usize..])

@@ -13,7 +13,9 @@ static RUNTIME: LazyLock<io::Result<Runtime>> = LazyLock::new(|| {
 });
 
 /// Starts a task that nobody waits for.
-pub(crate) fn spawn(future: impl Future<Output = ()> + Send + 'static) -> Result<AbortHandle, Error> {
+pub(crate) fn spawn(
+    future: impl Future<Output = ()> + Send + 'static,
+) -> Result<AbortHandle, Error> {
     match &*RUNTIME {
         Ok(runtime) => Ok(runtime.spawn(future).abort_handle()),
         Err(error) => Err(Error::Local(format!("cannot start the S3 client: {error}"))),
@@ -41,7 +43,8 @@ impl<T: Send + 'static> Request<T> {
         // `object_store` panics if it cannot put a setting into a request.
         let failed = || {
             Error::Local(
-                "the S3 client cannot make a request. Check the URL and the AWS_… variables".to_owned(),
+                "the S3 client cannot make a request. Check the URL and the AWS_… variables"
+                    .to_owned(),
             )
         };
         self.result.recv().map_err(|_| failed())?

@@ -19,7 +19,8 @@ use crate::{Error, ObjectReader};
 const PART_BYTES: usize = 8 << 20;
 const MAX_PARTS_UNDER_WAY: usize = 2;
 
-/// Writes a new object. Nobody sees the object before [`ObjectWriter::finish`]. After an error, begin again with a new writer.
+/// Writes a new object. Nobody sees the object before [`ObjectWriter::finish`]. After an error,
+/// begin again with a new writer.
 pub struct ObjectWriter {
     object: ObjectHandle,
     key: Option<Arc<FileKey>>,
@@ -69,7 +70,8 @@ impl ObjectWriter {
     /// Makes the object visible and durable.
     ///
     /// # Errors
-    /// [`Error::Exists`] if an object of this name has other content. After any other error, the object may exist or not.
+    /// [`Error::Exists`] if an object of this name has other content. After any other error, the
+    /// object may exist or not.
     pub fn finish(mut self) -> Result<(), Error> {
         if let Some(failure) = self.failure.take() {
             return Err(failure);
@@ -77,7 +79,8 @@ impl ObjectWriter {
         if let Some(encryption) = &mut self.encryption {
             encryption.end_piece(true, &mut self.buffer);
         }
-        let is_written = if self.upload.is_some() { self.complete_parts() } else { self.put_whole() };
+        let is_written =
+            if self.upload.is_some() { self.complete_parts() } else { self.put_whole() };
         match is_written {
             Ok(true) => Ok(()),
             Ok(false) if self.has_same_content()? => Ok(()),
@@ -95,7 +98,8 @@ impl ObjectWriter {
         request::run(async move { Ok(object.put(bytes, PutMode::Create).await?.is_some()) })
     }
 
-    /// Returns `false` if the object exists. `object_store` cannot make this one step, so writers need a lock.
+    /// Returns `false` if the object exists. `object_store` cannot make this one step, so writers
+    /// need a lock.
     fn complete_parts(&mut self) -> Result<bool, Error> {
         if !self.buffer.is_empty() {
             self.send_part(Vec::new())?;
@@ -149,7 +153,8 @@ impl ObjectWriter {
 impl Write for ObjectWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.failure.is_none() && self.buffer.len() >= PART_BYTES << (self.part_count / 1000) {
-            // Cloudflare R2 needs parts of equal size: <https://developers.cloudflare.com/r2/objects/multipart-objects/>.
+            // Cloudflare R2 needs parts of equal size:
+            // <https://developers.cloudflare.com/r2/objects/multipart-objects/>.
             let rest = self.buffer.split_off(PART_BYTES << (self.part_count / 1000));
             self.failure = self.send_part(rest).err();
         }

@@ -1,10 +1,11 @@
 //! Collects all committed changes, and returns them by transaction.
 //!
-//! The change feed mixes the changes of all transactions, and does not mark the last one of a transaction. But all of
-//! them have arrived when the resolved timestamp of all regions has reached the commit_ts.
+//! The change feed mixes the changes of all transactions, and does not mark the last one of a
+//! transaction. But all of them have arrived when the resolved timestamp of all regions has reached
+//! the commit_ts.
 //!
-//! After a long pause, the scans return more changes than fit into memory. These go to temporary files, and are merged
-//! again.
+//! After a long pause, the scans return more changes than fit into memory. These go to temporary
+//! files, and are merged again.
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::btree_map::Entry;
@@ -48,7 +49,9 @@ impl Assembly {
     }
 
     pub(crate) fn writes_in_memory(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
-        self.in_memory.iter().filter_map(|((_, key), images)| Some((&**key, images.new.as_deref()?)))
+        self.in_memory
+            .iter()
+            .filter_map(|((_, key), images)| Some((&**key, images.new.as_deref()?)))
     }
 
     /// How much memory the changes take.
@@ -60,7 +63,8 @@ impl Assembly {
     pub(crate) fn spool(&mut self, file: &mut SpoolFile) -> io::Result<()> {
         self.memory = 0;
         let changes = std::mem::take(&mut self.in_memory).into_iter();
-        let changes = changes.map(|((transaction, key), images)| Change { transaction, key, images });
+        let changes =
+            changes.map(|((transaction, key), images)| Change { transaction, key, images });
         if let Some(run) = file.write(changes)? {
             self.add_run(run);
         }
@@ -151,7 +155,8 @@ mod tests {
     use super::*;
 
     fn change(commit_ts: u64, start_ts: u64, key: &str, new: Option<&str>) -> Change {
-        let transaction = RecordId { commit_ts: CommitTs::new(commit_ts), start_ts: StartTs::new(start_ts) };
+        let transaction =
+            RecordId { commit_ts: CommitTs::new(commit_ts), start_ts: StartTs::new(start_ts) };
         let images = Images { new: new.map(|new| new.as_bytes().into()), old: None };
         Change { transaction, key: key.as_bytes().into(), images }
     }
@@ -161,7 +166,11 @@ mod tests {
         let text = |change: Change| {
             let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
             let start_ts = change.transaction.start_ts;
-            format!("{start_ts}{}{} ", text(&change.key), text(&change.images.new.unwrap_or_default()))
+            format!(
+                "{start_ts}{}{} ",
+                text(&change.key),
+                text(&change.images.new.unwrap_or_default())
+            )
         };
         std::iter::from_fn(next).map(text).collect()
     }

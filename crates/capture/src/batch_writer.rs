@@ -24,20 +24,25 @@ pub struct BatchWriter {
 }
 
 impl BatchWriter {
-    /// Begins to store a capture that starts at `snapshot`. If that is after the store's watermark, the time in
-    /// between becomes a gap.
+    /// Begins to store a capture that starts at `snapshot`. If that is after the store's watermark,
+    /// the time in between becomes a gap.
     ///
     /// # Errors
     /// When the store fails, or is not one of captured records.
     pub fn begin(store: Store, snapshot: &SchemaSnapshot) -> Result<Self, Error> {
         let is_first = store.schema_version() == SchemaVersion(0);
         if is_first || snapshot.version > store.schema_version() {
-            // The first snapshot has the version 0, so that it is valid for readers with any checkpoint. After a crash
-            // and a gap, parts of an older one may have taken that version.
+            // The first snapshot has the version 0, so that it is valid for readers with any
+            // checkpoint. After a crash and a gap, parts of an older one may have taken that
+            // version.
             let is_free = is_first
                 && (store.watermark() == snapshot.ts.into()
                     || store.schema_ids(SchemaVersion(-1))?.is_empty());
-            put_snapshot(&store, snapshot, if is_free { SchemaVersion(0) } else { snapshot.version })?;
+            put_snapshot(
+                &store,
+                snapshot,
+                if is_free { SchemaVersion(0) } else { snapshot.version },
+            )?;
         }
         Ok(BatchWriter { records: store.capture_after(snapshot.ts.into())?, store })
     }
@@ -67,7 +72,11 @@ pub fn schema_entry(object: &SchemaObject) -> SchemaEntry {
 }
 
 /// Stores the objects that the store lacks. After a crash, the capture repeats some.
-fn put_schema(store: &Store, objects: &[SchemaObject], complete: SchemaVersion) -> Result<(), Error> {
+fn put_schema(
+    store: &Store,
+    objects: &[SchemaObject],
+    complete: SchemaVersion,
+) -> Result<(), Error> {
     let mut entries = Vec::new();
     for entry in objects.iter().map(schema_entry) {
         let versions = store.schema_object(entry.kind, entry.id)?;
@@ -78,21 +87,35 @@ fn put_schema(store: &Store, objects: &[SchemaObject], complete: SchemaVersion) 
     Ok(store.put_schema(entries, complete)?)
 }
 
-/// Brings the store's schema history to the state of the snapshot. Only the last part raises the store's version.
-fn put_snapshot(store: &Store, snapshot: &SchemaSnapshot, version: SchemaVersion) -> Result<(), Error> {
+/// Brings the store's schema history to the state of the snapshot. Only the last part raises the
+/// store's version.
+fn put_snapshot(
+    store: &Store,
+    snapshot: &SchemaSnapshot,
+    version: SchemaVersion,
+) -> Result<(), Error> {
     let ids = store.schema_ids(SchemaVersion(-1))?.into_iter();
-    let ids = ids.filter(|id| id.kind == ObjectKind::Database as u8 || id.kind == ObjectKind::Table as u8);
+    let ids = ids
+        .filter(|id| id.kind == ObjectKind::Database as u8 || id.kind == ObjectKind::Table as u8);
     // The ids are sorted by version, so the newest one of each object remains.
     let mut newest: BTreeMap<_, _> = ids.map(|id| ((i32::from(id.kind), id.id), id)).collect();
-    let read =
-        |id| Ok::<_, Error>(store.schema_entry(id)?.and_then(|entry| SchemaObject::decode(entry.value).ok()));
-    let stamped =
-        |object| SchemaObject { schema_version: version.0, finished_ts: snapshot.ts.raw(), ..object };
+    let read = |id| {
+        Ok::<_, Error>(
+            store.schema_entry(id)?.and_then(|entry| SchemaObject::decode(entry.value).ok()),
+        )
+    };
+    let stamped = |object| SchemaObject {
+        schema_version: version.0,
+        finished_ts: snapshot.ts.raw(),
+        ..object
+    };
     let mut part = Vec::new();
     let mut bytes = 0;
     for object in snapshot.objects.iter().map(unpack) {
         let stored = newest.remove(&(object.kind, object.id)).map(read).transpose()?.flatten();
-        if stored.is_none_or(|stored| stored.json != object.json || stored.parent_id != object.parent_id) {
+        if stored
+            .is_none_or(|stored| stored.json != object.json || stored.parent_id != object.parent_id)
+        {
             bytes += object.json.len();
             part.push(stamped(object));
         }
@@ -104,7 +127,9 @@ fn put_snapshot(store: &Store, snapshot: &SchemaSnapshot, version: SchemaVersion
     for id in newest.into_values() {
         let vanished = read(id)?.filter(|object| !object.dropped);
         part.extend(
-            vanished.map(|object| stamped(SchemaObject { dropped: true, json: Bytes::new(), ..object })),
+            vanished.map(|object| {
+                stamped(SchemaObject { dropped: true, json: Bytes::new(), ..object })
+            }),
         );
     }
     put_schema(store, &part, snapshot.version)

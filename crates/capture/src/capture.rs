@@ -17,7 +17,8 @@ use crate::subscriber::Subscriber;
 
 /// Reads the transactions of a cluster from TiKV, in order.
 ///
-/// The caller must keep TiKV's GC from passing the position of the capture. TiKV would not report the deleted versions.
+/// The caller must keep TiKV's GC from passing the position of the capture. TiKV would not report
+/// the deleted versions.
 #[derive(Debug)]
 pub struct Capture {
     subscriber: Subscriber,
@@ -25,7 +26,8 @@ pub struct Capture {
 }
 
 impl Capture {
-    /// Reads the schema at `after`, for a capture that begins there. See [`Capture::with_rollback_after`].
+    /// Reads the schema at `after`, for a capture that begins there. See
+    /// [`Capture::with_rollback_after`].
     ///
     /// # Errors
     /// When PD or TiKV fails, or the schema is invalid.
@@ -38,7 +40,8 @@ impl Capture {
         let snapshot = match SchemaSnapshot::read(&tikv, after.ts()).await {
             // Nobody else may ever resolve the lock of a dead TiDB.
             Err(FollowError::Cluster(binlog_cluster::Error::KeyLocked { .. })) => {
-                resolve_locks(pd, &tikv, &KeyRange::of_schema(), after.ts(), rollback_after).await?;
+                resolve_locks(pd, &tikv, &KeyRange::of_schema(), after.ts(), rollback_after)
+                    .await?;
                 SchemaSnapshot::read(&tikv, after.ts()).await
             }
             snapshot => snapshot,
@@ -60,7 +63,8 @@ impl Capture {
         Ok(Self::with_schema(pd, Schema::new(snapshot, None)?, snapshot.ts.into(), ranges, limit))
     }
 
-    /// Creates a capture of the tables that have a selected name. It subscribes only their rows, and follows DDLs.
+    /// Creates a capture of the tables that have a selected name. It subscribes only their rows,
+    /// and follows DDLs.
     ///
     /// # Errors
     /// As [`Capture::new`].
@@ -73,7 +77,8 @@ impl Capture {
         let mut schema = Schema::of_tables(snapshot, tables)?;
         if schema.selected_count() == 0 {
             tracing::warn!(
-                "no table has a name that -db or -table selects. The pump captures such tables once they are created"
+                "no table has a name that -db or -table selects. The pump captures such tables \
+                 once they are created"
             );
         }
         let tables = schema.take_new_ids(std::iter::empty()).into_iter().map(KeyRange::of_table);
@@ -81,15 +86,16 @@ impl Capture {
         Ok(Self::with_schema(pd, schema, snapshot.ts.into(), ranges, limit))
     }
 
-    /// Sets how long a lock must have been expired before the capture rolls its transaction back. The default is
-    /// [`ROLLBACK_AFTER`](binlog_cluster::ROLLBACK_AFTER).
+    /// Sets how long a lock must have been expired before the capture rolls its transaction back.
+    /// The default is [`ROLLBACK_AFTER`](binlog_cluster::ROLLBACK_AFTER).
     #[must_use]
     pub fn with_rollback_after(mut self, rollback_after: Duration) -> Self {
         self.subscriber.rollback_after = rollback_after;
         self
     }
 
-    /// Says that the capture continues the records of `store`. It then finishes the DDLs that were running at the restart.
+    /// Says that the capture continues the records of `store`. It then finishes the DDLs that were
+    /// running at the restart.
     #[must_use]
     pub fn continuing(mut self, store: binlog_storage::Store) -> Self {
         self.recorder.early_jobs.store = Some(store);
@@ -107,7 +113,8 @@ impl Capture {
         Capture { subscriber: Subscriber::new(pd, ChangeFeed::new(ranges, after, limit)), recorder }
     }
 
-    /// Waits for the next batch. If nothing commits, batches without records advance the position. Cancel safe.
+    /// Waits for the next batch. If nothing commits, batches without records advance the position.
+    /// Cancel safe.
     ///
     /// This blocks its thread while it converts rows and writes temporary files.
     ///
@@ -115,16 +122,20 @@ impl Capture {
     /// Only if repeating a request cannot help. Do not use this capture any longer.
     pub async fn next(&mut self) -> Result<Batch, Error> {
         tokio::task::yield_now().await;
-        // Keep receiving while there is a backlog. If TiKV's buffer runs full, it drops subscriptions.
+        // Keep receiving while there is a backlog. If TiKV's buffer runs full, it drops
+        // subscriptions.
         self.subscriber.poll()?;
         while self.recorder.complete_through() >= self.subscriber.resolved {
             self.subscriber.wait().await?;
         }
-        let batch = self.recorder.next_batch(&mut self.subscriber.feed, self.subscriber.resolved)?;
+        let batch =
+            self.recorder.next_batch(&mut self.subscriber.feed, self.subscriber.resolved)?;
         if self.recorder.schema.has_new_ids() {
             let ids = self.recorder.schema.take_new_ids(self.subscriber.feed.waiting_writes());
-            self.subscriber
-                .add_ranges(ids.into_iter().map(KeyRange::of_table).collect(), batch.complete_through);
+            self.subscriber.add_ranges(
+                ids.into_iter().map(KeyRange::of_table).collect(),
+                batch.complete_through,
+            );
         }
         Ok(batch)
     }
@@ -135,9 +146,11 @@ impl Capture {
     }
 }
 
-/// Finds the key ranges that a capture needs for the selected tables, from `snapshot` up to `through`.
+/// Finds the key ranges that a capture needs for the selected tables, from `snapshot` up to
+/// `through`.
 ///
-/// A table gets new keys by TRUNCATE and by changes of its partitions. So this first captures only the schema.
+/// A table gets new keys by TRUNCATE and by changes of its partitions. So this first captures only
+/// the schema.
 ///
 /// # Errors
 /// As [`Capture::next`].
@@ -149,12 +162,16 @@ pub async fn ranges_of_tables(
     limit: MemoryLimit,
 ) -> Result<Vec<KeyRange>, Error> {
     let ranges = |ids: Vec<i64>| {
-        let tables =
-            ids.into_iter().filter(|id| *id < JOB_TABLE_ID).chain([JOB_TABLE_ID]).map(KeyRange::of_table);
+        let tables = ids
+            .into_iter()
+            .filter(|id| *id < JOB_TABLE_ID)
+            .chain([JOB_TABLE_ID])
+            .map(KeyRange::of_table);
         [KeyRange::of_schema()].into_iter().chain(tables).collect()
     };
     let schema = Schema::new(snapshot, Some(tables))?;
-    let mut capture = Capture::with_schema(pd, schema, snapshot.ts.into(), ranges(Vec::new()), limit);
+    let mut capture =
+        Capture::with_schema(pd, schema, snapshot.ts.into(), ranges(Vec::new()), limit);
     while capture.recorder.complete_through() < through {
         capture.next().await?;
     }

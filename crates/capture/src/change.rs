@@ -26,8 +26,8 @@ pub struct Images {
 }
 
 impl Images {
-    /// Whether the key had no value before, and has none now. This happens if a transaction deletes a row that it
-    /// has inserted.
+    /// Whether the key had no value before, and has none now. This happens if a transaction deletes
+    /// a row that it has inserted.
     pub(crate) fn is_no_change(&self) -> bool {
         self.new.is_none() && self.old.is_none()
     }

@@ -75,7 +75,8 @@ impl ChangeFeed {
         }
     }
 
-    /// Returns the next thing to do. Call this until it returns `None`: after each other method, and every 100 ms.
+    /// Returns the next thing to do. Call this until it returns `None`: after each other method,
+    /// and every 100 ms.
     pub fn next_action(&mut self, now: Duration) -> Option<Action> {
         let action = self.coverage.next_action(now)?;
         match &action {
@@ -90,12 +91,14 @@ impl ChangeFeed {
         Some(action)
     }
 
-    /// Takes the answer to [`Action::FindRegions`], in the order of the keys. If PD has not answered, pass no regions.
+    /// Takes the answer to [`Action::FindRegions`], in the order of the keys. If PD has not
+    /// answered, pass no regions.
     pub fn regions_found(&mut self, regions: Vec<Region>, now: Duration) {
         self.coverage.regions_found(regions, now);
     }
 
-    /// Takes the result of [`Action::ResolveLocks`]. `any_alive`: there is a lock whose transaction may still commit.
+    /// Takes the result of [`Action::ResolveLocks`]. `any_alive`: there is a lock whose transaction
+    /// may still commit.
     pub fn locks_resolved(&mut self, region: u64, any_alive: bool, now: Duration) {
         self.coverage.locks_resolved(region, any_alive, now);
     }
@@ -111,7 +114,12 @@ impl ChangeFeed {
     ///
     /// # Errors
     /// If no further request can help. Do not use this change feed any longer.
-    pub fn receive(&mut self, store: u64, message: ChangeDataEvent, now: Duration) -> Result<(), Error> {
+    pub fn receive(
+        &mut self,
+        store: u64,
+        message: ChangeDataEvent,
+        now: Duration,
+    ) -> Result<(), Error> {
         for event in message.events {
             // A store may still send changes after it has ended the subscription.
             let Some(subscribed) = self.subscribed.get_mut(&event.region_id) else { continue };
@@ -119,16 +127,20 @@ impl ChangeFeed {
                 continue;
             }
             match event.event {
-                Some(Body::Entries(entries)) => self.add_rows(event.region_id, &entries.entries, now)?,
-                Some(Body::Error(error)) => self.subscription_ended(store, event.region_id, error, now)?,
+                Some(Body::Entries(entries)) => {
+                    self.add_rows(event.region_id, &entries.entries, now)?
+                }
+                Some(Body::Error(error)) => {
+                    self.subscription_ended(store, event.region_id, error, now)?
+                }
                 None => {}
             }
         }
         if let Some(resolved) = message.resolved_ts {
             let commit_ts = CommitTs::new(resolved.ts);
             for region in resolved.regions {
-                // `EventFeed` sends no request id. The timestamp is right all the same: after a scan, it holds for
-                // all subscriptions of the region.
+                // `EventFeed` sends no request id. The timestamp is right all the same: after a
+                // scan, it holds for all subscriptions of the region.
                 if let Some(subscribed) = self.subscribed.get_mut(&region)
                     && (resolved.request_id == subscribed.request_id || resolved.request_id == 0)
                     && !subscribed.matching.is_scanning()
@@ -155,8 +167,8 @@ impl ChangeFeed {
         self.coverage.waits_for()
     }
 
-    /// Returns the next change at or below `resolved`, in order of (commit_ts, start_ts), then of keys. So the changes
-    /// of a transaction follow each other.
+    /// Returns the next change at or below `resolved`, in order of (commit_ts, start_ts), then of
+    /// keys. So the changes of a transaction follow each other.
     ///
     /// # Errors
     /// If a temporary file cannot be read. Do not use this change feed any longer.
@@ -164,7 +176,8 @@ impl ChangeFeed {
         self.assembly.next(resolved).map_err(|source| self.file_error(source))
     }
 
-    /// Also reads the changes above `after` in these new, sorted ranges. Changes of their neighbours may come again.
+    /// Also reads the changes above `after` in these new, sorted ranges. Changes of their
+    /// neighbours may come again.
     pub(crate) fn add_ranges(&mut self, ranges: Vec<KeyRange>, after: CommitTs, now: Duration) {
         self.filter.add(&ranges);
         self.coverage.add(ranges, after, now);
@@ -187,7 +200,8 @@ impl ChangeFeed {
     /// If the changes take too much memory, moves some of them to a temporary file.
     fn limit_memory(&mut self) -> io::Result<()> {
         let max_bytes = self.limit.max_bytes / 2;
-        let mut open: Vec<&mut Matching> = self.subscribed.values_mut().map(|s| &mut s.matching).collect();
+        let mut open: Vec<&mut Matching> =
+            self.subscribed.values_mut().map(|s| &mut s.matching).collect();
         let mut open_bytes: usize = open.iter().map(|matching| matching.memory()).sum();
         if self.assembly.memory() <= max_bytes && open_bytes <= max_bytes {
             return Ok(());
@@ -211,14 +225,20 @@ impl ChangeFeed {
     }
 
     fn add_rows(&mut self, region: u64, rows: &[Row], now: Duration) -> Result<(), Error> {
-        let Some(Subscribed { matching, .. }) = self.subscribed.get_mut(&region) else { return Ok(()) };
+        let Some(Subscribed { matching, .. }) = self.subscribed.get_mut(&region) else {
+            return Ok(());
+        };
         // The empty rows of TiKV have no start_ts.
         let start_ts = rows.iter().map(|row| row.start_ts).find(|ts| *ts != 0).unwrap_or(u64::MAX);
         self.coverage.changes_arrived(region, StartTs::new(start_ts), now);
         for row in rows {
             // The type 0 is known: TiKV sends empty rows with it.
             if LogType::try_from(row.r#type).is_err() || OpType::try_from(row.op_type).is_err() {
-                return Err(Error::UnknownChange { region, kind: row.r#type, operation: row.op_type });
+                return Err(Error::UnknownChange {
+                    region,
+                    kind: row.r#type,
+                    operation: row.op_type,
+                });
             }
             let matched = if row.r#type() == LogType::Initialized {
                 self.coverage.scan_ended(region, now);
@@ -270,7 +290,9 @@ impl ChangeFeed {
         let leader = error.not_leader.and_then(|errorpb::NotLeader { leader, .. }| leader);
         let end = match (leader, error.server_is_busy) {
             (Some(leader), _) if leader.store_id != 0 => End::NewLeader { store: leader.store_id },
-            (_, Some(busy)) => End::Busy { pause: Duration::from_millis(busy.backoff_ms.min(5_000)) },
+            (_, Some(busy)) => {
+                End::Busy { pause: Duration::from_millis(busy.backoff_ms.min(5_000)) }
+            }
             _ if error.congested.is_some() => End::Busy { pause: Duration::ZERO },
             _ => End::Moved,
         };

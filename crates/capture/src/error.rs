@@ -11,8 +11,9 @@ use binlog_types::{ClusterId, CommitTs, RecordId};
 pub enum Error {
     /// TiKV has broken its promise.
     #[error(
-        "region {region}: TiKV sent a change with {transaction} after it had promised that all changes up to {resolved} \
-         were sent. The captured records may be incomplete: copy the data again from a new full backup"
+        "region {region}: TiKV sent a change with {transaction} after it had promised that all \
+         changes up to {resolved} were sent. The captured records may be incomplete: copy the data \
+         again from a new full backup"
     )]
     LateCommit {
         /// The region's id.
@@ -24,7 +25,8 @@ pub enum Error {
     },
     /// TiKV sent something that this version does not know. It may be a change, so do not skip it.
     #[error(
-        "region {region}: TiKV sent a change of an unknown kind (type {kind}, operation {operation}): use a newer pump"
+        "region {region}: TiKV sent a change of an unknown kind (type {kind}, operation \
+         {operation}): use a newer pump"
     )]
     UnknownChange {
         /// The region's id.
@@ -36,7 +38,8 @@ pub enum Error {
     },
     /// The store belongs to another cluster than PD.
     #[error(
-        "store {store} belongs to the cluster {found}, not to {expected}: check the addresses in -pd-urls"
+        "store {store} belongs to the cluster {found}, not to {expected}: check the addresses in \
+         -pd-urls"
     )]
     WrongCluster {
         /// The store's id.
@@ -48,7 +51,8 @@ pub enum Error {
     },
     /// The store refuses this client.
     #[error(
-        "store {store} only serves clients of TiCDC version {required_version} or later: use a newer pump"
+        "store {store} only serves clients of TiCDC version {required_version} or later: use a \
+         newer pump"
     )]
     Incompatible {
         /// The store's id.
@@ -58,7 +62,8 @@ pub enum Error {
     },
     /// The cluster has no store to capture from.
     #[error(
-        "PD knows no TiKV store: check that the address is that of your cluster's PD, and that TiKV is running"
+        "PD knows no TiKV store: check that the address is that of your cluster's PD, and that \
+         TiKV is running"
     )]
     NoTikv,
     /// A store is too old.
@@ -77,7 +82,8 @@ pub enum Error {
     Snapshot(binlog_cluster::FollowError),
     /// A row, a table or a DDL job cannot be decoded.
     #[error(
-        "cannot decode {what} at commit_ts {commit_ts}: {cause}. A newer version of this program may understand it"
+        "cannot decode {what} at commit_ts {commit_ts}: {cause}. A newer version of this program \
+         may understand it"
     )]
     Undecodable {
         /// What was decoded.

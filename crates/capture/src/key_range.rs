@@ -44,7 +44,11 @@ impl KeyRange {
     }
 
     pub(crate) fn of_region(region: &metapb::Region) -> Self {
-        let end = if region.end_key.is_empty() { Bytes::from_static(END) } else { region.end_key.clone() };
+        let end = if region.end_key.is_empty() {
+            Bytes::from_static(END)
+        } else {
+            region.end_key.clone()
+        };
         KeyRange { start: region.start_key.clone(), end }
     }
 }
@@ -54,7 +58,8 @@ pub fn everything() -> Vec<KeyRange> {
     vec![KeyRange::of_schema(), KeyRange::between(b"t", b"u")]
 }
 
-/// Splits the key of a row into the id of its table or partition, and its handle. `None` for other keys.
+/// Splits the key of a row into the id of its table or partition, and its handle. `None` for other
+/// keys.
 pub(crate) fn split_row_key(key: &[u8]) -> Option<(i64, &[u8])> {
     let (id, rest) = key.strip_prefix(b"t")?.split_first_chunk()?;
     Some(((u64::from_be_bytes(*id) ^ 1 << 63) as i64, rest.strip_prefix(b"_r")?))
@@ -85,7 +90,8 @@ impl KeyFilter {
         self.ranges.sort_by(|a, b| a.start.cmp(&b.start));
     }
 
-    /// Whether to read this key, which is not encoded. Index entries only repeat what is in the rows.
+    /// Whether to read this key, which is not encoded. Index entries only repeat what is in the
+    /// rows.
     pub(crate) fn matches(&mut self, key: &[u8]) -> bool {
         if key.first() == Some(&b't') && key.get(9..11) == Some(b"_i") {
             return false;
@@ -104,10 +110,17 @@ mod tests {
     #[test]
     fn the_filter_takes_rows_and_schema_objects_but_no_index_entries() {
         let mut filter = KeyFilter::new(everything());
-        let key = |separator: &[u8]| [b"t\x80\0\0\0\0\0\0\x05", separator, b"\x80\0\0\0\0\0\0\x01"].concat();
-        assert!(filter.matches(&key(b"_r")) && filter.matches(b"mDB:1") && !filter.matches(&key(b"_i")));
+        let key = |separator: &[u8]| {
+            [b"t\x80\0\0\0\0\0\0\x05", separator, b"\x80\0\0\0\0\0\0\x01"].concat()
+        };
         assert!(
-            !filter.matches(b"n") && !filter.matches(b"a") && !filter.matches(b"u") && !filter.matches(b"")
+            filter.matches(&key(b"_r")) && filter.matches(b"mDB:1") && !filter.matches(&key(b"_i"))
+        );
+        assert!(
+            !filter.matches(b"n")
+                && !filter.matches(b"a")
+                && !filter.matches(b"u")
+                && !filter.matches(b"")
         );
 
         let mut filter = KeyFilter::new(vec![KeyRange::of_table(4), KeyRange::of_table(6)]);

@@ -2,12 +2,15 @@
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! [`Capture`] returns the records in batches, and [`BatchWriter`] stores them. A capture has three parts:
+//! [`Capture`] returns the records in batches, and [`BatchWriter`] stores them. A capture has three
+//! parts:
 //!
-//! - [`ChangeFeed`] turns TiKV's messages into committed changes, in order. `coverage` decides which regions to
-//!   subscribe, `matching` joins prewrites with commits, and `assembly` sorts the changes by transaction.
+//! - [`ChangeFeed`] turns TiKV's messages into committed changes, in order. `coverage` decides
+//!   which regions to subscribe, `matching` joins prewrites with commits, and `assembly` sorts the
+//!   changes by transaction.
 //! - `recorder` converts the changes to records. `schema` tracks the tables and DDL jobs for it.
-//! - `subscriber` does all I/O with PD and TiKV. [`resolve_locks`] ends the transactions of dead TiDB servers.
+//! - `subscriber` does all I/O with PD and TiKV. [`resolve_locks`] ends the transactions of dead
+//!   TiDB servers.
 //!
 //! `docs/design/capture.md` explains why nothing is missing.
 
@@ -37,7 +40,9 @@ pub use coverage::{Action, Region, Request};
 pub use error::Error;
 pub use key_range::{KeyRange, everything};
 pub use lock_resolver::resolve_locks;
-pub use locks::{AsyncCommit, Lock, LockResolution, Outcome, PrimaryStatus, Question, SecondaryStatus};
+pub use locks::{
+    AsyncCommit, Lock, LockResolution, Outcome, PrimaryStatus, Question, SecondaryStatus,
+};
 pub use recorder::Batch;
 pub use store_stream::{Method, StoreStream};
 pub use stores::check_stores;

@@ -9,10 +9,13 @@ use binlog_types::{CommitTs, StartTs, Ts};
 use bytes::Bytes;
 
 use crate::key_range::KeyRange;
-use crate::locks::{AsyncCommit, Lock, LockResolution, Outcome, PrimaryStatus, Question, SecondaryStatus};
+use crate::locks::{
+    AsyncCommit, Lock, LockResolution, Outcome, PrimaryStatus, Question, SecondaryStatus,
+};
 
-/// Resolves the locks in `range` of transactions that started at or before `through`, and have ended, or expired
-/// `rollback_after` ago. Returns true if it has met a transaction that may still commit. It stops there.
+/// Resolves the locks in `range` of transactions that started at or before `through`, and have
+/// ended, or expired `rollback_after` ago. Returns true if it has met a transaction that may still
+/// commit. It stops there.
 ///
 /// # Errors
 /// When PD or TiKV fails.
@@ -31,8 +34,9 @@ pub async fn resolve_locks(
         let locks;
         (locks, next_key) = tikv.scan_locks(&start, &end, through).await?;
         // Other locks, such as pessimistic ones, do not hold back the resolved timestamp.
-        let prewrites =
-            locks.iter().filter(|lock| matches!(Op::try_from(lock.lock_type), Ok(Op::Put | Op::Del)));
+        let prewrites = locks
+            .iter()
+            .filter(|lock| matches!(Op::try_from(lock.lock_type), Ok(Op::Put | Op::Del)));
         let transactions: BTreeMap<u64, &LockInfo> =
             prewrites.map(|lock| (lock.lock_version, lock)).collect();
         let mut any_alive = false;
@@ -87,7 +91,8 @@ async fn find_outcome(
             }
             Question::Secondaries(keys) => {
                 let answers = tikv.check_secondary_locks(keys, start_ts).await?;
-                resolution.secondaries_checked(&answers.iter().map(secondary_status).collect::<Vec<_>>())
+                resolution
+                    .secondaries_checked(&answers.iter().map(secondary_status).collect::<Vec<_>>())
             }
         };
         if let Some(outcome) = outcome {
@@ -97,7 +102,11 @@ async fn find_outcome(
 }
 
 /// Whether each key has a prewrite or an outcome of the transaction. Changes nothing.
-async fn have_prewrites(tikv: &TikvClient, keys: &[Bytes], start_ts: StartTs) -> Result<bool, Error> {
+async fn have_prewrites(
+    tikv: &TikvClient,
+    keys: &[Bytes],
+    start_ts: StartTs,
+) -> Result<bool, Error> {
     for key in keys {
         let versions = tikv.mvcc_get_by_key(key).await?;
         let own_lock = versions.lock.filter(|lock| lock.start_ts == start_ts.raw());
@@ -117,7 +126,8 @@ fn primary_status(status: TxnStatus, async_lock: Option<LockInfo>) -> PrimarySta
     match status {
         TxnStatus::Locked { ttl_ms } => PrimaryStatus::Locked { ttl_ms, async_commit },
         TxnStatus::Committed(commit_ts) => PrimaryStatus::Committed(commit_ts),
-        // TiDB's GC resolves all locks before it deletes an outcome. This transaction still has a lock.
+        // TiDB's GC resolves all locks before it deletes an outcome. This transaction still has a
+        // lock.
         TxnStatus::RolledBack | TxnStatus::RolledBackUnseen => PrimaryStatus::RolledBack,
         TxnStatus::NotFound => PrimaryStatus::NotFound,
     }

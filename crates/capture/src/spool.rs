@@ -8,7 +8,8 @@ use binlog_types::{CommitTs, RecordId, StartTs};
 
 use crate::change::{Change, Images};
 
-/// A temporary file with several sorted sequences of changes. The system deletes it after the last of them is dropped, even after a crash.
+/// A temporary file with several sorted sequences of changes. The system deletes it after the last
+/// of them is dropped, even after a crash.
 #[derive(Debug)]
 pub(crate) struct SpoolFile {
     writer: BufWriter<Spool>,
@@ -101,7 +102,8 @@ fn read_part(input: &mut impl Read) -> io::Result<Option<Box<[u8]>>> {
     if len == MISSING {
         return Ok(None);
     }
-    // If another program has damaged the file, the length may be wrong. So allocate only a little in advance.
+    // If another program has damaged the file, the length may be wrong. So allocate only a little
+    // in advance.
     let mut part = Vec::with_capacity(len.min(1 << 16) as usize);
     if input.take(u64::from(len)).read_to_end(&mut part)? < len as usize {
         return Err(io::ErrorKind::UnexpectedEof.into());
@@ -121,7 +123,8 @@ mod tests {
 
     fn change(start_ts: u64, new: Option<&str>) -> Change {
         let transaction = RecordId { commit_ts: CommitTs::ZERO, start_ts: StartTs::new(start_ts) };
-        let images = Images { new: new.map(|new| new.as_bytes().into()), old: Some(Box::default()) };
+        let images =
+            Images { new: new.map(|new| new.as_bytes().into()), old: Some(Box::default()) };
         Change { transaction, key: Box::from(&b"key"[..]), images }
     }
 

@@ -20,7 +20,8 @@ const TICDC_VERSION: &str = "6.5.0";
 /// A method of TiKV's change feed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Method {
-    /// `EventFeedV2`. TiKV has it from 7.3 on. Earlier versions end the stream with the code `Unimplemented`.
+    /// `EventFeedV2`. TiKV has it from 7.3 on. Earlier versions end the stream with the code
+    /// `Unimplemented`.
     #[default]
     V2,
     /// `EventFeed`. All versions have it, but it cannot end a single subscription.
@@ -36,7 +37,8 @@ pub struct StoreStream {
 }
 
 impl StoreStream {
-    /// Opens a stream to a store. Returns at once. If the store cannot be reached, the returned stream yields the error and ends.
+    /// Opens a stream to a store. Returns at once. If the store cannot be reached, the returned
+    /// stream yields the error and ends.
     pub fn open(
         channel: impl Future<Output = Result<Channel, Status>> + Send + 'static,
         cluster: ClusterId,

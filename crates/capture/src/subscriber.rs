@@ -1,4 +1,5 @@
-//! Connects a [`ChangeFeed`] with PD and TiKV. Tasks do the I/O, and send their results through one queue.
+//! Connects a [`ChangeFeed`] with PD and TiKV. Tasks do the I/O, and send their results through one
+//! queue.
 
 use std::collections::HashMap;
 use std::pin::pin;
@@ -31,7 +32,8 @@ const TICK: Duration = Duration::from_millis(25);
 /// The shortest time between two warnings about the same store, or about locks.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The result of a task. `stream` is the number of the stream, because an earlier one may still have sent something.
+/// The result of a task. `stream` is the number of the stream, because an earlier one may still
+/// have sent something.
 #[derive(Debug)]
 enum Input {
     Message { store: u64, stream: u64, message: ChangeDataEvent, permit: OwnedSemaphorePermit },
@@ -88,7 +90,8 @@ impl Subscriber {
         }
     }
 
-    /// Waits for the next input, at most for a tick. Then does the same as [`Subscriber::poll`]. Cancel safe.
+    /// Waits for the next input, at most for a tick. Then does the same as [`Subscriber::poll`].
+    /// Cancel safe.
     pub(crate) async fn wait(&mut self) -> Result<(), Error> {
         let first = timeout(TICK, self.inputs.recv()).await.ok().flatten();
         self.handle_inputs(first)
@@ -113,11 +116,14 @@ impl Subscriber {
         let now = self.started.elapsed();
         let mut bytes = 0;
         let mut has_resolved_ts = false;
-        // The queue fills again in the meantime. Stop early, so that the records get their share of the time.
+        // The queue fills again in the meantime. Stop early, so that the records get their share of
+        // the time.
         while bytes < QUEUE_BYTES / 4 {
             let Some(input) = first.take().or_else(|| self.inputs.try_recv().ok()) else { break };
             match input {
-                Input::Message { store, stream, message, permit } if self.is_open(store, stream) => {
+                Input::Message { store, stream, message, permit }
+                    if self.is_open(store, stream) =>
+                {
                     bytes += permit.num_permits();
                     has_resolved_ts |= message.resolved_ts.is_some();
                     self.feed.receive(store, message, now)?;
@@ -132,7 +138,8 @@ impl Subscriber {
                     if let Err(error) = &any_alive
                         && may_warn(&mut self.warned_about_locks_at)
                     {
-                        tracing::warn!(region, %error, "cannot look for locks of dead transactions; trying again");
+                        tracing::warn!(region, %error, "cannot look for locks of dead \
+                            transactions; trying again");
                     }
                     self.feed.locks_resolved(region, any_alive.unwrap_or(false), now);
                 }
@@ -167,15 +174,18 @@ impl Subscriber {
                     let found = found.inspect_err(
                         |error| tracing::warn!(%error, "cannot ask PD for regions; trying again"),
                     );
-                    let regions =
-                        found.iter().flatten().filter_map(|(region, leader)| Region::new(region, *leader));
+                    let regions = found
+                        .iter()
+                        .flatten()
+                        .filter_map(|(region, leader)| Region::new(region, *leader));
                     let _ = sender.send(Input::Regions(regions.collect()));
                 });
             }
             Action::ResolveLocks { region, range, through } => {
                 let rollback_after = self.rollback_after;
                 self.tasks.spawn(async move {
-                    let any_alive = resolve_locks(&pd, &tikv, &range, through, rollback_after).await;
+                    let any_alive =
+                        resolve_locks(&pd, &tikv, &range, through, rollback_after).await;
                     let _ = sender.send(Input::Locks { region, any_alive });
                 });
             }
@@ -189,11 +199,14 @@ impl Subscriber {
             store.stream += 1;
             let pd = self.pd.clone();
             let connect = async move {
-                let channel =
-                    pd.connect_store(id).await.map_err(|error| Status::unavailable(error.to_string()))?;
+                let channel = pd
+                    .connect_store(id)
+                    .await
+                    .map_err(|error| Status::unavailable(error.to_string()))?;
                 channel.ok_or_else(|| Status::unavailable("PD does not know the store"))
             };
-            let (requests, messages) = StoreStream::open(connect, self.pd.cluster_id(), store.method);
+            let (requests, messages) =
+                StoreStream::open(connect, self.pd.cluster_id(), store.method);
             let stream = store.stream;
             let sender = self.sender.clone();
             let budget = Arc::clone(&self.queue_budget);
@@ -206,7 +219,8 @@ impl Subscriber {
                         None => break Status::unavailable("the store has closed the stream"),
                     };
                     let bytes = (message.encoded_len() + MESSAGE_OVERHEAD).min(QUEUE_BYTES);
-                    let Ok(permit) = Arc::clone(&budget).acquire_many_owned(bytes as u32).await else {
+                    let Ok(permit) = Arc::clone(&budget).acquire_many_owned(bytes as u32).await
+                    else {
                         return;
                     };
                     let _ = sender.send(Input::Message { store: id, stream, message, permit });
@@ -227,7 +241,10 @@ impl Subscriber {
         let store = self.stores.entry(id).or_default();
         if status.code() == Code::Unimplemented && store.method == Method::V2 {
             store.method = Method::V1;
-            tracing::info!(store = id, "the store is older than TiKV 7.3, so the capture uses EventFeed");
+            tracing::info!(
+                store = id,
+                "the store is older than TiKV 7.3, so the capture uses EventFeed"
+            );
         } else if may_warn(&mut store.warned_at) {
             tracing::warn!(
                 store = id,

@@ -11,7 +11,8 @@ use crate::filter::{FilterLists, TableFilter, pattern, wildcard_pattern};
 /// The version of the stored form.
 const VERSION: u32 = 1;
 
-/// The tables that a pump captures: `DATABASE.TABLE` with wildcards, sorted and in lower case. Empty: all.
+/// The tables that a pump captures: `DATABASE.TABLE` with wildcards, sorted and in lower case.
+/// Empty: all.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableList(Vec<String>);
 
@@ -26,26 +27,33 @@ impl TableList {
         };
         if let Some(name) = databases.iter().find(|name| !is_name(name) || name.contains('.')) {
             return Err(format!(
-                "db: {name:?} is not the name of a database. Use * and ? in place of regular expressions and backticks"
+                "db: {name:?} is not the name of a database. Use * and ? in place of regular \
+                 expressions and backticks"
             ));
         }
-        if let Some(name) =
-            tables.iter().find(|name| !name.split_once('.').is_some_and(|(d, t)| is_name(d) && is_name(t)))
+        if let Some(name) = tables
+            .iter()
+            .find(|name| !name.split_once('.').is_some_and(|(d, t)| is_name(d) && is_name(t)))
         {
-            return Err(format!("table: {name:?} is not DB.TABLE, such as shop.orders or 'shop.*'"));
+            return Err(format!(
+                "table: {name:?} is not DB.TABLE, such as shop.orders or 'shop.*'"
+            ));
         }
         let names = databases.iter().map(|name| format!("{name}.*")).chain(tables.iter().cloned());
         let mut names: Vec<String> = names.map(|name| name.to_lowercase()).collect();
         names.sort();
         names.dedup();
         let list = TableList(names);
-        TableFilter::new(&[], &list.patterns(), &[], &[]).map_err(|error| format!("table: {error}"))?;
+        TableFilter::new(&[], &list.patterns(), &[], &[])
+            .map_err(|error| format!("table: {error}"))?;
         Ok(list)
     }
 
     fn patterns(&self) -> Vec<(String, String)> {
         let names = self.0.iter().filter_map(|name| name.split_once('.'));
-        names.map(|(database, table)| (wildcard_pattern(database), wildcard_pattern(table))).collect()
+        names
+            .map(|(database, table)| (wildcard_pattern(database), wildcard_pattern(table)))
+            .collect()
     }
 
     /// The list as a filter. `None`: it selects all tables.
@@ -53,7 +61,8 @@ impl TableList {
         TableFilter::new(&[], &self.patterns(), &[], &[]).ok().filter(|_| !self.0.is_empty())
     }
 
-    /// Names something that `wanted` may select, and this list does not. Two different patterns count as different tables.
+    /// Names something that `wanted` may select, and this list does not. Two different patterns
+    /// count as different tables.
     fn lacks(&self, wanted: &FilterLists) -> Option<String> {
         let any = wildcard_pattern("*");
         let covers = |ours: &str, theirs: &str| {
@@ -64,7 +73,8 @@ impl TableList {
                     && pattern(ours).is_ok_and(|ours| ours.is_match(theirs))
         };
         let databases = wanted.do_dbs.iter().map(|database| (database, &any));
-        let mut names: Vec<_> = databases.chain(wanted.do_tables.iter().map(|(d, t)| (d, t))).collect();
+        let mut names: Vec<_> =
+            databases.chain(wanted.do_tables.iter().map(|(d, t)| (d, t))).collect();
         if names.is_empty() {
             names.push((&any, &any));
         }
@@ -86,7 +96,8 @@ impl fmt::Display for TableList {
     }
 }
 
-/// The periods in which a pump has captured only some tables. Where they overlap, it has only what all of them select.
+/// The periods in which a pump has captured only some tables. Where they overlap, it has only what
+/// all of them select.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CapturedTables(Vec<Period>);
 
@@ -113,7 +124,8 @@ impl CapturedTables {
         self.0.is_empty()
     }
 
-    /// Notes that the records above `after` get `tables`. Until `now`, an archive may have records with the old ones.
+    /// Notes that the records above `after` get `tables`. Until `now`, an archive may have records
+    /// with the old ones.
     pub fn switch_to(&mut self, tables: &TableList, after: CommitTs, now: CommitTs) {
         match self.0.last_mut().filter(|last| last.range.through == CommitTs::MAX) {
             Some(current) if current.tables == *tables => return,
@@ -121,7 +133,10 @@ impl CapturedTables {
             None => {}
         }
         if !tables.0.is_empty() {
-            self.0.push(Period { range: Range { after, through: CommitTs::MAX }, tables: tables.clone() });
+            self.0.push(Period {
+                range: Range { after, through: CommitTs::MAX },
+                tables: tables.clone(),
+            });
         }
     }
 
@@ -141,17 +156,20 @@ impl CapturedTables {
     /// # Errors
     /// The rest of a sentence that begins with the pump's name.
     pub fn check(&self, wanted: &FilterLists, range: Range) -> Result<(), String> {
-        match self.periods_in(range).find_map(|period| Some((period, period.tables.lacks(wanted)?))) {
+        match self.periods_in(range).find_map(|period| Some((period, period.tables.lacks(wanted)?)))
+        {
             None => Ok(()),
             Some((period, missing)) => Err(format!(
-                "{period}, but the reader asks for {missing}. Select only captured tables: with -db or -table, or in a drainer with replicate-do-db or replicate-do-table"
+                "{period}, but the reader asks for {missing}. Select only captured tables: with \
+                 -db or -table, or in a drainer with replicate-do-db or replicate-do-table"
             )),
         }
     }
 
     /// The form in which a store keeps this.
     pub fn to_bytes(&self) -> Vec<u8> {
-        serde_json::to_vec(&Stored { version: VERSION, periods: self.clone() }).expect("it has no maps")
+        serde_json::to_vec(&Stored { version: VERSION, periods: self.clone() })
+            .expect("it has no maps")
     }
 
     /// Reads the result of [`CapturedTables::to_bytes`].
@@ -190,8 +208,10 @@ impl From<CapturedResponse> for CapturedTables {
 
 impl From<CapturedTables> for CapturedResponse {
     fn from(captured: CapturedTables) -> Self {
-        let period =
-            |Period { range, tables }| CapturedPeriod { range: Some(range.into()), tables: tables.0 };
+        let period = |Period { range, tables }| CapturedPeriod {
+            range: Some(range.into()),
+            tables: tables.0,
+        };
         CapturedResponse { periods: captured.0.into_iter().map(period).collect() }
     }
 }
@@ -233,7 +253,11 @@ mod tests {
                 ..FilterLists::default()
             };
             let range = Range { after: CommitTs::new(after), through: CommitTs::new(through) };
-            assert_eq!(changed_twice().check(&wanted, range).is_ok(), is_there, "{name} in {range}");
+            assert_eq!(
+                changed_twice().check(&wanted, range).is_ok(),
+                is_there,
+                "{name} in {range}"
+            );
         }
     }
 

@@ -106,7 +106,8 @@ impl<'a> Cursor<'a> {
         self.at += count;
     }
 
-    /// Moves past the next occurrence of the phrase. Without one, moves to the end and returns false.
+    /// Moves past the next occurrence of the phrase. Without one, moves to the end and returns
+    /// false.
     pub fn skip_past(&mut self, phrase: &str) -> bool {
         while !self.is_at_end() {
             if self.take(phrase) {

@@ -36,8 +36,8 @@ pub(crate) fn renames(sql: &str) -> Vec<Rename> {
     renames
 }
 
-/// Whether the statement is `SELECT SETVAL(…)`. TiDB writes it as a DDL binlog without a DDL job, to
-/// replicate a sequence's value.
+/// Whether the statement is `SELECT SETVAL(…)`. TiDB writes it as a DDL binlog without a DDL job,
+/// to replicate a sequence's value.
 pub(crate) fn is_setval(sql: &str) -> bool {
     let head: Vec<Token<'_>> = tokens(sql).take(2).collect();
     Cursor::new(&head).is_at("select setval")
@@ -62,8 +62,8 @@ mod tests {
 
     #[test]
     fn renames_are_found_despite_comments_and_quotes() {
-        let sql =
-            "RENAME TABLE `s1` TO `s_tmp`, /* to nowhere */ d1.s2 to d2.`s``1` -- to x\n, a TO `d 3` . b;";
+        let sql = "RENAME TABLE `s1` TO `s_tmp`, /* to nowhere */ d1.s2 to d2.`s``1` -- to x\n, a \
+                   TO `d 3` . b;";
         let rename = |from: Option<&str>, db: Option<&str>, to: &str| Rename {
             from_database: from.map(str::to_owned),
             to_database: db.map(str::to_owned),

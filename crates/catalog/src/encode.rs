@@ -1,4 +1,5 @@
-//! Encodes rows and transactions as TiDB does in binlogs. Used by tests and by programs that simulate TiDB.
+//! Encodes rows and transactions as TiDB does in binlogs. Used by tests and by programs that
+//! simulate TiDB.
 
 use binlog_proto::binlog::{MutationType, PrewriteValue, TableMutation};
 use binlog_types::{SchemaVersion, TableId};
@@ -20,11 +21,12 @@ pub enum Mutation {
     Delete(Bytes),
 }
 
-/// Encodes an inserted row. `row_id` is TiDB's hidden row id. It is ignored if the table has a clustered primary key.
+/// Encodes an inserted row. `row_id` is TiDB's hidden row id. It is ignored if the table has a
+/// clustered primary key.
 ///
 /// # Errors
-/// When the number of values differs from the number of columns, a NOT NULL column has no value, or a value
-/// does not fit its column.
+/// When the number of values differs from the number of columns, a NOT NULL column has no value, or
+/// a value does not fit its column.
 pub fn insert_row(table: &Table, row_id: i64, row: &Row) -> Result<Mutation, Error> {
     let mut out = Vec::with_capacity(64);
     let restorable = write_handle(table, row_id, row, &mut out)?;
@@ -47,7 +49,12 @@ pub fn insert_row(table: &Table, row_id: i64, row: &Row) -> Result<Mutation, Err
 ///
 /// # Errors
 /// As [`insert_row`].
-pub fn update_row(table: &Table, row_id: i64, before: &Row, after: &Row) -> Result<Mutation, Error> {
+pub fn update_row(
+    table: &Table,
+    row_id: i64,
+    before: &Row,
+    after: &Row,
+) -> Result<Mutation, Error> {
     let mut out = Vec::with_capacity(128);
     for row in [before, after] {
         let mut columns = RowWriter::new(&mut out);
@@ -79,8 +86,8 @@ pub fn delete_row(table: &Table, row_id: i64, row: &Row) -> Result<Mutation, Err
     Ok(Mutation::Delete(out.into()))
 }
 
-/// Encodes the `PrewriteValue` of a transaction. Keeps the order of the tables, and of the changes within a
-/// table.
+/// Encodes the `PrewriteValue` of a transaction. Keeps the order of the tables, and of the changes
+/// within a table.
 pub fn prewrite_value(version: SchemaVersion, tables: Vec<(TableId, Vec<Mutation>)>) -> Bytes {
     let mutations = tables.into_iter().map(|(table, mutations)| {
         let mut out = TableMutation { table_id: table.0, ..TableMutation::default() };
@@ -95,10 +102,13 @@ pub fn prewrite_value(version: SchemaVersion, tables: Vec<(TableId, Vec<Mutation
         }
         out
     });
-    PrewriteValue { schema_version: version.0, mutations: mutations.collect() }.encode_to_vec().into()
+    PrewriteValue { schema_version: version.0, mutations: mutations.collect() }
+        .encode_to_vec()
+        .into()
 }
 
-/// Writes a row as `(column id, value)` pairs. If there are none, the row is the single byte [`NO_COLUMNS`].
+/// Writes a row as `(column id, value)` pairs. If there are none, the row is the single byte
+/// [`NO_COLUMNS`].
 struct RowWriter<'a> {
     out: &'a mut Vec<u8>,
     has_columns: bool,
@@ -164,9 +174,14 @@ fn checked_value<'a>(column: &Column, value: Option<&'a Value>) -> Result<&'a Va
     }
 }
 
-/// Writes the row's handle (its key in TiKV). Returns the offsets of the columns that can be restored from the handle.
-/// The encoded row omits these columns.
-fn write_handle(table: &Table, row_id: i64, row: &Row, out: &mut Vec<u8>) -> Result<Vec<usize>, Error> {
+/// Writes the row's handle (its key in TiKV). Returns the offsets of the columns that can be
+/// restored from the handle. The encoded row omits these columns.
+fn write_handle(
+    table: &Table,
+    row_id: i64,
+    row: &Row,
+    out: &mut Vec<u8>,
+) -> Result<Vec<usize>, Error> {
     let primary = table.primary_key().filter(|_| table.pk_is_handle || table.is_common_handle);
     let Some(primary) = primary else {
         Datum::Int(row_id).encode(out);
@@ -185,8 +200,8 @@ fn write_handle(table: &Table, row_id: i64, row: &Row, out: &mut Vec<u8>) -> Res
             (datum, _) => datum,
         };
         datum.encode(out);
-        // For VARCHAR, and for collations other than the binary ones, the handle may hold a sort key instead
-        // of the value. The row then needs the value, too.
+        // For VARCHAR, and for collations other than the binary ones, the handle may hold a sort
+        // key instead of the value. The row then needs the value, too.
         let is_varchar = matches!(column.ty.tp, tp::VARCHAR | tp::VAR_STRING);
         let sort_key = column.ty.is_text() && (is_varchar || !column.ty.collate.ends_with("_bin"));
         if part.prefix.is_none() && !sort_key {

@@ -1,11 +1,13 @@
 //! Which texts count as the same key.
 //!
-//! [`fold_text`] ignores case and trailing spaces. That is how `-key` and the index compare. A collation may ignore more:
-//! for most, `é` equals `e`. So code that must never miss an equal key asks [`fold_for_collation`].
+//! [`fold_text`] ignores case and trailing spaces. That is how `-key` and the index compare. A
+//! collation may ignore more: for most, `é` equals `e`. So code that must never miss an equal key
+//! asks [`fold_for_collation`].
 
 use std::borrow::Cow;
 
-/// Collations that, for ASCII strings, ignore only letter case, trailing spaces and control characters.
+/// Collations that, for ASCII strings, ignore only letter case, trailing spaces and control
+/// characters.
 const CASE_ONLY_COLLATIONS: [&str; 10] = [
     "utf8mb4_general_ci",
     "utf8_general_ci",
@@ -19,8 +21,8 @@ const CASE_ONLY_COLLATIONS: [&str; 10] = [
     "gb18030_chinese_ci",
 ];
 
-/// Converts a text to lower case, and strips its trailing spaces. Index files store hashes of the result, so it must not
-/// change.
+/// Converts a text to lower case, and strips its trailing spaces. Index files store hashes of the
+/// result, so it must not change.
 pub fn fold_text(text: &[u8]) -> Cow<'_, [u8]> {
     if text.is_ascii() {
         let trimmed = without_trailing_spaces(text);
@@ -38,8 +40,8 @@ fn without_trailing_spaces(text: &[u8]) -> &[u8] {
     &text[..length]
 }
 
-/// Returns bytes that are the same for all texts that are equal to `text` under `collation`. None: only the database knows
-/// which texts these are.
+/// Returns bytes that are the same for all texts that are equal to `text` under `collation`. None:
+/// only the database knows which texts these are.
 ///
 /// This folds a text also for a binary collation, because the destination may use another one.
 pub fn fold_for_collation<'a>(text: &'a str, collation: &str) -> Option<Cow<'a, [u8]>> {
@@ -49,7 +51,9 @@ pub fn fold_for_collation<'a>(text: &'a str, collation: &str) -> Option<Cow<'a, 
         return None;
     }
     Some(match text.contains(|c: char| c.is_ascii_control()) {
-        true => fold_text(text.replace(|c: char| c.is_ascii_control(), "").as_bytes()).into_owned().into(),
+        true => fold_text(text.replace(|c: char| c.is_ascii_control(), "").as_bytes())
+            .into_owned()
+            .into(),
         false => fold_text(text.as_bytes()),
     })
 }
@@ -70,7 +74,10 @@ mod tests {
 
     #[test]
     fn a_text_is_folded_only_if_its_collation_ignores_nothing_else() {
-        assert_eq!(fold_for_collation("A\u{1}b \t", "UTF8MB4_GENERAL_CI").as_deref(), Some(&b"ab"[..]));
+        assert_eq!(
+            fold_for_collation("A\u{1}b \t", "UTF8MB4_GENERAL_CI").as_deref(),
+            Some(&b"ab"[..])
+        );
         assert_eq!(fold_for_collation("É", "utf8mb4_bin").as_deref(), Some("é".as_bytes()));
         assert_eq!(fold_for_collation("é", "utf8mb4_general_ci"), None);
         assert_eq!(fold_for_collation("ch", "utf8mb4_czech_ci"), None);

@@ -22,8 +22,8 @@ pub enum Error {
         /// What is wrong with the value.
         source: CodecError,
     },
-    /// A row of a record cannot be decoded. No rows of the transaction have been returned, except for earlier chunks of
-    /// a large transaction.
+    /// A row of a record cannot be decoded. No rows of the transaction have been returned, except
+    /// for earlier chunks of a large transaction.
     #[error("record with commit_ts {commit_ts}: table {table}: {what}: {source}")]
     Record {
         /// The record's commit_ts.
@@ -45,8 +45,8 @@ pub enum Error {
     },
     /// The schema history has no definition of the table.
     #[error(
-        "record with commit_ts {commit_ts}: table {table} is missing in the schema history at version {version}; \
-         the history starts too late, or a version is missing"
+        "record with commit_ts {commit_ts}: table {table} is missing in the schema history at \
+         version {version}; the history starts too late, or a version is missing"
     )]
     UnknownTable {
         /// The record's commit_ts.
@@ -59,8 +59,9 @@ pub enum Error {
     /// The DDL has a kind that this program does not know, and the policy is
     /// [`Stop`](crate::UnknownDdlPolicy::Stop).
     #[error(
-        "record with commit_ts {commit_ts}: DDL job {job} has the unknown kind {kind}, so it may change rows without a binlog: \
-         {query}. Run it in the destination yourself and set unknown-ddl = \"skip\", or set unknown-ddl = \"store\" to apply its schema change"
+        "record with commit_ts {commit_ts}: DDL job {job} has the unknown kind {kind}, so it may \
+         change rows without a binlog: {query}. Run it in the destination yourself and set \
+         unknown-ddl = \"skip\", or set unknown-ddl = \"store\" to apply its schema change"
     )]
     UnknownDdl {
         /// The record's commit_ts.
@@ -74,8 +75,8 @@ pub enum Error {
     },
     /// The schema history has the DDL job, but it cannot be parsed.
     #[error(
-        "record with commit_ts {commit_ts}: DDL job {job} cannot be read: {reason}; statement: {query}. \
-         Set unknown-ddl = \"skip\" to continue without this DDL"
+        "record with commit_ts {commit_ts}: DDL job {job} cannot be read: {reason}; statement: \
+         {query}. Set unknown-ddl = \"skip\" to continue without this DDL"
     )]
     UnreadableJob {
         /// The record's commit_ts.
@@ -101,10 +102,11 @@ pub enum Error {
     /// A schema object contradicts itself or the schema history.
     #[error("{0}")]
     Schema(String),
-    /// Two pumps have different definitions of the same version of an object, so they belong to different
-    /// clusters.
+    /// Two pumps have different definitions of the same version of an object, so they belong to
+    /// different clusters.
     #[error(
-        "{kind} {id} has two different definitions at schema version {version}; check that all pumps belong to the same cluster"
+        "{kind} {id} has two different definitions at schema version {version}; check that all \
+         pumps belong to the same cluster"
     )]
     Conflict {
         /// "database", "table" or "DDL job".

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use regex::{Regex, RegexBuilder};
 
-/// The system databases: TiDB's own, and the ones where drainer and reparo keep progress and dropped tables. If that
-/// progress were replicated, another cluster would mistake it for its own.
+/// The system databases: TiDB's own, and the ones where drainer and reparo keep progress and
+/// dropped tables. If that progress were replicated, another cluster would mistake it for its own.
 pub const SYSTEM_SCHEMAS: [&str; 8] = [
     "mysql",
     "sys",
@@ -19,24 +19,27 @@ pub const SYSTEM_SCHEMAS: [&str; 8] = [
 
 /// Selects tables by `do` and `ignore` lists, like the original (the Go version of TiDB Binlog).
 ///
-/// A pattern with a leading `~` is a regular expression, which may match anywhere in the name. Any other
-/// pattern is a literal name. Case does not matter. Unlike in the original, `.` and `*` have no special
-/// meaning in a literal name.
+/// A pattern with a leading `~` is a regular expression, which may match anywhere in the name. Any
+/// other pattern is a literal name. Case does not matter. Unlike in the original, `.` and `*` have
+/// no special meaning in a literal name.
 ///
-/// A table passes if no `ignore` list matches it and a `do` list does. Two empty `do` lists match all tables.
+/// A table passes if no `ignore` list matches it and a `do` list does. Two empty `do` lists match
+/// all tables.
 #[derive(Clone, Debug, Default)]
 pub struct TableFilter {
     do_dbs: Vec<Regex>,
     /// Those that are not in `plain_do_tables`.
     do_tables: Vec<(Regex, Regex)>,
-    /// The tables with literal ASCII names, in lower case, by their databases. A list may have thousands.
+    /// The tables with literal ASCII names, in lower case, by their databases. A list may have
+    /// thousands.
     plain_do_tables: BTreeMap<String, BTreeSet<String>>,
     ignore_dbs: Vec<Regex>,
     ignore_tables: Vec<(Regex, Regex)>,
     lists: FilterLists,
 }
 
-/// The patterns of a [`TableFilter`], from which it can be built again. Tables are given as (database, table).
+/// The patterns of a [`TableFilter`], from which it can be built again. Tables are given as
+/// (database, table).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[allow(missing_docs, reason = "the names say it")]
 pub struct FilterLists {
@@ -54,7 +57,8 @@ pub(crate) fn pattern(text: &str) -> Result<Regex, regex::Error> {
     RegexBuilder::new(&pattern).case_insensitive(true).build()
 }
 
-/// Converts a name with wildcards to a pattern of a [`TableFilter`]: `*` is any text, `?` any character.
+/// Converts a name with wildcards to a pattern of a [`TableFilter`]: `*` is any text, `?` any
+/// character.
 pub fn wildcard_pattern(name: &str) -> String {
     if name.starts_with('~') || !name.contains(['*', '?']) {
         return name.to_owned();
@@ -70,7 +74,8 @@ pub fn wildcard_pattern(name: &str) -> String {
     format!("~^{regex}$")
 }
 
-/// A pattern for a name: with the wildcards `*` and `?`, or with a leading `~` a regular expression.
+/// A pattern for a name: with the wildcards `*` and `?`, or with a leading `~` a regular
+/// expression.
 #[derive(Clone, Debug)]
 pub struct NamePattern(Regex);
 
@@ -113,7 +118,10 @@ impl TableFilter {
             do_tables.iter().cloned().partition(|(db, table)| is_plain(db) && is_plain(table));
         let mut plain_do_tables: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for (db, table) in plain {
-            plain_do_tables.entry(db.to_ascii_lowercase()).or_default().insert(table.to_ascii_lowercase());
+            plain_do_tables
+                .entry(db.to_ascii_lowercase())
+                .or_default()
+                .insert(table.to_ascii_lowercase());
         }
         Ok(TableFilter {
             do_dbs: patterns(do_dbs)?,
@@ -135,8 +143,8 @@ impl TableFilter {
         &self.lists
     }
 
-    /// Like [`TableFilter::new`], but also ignores the [`SYSTEM_SCHEMAS`], unless a `do` list names them. This is
-    /// needed because pumps also receive the rows of TiDB's system tables.
+    /// Like [`TableFilter::new`], but also ignores the [`SYSTEM_SCHEMAS`], unless a `do` list names
+    /// them. This is needed because pumps also receive the rows of TiDB's system tables.
     ///
     /// # Errors
     /// When a regular expression is invalid.
@@ -147,9 +155,15 @@ impl TableFilter {
         ignore_tables: &[(String, String)],
     ) -> Result<Self, regex::Error> {
         let named = |schema: &str| {
-            do_dbs.iter().chain(do_tables.iter().map(|(db, _)| db)).any(|db| db.eq_ignore_ascii_case(schema))
+            do_dbs
+                .iter()
+                .chain(do_tables.iter().map(|(db, _)| db))
+                .any(|db| db.eq_ignore_ascii_case(schema))
         };
-        let system = SYSTEM_SCHEMAS.iter().filter(|schema| !named(schema)).map(|schema| (*schema).to_owned());
+        let system = SYSTEM_SCHEMAS
+            .iter()
+            .filter(|schema| !named(schema))
+            .map(|schema| (*schema).to_owned());
         let ignore_dbs: Vec<String> = ignore_dbs.iter().cloned().chain(system).collect();
         Self::new(do_dbs, do_tables, &ignore_dbs, ignore_tables)
     }
@@ -167,8 +181,8 @@ impl TableFilter {
     /// Whether the filter allows the database, or might allow one of its tables.
     pub fn needs_database(&self, schema: &str) -> bool {
         let db = |list: &[Regex]| list.iter().any(|r| r.is_match(schema));
-        let has_tables =
-            self.plain_tables_of(schema).is_some() || self.do_tables.iter().any(|(d, _)| d.is_match(schema));
+        let has_tables = self.plain_tables_of(schema).is_some()
+            || self.do_tables.iter().any(|(d, _)| d.is_match(schema));
         self.allows(schema, "") || has_tables && !db(&self.ignore_dbs)
     }
 
@@ -184,8 +198,9 @@ impl TableFilter {
     /// Whether a table passes the filter. With an empty table name: whether the database does.
     pub fn allows(&self, schema: &str, table: &str) -> bool {
         let db = |list: &[Regex]| list.iter().any(|r| r.is_match(schema));
-        let pair =
-            |list: &[(Regex, Regex)]| list.iter().any(|(d, t)| d.is_match(schema) && t.is_match(table));
+        let pair = |list: &[(Regex, Regex)]| {
+            list.iter().any(|(d, t)| d.is_match(schema) && t.is_match(table))
+        };
         let wanted = self.do_dbs.is_empty() && self.lists.do_tables.is_empty()
             || db(&self.do_dbs)
             || pair(&self.do_tables)
@@ -213,7 +228,9 @@ mod tests {
         let all = TableFilter::user_tables(&[], &[], &[], &[]).unwrap();
         assert!(all.allows("shop", "t") && !all.allows("mysql", "user") && !all.allows("SYS", "v"));
         let named = TableFilter::user_tables(&texts(&["MySQL", "shop"]), &[], &[], &[]).unwrap();
-        assert!(named.allows("mysql", "user") && named.allows("shop", "t") && !named.allows("sys", "v"));
+        assert!(
+            named.allows("mysql", "user") && named.allows("shop", "t") && !named.allows("sys", "v")
+        );
         for own in ["tidb_binlog", "tidb_binlog_reparo", "TiDB_Binlog_recycle_bin"] {
             assert!(!all.allows(own, "restore") && !all.needs_database(own), "{own}");
         }
@@ -230,17 +247,24 @@ mod tests {
         .unwrap();
         assert!(filter.allows("LOG_2024", "x") && filter.allows("shop", "orders_a.b"));
         assert!(!filter.allows("log_2024b", "x") && !filter.allows("shop", "orders_a_b"));
-        assert_eq!((wildcard_pattern("t.1"), wildcard_pattern("~a*")), ("t.1".to_owned(), "~a*".to_owned()));
+        assert_eq!(
+            (wildcard_pattern("t.1"), wildcard_pattern("~a*")),
+            ("t.1".to_owned(), "~a*".to_owned())
+        );
     }
 
     #[test]
     fn a_filter_can_be_built_again_from_its_lists() {
-        let filter = TableFilter::new(&texts(&["shop"]), &[], &[], &tables(&[("shop", "a")])).unwrap();
+        let filter =
+            TableFilter::new(&texts(&["shop"]), &[], &[], &tables(&[("shop", "a")])).unwrap();
         let filter = filter.ignoring(&tables(&[("shop", "b")])).unwrap();
         let FilterLists { do_dbs, do_tables, ignore_dbs, ignore_tables } = filter.lists();
         let again = TableFilter::new(do_dbs, do_tables, ignore_dbs, ignore_tables).unwrap();
         for (table, is_allowed) in [("a", false), ("b", false), ("c", true)] {
-            assert_eq!([&filter, &again].map(|filter| filter.allows("shop", table)), [is_allowed; 2]);
+            assert_eq!(
+                [&filter, &again].map(|filter| filter.allows("shop", table)),
+                [is_allowed; 2]
+            );
         }
     }
 

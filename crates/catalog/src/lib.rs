@@ -1,8 +1,10 @@
-//! Decodes TiDB's binlogs into row changes and schema changes, using the history of all table definitions. Does no I/O.
+//! Decodes TiDB's binlogs into row changes and schema changes, using the history of all table
+//! definitions. Does no I/O.
 //!
-//! - [`Interpreter`] turns records of the stream into [`Event`]s. Drainer, reparo and tools read these.
-//! - [`SchemaHistory`] holds schema objects by version. [`meta`] reads and writes them as TiDB stores them in
-//!   TiKV.
+//! - [`Interpreter`] turns records of the stream into [`Event`]s. Drainer, reparo and tools read
+//!   these.
+//! - [`SchemaHistory`] holds schema objects by version. [`meta`] reads and writes them as TiDB
+//!   stores them in TiKV.
 //! - [`codec`] reads and writes single values, [`encode`] writes whole rows.
 //! - [`TableFilter`] selects databases and tables.
 //! - [`sql`] splits statements into tokens.
@@ -42,8 +44,9 @@ pub use interpret::{
     SequenceValue, SkipReason, Start, UnknownDdlPolicy, doubt_about,
 };
 pub use model::{
-    ChangeKind, Chunk, Column, ColumnType, Database, Ddl, Event, Index, IndexColumn, Row, RowChange,
-    SchemaChange, Table, TableBuilder, TableKind, TableRef, TimeDefault, Transaction, flag, tp,
+    ChangeKind, Chunk, Column, ColumnType, Database, Ddl, Event, Index, IndexColumn, Row,
+    RowChange, SchemaChange, Table, TableBuilder, TableKind, TableRef, TimeDefault, Transaction,
+    flag, tp,
 };
 pub use row::{ConvertedRow, Projection, RowConverter};
 pub use tidb_clauses::comment_tidb_clauses;

@@ -1,7 +1,8 @@
 //! Keeps table definitions small in memory.
 //!
-//! A cluster can have hundreds of thousands of tables, and TiDB's JSON takes 500 bytes for each column. Most of it
-//! repeats, so it packs to about a twentieth. Packed JSON never leaves the process.
+//! A cluster can have hundreds of thousands of tables, and TiDB's JSON takes 500 bytes for each
+//! column. Most of it repeats, so it packs to about a twentieth. Packed JSON never leaves the
+//! process.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -34,7 +35,8 @@ thread_local! {
         RefCell::new(Decompressor::with_dictionary(DICTIONARY).expect("any text is a dictionary"));
 }
 
-/// The length of packed JSON once it is unpacked. `None`: it is not packed. No JSON begins like a frame of zstd.
+/// The length of packed JSON once it is unpacked. `None`: it is not packed. No JSON begins like a
+/// frame of zstd.
 fn unpacked_len(json: &[u8]) -> Option<usize> {
     let len = zstd::zstd_safe::get_frame_content_size(json).ok()??;
     usize::try_from(len).ok().filter(|len| *len <= MAX_BYTES)
@@ -53,12 +55,14 @@ fn pack_json(json: &Bytes) -> Bytes {
 
 /// Unpacks the JSON of an object, if it is packed.
 pub fn unpack_json(json: &Bytes) -> Bytes {
-    let unpack = |len| DECOMPRESSOR.with_borrow_mut(|decompressor| decompressor.decompress(json, len).ok());
+    let unpack =
+        |len| DECOMPRESSOR.with_borrow_mut(|decompressor| decompressor.decompress(json, len).ok());
     unpacked_len(json).and_then(unpack).map_or_else(|| json.clone(), Bytes::from)
 }
 
-/// Packs the JSON of a table or a job. [`SchemaHistory`](crate::SchemaHistory) and [`same_object`](crate::same_object)
-/// take packed objects. For anything else, call [`unpack`] first.
+/// Packs the JSON of a table or a job. [`SchemaHistory`](crate::SchemaHistory) and
+/// [`same_object`](crate::same_object) take packed objects. For anything else, call [`unpack`]
+/// first.
 pub fn pack(object: SchemaObject) -> SchemaObject {
     let json = match object.kind() {
         ObjectKind::Table | ObjectKind::Job => pack_json(&object.json),
@@ -117,7 +121,8 @@ impl PackedTable {
         PackedTable { id, name: table.name.as_str().into(), version, kind, partitioned, content }
     }
 
-    /// Returns the table. As long as somebody keeps the result, further calls return the same `Arc`.
+    /// Returns the table. As long as somebody keeps the result, further calls return the same
+    /// `Arc`.
     pub fn unpack(&self) -> Arc<Table> {
         let (json, mut in_use) = match &self.content {
             Content::Whole(table) => return Arc::clone(table),
@@ -125,7 +130,8 @@ impl PackedTable {
         };
         in_use.upgrade().unwrap_or_else(|| {
             let table = Arc::new(
-                parse_table(&unpack_json(json), self.version).expect("`parse` has checked the JSON"),
+                parse_table(&unpack_json(json), self.version)
+                    .expect("`parse` has checked the JSON"),
             );
             *in_use = Arc::downgrade(&table);
             table

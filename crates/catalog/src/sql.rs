@@ -1,7 +1,7 @@
 //! Splits SQL into tokens, to find keywords and names in a statement.
 //!
-//! Comments are handled as in TiDB: the text in `/*! … */` and `/*T! … */` is part of the statement. All other
-//! comments, including optimizer hints, are skipped.
+//! Comments are handled as in TiDB: the text in `/*! … */` and `/*T! … */` is part of the
+//! statement. All other comments, including optimizer hints, are skipped.
 
 use std::borrow::Cow;
 
@@ -60,7 +60,8 @@ impl Token<'_> {
     }
 }
 
-/// Splits a statement into tokens. Never fails: an unclosed quote or comment extends to the end of `sql`.
+/// Splits a statement into tokens. Never fails: an unclosed quote or comment extends to the end of
+/// `sql`.
 ///
 /// ```
 /// use binlog_catalog::sql::tokens;
@@ -92,8 +93,9 @@ pub(crate) fn tokens_outside_comments(sql: &str) -> impl Iterator<Item = Token<'
     with_place.filter_map(|(token, is_in_comment)| (!is_in_comment).then_some(token))
 }
 
-/// Prepares a statement for an error message or the log. If row values are hidden ([`binlog_types::hide_values`]), cuts
-/// the statement off at its first literal. DDL is never cut, because it contains no row values.
+/// Prepares a statement for an error message or the log. If row values are hidden
+/// ([`binlog_types::hide_values`]), cuts the statement off at its first literal. DDL is never cut,
+/// because it contains no row values.
 pub fn statement_for_message(sql: &str) -> Cow<'_, str> {
     if hides_values() { start_without_values(sql) } else { Cow::Borrowed(sql) }
 }
@@ -102,7 +104,8 @@ fn start_without_values(sql: &str) -> Cow<'_, str> {
     const DDL: [&str; 5] = ["CREATE", "ALTER", "DROP", "RENAME", "TRUNCATE"];
     let is_ddl = tokens(sql).next().is_some_and(|first| DDL.iter().any(|word| first.is_word(word)));
     let is_value = |token: &Token<'_>| {
-        let is_number = token.kind == TokenKind::Word && token.text.starts_with(|c: char| c.is_ascii_digit());
+        let is_number =
+            token.kind == TokenKind::Word && token.text.starts_with(|c: char| c.is_ascii_digit());
         is_number || token.kind == TokenKind::Text
     };
     match tokens(sql).find(is_value) {
@@ -141,7 +144,8 @@ impl<'a> Tokens<'a> {
         Tokens { sql, offset: 0, in_executed_comment: false, backslash }
     }
 
-    /// Returns the kind and length of the token at the start of `rest`. Blanks and comments have no kind.
+    /// Returns the kind and length of the token at the start of `rest`. Blanks and comments have no
+    /// kind.
     fn scan(&mut self, rest: &str, first: char) -> (Option<TokenKind>, usize) {
         match first {
             '`' => (Some(TokenKind::QuotedName), quoted_length(rest, first, Backslash::IsPlain)),
@@ -190,14 +194,16 @@ fn comment_length(rest: &str) -> usize {
     inside.find("*/").map_or(rest.len(), |end| end + 4)
 }
 
-/// Returns the length of an executable comment's opener, such as `/*!40101` or `/*T![feature,feature]`; `None` for an
-/// ordinary comment.
+/// Returns the length of an executable comment's opener, such as `/*!40101` or
+/// `/*T![feature,feature]`; `None` for an ordinary comment.
 ///
-/// TiDB skips comments with unknown features. We need no such check, because TiDB wrote these statements itself.
+/// TiDB skips comments with unknown features. We need no such check, because TiDB wrote these
+/// statements itself.
 fn executed_comment_start(comment: &str) -> Option<usize> {
     if let Some(inside) = comment.strip_prefix("/*T!") {
         let features = inside.strip_prefix('[').and_then(|list| list.split_once(']'));
-        let features = features.filter(|(list, _)| list.chars().all(|c| is_word_char(c) || c == ','));
+        let features =
+            features.filter(|(list, _)| list.chars().all(|c| is_word_char(c) || c == ','));
         return Some("/*T!".len() + features.map_or(0, |(list, _)| list.len() + "[]".len()));
     }
     let inside = comment.strip_prefix("/*!")?;
@@ -219,7 +225,8 @@ fn quoted_length(rest: &str, quote: char, backslash: Backslash) -> usize {
     rest.len()
 }
 
-/// Quotes a name for MySQL, MariaDB and TiDB: <https://dev.mysql.com/doc/refman/8.4/en/identifiers.html>.
+/// Quotes a name for MySQL, MariaDB and TiDB:
+/// <https://dev.mysql.com/doc/refman/8.4/en/identifiers.html>.
 ///
 /// ```
 /// assert_eq!(binlog_catalog::sql::backtick("a`b"), "`a``b`");
@@ -239,10 +246,16 @@ mod tests {
     #[test]
     fn a_statement_ends_before_its_first_value() {
         for (sql, expected) in [
-            (r"INSERT INTO `a'1` (b) VALUES ('x\','secret')", "INSERT INTO `a'1` (b) VALUES (******…"),
+            (
+                r"INSERT INTO `a'1` (b) VALUES ('x\','secret')",
+                "INSERT INTO `a'1` (b) VALUES (******…",
+            ),
             ("UPDATE t SET a = -5 WHERE b", "UPDATE t SET a = -******…"),
             ("SELECT COUNT(*) FROM t", "SELECT COUNT(*) FROM t"),
-            ("ALTER TABLE t ADD a VARCHAR(5) DEFAULT 'x'", "ALTER TABLE t ADD a VARCHAR(5) DEFAULT 'x'"),
+            (
+                "ALTER TABLE t ADD a VARCHAR(5) DEFAULT 'x'",
+                "ALTER TABLE t ADD a VARCHAR(5) DEFAULT 'x'",
+            ),
         ] {
             assert_eq!(start_without_values(sql), expected);
         }

@@ -1,4 +1,5 @@
-//! Puts the clauses that only TiDB knows into `/*T! … */` comments, as TiDB did for its binlogs. MySQL then ignores them.
+//! Puts the clauses that only TiDB knows into `/*T! … */` comments, as TiDB did for its binlogs.
+//! MySQL then ignores them.
 
 use crate::cursor::Cursor;
 use crate::ddl::kind::{Object, Verb};
@@ -29,7 +30,8 @@ pub fn comment_tidb_clauses(sql: &str) -> String {
     let mut depth = 0;
     while let Some(word) = cursor.peek() {
         depth += i32::from(word.is_symbol('(')) - i32::from(word.is_symbol(')'));
-        let clause = key_or_column_clause(cursor).or_else(|| table_option(cursor).filter(|_| depth == 0));
+        let clause =
+            key_or_column_clause(cursor).or_else(|| table_option(cursor).filter(|_| depth == 0));
         if let Some(Clause { opener, end }) = clause
             && cursor.position() > name_position
             && word.start >= copied
@@ -113,20 +115,26 @@ mod tests {
     #[test]
     fn only_clauses_of_tidb_are_put_into_comments() {
         for expected in [
-            "create table t(a int, primary key(a) /*T![clustered_index] clustered */, unique key u(a))",
-            "CREATE TABLE t(a BIGINT PRIMARY KEY /*T![clustered_index] NONCLUSTERED */ /*T![auto_rand] AUTO_RANDOM(4, 54) */)",
-            "create table t(a bigint(20) /*T![auto_rand] auto_random */ key) /*T![auto_rand_base] auto_random_base=9 */;",
+            "create table t(a int, primary key(a) /*T![clustered_index] clustered */, unique key \
+             u(a))",
+            "CREATE TABLE t(a BIGINT PRIMARY KEY /*T![clustered_index] NONCLUSTERED */ \
+             /*T![auto_rand] AUTO_RANDOM(4, 54) */)",
+            "create table t(a bigint(20) /*T![auto_rand] auto_random */ key) /*T![auto_rand_base] \
+             auto_random_base=9 */;",
             "create table t(a int) /*T! shard_row_id_bits 3 */ /*T! pre_split_regions = 1 */",
-            "create table ttl(t date) /*T![ttl] ttl=`t`+interval 1 year */ /*T![ttl] ttl_enable='OFF' */",
+            "create table ttl(t date) /*T![ttl] ttl=`t`+interval 1 year */ /*T![ttl] \
+             ttl_enable='OFF' */",
             "alter table ttl /*T![ttl] remove ttl */",
             "create database d /*T![placement] placement policy = `p` */",
-            "create table clustered(clustered int, auto_random bigint, ttl int, key clustered(ttl)) comment 'ttl_enable 1'",
+            "create table clustered(clustered int, auto_random bigint, ttl int, key \
+             clustered(ttl)) comment 'ttl_enable 1'",
             "alter table t add column auto_id_cache int, drop key clustered",
             "create view v as select (1) clustered",
             "create placement policy p followers=2",
         ] {
             let is_in_comment = |word: &&str| word.starts_with("/*T!");
-            let words: Vec<&str> = expected.split(' ').filter(|word| !is_in_comment(word)).collect();
+            let words: Vec<&str> =
+                expected.split(' ').filter(|word| !is_in_comment(word)).collect();
             assert_eq!(comment_tidb_clauses(&words.join(" ").replace(" */", "")), expected);
             assert_eq!(comment_tidb_clauses(expected), expected);
         }

@@ -42,8 +42,8 @@ pub enum Value {
         /// Digits of the fraction of a second, 0 to 6.
         fsp: u8,
     },
-    /// The position of the name in the column's `elems`, from 1. 0 is the empty string that MySQL stores for
-    /// an invalid value.
+    /// The position of the name in the column's `elems`, from 1. 0 is the empty string that MySQL
+    /// stores for an invalid value.
     Enum(u64),
     /// Bit n stands for the n-th name in the column's `elems`.
     Set(u64),
@@ -54,8 +54,8 @@ pub enum Value {
 }
 
 impl Value {
-    /// The text that MySQL sends for this value of `column`; `None` for NULL. TIMESTAMPs are in UTC. Binary
-    /// strings are returned unchanged, BIT as big-endian bytes.
+    /// The text that MySQL sends for this value of `column`; `None` for NULL. TIMESTAMPs are in
+    /// UTC. Binary strings are returned unchanged, BIT as big-endian bytes.
     pub fn to_text(&self, column: &Column) -> Option<Vec<u8>> {
         let ty = &column.ty;
         let name = |i: usize| ty.elems.get(i).map(String::as_str);
@@ -64,7 +64,9 @@ impl Value {
             Value::Int(v) => v.to_string().into_bytes(),
             Value::UInt(v) => v.to_string().into_bytes(),
             Value::Year(v) => format!("{v:04}").into_bytes(),
-            Value::Float(v) => float_text(f64::from(*v), true, self.shown_decimals(column)).into_bytes(),
+            Value::Float(v) => {
+                float_text(f64::from(*v), true, self.shown_decimals(column)).into_bytes()
+            }
             Value::Double(v) => float_text(*v, false, self.shown_decimals(column)).into_bytes(),
             Value::Decimal(v) => v.as_bytes().to_vec(),
             Value::Text(v) | Value::Bytes(v) => v.to_vec(),
@@ -83,7 +85,8 @@ impl Value {
                 index.checked_sub(1).and_then(name).unwrap_or("").as_bytes().to_vec()
             }
             Value::Set(mask) => {
-                let members = (0..64).filter(|bit| mask >> bit & 1 != 0).filter_map(|bit| name(bit as usize));
+                let members =
+                    (0..64).filter(|bit| mask >> bit & 1 != 0).filter_map(|bit| name(bit as usize));
                 members.collect::<Vec<_>>().join(",").into_bytes()
             }
             Value::Bit(v) => {
@@ -101,7 +104,9 @@ impl Value {
     pub fn from_text(text: &[u8], column: &Column) -> Result<Self, Error> {
         let ty = &column.ty;
         match ty.tp {
-            tp::ENUM if text.is_empty() && !ty.elems.iter().any(String::is_empty) => Ok(Value::Enum(0)),
+            tp::ENUM if text.is_empty() && !ty.elems.iter().any(String::is_empty) => {
+                Ok(Value::Enum(0))
+            }
             tp::YEAR => match std::str::from_utf8(text).map(str::parse) {
                 Ok(Ok(year)) => Ok(Value::Year(year)),
                 _ => column.value_of(text),

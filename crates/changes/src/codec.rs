@@ -16,7 +16,8 @@ pub fn put_row(out: &mut Vec<u8>, row: &Row) {
     }
 }
 
-/// Appends the encoding of a value. Two encodings are equal if and only if the values are identical.
+/// Appends the encoding of a value. Two encodings are equal if and only if the values are
+/// identical.
 pub fn put_value(out: &mut Vec<u8>, value: &Value) {
     let mut put_number = |tag: u8, bits: u64| {
         out.put_u8(tag);
@@ -148,14 +149,16 @@ pub(crate) fn copy_row(row: &Row) -> Row {
     row.iter().map(|value| value.as_ref().map(copy_value)).collect()
 }
 
-/// Deep-copies a value. A value from the stream is a slice of its transaction's buffer, and would keep that whole
-/// buffer in memory.
+/// Deep-copies a value. A value from the stream is a slice of its transaction's buffer, and would
+/// keep that whole buffer in memory.
 pub fn copy_value(value: &Value) -> Value {
     let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
     match value {
         Value::Text(bytes) => Value::Text(copy(bytes)),
         Value::Bytes(bytes) => Value::Bytes(copy(bytes)),
-        Value::Json(json) => Value::Json(JsonBinary { type_code: json.type_code, body: copy(&json.body) }),
+        Value::Json(json) => {
+            Value::Json(JsonBinary { type_code: json.type_code, body: copy(&json.body) })
+        }
         other => other.clone(),
     }
 }

@@ -36,7 +36,8 @@ pub struct HistoryEntry {
     pub is_first: bool,
 }
 
-/// The changes of the followed rows. It may also have changes of other rows, and from before a row was followed.
+/// The changes of the followed rows. It may also have changes of other rows, and from before a row
+/// was followed.
 #[derive(Debug)]
 pub struct RowHistories {
     /// The definitions that the images refer to.
@@ -68,7 +69,13 @@ impl RowHistories {
     }
 
     /// Adds a change, in stream order. With `follow`, its row is followed from now on.
-    pub fn add(&mut self, record: RecordId, change: &RowChange, tag: u8, follow: bool) -> Result<(), Error> {
+    pub fn add(
+        &mut self,
+        record: RecordId,
+        change: &RowChange,
+        tag: u8,
+        follow: bool,
+    ) -> Result<(), Error> {
         let version_id = self.versions.add(&change.table);
         let Some(version) = self.versions.get(version_id) else { return Ok(()) };
         for (key, before, after) in version.changed_rows(&change.kind) {
@@ -105,8 +112,10 @@ impl RowHistories {
 
     fn write_run(&mut self) -> Result<(), Error> {
         self.sort();
-        let entries =
-            self.entries.drain(..).map(|(key, tag, value)| (&self.buffer[key], tag, &self.buffer[value]));
+        let entries = self
+            .entries
+            .drain(..)
+            .map(|(key, tag, value)| (&self.buffer[key], tag, &self.buffer[value]));
         let run = write_run(&mut self.spool, entries).map_err(|source| self.error(source))?;
         self.runs.push(run);
         self.buffer.clear();
@@ -117,7 +126,8 @@ impl RowHistories {
         Error { directory: self.spool.directory().to_owned(), source }
     }
 
-    /// Calls `each` for all changes: by table, by key, and then in stream order. The order does not depend on the memory.
+    /// Calls `each` for all changes: by table, by key, and then in stream order. The order does not
+    /// depend on the memory.
     pub fn for_each<E: From<Error>>(
         &mut self,
         mut each: impl FnMut(&TableVersions, HistoryEntry) -> Result<(), E>,
@@ -130,7 +140,8 @@ impl RowHistories {
         self.sort();
         let mut last_key = Vec::new();
         let mut pass_on = |key: &[u8], tag, value: Vec<u8>| {
-            let entry = decode(value.into(), tag, last_key != key).ok_or_else(|| self.error(damaged()))?;
+            let entry =
+                decode(value.into(), tag, last_key != key).ok_or_else(|| self.error(damaged()))?;
             key.clone_into(&mut last_key);
             each(&self.versions, entry)
         };
@@ -147,8 +158,10 @@ impl RowHistories {
 
 fn decode(mut input: Bytes, tag: u8, is_first: bool) -> Option<HistoryEntry> {
     let input = &mut input;
-    let record =
-        RecordId { commit_ts: CommitTs::new(take_u64(input)?), start_ts: StartTs::new(take_u64(input)?) };
+    let record = RecordId {
+        commit_ts: CommitTs::new(take_u64(input)?),
+        start_ts: StartTs::new(take_u64(input)?),
+    };
     let version = take_u32(input)?;
     let mut image = || match take_u8(input)? {
         0 => Some(None),

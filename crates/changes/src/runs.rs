@@ -1,7 +1,8 @@
 //! Sorted runs: the one way in which changes wait in temporary files.
 //!
-//! When its memory is full, a collector writes its entries in the order of their keys, as one *run*. A [`Merge`] later reads
-//! all runs together. It returns the entries of a key one after the other, from the oldest run to the newest.
+//! When its memory is full, a collector writes its entries in the order of their keys, as one
+//! *run*. A [`Merge`] later reads all runs together. It returns the entries of a key one after the
+//! other, from the oldest run to the newest.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -46,7 +47,8 @@ pub(crate) struct Entry {
     pub(crate) value: Option<Vec<u8>>,
 }
 
-/// Reads runs together, in the order of the keys. It reads ahead only keys, because a value may be large.
+/// Reads runs together, in the order of the keys. It reads ahead only keys, because a value may be
+/// large.
 #[derive(Debug)]
 pub(crate) struct Merge {
     runs: Vec<BufReader<Span>>,
@@ -64,8 +66,12 @@ impl Merge {
         Ok(merge)
     }
 
-    /// Returns the next entry. `wants_value` gets its tag, and whether it is the last one of its key.
-    pub(crate) fn next(&mut self, wants_value: impl FnOnce(u8, bool) -> bool) -> io::Result<Option<Entry>> {
+    /// Returns the next entry. `wants_value` gets its tag, and whether it is the last one of its
+    /// key.
+    pub(crate) fn next(
+        &mut self,
+        wants_value: impl FnOnce(u8, bool) -> bool,
+    ) -> io::Result<Option<Entry>> {
         let Some(Reverse((key, index, tag))) = self.next_keys.pop() else { return Ok(None) };
         let is_last = self.next_keys.peek().is_none_or(|Reverse((next, ..))| *next != key);
         let run = &mut self.runs[index];

@@ -18,7 +18,8 @@ pub struct TableVersion {
     pub table: TableRef,
     /// The indexes of the key's columns. `None`: the table is keyless.
     pub key: Option<Vec<usize>>,
-    /// The indexes of the columns that identify a row: those of the key, or else all columns that are not generated.
+    /// The indexes of the columns that identify a row: those of the key, or else all columns that
+    /// are not generated.
     identity_columns: Vec<usize>,
 }
 
@@ -42,8 +43,8 @@ impl TableVersion {
         out
     }
 
-    /// Returns the [`row_key`](Self::row_key) of each row that a change concerns, with its images before and after it. An
-    /// update of the key deletes one row, and inserts another.
+    /// Returns the [`row_key`](Self::row_key) of each row that a change concerns, with its images
+    /// before and after it. An update of the key deletes one row, and inserts another.
     pub fn changed_rows<'a>(
         &self,
         kind: &'a ChangeKind,
@@ -89,10 +90,12 @@ impl TableVersion {
         self.identity_columns.iter().all(|index| matches!(row.get(*index), Some(Some(_))))
     }
 
-    /// Whether the same columns identify rows in both versions. Only then can a row be followed from one to the other.
+    /// Whether the same columns identify rows in both versions. Only then can a row be followed
+    /// from one to the other.
     pub fn same_identity(&self, other: &TableVersion) -> bool {
         let columns = |version: &TableVersion| -> Option<Vec<(i64, u8)>> {
-            let column = |index: &usize| version.table.table.columns.get(*index).map(|c| (c.id, c.ty.tp));
+            let column =
+                |index: &usize| version.table.table.columns.get(*index).map(|c| (c.id, c.ty.tp));
             version.identity_columns.iter().map(column).collect()
         };
         self.key.is_some() == other.key.is_some() && columns(self) == columns(other)
@@ -110,7 +113,8 @@ impl TableVersion {
 #[derive(Debug, Default)]
 pub struct TableVersions {
     list: Vec<TableVersion>,
-    /// The index of the most recently used version. Cached, because consecutive changes often have the same version.
+    /// The index of the most recently used version. Cached, because consecutive changes often have
+    /// the same version.
     last_index: usize,
 }
 
@@ -118,7 +122,8 @@ impl TableVersions {
     /// Adds the version if it is new. Returns its id.
     pub fn add(&mut self, table: &TableRef) -> VersionId {
         let is_same = |version: &TableVersion| {
-            Arc::ptr_eq(&version.table.table, &table.table) && *version.table.schema == *table.schema
+            Arc::ptr_eq(&version.table.table, &table.table)
+                && *version.table.schema == *table.schema
         };
         if !self.list.get(self.last_index).is_some_and(is_same) {
             self.last_index = match self.list.iter().rposition(is_same) {
@@ -132,13 +137,15 @@ impl TableVersions {
         self.last_index as VersionId
     }
 
-    /// Returns the keyless tables whose columns changed, so that their versions identify rows by different columns.
+    /// Returns the keyless tables whose columns changed, so that their versions identify rows by
+    /// different columns.
     pub fn altered_keyless_tables(&self) -> HashSet<TableId> {
         let mut first_versions: HashMap<TableId, &TableVersion> = HashMap::new();
         let keyless = self.list.iter().filter(|version| version.key.is_none());
         let id = |version: &TableVersion| version.table.table.id;
-        let altered = keyless
-            .filter(|version| !first_versions.entry(id(version)).or_insert(version).same_identity(version));
+        let altered = keyless.filter(|version| {
+            !first_versions.entry(id(version)).or_insert(version).same_identity(version)
+        });
         altered.map(id).collect()
     }
 

@@ -37,15 +37,19 @@ impl HostPort {
 
 /// Validates PD URLs (`scheme://host:port`), and returns them sorted and deduplicated.
 ///
-/// `default_https` selects the scheme for a bare `host:port` and for `pd://host:port`. If it is `None`, both forms are
-/// rejected, as in the original pump and drainer.
+/// `default_https` selects the scheme for a bare `host:port` and for `pd://host:port`. If it is
+/// `None`, both forms are rejected, as in the original pump and drainer.
 ///
 /// # Errors
 /// Describes the first invalid URL.
-pub fn normalize_pd_urls(urls: &[String], default_https: Option<bool>) -> Result<Vec<String>, String> {
+pub fn normalize_pd_urls(
+    urls: &[String],
+    default_https: Option<bool>,
+) -> Result<Vec<String>, String> {
     let mut checked = Vec::with_capacity(urls.len());
     for url in urls.iter().flat_map(|list| list.split(',')).map(str::trim) {
-        let invalid = |why: &str| Err(format!("parse EtcdURLs error: {}, {why}: {url}", urls.join(",")));
+        let invalid =
+            |why: &str| Err(format!("parse EtcdURLs error: {}, {why}: {url}", urls.join(",")));
         let (scheme, rest) = match (url.split_once("://"), default_https) {
             (Some(("pd", rest)), Some(https)) => (if https { "https" } else { "http" }, rest),
             (Some((scheme, rest)), _) => (scheme, rest),
@@ -70,7 +74,8 @@ pub fn normalize_pd_urls(urls: &[String], default_https: Option<bool>) -> Result
         checked.push(format!("{scheme}://{rest}"));
     }
     if checked.is_empty() {
-        let message = "parse EtcdURLs error: no URL given; set pd-urls, or cluster-dir to run without PD";
+        let message =
+            "parse EtcdURLs error: no URL given; set pd-urls, or cluster-dir to run without PD";
         return Err(message.to_owned());
     }
     checked.sort_unstable();
@@ -78,8 +83,8 @@ pub fn normalize_pd_urls(urls: &[String], default_https: Option<bool>) -> Result
     Ok(checked)
 }
 
-/// Returns the IP address that this machine uses for its default route. Without a default route, returns its
-/// first address that is not a loopback address.
+/// Returns the IP address that this machine uses for its default route. Without a default route,
+/// returns its first address that is not a loopback address.
 pub fn default_ip_address() -> String {
     // Connecting a datagram socket sends nothing.
     let default_route_address = || -> std::io::Result<IpAddr> {
@@ -87,12 +92,17 @@ pub fn default_ip_address() -> String {
         socket.connect("192.0.2.1:9")?;
         Ok(socket.local_addr()?.ip())
     };
-    let any_address = || local_address(&std::fs::read_to_string("/proc/net/fib_trie").ok()?).map(IpAddr::V4);
-    default_route_address().ok().or_else(any_address).unwrap_or(Ipv4Addr::LOCALHOST.into()).to_string()
+    let any_address =
+        || local_address(&std::fs::read_to_string("/proc/net/fib_trie").ok()?).map(IpAddr::V4);
+    default_route_address()
+        .ok()
+        .or_else(any_address)
+        .unwrap_or(Ipv4Addr::LOCALHOST.into())
+        .to_string()
 }
 
-/// Finds the first address in the kernel's routing table that belongs to this machine and is not a loopback
-/// address. Below each address, the table shows its kind:
+/// Finds the first address in the kernel's routing table that belongs to this machine and is not a
+/// loopback address. Below each address, the table shows its kind:
 ///
 /// ```text
 /// |-- 10.0.0.5
@@ -127,8 +137,14 @@ mod tests {
         assert_eq!(checked("pd://a:1", Some(false)).unwrap(), ["http://a:1"]);
         for (text, why) in [
             ("a:1", "URL scheme must be http or https: a:1"),
-            ("unix://a:1", "PD is reached over TCP, so URL scheme must be http or https: unix://a:1"),
-            ("unixs://a:1", "PD is reached over TCP, so URL scheme must be http or https: unixs://a:1"),
+            (
+                "unix://a:1",
+                "PD is reached over TCP, so URL scheme must be http or https: unix://a:1",
+            ),
+            (
+                "unixs://a:1",
+                "PD is reached over TCP, so URL scheme must be http or https: unixs://a:1",
+            ),
             ("unix:///run/pd.sock", "PD is reached over TCP, so URL scheme must be http or https"),
             ("http://a:1/", "URL must not contain a path: http://a:1/"),
             ("http://a/x", "URL address does not have the form \"host:port\": http://a/x"),
@@ -142,7 +158,9 @@ mod tests {
 
     #[test]
     fn without_a_default_route_there_is_an_address_all_the_same() {
-        let table = "Local:\n  +-- 0.0.0.0/0 3 0 5\n  |-- 127.0.0.1\n    /32 host LOCAL\n  +-- 10.0.0.0/30 2 0 2\n    |-- 10.0.0.0\n       /24 link UNICAST\n    |-- 10.0.0.5\n       /32 host LOCAL\n";
+        let table = "Local:\n  +-- 0.0.0.0/0 3 0 5\n  |-- 127.0.0.1\n    /32 host LOCAL\n  +-- \
+                     10.0.0.0/30 2 0 2\n    |-- 10.0.0.0\n       /24 link UNICAST\n    |-- \
+                     10.0.0.5\n       /32 host LOCAL\n";
         assert_eq!(local_address(table), Some(Ipv4Addr::new(10, 0, 0, 5)));
         assert_eq!(local_address(&table[..70]), None);
     }

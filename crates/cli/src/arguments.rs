@@ -1,7 +1,7 @@
 //! Parses a command line with clap. An adapter first gives Go's flags the form that clap knows.
 //!
-//! Go accepts `-name value` and `-name=value`, with one dash or two, and stops at the first word that is no flag:
-//! <https://pkg.go.dev/flag#hdr-Command_line_flag_syntax>.
+//! Go accepts `-name value` and `-name=value`, with one dash or two, and stops at the first word
+//! that is no flag: <https://pkg.go.dev/flag#hdr-Command_line_flag_syntax>.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -14,8 +14,8 @@ use crate::flags::{Flag, go_bool};
 /// The values on a command line.
 #[derive(Debug, Default)]
 pub(crate) struct Arguments {
-    /// Flag values by name. If a flag is given several times, the last value wins. The values of a `repeatable` flag
-    /// are joined with commas instead.
+    /// Flag values by name. If a flag is given several times, the last value wins. The values of a
+    /// `repeatable` flag are joined with commas instead.
     pub(crate) values: BTreeMap<&'static str, String>,
     /// The first word that is not a flag.
     pub(crate) first_non_flag: Option<String>,
@@ -46,12 +46,17 @@ impl Arguments {
         let mut arguments = Arguments::default();
         let words = arguments.adapt(flags, args)?;
         let command = Command::new("").no_binary_name(true).disable_help_flag(true);
-        let matches = command.args(flags.iter().map(|flag| flag.to_arg())).try_get_matches_from(words);
+        let matches =
+            command.args(flags.iter().map(|flag| flag.to_arg())).try_get_matches_from(words);
         let mut matches = matches.map_err(|error| explain(program, &error))?;
         for flag in flags {
-            let mut values: Vec<String> = matches.remove_many(flag.name).into_iter().flatten().collect();
-            let value =
-                if flag.repeatable && values.len() > 1 { Some(values.join(",")) } else { values.pop() };
+            let mut values: Vec<String> =
+                matches.remove_many(flag.name).into_iter().flatten().collect();
+            let value = if flag.repeatable && values.len() > 1 {
+                Some(values.join(","))
+            } else {
+                values.pop()
+            };
             arguments.values.extend(value.map(|value| (flag.name, value)));
         }
         Ok(arguments)
@@ -80,11 +85,14 @@ impl Arguments {
             }
             let is_value = |next: &OsString| {
                 let is_flag = next.as_encoded_bytes().starts_with(b"-");
-                let takes_it = |flag: &&Flag| flag.implied_value.is_empty() || !(flag.is_switch() || is_flag);
+                let takes_it =
+                    |flag: &&Flag| flag.implied_value.is_empty() || !(flag.is_switch() || is_flag);
                 flags.iter().find(|flag| flag.name == text).is_some_and(takes_it)
             };
             let value = args.next_if(is_value).map(utf8).transpose()?;
-            words.push(value.map_or_else(|| format!("--{text}"), |value| format!("--{text}={value}")));
+            words.push(
+                value.map_or_else(|| format!("--{text}"), |value| format!("--{text}={value}")),
+            );
         }
         Ok(words)
     }
@@ -99,8 +107,9 @@ impl Arguments {
 fn explain(program: &str, error: &clap::Error) -> String {
     let text = |kind| error.get(kind).map(ToString::to_string);
     // Clap adds the name of the value, as in `--gc <gc>` and `--V[=<V>]`.
-    let flag =
-        |kind| text(kind).and_then(|arg| Some(arg.get(1..)?.split([' ', '[', '=']).next()?.to_owned()));
+    let flag = |kind| {
+        text(kind).and_then(|arg| Some(arg.get(1..)?.split([' ', '[', '=']).next()?.to_owned()))
+    };
     let name = flag(ContextKind::InvalidArg).unwrap_or_default();
     match (error.kind(), flag(ContextKind::SuggestedArg)) {
         (ErrorKind::InvalidValue, _) => format!("{name} needs a value"),

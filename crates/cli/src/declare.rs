@@ -7,8 +7,9 @@ use crate::flags::{Flag, FlagKind};
 
 /// Declares structs whose fields are settings.
 ///
-/// The name of a field gives the flag and the key, and its comment is the help. The struct gets `Deserialize`, `Default`,
-/// and a function `flags` for [`Program::settings`](crate::Program::settings).
+/// The name of a field gives the flag and the key, and its comment is the help. The struct gets
+/// `Deserialize`, `Default`, and a function `flags` for
+/// [`Program::settings`](crate::Program::settings).
 ///
 /// ```
 /// use binlog_cli::Group;
@@ -111,7 +112,8 @@ pub struct Setting {
 
 type Declare = fn(&Place, &mut Vec<Flag>);
 
-/// A field that is not one setting. For a section, this has its `declare`, and whether its flags have a prefix.
+/// A field that is not one setting. For a section, this has its `declare`, and whether its flags
+/// have a prefix.
 #[derive(Clone, Copy, Debug)]
 pub struct Table(Option<(Declare, bool)>);
 
@@ -149,7 +151,8 @@ pub const fn shared(flag: Flag) -> Setting {
     Setting { is_shared: true, ..new(flag) }
 }
 
-/// A table whose keys a group lists, because its type is not a [`Section`]. Also a field that is no setting.
+/// A table whose keys a group lists, because its type is not a [`Section`]. Also a field that is no
+/// setting.
 pub const fn listed() -> Table {
     Table(None)
 }
@@ -177,13 +180,15 @@ impl Setting {
         Setting { flag: self.flag.default(default), ..self }
     }
 
-    /// Documents what an empty value stands for. The field stays empty, so that the program can tell whether it was given.
+    /// Documents what an empty value stands for. The field stays empty, so that the program can
+    /// tell whether it was given.
     #[must_use]
     pub const fn empty_means(self, default: &'static str) -> Self {
         Setting { default_is_value: false, ..self.default(default) }
     }
 
-    /// Shows a default, but leaves the field `None`. So the program can tell whether the user has given that value.
+    /// Shows a default, but leaves the field `None`. So the program can tell whether the user has
+    /// given that value.
     #[must_use]
     pub const fn absent_means(self, default: &'static str) -> Self {
         let mut setting = self.empty_means(default);
@@ -229,7 +234,13 @@ impl Setting {
             "" => &full_key[place.prefix.len()..],
             name => name,
         };
-        flags.push(Flag { name, key: if self.is_in_file { full_key } else { "" }, help, group, ..self.flag });
+        flags.push(Flag {
+            name,
+            key: if self.is_in_file { full_key } else { "" },
+            help,
+            group,
+            ..self.flag
+        });
     }
 
     /// For [`settings!`].
@@ -249,7 +260,14 @@ impl Setting {
 #[doc(hidden)]
 impl Table {
     /// For [`settings!`].
-    pub fn declare(self, place: &Place, _group: &str, key: &str, _help: &str, flags: &mut Vec<Flag>) {
+    pub fn declare(
+        self,
+        place: &Place,
+        _group: &str,
+        key: &str,
+        _help: &str,
+        flags: &mut Vec<Flag>,
+    ) {
         if let Some((declare, flags_have_prefix)) = self.0 {
             declare(&Place { prefix: format!("{}{key}.", place.prefix), flags_have_prefix }, flags);
         }

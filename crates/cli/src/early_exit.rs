@@ -14,7 +14,8 @@ pub enum EarlyExit {
     Help(String),
     /// An invalid command line: printed to stderr, exit code 2.
     Usage(String),
-    /// An invalid value, file or environment, or a failed start: written as a line of the log, exit code 1.
+    /// An invalid value, file or environment, or a failed start: written as a line of the log, exit
+    /// code 1.
     Fatal {
         /// What failed.
         message: String,
@@ -24,15 +25,17 @@ pub enum EarlyExit {
 }
 
 impl EarlyExit {
-    /// Prints the text, and returns the exit code. The log has not started yet, so `log_output` says where to
-    /// write the line of a [`EarlyExit::Fatal`].
+    /// Prints the text, and returns the exit code. The log has not started yet, so `log_output`
+    /// says where to write the line of a [`EarlyExit::Fatal`].
     pub fn report(self, log_output: LogTo) -> ExitCode {
         match self {
-            EarlyExit::Print(text) | EarlyExit::Help(text) => match writeln!(io::stdout(), "{text}") {
-                // The reader of the output may end early, as in `-help | head`.
-                Err(error) if error.kind() != io::ErrorKind::BrokenPipe => ExitCode::FAILURE,
-                _ => ExitCode::SUCCESS,
-            },
+            EarlyExit::Print(text) | EarlyExit::Help(text) => {
+                match writeln!(io::stdout(), "{text}") {
+                    // The reader of the output may end early, as in `-help | head`.
+                    Err(error) if error.kind() != io::ErrorKind::BrokenPipe => ExitCode::FAILURE,
+                    _ => ExitCode::SUCCESS,
+                }
+            }
             EarlyExit::Usage(text) => {
                 let _ = writeln!(io::stderr(), "{text}");
                 ExitCode::from(2)

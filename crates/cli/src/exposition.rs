@@ -1,7 +1,7 @@
 //! Formats the bucket bounds of histograms in Prometheus metrics as Go programs do.
 //!
-//! Bounds are label values, which are compared as strings. If one pump writes `5e-05` and another `0.00005`, dashboards
-//! show two buckets.
+//! Bounds are label values, which are compared as strings. If one pump writes `5e-05` and another
+//! `0.00005`, dashboards show two buckets.
 
 use std::fmt::Write as _;
 
@@ -29,7 +29,8 @@ pub fn with_go_bucket_bounds(exposition: &str) -> String {
     out
 }
 
-/// Formats a number like Go's `%g`: shortest digits, with an exponent if it is below 1e-4 or at least 1e6.
+/// Formats a number like Go's `%g`: shortest digits, with an exponent if it is below 1e-4 or at
+/// least 1e6.
 fn go_number(number: f64) -> String {
     if number.is_infinite() {
         return if number > 0.0 { "+Inf" } else { "-Inf" }.to_owned();
@@ -73,8 +74,10 @@ mod tests {
 
     #[test]
     fn only_bounds_are_rewritten() {
-        let text = "# HELP x le=\"0.00005\"\nx_bucket{a=\"0.00005\",le=\"0.00005\"} 0.00005\nx_bucket{le=\"+Inf\"} 3\nx_sum 0.00005\n";
-        let expected = "# HELP x le=\"0.00005\"\nx_bucket{a=\"0.00005\",le=\"5e-05\"} 0.00005\nx_bucket{le=\"+Inf\"} 3\nx_sum 0.00005\n";
+        let text = "# HELP x le=\"0.00005\"\nx_bucket{a=\"0.00005\",le=\"0.00005\"} 0.00005\n\
+                    x_bucket{le=\"+Inf\"} 3\nx_sum 0.00005\n";
+        let expected = "# HELP x le=\"0.00005\"\nx_bucket{a=\"0.00005\",le=\"5e-05\"} 0.00005\n\
+                        x_bucket{le=\"+Inf\"} 3\nx_sum 0.00005\n";
         assert_eq!(with_go_bucket_bounds(text), expected);
     }
 }

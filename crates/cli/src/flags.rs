@@ -11,7 +11,8 @@ pub enum FlagKind {
     Integer,
     /// `-x`, `-x=true` or `-x=false`.
     Bool,
-    /// A list, separated by commas. The TOML file may also contain an array. The result is always an array.
+    /// A list, separated by commas. The TOML file may also contain an array. The result is always
+    /// an array.
     List,
     /// A value that is accepted for compatibility, and has no effect.
     IgnoredValue,
@@ -55,13 +56,14 @@ pub(crate) fn go_bool(text: &str) -> Option<bool> {
 pub struct Flag {
     /// The name on the command line, without dashes. Empty for a file-only setting.
     pub name: &'static str,
-    /// The dotted key in the TOML file; `*` matches any name. If empty, the setting is not allowed in the file, and its
-    /// value is loaded under `name`.
+    /// The dotted key in the TOML file; `*` matches any name. If empty, the setting is not allowed
+    /// in the file, and its value is loaded under `name`.
     pub key: &'static str,
     /// Decides how the value is parsed.
     pub kind: FlagKind,
-    /// The unit or the form of the value, in capitals, for the help: for example `SECONDS` or `HOST:PORT`.
-    /// A `DIR` or a `FILE` is local, so a URL is refused. A `PATH` may also be in a bucket.
+    /// The unit or the form of the value, in capitals, for the help: for example `SECONDS` or
+    /// `HOST:PORT`. A `DIR` or a `FILE` is local, so a URL is refused. A `PATH` may also be in a
+    /// bucket.
     pub value_name: &'static str,
     /// The default as text. Empty: the value is absent unless the user sets it.
     pub default: &'static str,
@@ -78,7 +80,12 @@ pub struct Flag {
 }
 
 impl Flag {
-    const fn new(name: &'static str, kind: FlagKind, value_name: &'static str, help: &'static str) -> Self {
+    const fn new(
+        name: &'static str,
+        kind: FlagKind,
+        value_name: &'static str,
+        help: &'static str,
+    ) -> Self {
         Flag {
             name,
             key: name,
@@ -118,8 +125,8 @@ impl Flag {
         Flag { name: "", ..Flag::new(key, FlagKind::FileOnly, value_name, help) }
     }
 
-    /// A flag that is accepted only for compatibility with the Go version. `kind` is [`FlagKind::IgnoredBool`] for a
-    /// switch, otherwise [`FlagKind::IgnoredValue`].
+    /// A flag that is accepted only for compatibility with the Go version. `kind` is
+    /// [`FlagKind::IgnoredBool`] for a switch, otherwise [`FlagKind::IgnoredValue`].
     pub const fn ignored(name: &'static str, kind: FlagKind) -> Self {
         let implied_value = if matches!(kind, FlagKind::IgnoredBool) { "true" } else { "" };
         Flag::new(name, kind, "", "Ignored.").key("").implied_value(implied_value)
@@ -137,7 +144,8 @@ impl Flag {
         Flag { default, ..self }
     }
 
-    /// Makes repeated uses of the flag accumulate. By default the last one wins, as in the Go version.
+    /// Makes repeated uses of the flag accumulate. By default the last one wins, as in the Go
+    /// version.
     #[must_use]
     pub const fn repeatable(self) -> Self {
         Flag { repeatable: true, ..self }
@@ -170,7 +178,8 @@ pub struct Group {
     pub title: &'static str,
     /// What the settings have in common, shown below the title. May be empty.
     pub note: &'static str,
-    /// Its settings besides those that [`settings!`](crate::settings) declares: shared ones, and those without a field.
+    /// Its settings besides those that [`settings!`](crate::settings) declares: shared ones, and
+    /// those without a field.
     pub flags: &'static [Flag],
     /// Whether the help lists only the names of the flags.
     pub names_only: bool,
@@ -182,13 +191,15 @@ impl Group {
         Group { title, note: "", flags, names_only: false }
     }
 
-    /// Creates the group of flags that the Go version of TiDB Binlog has, and that have no effect here.
+    /// Creates the group of flags that the Go version of TiDB Binlog has, and that have no effect
+    /// here.
     pub const fn compatibility(flags: &'static [Flag]) -> Self {
         let note = "These flags of TiDB Binlog's Go version have no effect:";
         Group::new("Compatibility", flags).note(note).names_only()
     }
 
-    /// Makes the help list only the flag names. Their descriptions still appear in the configuration reference.
+    /// Makes the help list only the flag names. Their descriptions still appear in the
+    /// configuration reference.
     #[must_use]
     pub const fn names_only(self) -> Self {
         Group { names_only: true, ..self }

@@ -83,8 +83,8 @@ fn name_with_value(flag: &Flag) -> String {
     }
 }
 
-/// Appends a name on the left, and its description on the right. If the name is long, the description goes
-/// below it.
+/// Appends a name on the left, and its description on the right. If the name is long, the
+/// description goes below it.
 fn push_entry(out: &mut String, name: &str, description: &str) {
     let mut wrapped = String::new();
     push_wrapped(&mut wrapped, description, DESCRIPTION_COLUMN);

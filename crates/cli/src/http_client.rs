@@ -33,7 +33,8 @@ impl From<hyper::Error> for HttpError {
 /// Sends `request`, reads the whole answer, and closes the connection. The caller limits the time.
 ///
 /// # Errors
-/// If the connection breaks, or if the answer is not HTTP or too long. The caller checks the status code.
+/// If the connection breaks, or if the answer is not HTTP or too long. The caller checks the status
+/// code.
 pub async fn send_http<S>(stream: S, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
@@ -45,7 +46,8 @@ where
         let body = body.map_err(|error| HttpError::of(&*error))?;
         Ok::<_, HttpError>(Response::from_parts(head, body.to_bytes()))
     };
-    // The connection must be polled, too: it does the reading and writing. It may end before the body is read.
+    // The connection must be polled, too: it does the reading and writing. It may end before the
+    // body is read.
     let mut connection = std::pin::pin!(connection);
     let mut read_response = std::pin::pin!(read_response);
     tokio::select! {

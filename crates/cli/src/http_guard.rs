@@ -1,8 +1,8 @@
 //! Decides who may call the HTTP endpoints that change a node or show its data.
 //!
-//! The endpoints inherited from the Go version of TiDB Binlog ("the original") are open by default, because its
-//! `binlogctl` sends no token. Set `http-guard-all` to protect them. New endpoints are always protected if they change
-//! something or show rows.
+//! The endpoints inherited from the Go version of TiDB Binlog ("the original") are open by default,
+//! because its `binlogctl` sends no token. Set `http-guard-all` to protect them. New endpoints are
+//! always protected if they change something or show rows.
 
 use std::path::PathBuf;
 
@@ -14,8 +14,8 @@ use axum::response::{IntoResponse, Response};
 
 use crate::tls::Caller;
 
-/// Accepts calls from the node's own machine, with an allowed client certificate, or with the token. Cheap to
-/// clone.
+/// Accepts calls from the node's own machine, with an allowed client certificate, or with the
+/// token. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub struct HttpGuard {
     /// The file with the token. None: no token is accepted.
@@ -53,7 +53,10 @@ impl HttpGuard {
     }
 
     /// Requires authorisation for the original's endpoints, but only if `http-guard-all` is set.
-    pub fn protect_originals<S: Clone + Send + Sync + 'static>(&self, routes: Router<S>) -> Router<S> {
+    pub fn protect_originals<S: Clone + Send + Sync + 'static>(
+        &self,
+        routes: Router<S>,
+    ) -> Router<S> {
         if self.guards_originals { self.protect(routes) } else { routes }
     }
 
@@ -62,14 +65,17 @@ impl HttpGuard {
         if caller.is_some_and(|caller| caller.is_trusted()) {
             return Ok(());
         }
-        let sent_token =
-            headers.get(header::AUTHORIZATION).and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
+        let sent_token = headers
+            .get(header::AUTHORIZATION)
+            .and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
         // Read the file for each call, so that a new token needs no restart.
-        let token = self.token().inspect_err(
-            |error| tracing::error!(%error, "cannot read the token, so calls with a token are refused"),
-        );
+        let token = self.token().inspect_err(|error| {
+            tracing::error!(%error, "cannot read the token, so calls with a token are refused")
+        });
         match (sent_token, token) {
-            (Some(sent), Ok(Some(token))) if equal_in_constant_time(sent, token.as_bytes()) => Ok(()),
+            (Some(sent), Ok(Some(token))) if equal_in_constant_time(sent, token.as_bytes()) => {
+                Ok(())
+            }
             _ => Err(CallRefused),
         }
     }
@@ -112,7 +118,10 @@ async fn check_request(State(guard): State<HttpGuard>, request: Request, next: N
 impl IntoResponse for CallRefused {
     /// Answers with the same JSON fields as the original.
     fn into_response(self) -> Response {
-        let body = "{\n  \"message\": \"this endpoint is protected: call it on the node's own machine, or with the token of the node's http-token-file (binlogctl -http-token-file, or the header Authorization: Bearer TOKEN)\",\n  \"code\": 3,\n  \"data\": null\n}\n";
+        let body = "{\n  \"message\": \"this endpoint is protected: call it on the node's own \
+                    machine, or with the token of the node's http-token-file (binlogctl \
+                    -http-token-file, or the header Authorization: Bearer TOKEN)\",\n  \"code\": \
+                    3,\n  \"data\": null\n}\n";
         (StatusCode::FORBIDDEN, [(header::CONTENT_TYPE, "application/json; charset=UTF-8")], body)
             .into_response()
     }
@@ -128,7 +137,8 @@ mod tests {
         let path = dir.path().join("token");
         std::fs::write(&path, "s3cret\n").unwrap();
         let guard = HttpGuard::new(path.to_str().unwrap(), false).unwrap();
-        let with = |value: &str| HeaderMap::from_iter([(header::AUTHORIZATION, value.parse().unwrap())]);
+        let with =
+            |value: &str| HeaderMap::from_iter([(header::AUTHORIZATION, value.parse().unwrap())]);
         assert_eq!(guard.check(None, &with("Bearer s3cret")), Ok(()));
         for wrong in ["Bearer s3creT", "Bearer ", "Bearer s3cret2", "s3cret", "Basic s3cret"] {
             assert_eq!(guard.check(None, &with(wrong)), Err(CallRefused), "{wrong}");

@@ -1,7 +1,8 @@
-//! Serves the port of a drainer or an arbiter, with little memory and few open files whatever the clients do.
+//! Serves the port of a drainer or an arbiter, with little memory and few open files whatever the
+//! clients do.
 //!
-//! All requests to these ports are small and short. So if there are too many connections, the oldest one is closed:
-//! clients that are slow or silent cannot keep a new one out.
+//! All requests to these ports are small and short. So if there are too many connections, the
+//! oldest one is closed: clients that are slow or silent cannot keep a new one out.
 
 use std::collections::VecDeque;
 use std::pin::pin;
@@ -24,11 +25,12 @@ use crate::tls::Handshake;
 const MAX_CONNECTIONS: usize = 128;
 /// The most open HTTP/2 requests on one connection.
 const MAX_STREAMS: u32 = 16;
-/// The most bytes that wait in a buffer of one connection. This also limits the headers of an HTTP/1 request.
+/// The most bytes that wait in a buffer of one connection. This also limits the headers of an
+/// HTTP/1 request.
 const MAX_BUFFER_BYTES: u32 = 64 << 10;
 
-/// Serves HTTP/1 and HTTP/2 until `stop` is cancelled, and then finishes the open requests. Each request has a
-/// [`Caller`](crate::tls::Caller) in its extensions.
+/// Serves HTTP/1 and HTTP/2 until `stop` is cancelled, and then finishes the open requests. Each
+/// request has a [`Caller`](crate::tls::Caller) in its extensions.
 pub async fn serve_http(
     listener: TcpListener,
     handshake: Handshake,
@@ -62,7 +64,12 @@ pub async fn serve_http(
     while tasks.join_next().await.is_some() {}
 }
 
-async fn serve_connection(stream: TcpStream, handshake: Handshake, router: Router, stop: CancellationToken) {
+async fn serve_connection(
+    stream: TcpStream,
+    handshake: Handshake,
+    router: Router,
+    stop: CancellationToken,
+) {
     let address = stream.peer_addr().map(|address| address.to_string()).unwrap_or_default();
     let connection = match stop.run_until_cancelled(handshake.accept(stream)).await {
         Some(Ok(connection)) => connection,

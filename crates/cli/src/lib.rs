@@ -3,10 +3,11 @@
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! [`settings!`] declares each setting of a [`Program`] once. That gives the command line, the keys of the file, the
-//! variables of the environment, the help, the manual page, the completions and `docs/configuration.md`.
-//! [`Program::load`] reads the settings into the program's own `Config`. The command line overrides the environment,
-//! the environment overrides the file, and the file overrides the defaults.
+//! [`settings!`] declares each setting of a [`Program`] once. That gives the command line, the keys
+//! of the file, the variables of the environment, the help, the manual page, the completions and
+//! `docs/configuration.md`. [`Program::load`] reads the settings into the program's own `Config`.
+//! The command line overrides the environment, the environment overrides the file, and the file
+//! overrides the defaults.
 
 mod address;
 mod arguments;

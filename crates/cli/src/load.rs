@@ -1,5 +1,5 @@
-//! Reads a program's settings from the command line, the environment, a TOML file and the defaults, in this
-//! order of precedence.
+//! Reads a program's settings from the command line, the environment, a TOML file and the defaults,
+//! in this order of precedence.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -22,7 +22,8 @@ const WILDCARD: &str = "*";
 
 /// A key that the configuration file may have.
 struct KnownKey {
-    /// The canonical spelling of the key's last part. `None` for a wildcard, which keeps the file's spelling.
+    /// The canonical spelling of the key's last part. `None` for a wildcard, which keeps the file's
+    /// spelling.
     spelling: Option<&'static str>,
     /// The setting that the key belongs to. None: the key is a table that contains settings.
     flag: Option<&'static Flag>,
@@ -38,8 +39,9 @@ pub struct LoadedConfig<C> {
 }
 
 impl Program {
-    /// Like [`Program::load`], and also calls `check`. Handles `-config-check`, which ends the program after
-    /// the checks, and `-dump-config`, which prints the settings even if they are invalid.
+    /// Like [`Program::load`], and also calls `check`. Handles `-config-check`, which ends the
+    /// program after the checks, and `-dump-config`, which prints the settings even if they are
+    /// invalid.
     pub fn load_checked<C: DeserializeOwned>(
         &self,
         args: impl IntoIterator<Item = OsString>,
@@ -61,16 +63,24 @@ impl Program {
             return Err(EarlyExit::Print(file.trim_end().to_owned()));
         }
         check(&config).map_err(|reason| self.config_error(reason))?;
-        if let Some(reason) = self.flags().find_map(|flag| refuse_unused_certificate(flag, &table)) {
+        if let Some(reason) = self.flags().find_map(|flag| refuse_unused_certificate(flag, &table))
+        {
             return Err(self.config_error(reason));
         }
         if only_check {
-            if let Some(Err(error)) = table.get("log-level").and_then(Value::as_str).map(log::parse_level) {
-                let _ = writeln!(io::stderr(), "{}: warning: it will not start with an {error}", self.name);
+            if let Some(Err(error)) =
+                table.get("log-level").and_then(Value::as_str).map(log::parse_level)
+            {
+                let _ = writeln!(
+                    io::stderr(),
+                    "{}: warning: it will not start with an {error}",
+                    self.name
+                );
             }
             return Err(EarlyExit::Print(format!("{}: the settings are valid", self.name)));
         }
-        let redacted_json = serde_json::to_string(&show::without_secrets(&table)).unwrap_or_default();
+        let redacted_json =
+            serde_json::to_string(&show::without_secrets(&table)).unwrap_or_default();
         Ok(LoadedConfig { config, redacted_json })
     }
 
@@ -83,7 +93,8 @@ impl Program {
         self.load_checked(args, env, |_| Ok(())).map(|loaded| loaded.config)
     }
 
-    /// Returns the arguments, and the settings from the defaults, the file, the environment and the arguments.
+    /// Returns the arguments, and the settings from the defaults, the file, the environment and the
+    /// arguments.
     fn merge_sources(
         &self,
         args: impl IntoIterator<Item = OsString>,
@@ -92,7 +103,8 @@ impl Program {
         let flags: Vec<&Flag> =
             self.flags().chain(COMMON_GROUP.flags).filter(|flag| !flag.name.is_empty()).collect();
         let arguments = Arguments::parse(self.name, &flags, args);
-        let arguments = arguments.map_err(|reason| EarlyExit::Usage(format!("{}: {reason}", self.name)))?;
+        let arguments =
+            arguments.map_err(|reason| EarlyExit::Usage(format!("{}: {reason}", self.name)))?;
         if arguments.wants_help {
             return Err(EarlyExit::Help(self.help()));
         }
@@ -108,18 +120,24 @@ impl Program {
             self.merge_file(&mut table, path)?;
         }
         if let Some(word) = &arguments.first_non_flag {
-            return Err(self.config_error(format!("'{}' is not a valid flag", without_password(word))));
+            return Err(
+                self.config_error(format!("'{}' is not a valid flag", without_password(word)))
+            );
         }
         for flag in self.flags().filter(|flag| !flag.name.is_empty()) {
             let argument = arguments.values.get(flag.name);
             if let Some(reason) = self.refusal_reason(flag) {
                 if argument.is_some() {
-                    return Err(EarlyExit::Usage(format!("{}: -{} {reason}", self.name, flag.name)));
+                    return Err(EarlyExit::Usage(format!(
+                        "{}: -{} {reason}",
+                        self.name, flag.name
+                    )));
                 }
             } else if let Some(text) = argument {
                 self.set(&mut table, flag, text, "command line")?;
             } else if !self.env_prefix.is_empty() {
-                let variable = format!("{}{}", self.env_prefix, flag.name.to_uppercase().replace('-', "_"));
+                let variable =
+                    format!("{}{}", self.env_prefix, flag.name.to_uppercase().replace('-', "_"));
                 if let Some(text) = env(&variable).filter(|t| !t.is_empty()) {
                     self.set(&mut table, flag, &text, &variable)?;
                 }
@@ -136,10 +154,12 @@ impl Program {
     }
 
     fn merge_file(&self, table: &mut Table, path: &str) -> Result<(), EarlyExit> {
-        let text = read_config(path).map_err(|e| self.config_error(format!("cannot read {path}: {e}")))?;
+        let text =
+            read_config(path).map_err(|e| self.config_error(format!("cannot read {path}: {e}")))?;
         // The full error quotes the line, which may contain a password.
         let file: Table = text.parse().map_err(|error: toml::de::Error| {
-            let text_before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
+            let text_before =
+                error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
             let line = text_before.split('\n').count();
             self.config_error(format!("{path}, line {line}: {}", error.message()))
         })?;
@@ -156,7 +176,8 @@ impl Program {
         )))
     }
 
-    /// Merges `file`, the TOML table at `path`, into `settings`. Adds unrecognised keys to `unknown_keys`.
+    /// Merges `file`, the TOML table at `path`, into `settings`. Adds unrecognised keys to
+    /// `unknown_keys`.
     fn merge_table(
         &self,
         settings: &mut Table,
@@ -177,7 +198,9 @@ impl Program {
                 Some(KnownKey { spelling, flag }) => {
                     let value = match (flag.map(|flag| flag.kind), value) {
                         (Some(FlagKind::List), Value::String(text)) => split_list(&text).into(),
-                        (Some(FlagKind::Text), Value::Integer(number)) => Value::String(number.to_string()),
+                        (Some(FlagKind::Text), Value::Integer(number)) => {
+                            Value::String(number.to_string())
+                        }
                         (None, Value::Table(inner)) => {
                             let mut table = match settings.remove(spelling.unwrap_or(&key)) {
                                 Some(Value::Table(table)) => table,
@@ -207,7 +230,8 @@ impl Program {
         }
     }
 
-    /// Finds the setting for a key of the file. Ignores case, as the Go version of TiDB Binlog does.
+    /// Finds the setting for a key of the file. Ignores case, as the Go version of TiDB Binlog
+    /// does.
     fn find_key(&self, path: &[String]) -> Option<KnownKey> {
         let mut parent_table = None;
         for flag in self.flags().filter(|flag| !flag.key.is_empty()) {
@@ -228,9 +252,16 @@ impl Program {
     }
 
     /// Parses `text` as the value of a setting, and stores it in `table`. `origin` is for errors.
-    fn set(&self, table: &mut Table, flag: &Flag, text: &str, origin: &str) -> Result<(), EarlyExit> {
+    fn set(
+        &self,
+        table: &mut Table,
+        flag: &Flag,
+        text: &str,
+        origin: &str,
+    ) -> Result<(), EarlyExit> {
         let invalid_value = |problem: &str| {
-            let message = format!("invalid value {text:?} for flag -{}: {problem} ({origin})", flag.name);
+            let message =
+                format!("invalid value {text:?} for flag -{}: {problem} ({origin})", flag.name);
             if origin == "command line" {
                 EarlyExit::Usage(format!("{}: {message}", self.name))
             } else {
@@ -244,8 +275,9 @@ impl Program {
         let mut table = table;
         for parent in parents {
             let entry = table.entry(parent).or_insert_with(|| Value::Table(Table::new()));
-            table =
-                entry.as_table_mut().ok_or_else(|| self.config_error(format!("{parent} must be a table")))?;
+            table = entry
+                .as_table_mut()
+                .ok_or_else(|| self.config_error(format!("{parent} must be a table")))?;
         }
         table.insert(name.to_owned(), value);
         Ok(())

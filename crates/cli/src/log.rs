@@ -33,8 +33,8 @@ pub enum LogTo {
 /// Lines with this `tracing` target are logged regardless of the log level.
 const ALWAYS_LOGGED: &str = "always";
 
-/// Starts the log. `level` is debug, info, warn, error or fatal, in upper or lower case; empty means info. If `file` is
-/// empty, the log goes to `output`. A log file is rotated at 300 MiB.
+/// Starts the log. `level` is debug, info, warn, error or fatal, in upper or lower case; empty
+/// means info. If `file` is empty, the log goes to `output`. A log file is rotated at 300 MiB.
 ///
 /// # Errors
 /// When the level is unknown, the file cannot be opened, or the log has already been started.
@@ -51,9 +51,15 @@ pub fn init_logging(level: &str, file: &str, output: LogTo) -> anyhow::Result<()
     install(targets, file, output, LineFormat::Unified)
 }
 
-/// Like [`init_logging`], for interactive programs. Crates outside `crates` log only warnings and errors, and lines on
-/// a terminal omit the time and source file. With a log file or at debug level, behaves exactly like `init_logging`.
-pub fn init_terminal_logging(crates: &[&str], level: &str, file: &str, output: LogTo) -> anyhow::Result<()> {
+/// Like [`init_logging`], for interactive programs. Crates outside `crates` log only warnings and
+/// errors, and lines on a terminal omit the time and source file. With a log file or at debug
+/// level, behaves exactly like `init_logging`.
+pub fn init_terminal_logging(
+    crates: &[&str],
+    level: &str,
+    file: &str,
+    output: LogTo,
+) -> anyhow::Result<()> {
     let parsed_level = parse_level(level)?;
     if !file.is_empty() || parsed_level > LevelFilter::INFO {
         return init_logging(level, file, output);
@@ -70,7 +76,9 @@ pub(crate) fn parse_level(level: &str) -> anyhow::Result<LevelFilter> {
         "" | "info" => LevelFilter::INFO,
         "warn" | "warning" => LevelFilter::WARN,
         "error" | "fatal" | "panic" | "dpanic" => LevelFilter::ERROR,
-        other => anyhow::bail!("unknown log level {other:?}: use debug, info, warn, error or fatal"),
+        other => {
+            anyhow::bail!("unknown log level {other:?}: use debug, info, warn, error or fatal")
+        }
     })
 }
 
@@ -91,7 +99,8 @@ fn install(targets: Targets, file: &str, output: LogTo, format: LineFormat) -> a
         .map_err(|e| anyhow::anyhow!("cannot install the log: {e}"))
 }
 
-/// Writes the first line of every log, at any level: `["Welcome to Pump"] ["Release Version"=v0.1.0] …`.
+/// Writes the first line of every log, at any level: `["Welcome to Pump"] ["Release
+/// Version"=v0.1.0] …`.
 pub fn log_welcome(program: &str) {
     let info = crate::version::build_info();
     tracing::info!(
@@ -132,7 +141,8 @@ pub(crate) enum LineFormat {
 }
 
 impl LineFormat {
-    /// Picks `Brief` if `output` is a terminal. Redirected output stays `Unified`, because scripts may parse it.
+    /// Picks `Brief` if `output` is a terminal. Redirected output stays `Unified`, because scripts
+    /// may parse it.
     pub(crate) fn of(output: LogTo) -> Self {
         let is_terminal = match output {
             LogTo::Stdout => std::io::stdout().is_terminal(),
@@ -147,7 +157,12 @@ where
     S: Subscriber + for<'a> LookupSpan<'a>,
     N: for<'a> FormatFields<'a> + 'static,
 {
-    fn format_event(&self, _: &FmtContext<'_, S, N>, mut out: Writer<'_>, event: &Event<'_>) -> fmt::Result {
+    fn format_event(
+        &self,
+        _: &FmtContext<'_, S, N>,
+        mut out: Writer<'_>,
+        event: &Event<'_>,
+    ) -> fmt::Result {
         let meta = event.metadata();
         let is_brief = matches!(self, LineFormat::Brief);
         let mut text = EventText { is_brief, ..EventText::default() };
@@ -184,7 +199,8 @@ fn formatted_time() -> String {
 struct EventText {
     is_brief: bool,
     message: String,
-    /// All fields, formatted as ` [name=value]`. In the brief format, the field `error` is written as `: value`.
+    /// All fields, formatted as ` [name=value]`. In the brief format, the field `error` is written
+    /// as `: value`.
     fields: String,
 }
 

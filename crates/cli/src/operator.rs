@@ -9,7 +9,8 @@ use crate::show::{REDACTED, is_secret, without_password};
 
 /// Starts an entry of the action log for this process. `now` is the present time.
 pub fn new_action_entry(now: Ts) -> ActionEntry {
-    let args: Vec<String> = std::env::args_os().map(|arg| arg.to_string_lossy().into_owned()).collect();
+    let args: Vec<String> =
+        std::env::args_os().map(|arg| arg.to_string_lossy().into_owned()).collect();
     ActionEntry {
         id: format!("{:016x}", rand::random::<u64>()),
         time: now,
@@ -34,7 +35,8 @@ fn user_name(env: impl Fn(&str) -> Option<String>) -> String {
     let id = rustix::process::getuid().as_raw();
     let users = fs::read_to_string("/etc/passwd").unwrap_or_default();
     // Users from a directory service such as LDAP are not in `/etc/passwd`.
-    let name = name_in_passwd(&users, id).or_else(|| env("USER")).unwrap_or_else(|| format!("user {id}"));
+    let name =
+        name_in_passwd(&users, id).or_else(|| env("USER")).unwrap_or_else(|| format!("user {id}"));
     match env("SUDO_USER").filter(|sudo_user| !sudo_user.is_empty() && *sudo_user != name) {
         Some(sudo_user) => format!("{sudo_user} as {name}"),
         None => name,
@@ -49,8 +51,8 @@ fn name_in_passwd(users: &str, id: u32) -> Option<String> {
     })
 }
 
-/// Formats a command line with shell quoting, and redacts secrets. If row values are hidden, also redacts `-where` and
-/// `-key`.
+/// Formats a command line with shell quoting, and redacts secrets. If row values are hidden, also
+/// redacts `-where` and `-key`.
 fn command_text(args: &[String]) -> String {
     let mut args = args.iter();
     let program = args.next().map(Path::new).and_then(Path::file_name).unwrap_or_default();

@@ -2,8 +2,8 @@
 
 use crate::flags::{Flag, Group};
 
-/// A program: its help and its settings. Every program also has `-config`, `-config-check`, `-dump-config`,
-/// `-V` and `-help`.
+/// A program: its help and its settings. Every program also has `-config`, `-config-check`,
+/// `-dump-config`, `-V` and `-help`.
 #[derive(Clone, Copy, Debug)]
 pub struct Program {
     /// The name of the program, such as `pump`.
@@ -19,12 +19,14 @@ pub struct Program {
     /// The prefix of environment variables, such as `PUMP_`. Empty: the program does not read the
     /// environment.
     pub env_prefix: &'static str,
-    /// The settings that [`settings!`](crate::settings) has declared. The program has those of its `groups`.
+    /// The settings that [`settings!`](crate::settings) has declared. The program has those of its
+    /// `groups`.
     pub settings: fn() -> &'static [Flag],
     /// The groups of settings, in the order of the help.
     pub groups: &'static [Group],
-    /// Flags that apply only to other commands, as pairs of comma-separated names and a reason such as "belongs to a
-    /// restore". They are rejected on the command line, and ignored in the file and the environment.
+    /// Flags that apply only to other commands, as pairs of comma-separated names and a reason such
+    /// as "belongs to a restore". They are rejected on the command line, and ignored in the file
+    /// and the environment.
     pub flags_of_other_commands: &'static [&'static [(&'static str, &'static str)]],
 }
 
@@ -37,8 +39,14 @@ pub(crate) const COMMON_GROUP: Group = Group::new(
             "FILE",
             "Read settings from this TOML file. Flags and the environment override it.",
         ),
-        Flag::switch("config-check", "Check the settings, and exit. The exit code is 0 if they are valid."),
-        Flag::switch("dump-config", "Print the settings as a TOML file, without passwords, and exit."),
+        Flag::switch(
+            "config-check",
+            "Check the settings, and exit. The exit code is 0 if they are valid.",
+        ),
+        Flag::switch(
+            "dump-config",
+            "Print the settings as a TOML file, without passwords, and exit.",
+        ),
         Flag::switch("V", "Print the version, and exit."),
         Flag::switch("help", "Print this help, and exit."),
     ],
@@ -56,10 +64,12 @@ impl Program {
         (self.settings)().iter().filter(move |flag| flag.group == title).chain(group.flags)
     }
 
-    /// Its groups, and the one that every program has, each with the settings that this program accepts.
+    /// Its groups, and the one that every program has, each with the settings that this program
+    /// accepts.
     pub fn accepted_groups(&self) -> impl Iterator<Item = (&'static Group, Vec<&'static Flag>)> {
-        let accepted =
-            |group| self.flags_in(group).filter(|flag| self.refusal_reason(flag).is_none()).collect();
+        let accepted = |group| {
+            self.flags_in(group).filter(|flag| self.refusal_reason(flag).is_none()).collect()
+        };
         self.groups.iter().chain([&COMMON_GROUP]).map(move |group| (group, accepted(group)))
     }
 

@@ -20,13 +20,17 @@ const PROGRAM: Program = Program {
                 Flag::text("addr", "HOST:PORT", "Listen here.").default("127.0.0.1:8250"),
                 Flag::list("pd-urls", "URL,…", "Addresses of PD.").repeatable(),
                 Flag::integer("initial-commit-ts", "TSO", "Begin behind this TSO.").default("-1"),
-                Flag::switch("sync-ddl", "Do not replicate DDL.").key("syncer.sync-ddl").default("true"),
+                Flag::switch("sync-ddl", "Do not replicate DDL.")
+                    .key("syncer.sync-ddl")
+                    .default("true"),
             ],
         ),
         Group::new(
             "Store",
             &[
-                Flag::text("gc", "DAYS", "How long to keep binlogs.").default("7").implied_value("all"),
+                Flag::text("gc", "DAYS", "How long to keep binlogs.")
+                    .default("7")
+                    .implied_value("all"),
                 Flag::in_file("storage.sync-log", "BOOL", "Sync."),
                 Flag::in_file("storage.rule.db-name", "NAME", "The database."),
                 Flag::in_file("storage.to.*.Kind", "KIND", "The kind."),
@@ -98,17 +102,26 @@ fn go_style_flags_are_understood() {
     let old = ["-log-rotate", "day", "-enable-binlog-slice", "-log-rotate", "-5", "-addr", "a:1"];
     assert_eq!(load(&old).unwrap().addr, "a:1");
     assert!(matches!(load(&["-log-rotate"]), Err(EarlyExit::Usage(_))), "it needs its value");
-    assert_eq!(fatal(load(&["-enable-binlog-slice", "stray"]).unwrap_err()), "'stray' is not a valid flag");
+    assert_eq!(
+        fatal(load(&["-enable-binlog-slice", "stray"]).unwrap_err()),
+        "'stray' is not a valid flag"
+    );
 }
 
 #[test]
 fn command_line_beats_environment_beats_file_beats_default() {
     let mut file = tempfile::NamedTempFile::new().unwrap();
-    writeln!(file, "Addr = 'file:1'\ngc = 3\n[syncer]\nsync-ddl = false\n[storage]\nsync-log = true")
-        .unwrap();
+    writeln!(
+        file,
+        "Addr = 'file:1'\ngc = 3\n[syncer]\nsync-ddl = false\n[storage]\nsync-log = true"
+    )
+    .unwrap();
     let path = file.path().to_str().unwrap().to_owned();
     let with = |args: &[&str], env: Option<&'static str>| -> Config {
-        let args = args.iter().map(OsString::from).chain([OsString::from("-config"), OsString::from(&path)]);
+        let args = args
+            .iter()
+            .map(OsString::from)
+            .chain([OsString::from("-config"), OsString::from(&path)]);
         PROGRAM.load(args, |name| env.filter(|_| name == "PUMP_ADDR").map(str::to_owned)).unwrap()
     };
     assert_eq!(with(&[], None).addr, "file:1");
@@ -125,7 +138,8 @@ fn unknown_keys_are_named_all_at_once() {
     let path = file.path().to_str().unwrap().to_owned();
     let text = fatal(load(&["-config", &path]).unwrap_err());
     let expected = format!(
-        "component pump's config file {path} contained unknown configuration options: other, storage.sink-log, typo"
+        "component pump's config file {path} contained unknown configuration options: other, \
+         storage.sink-log, typo"
     );
     assert_eq!(text, expected);
 }
@@ -137,14 +151,18 @@ fn keys_are_known_at_any_depth_and_in_any_case() {
         file.write_all(text.as_bytes()).unwrap();
         load(&["-config", file.path().to_str().unwrap()])
     };
-    let text = "[STORAGE]\nSync-Log = true\n[[Storage.RULE]]\nDB-name = 'a'\n[[Storage.RULE]]\n[storage.TO.Here]\nkind = 'x'\n[syncer]\nSYNC-ddl = false";
+    let text = "[STORAGE]\nSync-Log = true\n[[Storage.RULE]]\nDB-name = 'a'\n[[Storage.RULE]]\n\
+                [storage.TO.Here]\nkind = 'x'\n[syncer]\nSYNC-ddl = false";
     let loaded = with(text);
     // Two tables whose names differ only in case are one, as in the original.
     let storage = loaded.unwrap().storage.unwrap();
     let expected = "sync-log = true\nrule = [{db-name = 'a'}, {}]\nto.Here.Kind = 'x'";
     assert_eq!(storage, expected.parse::<Table>().unwrap());
     for (text, unknown) in [
-        ("[[storage.rule]]\ndb-name = 'a'\n[[storage.rule]]\nDb-Names = 'b'", "storage.rule.Db-Names"),
+        (
+            "[[storage.rule]]\ndb-name = 'a'\n[[storage.rule]]\nDb-Names = 'b'",
+            "storage.rule.Db-Names",
+        ),
         ("[storage.to.here]\nkin = 1\n[storage.to.there]\nkind.of = 1", "storage.to.here.kin"),
         ("[storage.sync]\nx = 1", "storage.sync"),
     ] {
@@ -162,7 +180,8 @@ fn an_endless_configuration_file_is_refused() {
 
 #[test]
 fn no_error_shows_a_password() {
-    const DATABASE: Group = Group::new("Database", &[Flag::in_file("db.password", "TEXT", "The password.")]);
+    const DATABASE: Group =
+        Group::new("Database", &[Flag::in_file("db.password", "TEXT", "The password.")]);
     let program = Program { groups: &[DATABASE], ..PROGRAM };
     for (text, expected) in [
         ("\n[db]\npassword = 'secret\n", ", line 3: "),
@@ -199,7 +218,9 @@ fn what_is_of_use_to_others_only_is_refused_on_the_command_line() {
 #[test]
 fn each_ending_has_its_exit_code() {
     assert!(matches!(load(&["-V"]), Err(EarlyExit::Print(_))));
-    assert!(matches!(load(&["-h"]), Err(EarlyExit::Help(text)) if text.contains("\nUsage: pump [FLAGS]\n")));
+    assert!(
+        matches!(load(&["-h"]), Err(EarlyExit::Help(text)) if text.contains("\nUsage: pump [FLAGS]\n"))
+    );
     assert!(matches!(load(&["-nonsense"]), Err(EarlyExit::Usage(_))));
     assert!(matches!(load(&["-initial-commit-ts=x"]), Err(EarlyExit::Usage(_))));
     assert!(matches!(load(&["-sync-ddl=maybe"]), Err(EarlyExit::Usage(_))));
@@ -217,10 +238,13 @@ fn each_ending_has_its_exit_code() {
 #[test]
 fn settings_are_checked_and_shown_without_running() {
     let checked = |args: &[&str], check: fn(&Config) -> Result<(), String>| {
-        PROGRAM.load_checked::<Config>(args.iter().map(OsString::from), |_| None, check).unwrap_err()
+        PROGRAM
+            .load_checked::<Config>(args.iter().map(OsString::from), |_| None, check)
+            .unwrap_err()
     };
     assert!(matches!(checked(&["-config-check"], |_| Ok(())), EarlyExit::Print(_)));
-    let refused = checked(&["--config-check", "-gc=x"], |config| Err(format!("gc is {}", config.gc)));
+    let refused =
+        checked(&["--config-check", "-gc=x"], |config| Err(format!("gc is {}", config.gc)));
     assert_eq!(fatal(refused), "gc is x");
     let refused = checked(&["-gc=x"], |config| Err(format!("gc is {}", config.gc)));
     assert_eq!(fatal(refused), "gc is x", "also where nothing but a start was asked for");
@@ -243,8 +267,14 @@ fn settings_are_checked_and_shown_without_running() {
 
 #[test]
 fn what_is_shown_of_the_settings_is_json() {
-    let loaded = PROGRAM.load_checked::<Config>([OsString::from("-addr=a:1")], |_| None, |_| Ok(())).unwrap();
-    assert!(loaded.redacted_json.starts_with(r#"{"addr":"a:1","gc":"7","#), "{}", loaded.redacted_json);
+    let loaded = PROGRAM
+        .load_checked::<Config>([OsString::from("-addr=a:1")], |_| None, |_| Ok(()))
+        .unwrap();
+    assert!(
+        loaded.redacted_json.starts_with(r#"{"addr":"a:1","gc":"7","#),
+        "{}",
+        loaded.redacted_json
+    );
 }
 
 #[test]
@@ -293,7 +323,10 @@ fn unknown_flags_are_answered_with_the_nearest_one() {
     assert_eq!(usage(&["-pd-url=x"]), "pump: there is no flag -pd-url. Did you mean -pd-urls?");
     assert_eq!(usage(&["-xyz"]), "pump: there is no flag -xyz. 'pump -help' lists all flags.");
     assert_eq!(usage(&["-addr"]), "pump: -addr needs a value");
-    assert_eq!(usage(&["-config-check=x"]), "pump: invalid value \"x\" for -config-check: not true or false");
+    assert_eq!(
+        usage(&["-config-check=x"]),
+        "pump: invalid value \"x\" for -config-check: not true or false"
+    );
 }
 
 #[test]

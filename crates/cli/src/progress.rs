@@ -7,7 +7,8 @@ use tokio::time::Instant;
 
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Estimates when work ends that has done `done` of `total` in `elapsed`. The text is empty while it is too early to say.
+/// Estimates when work ends that has done `done` of `total` in `elapsed`. The text is empty while
+/// it is too early to say.
 ///
 /// ```
 /// # use std::time::Duration;
@@ -50,11 +51,14 @@ impl Progress {
         self.started_at.elapsed()
     }
 
-    /// Moves the bar to `done`, and puts `text` beside it. Without a bar, returns the [`time_left`] whenever the caller
-    /// should log a line.
+    /// Moves the bar to `done`, and puts `text` beside it. Without a bar, returns the [`time_left`]
+    /// whenever the caller should log a line.
     pub fn update(&mut self, done: u64, text: impl FnOnce() -> String) -> Option<String> {
-        let left =
-            time_left(self.elapsed(), done.saturating_sub(self.start), self.total.saturating_sub(self.start));
+        let left = time_left(
+            self.elapsed(),
+            done.saturating_sub(self.start),
+            self.total.saturating_sub(self.start),
+        );
         if let Some(bar) = &self.bar {
             bar.set_position(done);
             bar.set_message(text() + &left);

@@ -11,8 +11,8 @@ use crate::http_client::send_http;
 
 const PUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Pushes the output of `gather` every `interval`, until the future is dropped. Consecutive identical failures are
-/// logged only once.
+/// Pushes the output of `gather` every `interval`, until the future is dropped. Consecutive
+/// identical failures are logged only once.
 pub async fn push_metrics(
     address: &str,
     instance: &str,
@@ -59,7 +59,8 @@ async fn push(
     Err(format!("unexpected answer \"{:?} {}\"", response.version(), response.status()))
 }
 
-/// Returns the path for a node's metrics. Escapes the characters that a node id may have, but a URL may not.
+/// Returns the path for a node's metrics. Escapes the characters that a node id may have, but a URL
+/// may not.
 fn path_of(instance: &str) -> String {
     let mut path = "/metrics/job/binlog/instance/".to_owned();
     for byte in instance.bytes() {
@@ -86,7 +87,8 @@ mod tests {
 
     const METRICS: &str = "up 1\n";
 
-    /// Pushes to a gateway that gives `answer`. Returns the request that it got, and the result of the push.
+    /// Pushes to a gateway that gives `answer`. Returns the request that it got, and the result of
+    /// the push.
     async fn push_to_gateway(instance: &str, answer: &str) -> (String, Result<(), String>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = format!("http://{}/", listener.local_addr().unwrap());
@@ -104,16 +106,21 @@ mod tests {
 
     #[tokio::test]
     async fn metrics_are_posted_under_the_node_id() {
-        let (request, result) = push_to_gateway("pümp#1:8250", "HTTP/1.0 202 Accepted\r\n\r\n").await;
+        let (request, result) =
+            push_to_gateway("pümp#1:8250", "HTTP/1.0 202 Accepted\r\n\r\n").await;
         assert_eq!(result, Ok(()));
-        assert!(request.starts_with("POST /metrics/job/binlog/instance/p%C3%BCmp%231:8250 "), "{request}");
+        assert!(
+            request.starts_with("POST /metrics/job/binlog/instance/p%C3%BCmp%231:8250 "),
+            "{request}"
+        );
         assert!(request.contains("content-type: text/plain; version=0.0.4\r\n"), "{request}");
         assert!(request.contains("content-length: 5\r\n"), "{request}");
     }
 
     #[tokio::test]
     async fn a_refusal_names_the_status() {
-        let (_, result) = push_to_gateway("pump", "HTTP/1.0 400 Bad Request\r\n\r\nbad metrics").await;
+        let (_, result) =
+            push_to_gateway("pump", "HTTP/1.0 400 Bad Request\r\n\r\nbad metrics").await;
         assert_eq!(result.unwrap_err(), "unexpected answer \"HTTP/1.0 400 Bad Request\"");
     }
 }

@@ -4,8 +4,8 @@ use crate::{Flag, Group, Program};
 
 const FOR_ALL: &str = "For all commands";
 
-/// Lists all settings of a program. Pass several `commands` if they accept different settings. If a setting does not
-/// apply to all commands, its row or its group says which ones accept it.
+/// Lists all settings of a program. Pass several `commands` if they accept different settings. If a
+/// setting does not apply to all commands, its row or its group says which ones accept it.
 pub fn markdown_reference(commands: &[(&str, &Program)]) -> String {
     let mut groups: Vec<(&Program, &Group)> = Vec::new();
     for (_, program) in commands {
@@ -21,11 +21,14 @@ pub fn markdown_reference(commands: &[(&str, &Program)]) -> String {
         if !group.note.is_empty() && !group.names_only {
             out.push_str(&format!("{}\n\n", escaped(group.note)));
         }
-        let flags = Vec::from_iter(program.flags_in(group).map(|flag| (flag, scope(flag, commands))));
+        let flags =
+            Vec::from_iter(program.flags_in(group).map(|flag| (flag, scope(flag, commands))));
         let share = |scope: &&String| flags.iter().filter(|(_, other)| other == *scope).count();
-        let usual = flags.iter().map(|(_, scope)| scope).max_by_key(share).cloned().unwrap_or_default();
+        let usual =
+            flags.iter().map(|(_, scope)| scope).max_by_key(share).cloned().unwrap_or_default();
         if usual != FOR_ALL {
-            let exception = if share(&&usual) < flags.len() { ", unless a row says otherwise" } else { "" };
+            let exception =
+                if share(&&usual) < flags.len() { ", unless a row says otherwise" } else { "" };
             out.push_str(&format!("{usual}{exception}.\n\n"));
         }
         out.push_str("| flag | key in the file | value | default | |\n|---|---|---|---|---|\n");
@@ -44,14 +47,15 @@ pub fn markdown_reference(commands: &[(&str, &Program)]) -> String {
 fn scope(flag: &Flag, commands: &[(&str, &Program)]) -> String {
     let accepts = |program: &Program| {
         program.refusal_reason(flag).is_none()
-            && program
-                .flags()
-                .any(|other| (other.name, other.key, other.help) == (flag.name, flag.key, flag.help))
+            && program.flags().any(|other| {
+                (other.name, other.key, other.help) == (flag.name, flag.key, flag.help)
+            })
     };
     let (accepted_by, refused_by): (Vec<_>, Vec<_>) =
         commands.iter().partition(|(_, program)| accepts(program));
-    let names =
-        |commands: &[(&str, &Program)]| commands.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
+    let names = |commands: &[(&str, &Program)]| {
+        commands.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ")
+    };
     match refused_by.len() {
         0 => FOR_ALL.to_owned(),
         refusals if refusals < accepted_by.len() => format!("For all but {}", names(&refused_by)),
@@ -60,7 +64,8 @@ fn scope(flag: &Flag, commands: &[(&str, &Program)]) -> String {
 }
 
 fn table_row(flag: &Flag, scope: &str) -> String {
-    let code = |text: &str| if text.is_empty() { String::new() } else { format!("`{}`", escaped(text)) };
+    let code =
+        |text: &str| if text.is_empty() { String::new() } else { format!("`{}`", escaped(text)) };
     let name = if flag.name.is_empty() { String::new() } else { format!("`-{}`", flag.name) };
     let help = escaped(flag.help);
     let key = code(flag.key);

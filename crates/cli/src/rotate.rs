@@ -98,7 +98,10 @@ mod tests {
         let texts: Vec<_> = aside.iter().map(|path| fs::read_to_string(path).unwrap()).collect();
         assert_eq!(texts, ["first line\nsecond\n", "a third that is long by itself\n"]);
         let name = aside[0].file_name().unwrap().to_str().unwrap();
-        assert!(name.starts_with("pump-20") && name.ends_with(".log") && name.len() == 32, "{name}");
+        assert!(
+            name.starts_with("pump-20") && name.ends_with(".log") && name.len() == 32,
+            "{name}"
+        );
     }
 
     #[test]

@@ -1,4 +1,5 @@
-//! Reports memory and thread statistics under Go's metric names, so that the original's dashboards keep working.
+//! Reports memory and thread statistics under Go's metric names, so that the original's dashboards
+//! keep working.
 //!
 //! Metrics with no equivalent in Rust, such as those of the garbage collector, are always 0.
 
@@ -21,12 +22,24 @@ const ALL_ARENAS: usize = 4096;
 const GO_ONLY_METRICS: [(&str, &str); 10] = [
     ("go_memstats_buck_hash_sys_bytes", "Number of bytes used by the profiling bucket hash table."),
     ("go_memstats_gc_sys_bytes", "Number of bytes used for garbage collection system metadata."),
-    ("go_memstats_last_gc_time_seconds", "Number of seconds since 1970 of last garbage collection."),
+    (
+        "go_memstats_last_gc_time_seconds",
+        "Number of seconds since 1970 of last garbage collection.",
+    ),
     ("go_memstats_mcache_inuse_bytes", "Number of bytes in use by mcache structures."),
-    ("go_memstats_mcache_sys_bytes", "Number of bytes used for mcache structures obtained from system."),
+    (
+        "go_memstats_mcache_sys_bytes",
+        "Number of bytes used for mcache structures obtained from system.",
+    ),
     ("go_memstats_mspan_inuse_bytes", "Number of bytes in use by mspan structures."),
-    ("go_memstats_mspan_sys_bytes", "Number of bytes used for mspan structures obtained from system."),
-    ("go_memstats_next_gc_bytes", "Number of heap bytes when next garbage collection will take place."),
+    (
+        "go_memstats_mspan_sys_bytes",
+        "Number of bytes used for mspan structures obtained from system.",
+    ),
+    (
+        "go_memstats_next_gc_bytes",
+        "Number of heap bytes when next garbage collection will take place.",
+    ),
     ("go_memstats_stack_inuse_bytes", "Number of bytes of the heap in use by stacks."),
     ("go_memstats_stack_sys_bytes", "Number of bytes of the heap obtained from system for stacks."),
 ];
@@ -81,7 +94,11 @@ impl Collector for RuntimeMetrics {
         let retained = as_gauge(stats::retained::read());
         let totals = AllocationTotals::read().unwrap_or_default();
         gauge("go_memstats_alloc_bytes", "Number of bytes allocated and still in use.", allocated);
-        gauge("go_memstats_heap_alloc_bytes", "Number of heap bytes allocated and still in use.", allocated);
+        gauge(
+            "go_memstats_heap_alloc_bytes",
+            "Number of heap bytes allocated and still in use.",
+            allocated,
+        );
         gauge("go_memstats_heap_inuse_bytes", "Number of heap bytes that are in use.", active);
         let idle = (mapped - active).max(0.0);
         gauge("go_memstats_heap_idle_bytes", "Number of heap bytes waiting to be used.", idle);
@@ -113,7 +130,11 @@ impl Collector for RuntimeMetrics {
         counter("go_memstats_mallocs_total", "Total number of mallocs.", totals.allocations);
         counter("go_memstats_frees_total", "Total number of frees.", totals.frees);
         let bytes = totals.bytes;
-        counter("go_memstats_alloc_bytes_total", "Total number of bytes allocated, even if freed.", bytes);
+        counter(
+            "go_memstats_alloc_bytes_total",
+            "Total number of bytes allocated, even if freed.",
+            bytes,
+        );
         families.push(gc_summary());
         let rust = concat!("rust", env!("CARGO_PKG_RUST_VERSION"));
         for (name, help, version) in [
@@ -146,13 +167,14 @@ impl AllocationTotals {
         totals.add_size_classes(small_classes, size_name, counter_names)?;
         let large_classes: u32 = "arenas.nlextents\0".name().read()?;
         let size_name = "arenas.lextent.0.size\0".name().mib()?;
-        let counter_names = ["stats.arenas.0.lextents.0.nmalloc\0", "stats.arenas.0.lextents.0.ndalloc\0"];
+        let counter_names =
+            ["stats.arenas.0.lextents.0.nmalloc\0", "stats.arenas.0.lextents.0.ndalloc\0"];
         totals.add_size_classes(large_classes, size_name, counter_names)?;
         Ok(totals)
     }
 
-    /// Adds the counters of the first `classes` size classes. The class index is the third component of `size_name`,
-    /// and the fifth component of each of `counter_names`.
+    /// Adds the counters of the first `classes` size classes. The class index is the third
+    /// component of `size_name`, and the fifth component of each of `counter_names`.
     fn add_size_classes(
         &mut self,
         classes: u32,

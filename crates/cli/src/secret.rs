@@ -6,7 +6,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 const IV_LEN: usize = 16;
-/// The Go version's default key, used if `BINLOG_SECRET_KEY` is not set. It is public, so it offers no protection.
+/// The Go version's default key, used if `BINLOG_SECRET_KEY` is not set. It is public, so it offers
+/// no protection.
 const DEFAULT_KEY: &str = "a529b7665997f043a30ac8fadcb51d6aa032c226ab5b7750530b12b8c1a16a48";
 
 /// A key for passwords in configuration files.
@@ -24,7 +25,8 @@ pub enum SecretError {
     InvalidKey,
     /// The text was not encrypted by [`SecretKey::encrypt`], or it was encrypted with another key.
     #[error(
-        "ciphertext not valid: encrypt it again with binlogctl -cmd encrypt and the same BINLOG_SECRET_KEY"
+        "ciphertext not valid: encrypt it again with binlogctl -cmd encrypt and the same \
+         BINLOG_SECRET_KEY"
     )]
     InvalidCiphertext,
 }
@@ -35,7 +37,8 @@ pub enum SecretError {
 /// [`SecretError::InvalidKey`] if the variable is not a key in hex.
 pub fn secret_key(env: impl Fn(&str) -> Option<String>) -> Result<SecretKey, SecretError> {
     let configured = env("BINLOG_SECRET_KEY").filter(|k| !k.is_empty());
-    let bytes = decode_hex(configured.as_deref().unwrap_or(DEFAULT_KEY)).ok_or(SecretError::InvalidKey)?;
+    let bytes =
+        decode_hex(configured.as_deref().unwrap_or(DEFAULT_KEY)).ok_or(SecretError::InvalidKey)?;
     if !matches!(bytes.len(), 16 | 24 | 32) {
         return Err(SecretError::InvalidKey);
     }
@@ -80,7 +83,8 @@ impl SecretKey {
     /// Decrypts a password that [`SecretKey::encrypt`] or the Go version encrypted.
     ///
     /// # Errors
-    /// [`SecretError::InvalidCiphertext`] if the text is malformed, or was encrypted with another key.
+    /// [`SecretError::InvalidCiphertext`] if the text is malformed, or was encrypted with another
+    /// key.
     pub fn decrypt(&self, text: &str) -> Result<String, SecretError> {
         let raw = STANDARD.decode(text.trim()).map_err(|_| SecretError::InvalidCiphertext)?;
         let (iv, rest) = raw.split_at_checked(IV_LEN).ok_or(SecretError::InvalidCiphertext)?;
@@ -115,8 +119,11 @@ mod tests {
         ] {
             let key = secret_key(|_| hex.map(str::to_owned)).unwrap();
             assert_eq!(key.is_default(), hex.is_none());
-            for text in ["", "p@ss w\u{f6}rd", "a long password that spans more than one block of the cipher"]
-            {
+            for text in [
+                "",
+                "p@ss w\u{f6}rd",
+                "a long password that spans more than one block of the cipher",
+            ] {
                 assert_eq!(key.decrypt(&key.encrypt(text)).unwrap(), text);
             }
         }
@@ -125,7 +132,11 @@ mod tests {
     #[test]
     fn bad_keys_and_texts_are_refused() {
         for key in ["zz", "00", "0", "é0"] {
-            assert_eq!(secret_key(|_| Some(key.to_owned())).unwrap_err(), SecretError::InvalidKey, "{key}");
+            assert_eq!(
+                secret_key(|_| Some(key.to_owned())).unwrap_err(),
+                SecretError::InvalidKey,
+                "{key}"
+            );
         }
         let key = secret_key(|_| None).unwrap();
         for text in ["", "x", "AAAA", "AAAAAAAAAAAAAAAAAAAAAAAAAAAA"] {

@@ -40,7 +40,8 @@ impl ServerUrl {
             return Err(ServerUrlError::Database);
         }
         let has_port = !address.ends_with(']') && address.contains(':');
-        let address = if has_port { address.to_owned() } else { format!("{address}:{default_port}") };
+        let address =
+            if has_port { address.to_owned() } else { format!("{address}:{default_port}") };
         let address = HostPort::parse(&address).filter(|server| !server.host.is_empty());
         Ok(ServerUrl { user: user.to_owned(), address: address.ok_or(ServerUrlError::Address)? })
     }

@@ -6,13 +6,15 @@ use crate::{Flag, Group};
 pub const HTTP_TOKEN_FILE: Flag = Flag::text(
     "http-token-file",
     "FILE",
-    "A file with a token that lets other machines call the protected endpoints. Default: only this machine may call them.",
+    "A file with a token that lets other machines call the protected endpoints. Default: only this \
+     machine may call them.",
 );
 
 /// Also protects the HTTP endpoints inherited from the Go version.
 pub const HTTP_GUARD_ALL: Flag = Flag::switch(
     "http-guard-all",
-    "Also protect the endpoints that the binlogctl of TiDB Binlog's Go version uses. It can then call them only from this machine.",
+    "Also protect the endpoints that the binlogctl of TiDB Binlog's Go version uses. It can then \
+     call them only from this machine.",
 );
 
 /// Where to push metrics.
@@ -48,5 +50,8 @@ pub const LOG_LEVEL: Flag =
 /// The log of a program that writes it to standard error.
 pub const LOG: Group = Group::new(
     "Log",
-    &[LOG_LEVEL, Flag::text("log-file", "FILE", "Write the log to this file. Default: standard error.")],
+    &[
+        LOG_LEVEL,
+        Flag::text("log-file", "FILE", "Write the log to this file. Default: standard error."),
+    ],
 );

@@ -3,9 +3,9 @@
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
-/// Installs handlers for HUP, INT, TERM and QUIT immediately. Must be called within a Tokio runtime. The returned
-/// future resolves to the name of the first signal. A second signal exits the process at once, which is safe because
-/// all acknowledged data is durable.
+/// Installs handlers for HUP, INT, TERM and QUIT immediately. Must be called within a Tokio
+/// runtime. The returned future resolves to the name of the first signal. A second signal exits the
+/// process at once, which is safe because all acknowledged data is durable.
 pub fn catch_signals() -> std::io::Result<impl Future<Output = &'static str> + Send> {
     let mut hangup = signal(SignalKind::hangup())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
@@ -23,7 +23,10 @@ pub fn catch_signals() -> std::io::Result<impl Future<Output = &'static str> + S
         let first_signal = next_signal().await;
         tokio::spawn(async move {
             let second_signal = next_signal().await;
-            tracing::warn!(signal = second_signal, "got a second signal; ending without an orderly stop");
+            tracing::warn!(
+                signal = second_signal,
+                "got a second signal; ending without an orderly stop"
+            );
             #[expect(clippy::disallowed_methods, reason = "a second signal asks for exactly this")]
             std::process::exit(1)
         });

@@ -1,5 +1,5 @@
-//! TLS for HTTP and gRPC servers, and for HTTP clients. Servers reload renewed certificates, and check the common names
-//! of clients.
+//! TLS for HTTP and gRPC servers, and for HTTP clients. Servers reload renewed certificates, and
+//! check the common names of clients.
 
 mod allowed;
 mod common_name;
@@ -31,7 +31,8 @@ pub struct TlsError(String);
 /// How long a client may take for the handshake, as in the Go version of TiDB Binlog.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Performs the server side of the TLS handshake, if TLS is enabled. The default has no TLS. Cheap to clone.
+/// Performs the server side of the TLS handshake, if TLS is enabled. The default has no TLS. Cheap
+/// to clone.
 #[derive(Clone, Default)]
 #[allow(missing_debug_implementations, reason = "rustls' acceptor has none")]
 pub struct Handshake {
@@ -66,10 +67,12 @@ impl Handshake {
         let (builder, allowed_names) = if allowed_names.is_empty() {
             (builder.with_no_client_auth(), None)
         } else {
-            let verifier =
-                WebPkiClientVerifier::builder_with_provider(Arc::clone(&authorities), Arc::clone(&provider))
-                    .build()
-                    .map_err(tls_error)?;
+            let verifier = WebPkiClientVerifier::builder_with_provider(
+                Arc::clone(&authorities),
+                Arc::clone(&provider),
+            )
+            .build()
+            .map_err(tls_error)?;
             let algorithms = provider.signature_verification_algorithms;
             let allowed_names = Arc::new(AllowedNames::new(allowed_names, authorities, algorithms));
             (builder.with_client_cert_verifier(verifier), Some(allowed_names))
@@ -81,8 +84,8 @@ impl Handshake {
         Ok(Handshake { tls: Some(TlsAcceptor::from(Arc::new(config))), allowed_names })
     }
 
-    /// Makes the handshake, and checks the client's certificate if one is needed. Without TLS, returns the
-    /// connection as it is.
+    /// Makes the handshake, and checks the client's certificate if one is needed. Without TLS,
+    /// returns the connection as it is.
     ///
     /// # Errors
     /// A text that says why the client was refused.
@@ -100,8 +103,8 @@ impl Handshake {
     }
 }
 
-/// The certificate that the server sends to clients. Reads the files again when they change, so that the
-/// certificate can be renewed without a restart.
+/// The certificate that the server sends to clients. Reads the files again when they change, so
+/// that the certificate can be renewed without a restart.
 struct ServerCertificate {
     cert_path: String,
     key_path: String,
@@ -117,12 +120,18 @@ struct LoadedCertificate {
 
 impl std::fmt::Debug for ServerCertificate {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("ServerCertificate").field("cert_path", &self.cert_path).finish_non_exhaustive()
+        f.debug_struct("ServerCertificate")
+            .field("cert_path", &self.cert_path)
+            .finish_non_exhaustive()
     }
 }
 
 impl ServerCertificate {
-    fn load(cert_path: String, key_path: String, provider: Arc<CryptoProvider>) -> Result<Self, TlsError> {
+    fn load(
+        cert_path: String,
+        key_path: String,
+        provider: Arc<CryptoProvider>,
+    ) -> Result<Self, TlsError> {
         let modified_at = modified_at(&cert_path);
         let key = Arc::new(read_certified_key(&cert_path, &key_path, &provider)?);
         let loaded = Mutex::new(LoadedCertificate { modified_at, key });
@@ -137,9 +146,11 @@ impl ResolvesServerCert for ServerCertificate {
         if modified_at != loaded.modified_at {
             match read_certified_key(&self.cert_path, &self.key_path, &self.provider) {
                 Ok(key) => *loaded = LoadedCertificate { modified_at, key: Arc::new(key) },
-                // Only one of certificate and key may have been replaced so far. The next handshake retries.
+                // Only one of certificate and key may have been replaced so far. The next handshake
+                // retries.
                 Err(error) => {
-                    tracing::warn!(%error, "cannot use the changed certificate yet; new connections use the old one")
+                    tracing::warn!(%error, "cannot use the changed certificate yet; new \
+                        connections use the old one")
                 }
             }
         }
@@ -171,13 +182,19 @@ fn read_private_key(path: &str) -> Result<PrivateKeyDer<'static>, TlsError> {
 fn read_certificates(path: &str) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&read_file(path)?).collect();
     let chain = chain.map_err(|e| tls_error(format!("{path}: {e}")))?;
-    if chain.is_empty() { Err(tls_error(format!("{path} contains no certificate"))) } else { Ok(chain) }
+    if chain.is_empty() {
+        Err(tls_error(format!("{path} contains no certificate")))
+    } else {
+        Ok(chain)
+    }
 }
 
 fn read_authorities(path: &str) -> Result<RootCertStore, TlsError> {
     let mut authorities = RootCertStore::empty();
     for certificate in read_certificates(path)? {
-        authorities.add(certificate).map_err(|e| tls_error(format!("failed to append ca certs: {e}")))?;
+        authorities
+            .add(certificate)
+            .map_err(|e| tls_error(format!("failed to append ca certs: {e}")))?;
     }
     Ok(authorities)
 }
@@ -208,6 +225,9 @@ pub fn http_client_config(security: &TlsConfig) -> Result<ClientConfig, TlsError
         return Ok(builder.with_no_client_auth());
     }
     builder
-        .with_client_auth_cert(read_certificates(&security.ssl_cert)?, read_private_key(&security.ssl_key)?)
+        .with_client_auth_cert(
+            read_certificates(&security.ssl_cert)?,
+            read_private_key(&security.ssl_key)?,
+        )
         .map_err(unusable_key_pair)
 }

@@ -12,7 +12,8 @@ pub(crate) struct BuildInfo {
 
 static BUILD: std::sync::OnceLock<(&str, &str)> = std::sync::OnceLock::new();
 
-/// Sets the commit and its time. Only the last crate of a build knows them, so that a commit does not rebuild the others.
+/// Sets the commit and its time. Only the last crate of a build knows them, so that a commit does
+/// not rebuild the others.
 pub fn set_build(commit: &'static str, time: &'static str) {
     let _ = BUILD.set((commit, time));
 }
@@ -41,7 +42,8 @@ fn architecture() -> &'static str {
 pub fn version_text() -> String {
     let BuildInfo { release, commit, build_time, go_version, platform } = build_info();
     format!(
-        "Release Version: {release}\nGit Commit Hash: {commit}\nBuild TS: {build_time}\nGo Version: {go_version}\nGo OS/Arch: {platform}\n"
+        "Release Version: {release}\nGit Commit Hash: {commit}\nBuild TS: {build_time}\nGo \
+         Version: {go_version}\nGo OS/Arch: {platform}\n"
     )
 }
 
@@ -54,7 +56,10 @@ mod tests {
         let block = version_text();
         let labels: Vec<_> = block.lines().filter_map(|line| line.split_once(": ")).collect();
         let names: Vec<_> = labels.iter().map(|(name, _)| *name).collect();
-        assert_eq!(names, ["Release Version", "Git Commit Hash", "Build TS", "Go Version", "Go OS/Arch"]);
+        assert_eq!(
+            names,
+            ["Release Version", "Git Commit Hash", "Build TS", "Go Version", "Go OS/Arch"]
+        );
         assert!(labels[0].1.starts_with('v') && !labels[4].1.contains("x86_64"), "{block}");
     }
 }

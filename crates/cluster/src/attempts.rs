@@ -22,7 +22,8 @@ impl Attempts {
         }
     }
 
-    /// Waits before the next attempt, for at least `min_pause`. Returns false at once if no time is left.
+    /// Waits before the next attempt, for at least `min_pause`. Returns false at once if no time is
+    /// left.
     pub(crate) async fn wait(&mut self, min_pause: Duration) -> bool {
         let pause = self.backoff.next_pause().max(min_pause);
         if self.started.elapsed() + pause >= self.timeout {

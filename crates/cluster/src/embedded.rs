@@ -76,8 +76,8 @@ impl OracleLock {
 }
 
 impl EmbeddedCluster {
-    /// Opens the cluster in the directory. Creates the cluster with a random id if there is none. Several
-    /// processes may call this at the same time.
+    /// Opens the cluster in the directory. Creates the cluster with a random id if there is none.
+    /// Several processes may call this at the same time.
     ///
     /// # Errors
     /// When the directory cannot be created or read.
@@ -87,7 +87,8 @@ impl EmbeddedCluster {
         match Self::read(dir)? {
             Some(cluster) => Ok(cluster),
             None => {
-                // The id must fit into an int64, because Go programs and protobuf messages store it in one.
+                // The id must fit into an int64, because Go programs and protobuf messages store it
+                // in one.
                 let id = ClusterId(rand::rng().random_range(1..=i64::MAX as u64));
                 files::write_json(&dir.join("cluster.json"), &ClusterFile { cluster_id: id })?;
                 Ok(Self::new(dir, id))
@@ -170,7 +171,9 @@ mod tests {
         assert!(matches!(EmbeddedCluster::open(&path), Err(Error::NoCluster { .. })));
         let ids: Vec<ClusterId> = std::thread::scope(|scope| {
             let threads: Vec<_> = (0..16)
-                .map(|_| scope.spawn(|| EmbeddedCluster::open_or_create(&path).unwrap().cluster_id()))
+                .map(|_| {
+                    scope.spawn(|| EmbeddedCluster::open_or_create(&path).unwrap().cluster_id())
+                })
                 .collect();
             threads.into_iter().map(|t| t.join().unwrap()).collect()
         });
@@ -189,7 +192,11 @@ mod tests {
         first.raise_ceiling(Ts::new(70)).unwrap();
         drop(first);
         let second = cluster.claim_oracle(&id("b"), "h:3").unwrap().unwrap();
-        assert_eq!(second.ceiling(), Ts::new(70), "it goes on above what the first one may have handed out");
+        assert_eq!(
+            second.ceiling(),
+            Ts::new(70),
+            "it goes on above what the first one may have handed out"
+        );
         assert_eq!(cluster.oracle_host().unwrap().as_deref(), Some("h:3"));
     }
 
@@ -197,6 +204,9 @@ mod tests {
     fn a_damaged_file_is_an_error_not_a_new_cluster() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("cluster.json"), "{").unwrap();
-        assert!(matches!(EmbeddedCluster::open_or_create(dir.path()), Err(Error::InvalidEntry { .. })));
+        assert!(matches!(
+            EmbeddedCluster::open_or_create(dir.path()),
+            Err(Error::InvalidEntry { .. })
+        ));
     }
 }

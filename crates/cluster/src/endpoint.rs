@@ -17,7 +17,8 @@ pub(crate) fn normalize_url(url: &str, tls: bool) -> Result<String, Error> {
     if trimmed.is_empty() {
         return Err(bad_url("it is empty"));
     }
-    let (scheme, rest) = trimmed.split_once("://").unwrap_or((if tls { "https" } else { "http" }, trimmed));
+    let (scheme, rest) =
+        trimmed.split_once("://").unwrap_or((if tls { "https" } else { "http" }, trimmed));
     match scheme {
         "http" | "https" => {}
         _ => return Err(bad_url("it is reached over TCP, so its scheme must be http or https")),
@@ -56,12 +57,14 @@ pub(crate) fn normalize_urls(urls: &[String], tls: bool) -> Result<Vec<String>, 
 
 /// Creates a channel that connects lazily, and reconnects after a failure.
 pub(crate) fn channel(url: &str, tls: Option<&Tls>) -> Result<Channel, Error> {
-    let bad_url = |e: tonic::transport::Error| Error::BadUrl { url: url.to_owned(), why: format!("{e:?}") };
+    let bad_url =
+        |e: tonic::transport::Error| Error::BadUrl { url: url.to_owned(), why: format!("{e:?}") };
     let mut endpoint = Endpoint::from_shared(url.to_owned())
         .map_err(bad_url)?
         .connect_timeout(CONNECT_TIMEOUT)
         .tcp_nodelay(true)
-        // A change feed is one busy stream. Each frame and each update of the window costs a system call.
+        // A change feed is one busy stream. Each frame and each update of the window costs a system
+        // call.
         .max_frame_size(256 << 10)
         .initial_stream_window_size(8 << 20)
         .initial_connection_window_size(16 << 20)

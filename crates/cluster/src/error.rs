@@ -15,7 +15,9 @@ use tonic::Status;
 #[non_exhaustive]
 pub enum Error {
     /// An invalid URL of PD.
-    #[error("unusable address {url:?}: {why}; write host:port, http://host:port or https://host:port")]
+    #[error(
+        "unusable address {url:?}: {why}; write host:port, http://host:port or https://host:port"
+    )]
     BadUrl {
         /// The URL as the user wrote it.
         url: String,
@@ -139,7 +141,9 @@ pub enum Error {
         key: String,
     },
     /// Another process uses the same name.
-    #[error("node id {node} is taken by a process at {host}: stop that one, or set another node-id")]
+    #[error(
+        "node id {node} is taken by a process at {host}: stop that one, or set another node-id"
+    )]
     NameInUse {
         /// The name.
         node: NodeId,
@@ -213,9 +217,11 @@ fn tried_for(waited: &Duration) -> String {
     if waited.is_zero() { String::new() } else { format!(" for {waited:.1?}") }
 }
 
-/// Formats a failed call as its message and root cause. [`Status`] itself would print the causes in `Debug` format.
+/// Formats a failed call as its message and root cause. [`Status`] itself would print the causes in
+/// `Debug` format.
 pub(crate) fn status_text(status: &Status) -> String {
-    let message = if status.message().is_empty() { status.code().description() } else { status.message() };
+    let message =
+        if status.message().is_empty() { status.code().description() } else { status.message() };
     let mut first_cause = status.source();
     while let Some(cause) = first_cause.and_then(|cause| cause.source()) {
         first_cause = Some(cause);
@@ -248,7 +254,10 @@ mod tests {
             status: Box::new(status.clone()),
         };
         let reason = "tcp connect error: connection refused";
-        assert_eq!(error(Duration::ZERO).to_string(), format!("GetMembers at http://a:1 failed: {reason}"));
+        assert_eq!(
+            error(Duration::ZERO).to_string(),
+            format!("GetMembers at http://a:1 failed: {reason}")
+        );
         let waited = error(Duration::from_millis(9580)).to_string();
         assert_eq!(waited, format!("GetMembers at http://a:1 failed for 9.6s: {reason}"));
     }

@@ -1,5 +1,5 @@
-//! Clients of PD, TiKV and etcd, the registry of pumps and drainers, and the embedded cluster, which replaces
-//! PD on one machine.
+//! Clients of PD, TiKV and etcd, the registry of pumps and drainers, and the embedded cluster,
+//! which replaces PD on one machine.
 //!
 //! This crate is internal: its items may change in any release.
 //!
@@ -10,8 +10,8 @@
 //! - [`RunningNode`]: the node that this process runs;
 //! - [`Oracle`]: timestamps from PD or from an [`EmbeddedCluster`].
 //!
-//! Clients retry a call if a leader changes, a region moves or an endpoint is down. After a timeout, the call fails
-//! with an [`Error`] that names the endpoint.
+//! Clients retry a call if a leader changes, a region moves or an endpoint is down. After a
+//! timeout, the call fails with an [`Error`] that names the endpoint.
 
 mod attempts;
 mod embedded;
@@ -35,8 +35,8 @@ pub use pd::PdClient;
 pub use registry::{Hold, Import, LeaseHolder, Listing, NameLease, Registry};
 pub use running_node::RunningNode;
 pub use schema::{
-    FollowError, JobRequests, POLL_INTERVAL, PollInterval, SchemaFollower, SchemaSnapshot, SchemaStorage,
-    SchemaStorageError, compares_bytes,
+    FollowError, JobRequests, POLL_INTERVAL, PollInterval, SchemaFollower, SchemaSnapshot,
+    SchemaStorage, SchemaStorageError, compares_bytes,
 };
 pub use tidb_server::{BinlogStatus, TidbServer};
 pub use tikv::{

@@ -1,5 +1,5 @@
-//! Registry entries of pumps and drainers. The JSON format matches the original (the Go version of TiDB Binlog),
-//! because TiDB and users' scripts read it.
+//! Registry entries of pumps and drainers. The JSON format matches the original (the Go version of
+//! TiDB Binlog), because TiDB and users' scripts read it.
 
 use std::fmt;
 use std::str::FromStr;
@@ -110,7 +110,8 @@ impl FromStr for NodeState {
     }
 }
 
-/// The registry's entry of a node. The keys and their order are the original's. Unknown keys are ignored.
+/// The registry's entry of a node. The keys and their order are the original's. Unknown keys are
+/// ignored.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeStatus {
@@ -126,7 +127,8 @@ pub struct NodeStatus {
     /// Always 0, as in the original.
     #[serde(default)]
     pub score: i64,
-    /// Null if the original wrote the entry. Our nodes store their owner id here, see [`NodeStatus::owner`].
+    /// Null if the original wrote the entry. Our nodes store their owner id here, see
+    /// [`NodeStatus::owner`].
     #[serde(default)]
     pub label: Option<serde_json::Value>,
     /// A pump's highest commit_ts, or a drainer's checkpoint.
@@ -164,12 +166,14 @@ impl NodeStatus {
         NodeStatus { label: Some(serde_json::json!({ "labels": { "owner": owner } })), ..self }
     }
 
-    /// The owner id, which identifies a pump's store or a drainer's directory. `None` if the original wrote the entry.
+    /// The owner id, which identifies a pump's store or a drainer's directory. `None` if the
+    /// original wrote the entry.
     pub fn owner(&self) -> Option<&str> {
         self.label.as_ref()?.pointer("/labels/owner")?.as_str()
     }
 
-    /// Marks the entry as that of a pump that captures from TiKV. Call this after [`NodeStatus::owned_by`].
+    /// Marks the entry as that of a pump that captures from TiKV. Call this after
+    /// [`NodeStatus::owned_by`].
     #[must_use]
     pub fn capturing(mut self) -> Self {
         self.label.get_or_insert_default()["labels"]["source"] = "tikv".into();
@@ -220,27 +224,38 @@ mod tests {
 
     #[test]
     fn other_versions_may_add_and_leave_out_keys() {
-        let json = r#"{"nodeId":"a","host":"h:1","state":"paused","label":{"labels":{"k":"v"}},"new":1}"#;
+        let json =
+            r#"{"nodeId":"a","host":"h:1","state":"paused","label":{"labels":{"k":"v"}},"new":1}"#;
         let status: NodeStatus = serde_json::from_str(json).unwrap();
         assert_eq!(status.state, NodeState::Paused);
-        assert!(serde_json::to_string(&status).unwrap().contains(r#""label":{"labels":{"k":"v"}}"#));
+        assert!(
+            serde_json::to_string(&status).unwrap().contains(r#""label":{"labels":{"k":"v"}}"#)
+        );
         assert_eq!(status.owner(), None);
         let ours = serde_json::to_string(&status.owned_by("x")).unwrap();
         assert!(ours.contains(r#""label":{"labels":{"owner":"x"}}"#), "{ours}");
         assert_eq!(serde_json::from_str::<NodeStatus>(&ours).unwrap().owner(), Some("x"));
         assert!(
-            serde_json::from_str::<NodeStatus>(r#"{"nodeId":"a","host":"h:1","state":"asleep"}"#).is_err()
+            serde_json::from_str::<NodeStatus>(r#"{"nodeId":"a","host":"h:1","state":"asleep"}"#)
+                .is_err()
         );
     }
 
     #[test]
     fn node_states_are_written_as_words() {
-        for state in
-            [NodeState::Online, NodeState::Pausing, NodeState::Paused, NodeState::Closing, NodeState::Offline]
-        {
+        for state in [
+            NodeState::Online,
+            NodeState::Pausing,
+            NodeState::Paused,
+            NodeState::Closing,
+            NodeState::Offline,
+        ] {
             assert_eq!(state.as_str().parse(), Ok(state));
             assert_eq!(serde_json::to_string(&state).unwrap(), format!("\"{state}\""));
         }
-        assert_eq!("nonsense".parse::<NodeState>().unwrap_err().to_string(), "state nonsense is illegal");
+        assert_eq!(
+            "nonsense".parse::<NodeState>().unwrap_err().to_string(),
+            "state nonsense is illegal"
+        );
     }
 }

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use binlog_proto::metapb::{Peer, Region, Store};
 use binlog_proto::pdpb::{
-    GetAllStoresRequest, GetGcSafePointRequest, GetRegionRequest, GetStoreRequest, ScanRegionsRequest,
-    UpdateServiceGcSafePointRequest,
+    GetAllStoresRequest, GetGcSafePointRequest, GetRegionRequest, GetStoreRequest,
+    ScanRegionsRequest, UpdateServiceGcSafePointRequest,
 };
 use binlog_types::{ClusterId, TlsConfig, Ts};
 use bytes::Bytes;
@@ -32,8 +32,8 @@ pub struct PdClient {
 }
 
 impl PdClient {
-    /// Connects to PD through any of `urls` (`host:port`, with or without a scheme), and finds all other
-    /// servers of PD.
+    /// Connects to PD through any of `urls` (`host:port`, with or without a scheme), and finds all
+    /// other servers of PD.
     ///
     /// # Errors
     /// When no leader was found within ten seconds, or a URL or the TLS files cannot be used.
@@ -62,9 +62,10 @@ impl PdClient {
         self.client.member_urls()
     }
 
-    /// Sets a service safe point, which keeps TiKV's GC from passing `safe_point` for the duration `ttl`. A `ttl` of
-    /// zero removes it. Returns the lowest safe point of all services. A result above `safe_point` means that GC has
-    /// already passed `safe_point`, and the call had no effect.
+    /// Sets a service safe point, which keeps TiKV's GC from passing `safe_point` for the duration
+    /// `ttl`. A `ttl` of zero removes it. Returns the lowest safe point of all services. A result
+    /// above `safe_point` means that GC has already passed `safe_point`, and the call had no
+    /// effect.
     ///
     /// # Errors
     /// When PD has not answered for ten seconds.
@@ -84,18 +85,25 @@ impl PdClient {
             let request = request.clone();
             async move { pd.update_service_gc_safe_point(request).await }
         };
-        let answer = self.client.call("UpdateServiceGCSafePoint", send, |a| a.header.as_ref()).await?;
+        let answer =
+            self.client.call("UpdateServiceGCSafePoint", send, |a| a.header.as_ref()).await?;
         Ok(Ts::new(answer.min_safe_point))
     }
 
-    /// Keeps TiKV's GC from deleting the versions above `wanted` for the time `ttl`, under the name of a service.
-    /// Returns the timestamp from which on TiKV has all versions: `wanted`, or a later one if GC has passed it.
+    /// Keeps TiKV's GC from deleting the versions above `wanted` for the time `ttl`, under the name
+    /// of a service. Returns the timestamp from which on TiKV has all versions: `wanted`, or a
+    /// later one if GC has passed it.
     ///
     /// # Errors
     /// When PD has not answered for ten seconds.
-    pub async fn keep_versions_from(&self, service: &str, ttl: Duration, wanted: Ts) -> Result<Ts, Error> {
-        // GC may already be on its way to a higher safe point. PD then refuses ours, and returns the lowest one
-        // that it accepts.
+    pub async fn keep_versions_from(
+        &self,
+        service: &str,
+        ttl: Duration,
+        wanted: Ts,
+    ) -> Result<Ts, Error> {
+        // GC may already be on its way to a higher safe point. PD then refuses ours, and returns
+        // the lowest one that it accepts.
         let mut safe_point = self.gc_safe_point().await?.max(wanted);
         loop {
             let lowest = self.update_service_safe_point(service, ttl, safe_point).await?;
@@ -114,22 +122,26 @@ impl PdClient {
         self.keep_versions_from(service, ttl, Ts::ZERO).await
     }
 
-    /// The safe point of TiKV's GC. TiKV may have deleted the outcome of transactions that ended at or below
-    /// it.
+    /// The safe point of TiKV's GC. TiKV may have deleted the outcome of transactions that ended at
+    /// or below it.
     ///
     /// # Errors
     /// When PD has not answered for ten seconds.
     pub async fn gc_safe_point(&self) -> Result<Ts, Error> {
         let request = GetGcSafePointRequest { header: Some(self.client.header()) };
         let send = |mut pd: PdGrpcClient| async move { pd.get_gc_safe_point(request).await };
-        let answer = self.client.call("GetGCSafePoint", send, |answer| answer.header.as_ref()).await?;
+        let answer =
+            self.client.call("GetGCSafePoint", send, |answer| answer.header.as_ref()).await?;
         Ok(Ts::new(answer.safe_point))
     }
 
-    /// The region of `key`, and its leader if PD knows it. The key must be in the memcomparable encoding.
+    /// The region of `key`, and its leader if PD knows it. The key must be in the memcomparable
+    /// encoding.
     pub(crate) async fn region(&self, key: &[u8]) -> Result<Option<(Region, Option<Peer>)>, Error> {
-        let request =
-            GetRegionRequest { header: Some(self.client.header()), region_key: key.to_vec().into() };
+        let request = GetRegionRequest {
+            header: Some(self.client.header()),
+            region_key: key.to_vec().into(),
+        };
         let send = |mut pd: PdGrpcClient| {
             let request = request.clone();
             async move { pd.get_region(request).await }
@@ -138,14 +150,19 @@ impl PdClient {
         Ok(answer.region.map(|region| (region, answer.leader)))
     }
 
-    /// The first 1024 regions from `start` to `end`, each with its leader if PD knows it. The keys must be in
-    /// the memcomparable encoding.
+    /// The first 1024 regions from `start` to `end`, each with its leader if PD knows it. The keys
+    /// must be in the memcomparable encoding.
     ///
     /// # Errors
     /// When PD has not answered for ten seconds.
-    pub async fn regions(&self, start: Bytes, end: Bytes) -> Result<Vec<(Region, Option<Peer>)>, Error> {
+    pub async fn regions(
+        &self,
+        start: Bytes,
+        end: Bytes,
+    ) -> Result<Vec<(Region, Option<Peer>)>, Error> {
         let header = Some(self.client.header());
-        let request = ScanRegionsRequest { header, start_key: start, end_key: end, limit: MAX_REGIONS };
+        let request =
+            ScanRegionsRequest { header, start_key: start, end_key: end, limit: MAX_REGIONS };
         let send = |mut pd: PdGrpcClient| {
             let request = request.clone();
             async move { pd.scan_regions(request).await }
@@ -160,13 +177,16 @@ impl PdClient {
     /// # Errors
     /// When PD has not answered for ten seconds.
     pub async fn stores(&self) -> Result<Vec<Store>, Error> {
-        let request =
-            GetAllStoresRequest { header: Some(self.client.header()), exclude_tombstone_stores: true };
+        let request = GetAllStoresRequest {
+            header: Some(self.client.header()),
+            exclude_tombstone_stores: true,
+        };
         let send = |mut pd: PdGrpcClient| async move { pd.get_all_stores(request).await };
         Ok(self.client.call("GetAllStores", send, |answer| answer.header.as_ref()).await?.stores)
     }
 
-    /// Creates a new connection to a store. It connects when it is first used. `None`: PD does not know the store.
+    /// Creates a new connection to a store. It connects when it is first used. `None`: PD does not
+    /// know the store.
     ///
     /// # Errors
     /// When PD has not answered for ten seconds, or the store's address is invalid.

@@ -50,7 +50,8 @@ impl Registry {
         Ok(Registry { backend: Backend::Etcd(Arc::new(etcd::Etcd::new(urls, tls)?)) })
     }
 
-    /// Creates a registry in a directory, with one JSON file for each node, as embedded clusters do.
+    /// Creates a registry in a directory, with one JSON file for each node, as embedded clusters
+    /// do.
     ///
     /// # Errors
     /// When the directory cannot be created.
@@ -64,8 +65,9 @@ impl Registry {
         Registry { backend: Backend::Directory(Arc::new(directory::Directory::new(path))) }
     }
 
-    /// All nodes of a kind, sorted by name. Skips unreadable entries with a warning, so that one bad entry cannot stop
-    /// the cluster. Use [`Self::list_all`] if overlooking a node could lose data.
+    /// All nodes of a kind, sorted by name. Skips unreadable entries with a warning, so that one
+    /// bad entry cannot stop the cluster. Use [`Self::list_all`] if overlooking a node could lose
+    /// data.
     ///
     /// # Errors
     /// When the registry cannot be reached.
@@ -107,7 +109,8 @@ impl Registry {
         }
     }
 
-    /// Whether a TiDB server with a keyspace has used this PD. Such a server keeps its entries under a prefix of its own:
+    /// Whether a TiDB server with a keyspace has used this PD. Such a server keeps its entries
+    /// under a prefix of its own:
     /// <https://github.com/pingcap/tidb/blob/v7.5.0/pkg/keyspace/keyspace.go>.
     ///
     /// # Errors
@@ -137,7 +140,11 @@ impl Registry {
     ///
     /// # Errors
     /// When the registry cannot be reached.
-    pub async fn put(&self, kind: NodeKind, status: &NodeStatus) -> Result<Option<NodeStatus>, Error> {
+    pub async fn put(
+        &self,
+        kind: NodeKind,
+        status: &NodeStatus,
+    ) -> Result<Option<NodeStatus>, Error> {
         match &self.backend {
             Backend::Etcd(etcd) => etcd.put(kind, status).await,
             Backend::Directory(directory) => {
@@ -154,12 +161,14 @@ impl Registry {
     {
         match &self.backend {
             Backend::Etcd(etcd) => etcd.read_entry(name).await,
-            Backend::Directory(directory) => run_blocking(directory, move |d| d.read_entry(name)).await,
+            Backend::Directory(directory) => {
+                run_blocking(directory, move |d| d.read_entry(name)).await
+            }
         }
     }
 
-    /// Atomically replaces a cluster-wide entry with the result of `change`. `change` receives the old value, or `None`
-    /// if it is missing or unreadable.
+    /// Atomically replaces a cluster-wide entry with the result of `change`. `change` receives the
+    /// old value, or `None` if it is missing or unreadable.
     async fn update_entry<T>(
         &self,
         name: &'static str,

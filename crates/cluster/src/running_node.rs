@@ -39,7 +39,8 @@ impl RunningNode {
         }
     }
 
-    /// Sets whether the node's entry says that it is a pump that captures from TiKV, and which tables.
+    /// Sets whether the node's entry says that it is a pump that captures from TiKV, and which
+    /// tables.
     #[must_use]
     pub fn with_capture(self, captures: bool, captured_tables: Option<String>) -> Self {
         RunningNode { captures, captured_tables, ..self }
@@ -65,16 +66,20 @@ impl RunningNode {
         self.state.subscribe()
     }
 
-    /// Takes the node's name. Two nodes with one name would overwrite each other's entry: pumps could delete
-    /// binlogs that a drainer still needs, and TiDB would know only one of two pumps.
+    /// Takes the node's name. Two nodes with one name would overwrite each other's entry: pumps
+    /// could delete binlogs that a drainer still needs, and TiDB would know only one of two pumps.
     ///
-    /// Takes over the lease of a dead process with the same owner at once. Waits for any other lease to expire. The new
-    /// lease's TTL is at least five heartbeat intervals.
+    /// Takes over the lease of a dead process with the same owner at once. Waits for any other
+    /// lease to expire. The new lease's TTL is at least five heartbeat intervals.
     ///
     /// # Errors
-    /// [`Error::NameInUse`] if another process still uses the name. Otherwise when the registry cannot be
-    /// reached.
-    pub async fn claim_name(&self, heartbeat_interval: Duration, now: Ts) -> Result<NameLease, Error> {
+    /// [`Error::NameInUse`] if another process still uses the name. Otherwise when the registry
+    /// cannot be reached.
+    pub async fn claim_name(
+        &self,
+        heartbeat_interval: Duration,
+        now: Ts,
+    ) -> Result<NameLease, Error> {
         let ttl = MIN_LEASE_TTL.max(heartbeat_interval * 5);
         self.registry.claim_name(self.kind, self.holder.clone(), ttl, now).await
     }
@@ -125,7 +130,8 @@ impl RunningNode {
         refused.map_or(Ok(()), Err)
     }
 
-    /// Enters the final state, and writes it to the registry: offline if the node was closing, otherwise paused.
+    /// Enters the final state, and writes it to the registry: offline if the node was closing,
+    /// otherwise paused.
     pub async fn finish(&self, position: CommitTs, now: Ts) {
         self.state.send_modify(|state| {
             *state = match *state {
@@ -134,7 +140,8 @@ impl RunningNode {
             };
         });
         if let Err(error) = self.publish(position, now).await {
-            tracing::error!(%error, "cannot write to the registry that this {} has stopped; binlogctl shows its old state", self.kind);
+            tracing::error!(%error, "cannot write to the registry that this {} has stopped; \
+                binlogctl shows its old state", self.kind);
         }
     }
 }

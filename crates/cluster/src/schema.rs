@@ -1,16 +1,18 @@
 //! Reads the schema history of a TiDB cluster from TiKV, and follows its changes.
 //!
-//! TiDB raises the *schema version* with every change. For each version, a *schema diff* lists the ids of the changed
-//! objects. The *job* of a finished DDL contains the full definition of the resulting object. The follower reads the
-//! jobs first. Some changes appear in no job, such as the second table of a partition exchange. For these, the follower
-//! reads the table from TiKV, as of that version.
+//! TiDB raises the *schema version* with every change. For each version, a *schema diff* lists the
+//! ids of the changed objects. The *job* of a finished DDL contains the full definition of the
+//! resulting object. The follower reads the jobs first. Some changes appear in no job, such as the
+//! second table of a partition exchange. For these, the follower reads the table from TiKV, as of
+//! that version.
 //!
-//! Tables that no job created, such as TiDB's system tables, come from a snapshot and get the version 0. If a
-//! DDL creates a table while the snapshot is read, the table is in TiKV before its job is in the history. The
-//! follower recognises such a table by its diff, and does not add it to the snapshot.
+//! Tables that no job created, such as TiDB's system tables, come from a snapshot and get the
+//! version 0. If a DDL creates a table while the snapshot is read, the table is in TiKV before its
+//! job is in the history. The follower recognises such a table by its diff, and does not add it to
+//! the snapshot.
 //!
-//! Each poll reads all data at one timestamp. A version counts as complete when its job was read, or when the
-//! follower knows that it has none (see [`version_tracker`]).
+//! Each poll reads all data at one timestamp. A version counts as complete when its job was read,
+//! or when the follower knows that it has none (see [`version_tracker`]).
 
 mod collations;
 mod error;
@@ -35,8 +37,8 @@ pub use self::snapshot::SchemaSnapshot;
 use self::version_tracker::{CreatedDatabase, TableInDdl, VersionTracker, object_key};
 use crate::{PdClient, TikvClient};
 
-/// Jobs do not finish in id order, so after a schema change the follower rereads this many ids below the highest one.
-/// Jobs with lower ids are read only on request.
+/// Jobs do not finish in id order, so after a schema change the follower rereads this many ids
+/// below the highest one. Jobs with lower ids are read only on request.
 const JOB_OVERLAP: i64 = 4096;
 /// How often to reread the `JOB_OVERLAP` window while some versions are incomplete.
 const OVERLAP_INTERVAL: Duration = Duration::from_secs(1);
@@ -85,7 +87,8 @@ pub struct SchemaFollower<K> {
     highest_job: Option<i64>,
     /// The schema version and the time at which the `JOB_OVERLAP` window was last reread.
     last_overlap: (SchemaVersion, Duration),
-    /// The timestamp of the last poll; zero before the first. Versions that this poll did not see are newer than it.
+    /// The timestamp of the last poll; zero before the first. Versions that this poll did not see
+    /// are newer than it.
     last_poll_ts: Ts,
     /// The history is needed only after this version and timestamp. See `starting_after`.
     start: (SchemaVersion, Ts),
@@ -94,7 +97,8 @@ pub struct SchemaFollower<K> {
 }
 
 impl<K: SchemaStorage> SchemaFollower<K> {
-    /// Creates a follower that continues the history in `storage`, and also reads the jobs in `requests`.
+    /// Creates a follower that continues the history in `storage`, and also reads the jobs in
+    /// `requests`.
     pub fn new(pd: PdClient, storage: K, requests: Arc<JobRequests>, clock: ClockHandle) -> Self {
         let reader = MetaReader::new(TikvClient::new(pd.clone()));
         let tracker = VersionTracker::new(storage.complete_version());
@@ -115,9 +119,9 @@ impl<K: SchemaStorage> SchemaFollower<K> {
         }
     }
 
-    /// Skips the intermediate DDL versions up to `version`, or up to the last job finished at `ts` if that is later.
-    /// Use this if the earlier history is not needed. The follower still reads all jobs, because they contain the
-    /// definitions of the objects.
+    /// Skips the intermediate DDL versions up to `version`, or up to the last job finished at `ts`
+    /// if that is later. Use this if the earlier history is not needed. The follower still reads
+    /// all jobs, because they contain the definitions of the objects.
     #[must_use]
     pub fn starting_after(mut self, version: SchemaVersion, ts: Ts) -> Self {
         self.start = (version, ts);
@@ -154,10 +158,12 @@ impl<K: SchemaStorage> SchemaFollower<K> {
             objects.extend(self.read_databases(through, read_ts).await?);
             // A version has one list of enforced indexes, and a mark includes it.
             let marks = self.read_jobs_in_effect(through, read_ts).await?;
-            let marked: HashSet<_> = marks.iter().map(|mark| (mark.id, mark.schema_version)).collect();
+            let marked: HashSet<_> =
+                marks.iter().map(|mark| (mark.id, mark.schema_version)).collect();
             let lists = self.read_enforced_indexes(through, read_ts).await?.into_iter();
-            objects
-                .extend(lists.filter(|list| !marked.contains(&(list.id, list.schema_version))).chain(marks));
+            objects.extend(
+                lists.filter(|list| !marked.contains(&(list.id, list.schema_version))).chain(marks),
+            );
             self.storage.save(objects, through).await?;
             self.tracker.advance(through);
             tracing::info!(version = %through, "stored new schema versions");
@@ -165,8 +171,9 @@ impl<K: SchemaStorage> SchemaFollower<K> {
         Ok(through == version)
     }
 
-    /// Reads the jobs above the highest id read so far. Rereads the `JOB_OVERLAP` window if the version has changed or
-    /// some versions are incomplete. Reads all jobs if the stored history is empty.
+    /// Reads the jobs above the highest id read so far. Rereads the `JOB_OVERLAP` window if the
+    /// version has changed or some versions are incomplete. Reads all jobs if the stored history is
+    /// empty.
     async fn read_jobs(&mut self, version: SchemaVersion, read_ts: Ts) -> Result<(), FollowError> {
         let highest_job = match self.highest_job {
             Some(highest_job) => highest_job,
@@ -199,8 +206,13 @@ impl<K: SchemaStorage> SchemaFollower<K> {
         Ok(())
     }
 
-    /// Reads the requested jobs, even if they were read before, because the storage may have deleted them.
-    async fn read_requested_jobs(&mut self, job_ids: Vec<JobId>, read_ts: Ts) -> Result<(), FollowError> {
+    /// Reads the requested jobs, even if they were read before, because the storage may have
+    /// deleted them.
+    async fn read_requested_jobs(
+        &mut self,
+        job_ids: Vec<JobId>,
+        read_ts: Ts,
+    ) -> Result<(), FollowError> {
         for id in job_ids {
             let Some(job) = self.reader.job(id, read_ts).await? else { continue };
             self.save_jobs(vec![job]).await?;
@@ -221,9 +233,11 @@ impl<K: SchemaStorage> SchemaFollower<K> {
                     objects.extend(job_objects.iter().cloned());
                     parsed_jobs.push((raw_job.id, Some((job, job_objects))));
                 }
-                // An unreadable job must not hold up the others. A reader that needs it reports the error.
+                // An unreadable job must not hold up the others. A reader that needs it reports the
+                // error.
                 Err(error) => {
-                    tracing::warn!(job = raw_job.id, %error, "cannot decode a DDL job; a drainer that needs it reports the error");
+                    tracing::warn!(job = raw_job.id, %error, "cannot decode a DDL job; a drainer \
+                        that needs it reports the error");
                     objects.push(meta::unreadable_job(raw_job.id, &raw_job.json));
                     parsed_jobs.push((raw_job.id, None));
                 }
@@ -232,7 +246,8 @@ impl<K: SchemaStorage> SchemaFollower<K> {
         if !objects.is_empty() {
             self.storage.save(objects, self.tracker.complete_through()).await?;
         }
-        // Update the tracker only after saving, so that the next poll rereads the jobs if saving fails.
+        // Update the tracker only after saving, so that the next poll rereads the jobs if saving
+        // fails.
         for (id, parsed) in parsed_jobs {
             match parsed {
                 Some((job, job_objects)) => self.tracker.add_job(&job, &job_objects),
@@ -245,8 +260,8 @@ impl<K: SchemaStorage> SchemaFollower<K> {
     async fn read_diffs(&mut self, version: SchemaVersion, read_ts: Ts) -> Result<(), FollowError> {
         let unread = self.tracker.unread_diffs(version);
         for (diff_version, diff) in self.reader.diffs(unread, read_ts).await? {
-            // TiDB raises the version in one transaction and writes the diff in the next, so the newest diff may not
-            // exist yet.
+            // TiDB raises the version in one transaction and writes the diff in the next, so the
+            // newest diff may not exist yet.
             if diff.is_some() || diff_version < version {
                 self.tracker.add_diff(diff_version, diff, self.last_poll_ts);
             } else {
@@ -270,7 +285,9 @@ impl<K: SchemaStorage> SchemaFollower<K> {
                     self.add_if_new(&mut objects, table, &created)?;
                 }
                 if !objects.is_empty() {
-                    self.storage.save(std::mem::take(&mut objects), self.tracker.complete_through()).await?;
+                    self.storage
+                        .save(std::mem::take(&mut objects), self.tracker.complete_through())
+                        .await?;
                 }
                 if next.is_none() {
                     break;
@@ -293,7 +310,8 @@ impl<K: SchemaStorage> SchemaFollower<K> {
         Ok(())
     }
 
-    /// Reads the tables that were changed by a version up to `through`, but are missing from that version's job.
+    /// Reads the tables that were changed by a version up to `through`, but are missing from that
+    /// version's job.
     async fn read_tables_without_job(
         &self,
         through: SchemaVersion,
@@ -304,16 +322,17 @@ impl<K: SchemaStorage> SchemaFollower<K> {
         for change in self.tracker.tables_without_job(through, version) {
             // The table stays the same until the next version that changes it.
             let table_ts = change.next_change.unwrap_or(read_ts);
-            match self.reader.table(change.database, change.table, change.version, table_ts).await? {
-                // A DDL is running on the table. Rows are decoded with the previous version until the DDL's job
-                // provides the final definition.
+            match self.reader.table(change.database, change.table, change.version, table_ts).await?
+            {
+                // A DDL is running on the table. Rows are decoded with the previous version until
+                // the DDL's job provides the final definition.
                 Some(table) if !meta::has_no_running_ddl(&table.json) => {
                     tracing::debug!(table = %change.table, version = %change.version, "skipped a table that a DDL is changing");
                 }
                 Some(table) => objects.push(table),
                 None if change.was_dropped() => objects.push(change.drop_marker()),
-                // The table is not visible at `table_ts`, perhaps because of TiKV's GC. Keep using its previous
-                // definition.
+                // The table is not visible at `table_ts`, perhaps because of TiKV's GC. Keep using
+                // its previous definition.
                 None => {
                     tracing::debug!(table = %change.table, version = %change.version, "no table of that version");
                 }
@@ -331,14 +350,19 @@ impl<K: SchemaStorage> SchemaFollower<K> {
         read_ts: Ts,
     ) -> Result<Vec<SchemaObject>, FollowError> {
         let mut databases = Vec::new();
-        for CreatedDatabase { id, version, newer_than } in self.tracker.databases_without_job(through) {
+        for CreatedDatabase { id, version, newer_than } in
+            self.tracker.databases_without_job(through)
+        {
             let database = self.reader.database(id, version, read_ts).await?;
-            databases.extend(database.map(|object| SchemaObject { finished_ts: newer_than.raw(), ..object }));
+            databases.extend(
+                database.map(|object| SchemaObject { finished_ts: newer_than.raw(), ..object }),
+            );
         }
         Ok(databases)
     }
 
-    /// Marks the versions up to `through` at which a job was in effect, although its binlog comes later.
+    /// Marks the versions up to `through` at which a job was in effect, although its binlog comes
+    /// later.
     async fn read_jobs_in_effect(
         &self,
         through: SchemaVersion,
@@ -371,8 +395,9 @@ impl<K: SchemaStorage> SchemaFollower<K> {
         Ok(marks)
     }
 
-    /// Finds out which unique indexes TiDB still enforces during index drops. Reads the table's current state, which
-    /// may be newer than the version. This is safe, because TiDB never cancels an index drop.
+    /// Finds out which unique indexes TiDB still enforces during index drops. Reads the table's
+    /// current state, which may be newer than the version. This is safe, because TiDB never cancels
+    /// an index drop.
     async fn read_enforced_indexes(
         &self,
         through: SchemaVersion,
@@ -381,9 +406,14 @@ impl<K: SchemaStorage> SchemaFollower<K> {
         let (mut objects, running_ddls) = self.tracker.enforced_indexes(through);
         for in_ddl in running_ddls {
             let TableInDdl { database, table, version, .. } = in_ddl;
-            let Some(object) = self.reader.table(database, table, version, read_ts).await? else { continue };
+            let Some(object) = self.reader.table(database, table, version, read_ts).await? else {
+                continue;
+            };
             let enforced_indexes = meta::enforced_indexes_object(&object).map_err(|cause| {
-                FollowError::InvalidObject { object: format!("table {table} of database {database}"), cause }
+                FollowError::InvalidObject {
+                    object: format!("table {table} of database {database}"),
+                    cause,
+                }
             })?;
             objects.push(in_ddl.object_of_version(enforced_indexes));
         }

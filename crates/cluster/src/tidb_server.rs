@@ -47,6 +47,10 @@ impl TidbServer {
     }
 
     fn address_of(&self, port: u16) -> String {
-        if self.ip.contains(':') { format!("[{}]:{port}", self.ip) } else { format!("{}:{port}", self.ip) }
+        if self.ip.contains(':') {
+            format!("[{}]:{port}", self.ip)
+        } else {
+            format!("{}:{port}", self.ip)
+        }
     }
 }

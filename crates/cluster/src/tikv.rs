@@ -70,21 +70,24 @@ impl TikvClient {
                 let request = GetRequest { context, key: key.to_vec().into(), version };
                 async move { store.kv_get(request).await }
             };
-            let answer = self.call_region(CALL_NAME, key, send, |answer| answer.region_error.as_ref()).await;
+            let answer =
+                self.call_region(CALL_NAME, key, send, |answer| answer.region_error.as_ref()).await;
             let (answer, _) = answer?;
             match &answer.error {
-                // Treat an empty value as a missing key. Transactions never store empty values, and TiDB's built-in
-                // storage returns one for a missing key.
+                // Treat an empty value as a missing key. Transactions never store empty values, and
+                // TiDB's built-in storage returns one for a missing key.
                 None => {
-                    return Ok((!answer.not_found && !answer.value.is_empty()).then_some(answer.value));
+                    return Ok(
+                        (!answer.not_found && !answer.value.is_empty()).then_some(answer.value)
+                    );
                 }
                 Some(error) => wait_for_lock(CALL_NAME, key, error, &mut attempts).await?,
             }
         }
     }
 
-    /// Reads up to `limit` pairs of `[start, end)` in order. If it returns fewer, the range has no more. An
-    /// empty `end` means no limit.
+    /// Reads up to `limit` pairs of `[start, end)` in order. If it returns fewer, the range has no
+    /// more. An empty `end` means no limit.
     ///
     /// # Errors
     /// Like [`Self::get`].
@@ -98,9 +101,12 @@ impl TikvClient {
         let mut pairs_read: Vec<KeyValue> = Vec::new();
         let mut next_key = start.to_vec();
         let mut attempts = attempts_for_locks();
-        while (pairs_read.len() as u64) < u64::from(limit) && (end.is_empty() || next_key.as_slice() < end) {
+        while (pairs_read.len() as u64) < u64::from(limit)
+            && (end.is_empty() || next_key.as_slice() < end)
+        {
             let batch_limit = MAX_PAIRS_PER_REQUEST.min(limit - pairs_read.len() as u32);
-            let (pairs, region_end) = self.scan_region(&next_key, end, batch_limit, read_ts).await?;
+            let (pairs, region_end) =
+                self.scan_region(&next_key, end, batch_limit, read_ts).await?;
             let mut lock_error = None;
             let count = pairs.len();
             for pair in pairs {
@@ -137,7 +143,8 @@ impl TikvClient {
     ) -> Result<(Vec<Result<KeyValue, KeyError>>, Vec<u8>), Error> {
         const CALL_NAME: &str = "KvScan";
         let send = |mut store: Grpc<Channel>, region: &RegionInfo| {
-            let ends_in_region = !end.is_empty() && (region.end.is_empty() || end < region.end.as_slice());
+            let ends_in_region =
+                !end.is_empty() && (region.end.is_empty() || end < region.end.as_slice());
             let end_key = if ends_in_region { end.to_vec() } else { region.end.clone() };
             let request = ScanRequest {
                 context: Some(region.context()),
@@ -149,7 +156,8 @@ impl TikvClient {
             };
             async move { store.kv_scan(request).await }
         };
-        let answer = self.call_region(CALL_NAME, start, send, |answer| answer.region_error.as_ref()).await;
+        let answer =
+            self.call_region(CALL_NAME, start, send, |answer| answer.region_error.as_ref()).await;
         let (answer, region) = answer?;
         if let Some(error) = answer.error {
             return Ok((vec![Err(error)], region.end));
@@ -176,7 +184,8 @@ impl TikvClient {
         Ok((pairs, region.end))
     }
 
-    /// Sends a request to the region of `key`. Retries, following region moves, until it succeeds or times out.
+    /// Sends a request to the region of `key`. Retries, following region moves, until it succeeds
+    /// or times out.
     async fn call_region<R, Fut>(
         &self,
         call: &'static str,
@@ -187,9 +196,11 @@ impl TikvClient {
     where
         Fut: Future<Output = Result<Response<R>, Status>>,
     {
-        let mut attempts = Attempts::new(Duration::from_millis(10), Duration::from_secs(1), TOTAL_TIMEOUT);
+        let mut attempts =
+            Attempts::new(Duration::from_millis(10), Duration::from_secs(1), TOTAL_TIMEOUT);
         loop {
-            let (last_error, min_pause) = match self.attempt(call, key, &send, region_error).await? {
+            let (last_error, min_pause) = match self.attempt(call, key, &send, region_error).await?
+            {
                 Attempt::Served(answer, region) => return Ok((answer, region)),
                 Attempt::Failed { why, min_pause } => (why, min_pause),
             };
@@ -224,7 +235,8 @@ impl TikvClient {
                 return retry(why);
             }
         };
-        let no_answer = |_| Err(Status::deadline_exceeded(format!("no answer within {CALL_TIMEOUT:?}")));
+        let no_answer =
+            |_| Err(Status::deadline_exceeded(format!("no answer within {CALL_TIMEOUT:?}")));
         match timeout(CALL_TIMEOUT, send(grpc, &region)).await.unwrap_or_else(no_answer) {
             Ok(answer) => {
                 let answer = answer.into_inner();
@@ -304,7 +316,8 @@ fn attempts_for_locks() -> Attempts {
     Attempts::new(Duration::from_millis(20), Duration::from_millis(500), LOCK_TIMEOUT)
 }
 
-/// If `error` is a lock conflict, backs off before the next attempt. Fails on any other error, or on timeout.
+/// If `error` is a lock conflict, backs off before the next attempt. Fails on any other error, or
+/// on timeout.
 async fn wait_for_lock(
     call: &'static str,
     key: &[u8],

@@ -21,8 +21,8 @@ fn read_files(config: &TlsConfig) -> Result<ClientTlsConfig, Error> {
     let read = |path: &str| {
         std::fs::read(path).map_err(|e| Error::Tls { path: path.to_owned(), why: e.to_string() })
     };
-    // Some servers speak HTTP/2 without announcing it in the handshake, for example those of the Go version of
-    // TiDB Binlog.
+    // Some servers speak HTTP/2 without announcing it in the handshake, for example those of the Go
+    // version of TiDB Binlog.
     let tls = ClientTlsConfig::new()
         .ca_certificate(Certificate::from_pem(read(&config.ssl_ca)?))
         .assume_http2(true);
@@ -32,8 +32,8 @@ fn read_files(config: &TlsConfig) -> Result<ClientTlsConfig, Error> {
     Ok(tls.identity(Identity::from_pem(read(&config.ssl_cert)?, read(&config.ssl_key)?)))
 }
 
-/// The TLS settings for new connections. Reads the files again after one of them has changed, so that
-/// certificates can be renewed without a restart.
+/// The TLS settings for new connections. Reads the files again after one of them has changed, so
+/// that certificates can be renewed without a restart.
 #[derive(Debug)]
 pub(crate) struct Tls {
     config: TlsConfig,
@@ -69,7 +69,8 @@ impl Tls {
                 Ok(renewed) => *loaded = renewed,
                 // The files may be only partly replaced so far. The next connection retries.
                 Err(error) => {
-                    tracing::warn!(%error, "cannot use the changed certificates yet; new connections use the old ones")
+                    tracing::warn!(%error, "cannot use the changed certificates yet; new \
+                        connections use the old ones")
                 }
             }
         }

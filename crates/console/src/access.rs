@@ -1,10 +1,13 @@
 //! Decides who may see the console.
 //!
-//! Other users of the machine and every web page in the browser can send requests to localhost. So a request needs:
+//! Other users of the machine and every web page in the browser can send requests to localhost. So
+//! a request needs:
 //!
-//! - a Host that names this machine. Otherwise a web page could point its own name here (DNS rebinding);
+//! - a Host that names this machine. Otherwise a web page could point its own name here (DNS
+//!   rebinding);
 //! - no Origin but the console's own;
-//! - the cookie of the session. The first request with the printed token gets it, and then the token is invalid.
+//! - the cookie of the session. The first request with the printed token gets it, and then the
+//!   token is invalid.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -25,7 +28,8 @@ const WRONG_HOST: &str =
 const OTHER_SITE: &str =
     "The console does not answer to other sites. Paste the address into the address bar.";
 const NO_SESSION: &str = "Open the address that `binlogctl console` has printed, with its token.";
-const WRONG_TOKEN: &str = "This token is wrong, or it was used: it works only once. Start `binlogctl console` again to get a new one.";
+const WRONG_TOKEN: &str = "This token is wrong, or it was used: it works only once. Start \
+    `binlogctl console` again to get a new one.";
 
 /// The secrets of one run of the console.
 pub(crate) struct Access {
@@ -41,7 +45,15 @@ impl Access {
     /// Returns the access to a console at `address`, and the token that opens it.
     pub(crate) fn new(host: &str, address: SocketAddr) -> (Self, String) {
         let [token, session] = [(); 2].map(|()| hex(&rand::random::<[u8; 16]>()));
-        (Access { host: host.to_owned(), address, token: Mutex::new(Some(token.clone())), session }, token)
+        (
+            Access {
+                host: host.to_owned(),
+                address,
+                token: Mutex::new(Some(token.clone())),
+                session,
+            },
+            token,
+        )
     }
 
     /// The port does not matter, because a tunnel may change it.
@@ -49,12 +61,17 @@ impl Access {
         let Ok(authority) = host.parse::<Authority>() else { return false };
         let name = authority.host().trim_matches(['[', ']']);
         match name.parse::<IpAddr>() {
-            Ok(ip) => ip.is_loopback() || ip == self.address.ip() || self.address.ip().is_unspecified(),
-            Err(_) => name.eq_ignore_ascii_case("localhost") || name.eq_ignore_ascii_case(&self.host),
+            Ok(ip) => {
+                ip.is_loopback() || ip == self.address.ip() || self.address.ip().is_unspecified()
+            }
+            Err(_) => {
+                name.eq_ignore_ascii_case("localhost") || name.eq_ignore_ascii_case(&self.host)
+            }
         }
     }
 
-    /// Browsers share cookies between ports. With the port in the name, two consoles can run at once.
+    /// Browsers share cookies between ports. With the port in the name, two consoles can run at
+    /// once.
     fn cookie_name(&self) -> String {
         format!("console-{}", self.address.port())
     }
@@ -63,17 +80,19 @@ impl Access {
         let lines = headers.get_all(header::COOKIE).iter().filter_map(|line| line.to_str().ok());
         let mut cookies =
             lines.flat_map(|line| line.split(';')).filter_map(|pair| pair.trim().split_once('='));
-        cookies.any(|(name, value)| name == self.cookie_name() && is_same_secret(value, &self.session))
+        cookies
+            .any(|(name, value)| name == self.cookie_name() && is_same_secret(value, &self.session))
     }
 
     fn use_token(&self, sent: &str) -> bool {
         self.token.lock().take_if(|token| is_same_secret(sent, token)).is_some()
     }
 
-    /// Sets the cookie, and leads to the first page. After a redirect, a browser would hold the cookie back if the
-    /// address came from another site.
+    /// Sets the cookie, and leads to the first page. After a redirect, a browser would hold the
+    /// cookie back if the address came from another site.
     fn welcome(&self) -> Response {
-        let cookie = format!("{}={}; Path=/; HttpOnly; SameSite=Strict", self.cookie_name(), self.session);
+        let cookie =
+            format!("{}={}; Path=/; HttpOnly; SameSite=Strict", self.cookie_name(), self.session);
         let page = html! { (DOCTYPE) meta http-equiv="refresh" content="0; url=/"; a href="/" { "Open the console" } };
         (Page::HEADERS, [(header::SET_COOKIE, cookie)], page.into_string()).into_response()
     }
@@ -85,7 +104,11 @@ fn is_same_secret(sent: &str, secret: &str) -> bool {
 }
 
 /// Answers the request with the token, and passes on those of the session. Refuses all others.
-pub(crate) async fn check(State(access): State<Arc<Access>>, request: Request, next: Next) -> Response {
+pub(crate) async fn check(
+    State(access): State<Arc<Access>>,
+    request: Request,
+    next: Next,
+) -> Response {
     let headers = request.headers();
     let host = headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     if !access.is_own_host(host) {
@@ -98,7 +121,8 @@ pub(crate) async fn check(State(access): State<Arc<Access>>, request: Request, n
         let is_welcome = access.use_token(token) || access.has_session(headers);
         return if is_welcome { access.welcome() } else { refuse(WRONG_TOKEN) };
     }
-    // Browsers send no Origin for links and pictures. They do send the cookie from other ports of localhost.
+    // Browsers send no Origin for links and pictures. They do send the cookie from other ports of
+    // localhost.
     if headers.get("sec-fetch-site").is_some_and(|site| site != "same-origin" && site != "none") {
         return refuse(OTHER_SITE);
     }

@@ -33,7 +33,8 @@ const STEPS: [u64; 20] = [
     364 * DAY,
 ];
 const MAX_COLUMNS: u64 = 150;
-/// From this many seconds on, columns are whole minutes. The index counts those without reading binlogs.
+/// From this many seconds on, columns are whole minutes. The index counts those without reading
+/// binlogs.
 const COUNTED_SPAN: u64 = 15 * 60;
 const MAX_LABELS: u64 = 9;
 
@@ -52,13 +53,16 @@ impl Axis {
         let first = range.after.ts().next().physical();
         let last = range.through.ts().physical();
         let span = last.saturating_sub(first) / 1000;
-        let interval = step(span.div_ceil(MAX_COLUMNS).max(if span >= COUNTED_SPAN { 60 } else { 1 }));
+        let interval =
+            step(span.div_ceil(MAX_COLUMNS).max(if span >= COUNTED_SPAN { 60 } else { 1 }));
         let mut end = start_of_interval(first, interval);
         let mut borders = vec![end];
         while end <= last {
             // After a clock change, the next column begins earlier or later.
             let next = end_of_interval(end, interval);
-            end = Some(start_of_interval(next, interval)).filter(|start| *start > end).unwrap_or(next);
+            end = Some(start_of_interval(next, interval))
+                .filter(|start| *start > end)
+                .unwrap_or(next);
             borders.push(end);
         }
         Axis { range, interval, borders }
@@ -75,13 +79,17 @@ impl Axis {
 
     /// The column that contains a time, or the nearest one.
     pub(crate) fn column(&self, millis: u64) -> usize {
-        self.borders.partition_point(|border| *border <= millis).min(self.columns()).saturating_sub(1)
+        self.borders
+            .partition_point(|border| *border <= millis)
+            .min(self.columns())
+            .saturating_sub(1)
     }
 
     /// The part of the range that is in a column.
     pub(crate) fn range_of(&self, column: usize) -> Range {
         let border = |index: usize| {
-            let before = self.borders.get(index).map_or(Ts::MAX, |millis| Ts::compose(*millis, 0).prev());
+            let before =
+                self.borders.get(index).map_or(Ts::MAX, |millis| Ts::compose(*millis, 0).prev());
             CommitTs::from(before).max(self.range.after).min(self.range.through)
         };
         Range { after: border(column), through: border(column + 1) }
@@ -112,7 +120,8 @@ impl Axis {
             ..DAY if text::formatted(millis, "%R") != "00:00" => text::formatted(millis, "%R"),
             _ => text::formatted(millis, "%F"),
         };
-        let labelled = self.borders.iter().filter(|millis| start_of_interval(**millis, length) == **millis);
+        let labelled =
+            self.borders.iter().filter(|millis| start_of_interval(**millis, length) == **millis);
         html! {
             div.labels {
                 @for millis in labelled { span style={ "left:" (format!("{:.2}", self.percent(*millis))) "%" } { (label(*millis)) } }
@@ -132,7 +141,9 @@ mod tests {
 
     #[test]
     fn the_columns_cover_the_range_from_a_second_to_weeks() {
-        for (seconds, interval) in [(0, 1), (100, 1), (600, 5), (1000, 60), (DAY, 600), (21 * DAY, 21_600)] {
+        for (seconds, interval) in
+            [(0, 1), (100, 1), (600, 5), (1000, 60), (DAY, 600), (21 * DAY, 21_600)]
+        {
             let after = Ts::compose(1_795_000_000_123, 5);
             let through = Ts::compose(after.physical() + seconds * 1000, 9);
             let axis = Axis::new(Range { after: after.into(), through: through.into() });
@@ -140,7 +151,10 @@ mod tests {
             let mut position = axis.range.after;
             for column in 0..axis.columns() {
                 let range = axis.range_of(column);
-                assert!(range.after == position && !range.is_empty(), "{seconds} s, column {column}");
+                assert!(
+                    range.after == position && !range.is_empty(),
+                    "{seconds} s, column {column}"
+                );
                 assert_eq!(axis.column(range.through.ts().physical()), column);
                 position = range.through;
             }

@@ -78,7 +78,8 @@ fn value(value: Option<&Value>, column: &Column) -> Markup {
             (text, bytes)
         }
     };
-    let visible = |c: char| if c.is_control() { c.escape_default().to_string() } else { c.to_string() };
+    let visible =
+        |c: char| if c.is_control() { c.escape_default().to_string() } else { c.to_string() };
     html! {
         // Text from right to left must not reorder its neighbours.
         bdi { (text.chars().take(MAX_VALUE_CHARS).map(visible).collect::<String>()) }
@@ -109,24 +110,30 @@ impl Key {
                 && text.trim() == text;
             pairs.push(is_plain.then(|| format!("{name}={text}")));
         }
-        let condition =
-            Scope { condition: conditions.join(" AND "), ..Scope::default().of_table(&table_name(change)) };
+        let condition = Scope {
+            condition: conditions.join(" AND "),
+            ..Scope::default().of_table(&table_name(change))
+        };
         Some(Key {
             condition,
             text: pairs.into_iter().collect::<Option<Vec<_>>>().map(|pairs| pairs.join(",")),
         })
     }
 
-    /// Selects all versions of the row. `-key` uses the index, and follows the row if its key changes.
+    /// Selects all versions of the row. `-key` uses the index, and follows the row if its key
+    /// changes.
     pub(crate) fn history(&self) -> Scope {
         match &self.text {
-            Some(key) => Scope { key: key.clone(), condition: String::new(), ..self.condition.clone() },
+            Some(key) => {
+                Scope { key: key.clone(), condition: String::new(), ..self.condition.clone() }
+            }
             None => self.condition.clone(),
         }
     }
 }
 
-/// Shows the changes. A new table begins wherever the name or the columns differ. `lead` makes the first cell of a line.
+/// Shows the changes. A new table begins wherever the name or the columns differ. `lead` makes the
+/// first cell of a line.
 pub(crate) fn tables(changes: &[Change], lead: impl Fn(&Change) -> Markup) -> Markup {
     html! {
         @for group in changes.chunk_by(|a, b| a.table == b.table && a.columns == b.columns) {
@@ -160,7 +167,8 @@ mod tests {
             .column("id", ColumnType::varchar(100))
             .column(HOSTILE, ColumnType::varchar(100))
             .primary_key(&["id"]);
-        let row = |text: &str| [key, text].map(|text| Some(Value::Text(text.to_owned().into()))).to_vec();
+        let row =
+            |text: &str| [key, text].map(|text| Some(Value::Text(text.to_owned().into()))).to_vec();
         let change = RowChange {
             table: TableRef { schema: "shop".into(), table: Arc::new(table.build()) },
             kind: ChangeKind::Update { before: row(old), after: row(new) },
@@ -179,8 +187,7 @@ mod tests {
     #[test]
     fn names_and_values_are_escaped_and_cut() {
         let (_, change) = update(HOSTILE, HOSTILE, &"long ".repeat(10_000));
-        let link =
-            |change: &Change| html! { a href=(change.key.as_ref().unwrap().history().href("/row")) {} };
+        let link = |change: &Change| html! { a href=(change.key.as_ref().unwrap().history().href("/row")) {} };
         let page = tables(&[change], link).into_string();
         assert!(!page.contains("<script") && page.matches("&lt;script&gt;").count() == 4, "{page}");
         assert!(page.len() < 3000 && page.contains("in all"), "{page}");
@@ -194,7 +201,8 @@ mod tests {
             let (change, shown) = update(key, "a", "b");
             let history = shown.key.unwrap().history();
             let table = &change.table.table;
-            let condition = Condition::parse(&history.condition).unwrap().bind("shop", table).unwrap();
+            let condition =
+                Condition::parse(&history.condition).unwrap().bind("shop", table).unwrap();
             assert!(
                 condition.matches(table, &change.kind) && !condition.matches(table, &other.kind),
                 "{history:?}"

@@ -3,7 +3,8 @@
 use binlog_catalog::Event;
 use binlog_range::RangeSettings;
 use binlog_recovery::{
-    Activity, Context, Error, Histogram, Request, Subcommand, Summary, UndoPlan, require_keys, shell_command,
+    Activity, Context, Error, Histogram, Request, Subcommand, Summary, UndoPlan, require_keys,
+    shell_command,
 };
 
 use crate::console::Console;
@@ -21,7 +22,8 @@ impl<'a> Command<'a> {
         Ok(Command { console, request: scope.request(console.now())? })
     }
 
-    /// Like [`Command::new`], for a command that has no `-txn` and `-where`. It ignores their errors.
+    /// Like [`Command::new`], for a command that has no `-txn` and `-where`. It ignores their
+    /// errors.
     pub(crate) fn of_range(console: &'a Console, scope: &Scope) -> Self {
         Command { console, request: scope.lenient_request(console.now()) }
     }
@@ -47,7 +49,8 @@ impl<'a> Command<'a> {
 
     /// Plans `reparo undo`.
     pub(crate) async fn plan_undo(&self) -> anyhow::Result<UndoPlan> {
-        let settings = self.request.undo_settings(self.range()?, self.console.settings.memory.clone());
+        let settings =
+            self.request.undo_settings(self.range()?, self.console.settings.memory.clone());
         require_keys(&settings.range, "undo")?;
         let context = self.context();
         Ok(Box::pin(binlog_recovery::plan_undo(&settings, &context)).await?)

@@ -26,7 +26,8 @@ const PAGES: [(&str, &str); 5] = [
 /// What the handler of every page gets, as `State<Arc<Console>>`.
 #[derive(Debug)]
 pub(crate) struct Console {
-    /// `settings.window.range` is the source. Its `cluster` says how to reach the registry and the nodes, with TLS.
+    /// `settings.window.range` is the source. Its `cluster` says how to reach the registry and the
+    /// nodes, with TLS.
     pub(crate) settings: Settings,
     /// The columns whose values no page shows.
     pub(crate) masks: Masks,
@@ -57,7 +58,8 @@ impl Console {
         let sources: Vec<String> = sources.map(|words| without_password(&words[1])).collect();
         let zone = binlog_types::output_zone();
         let offset = || {
-            let now = jiff::Timestamp::from_millisecond(self.now().physical() as i64).unwrap_or_default();
+            let now =
+                jiff::Timestamp::from_millisecond(self.now().physical() as i64).unwrap_or_default();
             format!("UTC{}", zone.to_offset(now))
         };
         Page {
@@ -67,7 +69,10 @@ impl Console {
                 sources.join(", "),
                 zone.iana_name().map_or_else(offset, str::to_owned)
             ),
-            links: PAGES.iter().map(|(label, path)| Link { label, href: (*path).to_owned() }).collect(),
+            links: PAGES
+                .iter()
+                .map(|(label, path)| Link { label, href: (*path).to_owned() })
+                .collect(),
             head: Some(html! {
                 link rel="stylesheet" href="/console.css";
                 script src="/console.js" defer {}

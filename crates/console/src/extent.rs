@@ -14,13 +14,14 @@ use crate::parts::notice;
 use crate::scope::Scope;
 use crate::text;
 
-/// An idle pump advances only every few seconds. A page warns if it ends earlier than this before the present.
+/// An idle pump advances only every few seconds. A page warns if it ends earlier than this before
+/// the present.
 const MAX_LAG: Duration = Duration::from_secs(30);
 
 /// Where the binlogs begin, and up to where all pumps are complete.
 ///
-/// Without a stop, reparo waits until all pumps have reached the newest one. A page that only shows changes ends at
-/// the slowest pump instead, so it answers at once, and also if a pump is stuck.
+/// Without a stop, reparo waits until all pumps have reached the newest one. A page that only shows
+/// changes ends at the slowest pump instead, so it answers at once, and also if a pump is stuck.
 #[derive(Debug)]
 pub(crate) struct Extent {
     pub(crate) range: Range,
@@ -38,9 +39,14 @@ impl Extent {
         let ranges = || window.holdings.iter().map(|holding| holding.range);
         // Of replicas, the fastest one is enough.
         let complete = window.complete_ranges.last().map(|range| range.through);
-        let through =
-            ranges().map(|range| range.through).min().max(complete).unwrap_or_default().min(window.newest);
-        let mut range = Range { after: ranges().map(|range| range.after).min().unwrap_or_default(), through };
+        let through = ranges()
+            .map(|range| range.through)
+            .min()
+            .max(complete)
+            .unwrap_or_default()
+            .min(window.newest);
+        let mut range =
+            Range { after: ranges().map(|range| range.after).min().unwrap_or_default(), through };
         if range.after == CommitTs::ZERO && !range.is_empty() {
             // The source does not know its beginning.
             range.after = through;
@@ -58,16 +64,21 @@ impl Extent {
         } else {
             window.newest.ts()
         };
-        let lag = present.max(window.newest.ts()).physical().saturating_sub(through.ts().physical());
+        let lag =
+            present.max(window.newest.ts()).physical().saturating_sub(through.ts().physical());
         Ok(Extent { range, lag: Duration::from_millis(lag) })
     }
 
     /// The part of `range` that the source has.
     pub(crate) fn clamp(&self, range: Range) -> Range {
-        Range { after: range.after.max(self.range.after), through: range.through.min(self.range.through) }
+        Range {
+            after: range.after.max(self.range.after),
+            through: range.through.min(self.range.through),
+        }
     }
 
-    /// Returns the part of the scope's range that the source has, and the scope for a command that reads it.
+    /// Returns the part of the scope's range that the source has, and the scope for a command that
+    /// reads it.
     pub(crate) fn limit(&self, console: &Console, scope: &Scope) -> anyhow::Result<(Range, Scope)> {
         ensure!(!self.range.is_empty(), "the source has no binlogs yet");
         let range = self.clamp(scope.range(console.now())?);

@@ -27,7 +27,8 @@ struct Finding {
 pub(crate) fn list(activity: &Activity, peaks: &[Peak<'_>], axis: &Axis, scope: &Scope) -> Markup {
     let mut findings: Vec<Finding> =
         activity.accidents.iter().map(|accident| of_accident(accident, activity, scope)).collect();
-    let causes: Vec<CommitTs> = activity.accidents.iter().map(|accident| accident.record.commit_ts).collect();
+    let causes: Vec<CommitTs> =
+        activity.accidents.iter().map(|accident| accident.record.commit_ts).collect();
     // The peaks of a table with an accident are that accident, and its undo.
     let is_explained = |peak: &Peak<'_>| {
         activity
@@ -61,7 +62,8 @@ pub(crate) fn list(activity: &Activity, peaks: &[Peak<'_>], axis: &Axis, scope: 
     let (shown, folded) = findings.split_at(findings.len().min(MAX_SHOWN));
     html! {
         @if shown.is_empty() {
-            p.dim { "Nothing stands out: no deleted rows, no DROP or TRUNCATE, and no unusual peak." }
+            p.dim { "Nothing stands out: no deleted rows, no DROP or TRUNCATE, and no unusual \
+                     peak." }
         }
         (items(shown))
         @if !folded.is_empty() { details { summary { (text::count(folded.len() as u64, "more finding")) } (items(folded)) } }
@@ -92,7 +94,9 @@ fn of_accident(accident: &Accident, activity: &Activity, scope: &Scope) -> Findi
         (Undone::Partly, ..) => "A part of this was undone.".to_owned(),
         (_, AccidentKind::DropColumn, _) => "Its values are gone. They need a restore.".to_owned(),
         _ if !kind.can_be_undone() => "Its rows are in no binlog. They need a restore.".to_owned(),
-        (.., 0) => "One transaction did this. Those of this table are usually much smaller.".to_owned(),
+        (.., 0) => {
+            "One transaction did this. Those of this table are usually much smaller.".to_owned()
+        }
         _ => format!("One transaction did this. Usual are up to {}.", text::number(*usual_rows)),
     };
     let links = match kind {
@@ -101,7 +105,8 @@ fn of_accident(accident: &Accident, activity: &Activity, scope: &Scope) -> Findi
             let commit_ts = record.commit_ts;
             let start_ts = record.start_ts;
             let mut known = activity.largest_transactions.iter().chain(&activity.largest_delete);
-            let known = known.find(|other| (other.commit_ts, other.start_ts) == (commit_ts, start_ts));
+            let known =
+                known.find(|other| (other.commit_ts, other.start_ts) == (commit_ts, start_ts));
             transaction_links(
                 known.unwrap_or(&TransactionSummary { commit_ts, start_ts, ..Default::default() }),
                 scope,
@@ -110,7 +115,9 @@ fn of_accident(accident: &Accident, activity: &Activity, scope: &Scope) -> Findi
         AccidentKind::DropColumn => html! {
             @if let Some(command) = activity.command_for(accident) { details { summary { "How to restore" } (parts::command(command)) } }
         },
-        _ => html! { a.button href=(Scope::at(record.commit_ts).href("/undo")) { "How to restore" } },
+        _ => {
+            html! { a.button href=(Scope::at(record.commit_ts).href("/undo")) { "How to restore" } }
+        }
     };
     Finding {
         tone: if *undone == Undone::Yes { Tone::Plain } else { Tone::Bad },
@@ -130,7 +137,11 @@ fn of_peak(peak: &Peak<'_>, axis: &Axis, scope: &Scope) -> Finding {
         what: html! { (text::count(peak.rows, peak.kind.name())) " in " code { (peak.table) } },
         detail: match peak.usual {
             0 => format!("This table usually has no {}s.", peak.kind.name()),
-            rows => format!("Usual are up to {} in {}.", text::number(rows), text::duration(axis.interval)),
+            rows => format!(
+                "Usual are up to {} in {}.",
+                text::number(rows),
+                text::duration(axis.interval)
+            ),
         },
         links: html! {
             @if axis.interval.as_secs() > 1 { a.button href=(cell.href("/")) { "Zoom in" } }
@@ -139,11 +150,16 @@ fn of_peak(peak: &Peak<'_>, axis: &Axis, scope: &Scope) -> Finding {
     }
 }
 
-/// Links to the rows and to the undo of a whole transaction. `scope` is that of the page that has found it.
+/// Links to the rows and to the undo of a whole transaction. `scope` is that of the page that has
+/// found it.
 pub(crate) fn transaction_links(transaction: &TransactionSummary, scope: &Scope) -> Markup {
     let rows = Scope::of_transaction(transaction.commit_ts, transaction.start_ts);
     // With a filter, the page does not know all tables of the transaction.
-    let undo = if scope.table.trim().is_empty() { rows.of_tables(&transaction.tables) } else { rows.clone() };
+    let undo = if scope.table.trim().is_empty() {
+        rows.of_tables(&transaction.tables)
+    } else {
+        rows.clone()
+    };
     html! {
         a.button href=(rows.href("/transaction")) { "Show the rows" }
         a.button.main href=(undo.href("/undo")) { "Take it back" }

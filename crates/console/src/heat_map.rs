@@ -19,7 +19,8 @@ pub(crate) fn draw(activity: &Activity, peaks: &[Peak<'_>], axis: &Axis, scope: 
         peaks.iter().take(TABLES_PER_PAGE).all(|peak| peak.table != name.as_str())
     });
     let cells = activity.tables.values().flat_map(|intervals| intervals.values());
-    let most = cells.map(|rows| rows.inserted.max(rows.updated).max(rows.deleted)).max().unwrap_or(1);
+    let most =
+        cells.map(|rows| rows.inserted.max(rows.updated).max(rows.deleted)).max().unwrap_or(1);
     let strength = |rows: u64| match rows {
         0 => 0.0,
         _ => (WEAKEST + (100.0 - WEAKEST) * (rows as f64 / most as f64).sqrt()).round(),
@@ -78,7 +79,8 @@ pub(crate) fn draw(activity: &Activity, peaks: &[Peak<'_>], axis: &Axis, scope: 
 
 fn ddl_line(activity: &Activity, axis: &Axis) -> Markup {
     let others = activity.other_ddls.iter().map(|ddl| (ddl, false));
-    let ddls: Vec<_> = others.chain(activity.destructive_ddls.iter().map(|ddl| (ddl, true))).collect();
+    let ddls: Vec<_> =
+        others.chain(activity.destructive_ddls.iter().map(|ddl| (ddl, true))).collect();
     let all = activity.summary.counts.ddls;
     html! {
         @if all > 0 {

@@ -29,12 +29,16 @@ pub(crate) fn router() -> Router<Arc<Console>> {
     Router::new().route("/now", get(page)).route("/now.css", get(style)).layer(samples)
 }
 
-async fn page(State(console): State<Arc<Console>>, Extension(samples): Extension<Arc<Samples>>) -> Response {
+async fn page(
+    State(console): State<Arc<Console>>,
+    Extension(samples): Extension<Arc<Samples>>,
+) -> Response {
     let settings = &console.settings.window.range;
     let content = if settings.cluster.has_registry() {
         let cluster = settings.cluster.clone();
         let clock = console.clock.clone();
-        let sample = samples.fresh(&Doctor { cluster, token: None, timeout: DEFAULT_TIMEOUT, clock }).await;
+        let sample =
+            samples.fresh(&Doctor { cluster, token: None, timeout: DEFAULT_TIMEOUT, clock }).await;
         let silence = "The console does not answer. This is the last known state of the cluster.";
         // The doctor takes three steps.
         let content = refreshing(&cluster_now(&sample), silence, DEFAULT_TIMEOUT * 4);

@@ -31,7 +31,8 @@ pub(crate) fn gap(gap: &SourceGap) -> Markup {
     )
 }
 
-/// The gaps and the notes of a range that a page shows. Every history has a beginning, so GC is no alarm here.
+/// The gaps and the notes of a range that a page shows. Every history has a beginning, so GC is no
+/// alarm here.
 pub(crate) fn remarks(summary: &Summary) -> Markup {
     let (purged, gaps): (Vec<_>, Vec<_>) =
         summary.gaps.iter().partition(|gap| gap.gap.reason == GapReason::Purged);
@@ -91,7 +92,11 @@ pub(crate) fn range_fields(scope: &Scope, now: Ts) -> Markup {
     let shown = |value: &str| {
         let Ok(Some(ts)) = moment(value, now) else { return value.to_owned() };
         let short = text::formatted(ts.physical(), "%F %T%.f");
-        if moment(&short, now).is_ok_and(|read| read == Some(ts)) { short } else { value.to_owned() }
+        if moment(&short, now).is_ok_and(|read| read == Some(ts)) {
+            short
+        } else {
+            value.to_owned()
+        }
     };
     html! {
         (field("From", "start", &shown(&scope.start), "the beginning, or 12:30"))

@@ -42,12 +42,13 @@ pub(crate) struct Peak<'a> {
     /// The start of the interval, in milliseconds since 1970.
     pub(crate) start: u64,
     pub(crate) rows: u64,
-    /// Nine in ten intervals have at most this many rows. Intervals in which no table changed do not count.
+    /// Nine in ten intervals have at most this many rows. Intervals in which no table changed do
+    /// not count.
     pub(crate) usual: u64,
 }
 
-/// Returns the peaks: by kind, and then the highest first. Inserts lose no rows, so they count only if there is no other
-/// peak.
+/// Returns the peaks: by kind, and then the highest first. Inserts lose no rows, so they count only
+/// if there is no other peak.
 pub(crate) fn find(activity: &Activity) -> Vec<Peak<'_>> {
     let active: BTreeSet<u64> =
         activity.tables.values().flat_map(|intervals| intervals.keys().copied()).collect();
@@ -65,7 +66,9 @@ pub(crate) fn find(activity: &Activity) -> Vec<Peak<'_>> {
                 rows: kind.of(rows),
                 usual,
             });
-            peaks.extend(all.filter(|peak| peak.rows >= MIN_ROWS.max(usual.saturating_mul(MIN_FACTOR))));
+            peaks.extend(
+                all.filter(|peak| peak.rows >= MIN_ROWS.max(usual.saturating_mul(MIN_FACTOR))),
+            );
         }
     }
     if peaks.iter().any(|peak| peak.kind != Kind::Insert) {

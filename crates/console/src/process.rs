@@ -51,12 +51,13 @@ async fn serve(settings: Settings, clock: ClockHandle) -> anyhow::Result<()> {
     let host = settings.address.host.clone();
     let port = settings.address.port;
     let listener = TcpListener::bind((host.as_str(), port)).await;
-    let listener =
-        listener.with_context(|| format!("cannot listen on {host}:{port}, choose another -addr"))?;
+    let listener = listener
+        .with_context(|| format!("cannot listen on {host}:{port}, choose another -addr"))?;
     let address = listener.local_addr()?;
     if !address.ip().is_loopback() {
         tracing::warn!(
-            "other machines can reach {address}, and the token and all rows travel without encryption"
+            "other machines can reach {address}, and the token and all rows travel without \
+             encryption"
         );
     }
     let (access, token) = Access::new(&host, address);

@@ -1,4 +1,5 @@
-//! Runs the query of a page: only a few at once, with progress, and no longer than the browser waits.
+//! Runs the query of a page: only a few at once, with progress, and no longer than the browser
+//! waits.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -20,13 +21,15 @@ use crate::console::Console;
 use crate::parts::failure;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(400);
-/// Marks the place of the answer in the frame. No value can look like it, because values are escaped.
+/// Marks the place of the answer in the frame. No value can look like it, because values are
+/// escaped.
 const ANSWER: &str = "<!-- answer -->";
 
-/// Waits for a free place among the running queries, and runs `query`. Dropping the future stops it. The place stays
-/// taken while the caller keeps the permit.
+/// Waits for a free place among the running queries, and runs `query`. Dropping the future stops
+/// it. The place stays taken while the caller keeps the permit.
 ///
-/// The query gets a thread of its own, because reparo computes and writes temporary files between its reads.
+/// The query gets a thread of its own, because reparo computes and writes temporary files between
+/// its reads.
 pub(crate) async fn run<T: Send + 'static>(
     console: Arc<Console>,
     progress: watch::Sender<f64>,
@@ -48,13 +51,13 @@ pub(crate) async fn run<T: Send + 'static>(
             let _ = sender.send(result.map(|value| (value, permit)));
         }
     });
-    answer
-        .await
-        .context("a panic ended the query. This is a bug: please report it with the console's output")?
+    answer.await.context(
+        "a panic ended the query. This is a bug: please report it with the console's output",
+    )?
 }
 
-/// Sends the frame and `top` at once, then the progress, and at last what `query` returns. The style sheet hides each
-/// line of progress when the next part arrives.
+/// Sends the frame and `top` at once, then the progress, and at last what `query` returns. The
+/// style sheet hides each line of progress when the next part arrives.
 pub(crate) fn respond(
     console: Arc<Console>,
     title: &str,
@@ -81,7 +84,8 @@ pub(crate) fn respond(
         let rest = html! { div #answer { (answer) p.took.dim { "Answered in " (seconds) " s." } } (PreEscaped(tail)) };
         let _ = out.send(rest.into_string()).await;
     });
-    (Page::HEADERS, Body::from_stream(ReceiverStream::new(parts).map(Ok::<_, Infallible>))).into_response()
+    (Page::HEADERS, Body::from_stream(ReceiverStream::new(parts).map(Ok::<_, Infallible>)))
+        .into_response()
 }
 
 /// `share` is not a number until the query has begun.
@@ -117,9 +121,13 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn queries_wait_for_each_other_and_stop_when_the_browser_leaves() {
         let settings = Settings::load(vec!["-from-store=a".into()], |_| None, Ts::MAX).unwrap();
-        let console =
-            Arc::new(Console::new(settings, binlog_recovery::Masks::default(), SystemClock::handle()));
-        let endless = || respond(Arc::clone(&console), "", &html! {}, async |_| std::future::pending().await);
+        let console = Arc::new(Console::new(
+            settings,
+            binlog_recovery::Masks::default(),
+            SystemClock::handle(),
+        ));
+        let endless =
+            || respond(Arc::clone(&console), "", &html! {}, async |_| std::future::pending().await);
         let mut browsers = Vec::new();
         for _ in 0..MAX_QUERIES {
             browsers.push(read_until(endless(), "Waiting for binlogs").await);

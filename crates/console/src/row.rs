@@ -21,7 +21,10 @@ use crate::{query, text};
 const TITLE: &str = "This row";
 const PER_PAGE: usize = 100;
 
-pub(crate) async fn page(State(console): State<Arc<Console>>, Query(scope): Query<Scope>) -> Response {
+pub(crate) async fn page(
+    State(console): State<Arc<Console>>,
+    Query(scope): Query<Scope>,
+) -> Response {
     let top = html! {
         div.top {
             h1 { "What happened to this row?" }
@@ -33,16 +36,20 @@ pub(crate) async fn page(State(console): State<Arc<Console>>, Query(scope): Quer
             }
         }
     };
-    if scope.table.trim().is_empty() || scope.key.trim().is_empty() && scope.condition.trim().is_empty() {
+    if scope.table.trim().is_empty()
+        || scope.key.trim().is_empty() && scope.condition.trim().is_empty()
+    {
         return console.page(TITLE).respond(&html! {
             (top)
-            p.dim { "Name a table and the key of a row. The page shows all versions of the row, also if its key has changed." }
+            p.dim { "Name a table and the key of a row. The page shows all versions of the row, \
+                     also if its key has changed." }
         });
     }
     query::respond(console, TITLE, &top, async move |console| answer(console, &scope).await)
 }
 
-/// Shows the last changes. `scope.offset`, if set, says that only this many of the first changes count.
+/// Shows the last changes. `scope.offset`, if set, says that only this many of the first changes
+/// count.
 async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     let extent = Extent::read(console).await?;
     let (range, limited) = extent.limit(console, scope)?;
@@ -67,7 +74,9 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
         let changes = &changes[..changes.len().min(end - seen)];
         seen += changes.len();
         last.extend(
-            changes[changes.len().saturating_sub(PER_PAGE)..].iter().map(|change| Change::new(txn, change)),
+            changes[changes.len().saturating_sub(PER_PAGE)..]
+                .iter()
+                .map(|change| Change::new(txn, change)),
         );
         last.drain(..last.len().saturating_sub(PER_PAGE));
         seen < end

@@ -3,10 +3,12 @@
 use anyhow::anyhow;
 use binlog_range::BoundsSettings;
 use binlog_recovery::{
-    Request, TableRequest, TransactionId, UndoOptions, UndoRequest, parse_condition, parse_seen_tso,
-    parse_transactions,
+    Request, TableRequest, TransactionId, UndoOptions, UndoRequest, parse_condition,
+    parse_seen_tso, parse_transactions,
 };
-use binlog_types::{CommitTs, Range, RecordId, StartTs, Ts, local_time, output_zone, parse_ts, with_date};
+use binlog_types::{
+    CommitTs, Range, RecordId, StartTs, Ts, local_time, output_zone, parse_ts, with_date,
+};
 use serde::Deserialize;
 use url::form_urlencoded::Serializer;
 
@@ -83,10 +85,15 @@ impl Scope {
         Scope { table: table_pattern(name), offset: 0, ..self.clone() }
     }
 
-    /// Names all tables of the selected changes, so that the index can skip the others. Names none if they are many.
+    /// Names all tables of the selected changes, so that the index can skip the others. Names none
+    /// if they are many.
     pub(crate) fn of_tables<'a>(&self, names: impl IntoIterator<Item = &'a String>) -> Self {
         let patterns: Vec<String> = names.into_iter().map(|name| table_pattern(name)).collect();
-        let table = if patterns.len() <= MAX_NAMED_TABLES { patterns.join(",") } else { self.table.clone() };
+        let table = if patterns.len() <= MAX_NAMED_TABLES {
+            patterns.join(",")
+        } else {
+            self.table.clone()
+        };
         Scope { table, offset: 0, ..self.clone() }
     }
 
@@ -94,7 +101,10 @@ impl Scope {
     pub(crate) fn range(&self, now: Ts) -> anyhow::Result<Range> {
         let after = moment(&self.start, now)?.unwrap_or_default().prev();
         let ends = [moment(&self.stop, now)?, moment(&self.before, now)?.map(Ts::prev)];
-        Ok(Range { after: after.into(), through: ends.into_iter().flatten().min().unwrap_or(Ts::MAX).into() })
+        Ok(Range {
+            after: after.into(),
+            through: ends.into_iter().flatten().min().unwrap_or(Ts::MAX).into(),
+        })
     }
 
     fn texts(&self) -> impl Iterator<Item = (&'static str, &str)> {
@@ -108,7 +118,10 @@ impl Scope {
             ("before", &self.before),
             ("seen-tso", &self.seen_tso),
         ];
-        texts.into_iter().map(|(name, text)| (name, text.trim())).filter(|(_, text)| !text.is_empty())
+        texts
+            .into_iter()
+            .map(|(name, text)| (name, text.trim()))
+            .filter(|(_, text)| !text.is_empty())
     }
 
     fn switches(&self) -> impl Iterator<Item = &'static str> {
@@ -205,15 +218,16 @@ fn exact_time(ts: Ts) -> String {
 
 /// The value of `-table` that selects only the table with this name (`db.table`).
 ///
-/// The flag gives a meaning to some characters. A name with one of them becomes a regular expression. If it has several
-/// dots, each can be the end of the database's name.
+/// The flag gives a meaning to some characters. A name with one of them becomes a regular
+/// expression. If it has several dots, each can be the end of the database's name.
 fn table_pattern(name: &str) -> String {
     let pattern = |name: &str| {
         if !name.contains(['*', '?', ',', '.', '~']) && name.trim() == name {
             return name.to_owned();
         }
-        let escape =
-            |c: char| if c.is_alphanumeric() { c.to_string() } else { format!("\\x{{{:x}}}", u32::from(c)) };
+        let escape = |c: char| {
+            if c.is_alphanumeric() { c.to_string() } else { format!("\\x{{{:x}}}", u32::from(c)) }
+        };
         format!("~^{}$", name.chars().map(escape).collect::<String>())
     };
     let splits = name.match_indices('.').map(|(dot, _)| (&name[..dot], &name[dot + 1..]));
@@ -242,7 +256,11 @@ mod tests {
 
     /// What reparo would run if the user pasted the shown command into a shell.
     fn pasted(subcommand: &Subcommand, scope: &Scope) -> Task {
-        let shown = shell_command(subcommand, &scope.request(NOW).unwrap(), &console_settings().common_flags);
+        let shown = shell_command(
+            subcommand,
+            &scope.request(NOW).unwrap(),
+            &console_settings().common_flags,
+        );
         let script = format!(r"printf '%s\n' {shown}");
         let output = std::process::Command::new("sh").arg("-c").arg(script).output().unwrap();
         let words = String::from_utf8(output.stdout).unwrap();
@@ -282,7 +300,11 @@ mod tests {
         let shown = pasted(&Subcommand::Undo(Target::Stdout), &scope);
         assert_eq!(format!("{run:?}"), format!("{shown:?}"));
 
-        let row = Scope { key: "5".into(), stop: "12:30".into(), ..Scope::default().of_table("shop.orders") };
+        let row = Scope {
+            key: "5".into(),
+            stop: "12:30".into(),
+            ..Scope::default().of_table("shop.orders")
+        };
         let request = row.request(NOW).unwrap();
         let range = request.range_settings(&source).unwrap();
         let run = Task::Look(request.look_settings(range).unwrap());
@@ -295,12 +317,17 @@ mod tests {
         for (database, table) in
             [("shop", "orders"), ("shop", "*"), ("s?op", "a,b"), ("a.b", "~."), ("shop", " x")]
         {
-            let filter = range_settings(&Scope::default().of_table(&format!("{database}.{table}"))).tables;
+            let filter =
+                range_settings(&Scope::default().of_table(&format!("{database}.{table}"))).tables;
             assert!(filter.allows(database, table), "{database}.{table}");
             for (database, table) in
                 [("shop", "users"), ("shop", "a"), ("stop", "a,b"), ("a", "b"), ("shop", "x")]
             {
-                assert!(!filter.allows(database, table), "{:?} selects {database}.{table}", filter.lists());
+                assert!(
+                    !filter.allows(database, table),
+                    "{:?} selects {database}.{table}",
+                    filter.lists()
+                );
             }
         }
     }

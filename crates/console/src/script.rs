@@ -32,15 +32,18 @@ pub(crate) async fn plan(console: &Console, scope: &Scope) -> anyhow::Result<Und
     Command::new(console, scope)?.plan_undo().await
 }
 
-/// Each script has its own name. A browser renames a second file with the same name, and the page's command would then apply
-/// the first one.
+/// Each script has its own name. A browser renames a second file with the same name, and the page's
+/// command would then apply the first one.
 pub(crate) fn file_name(report: &UndoReport, scope: &Scope) -> String {
     let first = report.first_selected.unwrap_or(report.range.through);
     let time = text::formatted(first.ts().physical(), "%m%d-%H%M%S");
     format!("undo-{time}-{}.sql", hex(&Sha256::digest(scope.href(""))[..3]))
 }
 
-pub(crate) async fn download(State(console): State<Arc<Console>>, Query(scope): Query<Scope>) -> Response {
+pub(crate) async fn download(
+    State(console): State<Arc<Console>>,
+    Query(scope): Query<Scope>,
+) -> Response {
     let refuse = |status: StatusCode, error| {
         (status, console.page("Take it back").respond(&failure(&error))).into_response()
     };
@@ -68,7 +71,8 @@ pub(crate) async fn download(State(console): State<Arc<Console>>, Query(scope): 
         );
         drop((plan, permit));
         if let Err(error) = written {
-            // This breaks the connection, so the browser does not take the beginning for the whole script.
+            // This breaks the connection, so the browser does not take the beginning for the whole
+            // script.
             let error = error_text(&error.into());
             tracing::warn!("the download of an undo is incomplete: {error}");
             let _ = browser.sender.blocking_send(Err(io::Error::other(error)));
@@ -91,7 +95,8 @@ struct Browser {
 
 impl Write for Browser {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let sent = self.runtime.block_on(self.sender.send_timeout(Ok(bytes.to_vec()), SEND_TIMEOUT));
+        let sent =
+            self.runtime.block_on(self.sender.send_timeout(Ok(bytes.to_vec()), SEND_TIMEOUT));
         sent.map(|()| bytes.len()).map_err(|_| io::Error::other("it has stopped reading"))
     }
 

@@ -1,4 +1,5 @@
-//! The command line of the console. It accepts the flags, the environment and the configuration file of reparo.
+//! The command line of the console. It accepts the flags, the environment and the configuration
+//! file of reparo.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -18,7 +19,8 @@ const CONSOLE: Group = Group::new(
     &[Flag::text(
         "addr",
         "HOST:PORT",
-        "Listen here. Port 0: any free port. The pages are not encrypted, so reach them from another machine through `ssh -L`.",
+        "Listen here. Port 0: any free port. The pages are not encrypted, so reach them from \
+         another machine through `ssh -L`.",
     )
     .default("127.0.0.1:0")],
 );
@@ -38,13 +40,14 @@ pub static PROGRAM: LazyLock<Program> = LazyLock::new(|| {
     Program {
         name: "binlogctl console",
         usage: "binlogctl console -from WHERE [FLAGS]",
-        about: "Serves web pages that show what happened to the rows, and how to take it back. Prints their address, which works once. The pages write \
-                to no database.",
+        about: "Serves web pages that show what happened to the rows, and how to take it back. \
+                Prints their address, which works once. The pages write to no database.",
         examples: &[
             ("The binlogs of a cluster:", "binlogctl console -from pd://pd:2379"),
             (
                 "With the backups, and without e-mail addresses:",
-                "binlogctl console -from pd://pd:2379 -full-backup /backups \\\n  -mask '*.*.email'",
+                "binlogctl console -from pd://pd:2379 -full-backup /backups \\\n  -mask \
+                 '*.*.email'",
             ),
         ],
         groups: [&[CONSOLE], window.groups].concat().leak(),
@@ -103,7 +106,8 @@ impl Settings {
 
         let mut arguments: Vec<String> = Vec::new();
         if !flags.temp_dir.as_os_str().is_empty() {
-            arguments.extend(["-temp-dir".to_owned(), absolute(&flags.temp_dir).display().to_string()]);
+            arguments
+                .extend(["-temp-dir".to_owned(), absolute(&flags.temp_dir).display().to_string()]);
         }
         if window.range.unknown_ddl != Default::default() {
             arguments.extend(["-unknown-ddl".to_owned(), flags.unknown_ddl]);
@@ -132,7 +136,9 @@ fn make_paths_absolute(window: &mut WindowSettings) {
         Source::Files { dir, .. } => std::slice::from_mut(dir),
         Source::Tikv => &mut [],
     };
-    for path in sources.iter_mut().chain(&mut window.backups).chain([&mut range.cluster.cluster_dir]) {
+    for path in
+        sources.iter_mut().chain(&mut window.backups).chain([&mut range.cluster.cluster_dir])
+    {
         *path = absolute(path);
     }
     let tls = &mut range.cluster.tls;
@@ -141,10 +147,12 @@ fn make_paths_absolute(window: &mut WindowSettings) {
     }
 }
 
-/// Leaves an empty path and a URL as they are. Also a path that would get a comma, because commas separate sources.
+/// Leaves an empty path and a URL as they are. Also a path that would get a comma, because commas
+/// separate sources.
 fn absolute(path: &Path) -> PathBuf {
     let is_url = path.to_string_lossy().contains("://");
-    let absolute =
-        std::path::absolute(path).ok().filter(|path| !is_url && !path.to_string_lossy().contains(','));
+    let absolute = std::path::absolute(path)
+        .ok()
+        .filter(|path| !is_url && !path.to_string_lossy().contains(','));
     absolute.unwrap_or_else(|| path.to_owned())
 }

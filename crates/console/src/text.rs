@@ -21,14 +21,16 @@ pub(crate) fn count(amount: u64, unit: &str) -> String {
 pub(crate) fn duration(duration: Duration) -> String {
     let seconds = duration.as_secs();
     let mut units = [(86_400, "day"), (3600, "hour"), (60, "minute")].into_iter();
-    let (length, unit) =
-        units.find(|(length, _)| seconds == *length || seconds >= 2 * length).unwrap_or((1, "second"));
+    let (length, unit) = units
+        .find(|(length, _)| seconds == *length || seconds >= 2 * length)
+        .unwrap_or((1, "second"));
     count(seconds / length, unit)
 }
 
 /// Formats milliseconds since 1970 in the zone of the console, as `strftime` does.
 pub(crate) fn formatted(millis: u64, format: &str) -> String {
-    let moment = i64::try_from(millis).ok().and_then(|millis| Timestamp::from_millisecond(millis).ok());
+    let moment =
+        i64::try_from(millis).ok().and_then(|millis| Timestamp::from_millisecond(millis).ok());
     moment.unwrap_or(Timestamp::MAX).to_zoned(output_zone()).strftime(format).to_string()
 }
 
@@ -49,7 +51,11 @@ pub(crate) fn range(range: Range) -> String {
         return format!("the beginning to {}", formatted(end, "%F %T"));
     }
     let is_one_day = formatted(start, "%F") == formatted(end, "%F");
-    format!("{} to {}", formatted(start, "%F %T"), formatted(end, if is_one_day { "%T" } else { "%F %T" }))
+    format!(
+        "{} to {}",
+        formatted(start, "%F %T"),
+        formatted(end, if is_one_day { "%T" } else { "%F %T" })
+    )
 }
 
 /// Makes a sentence of a message.
@@ -67,7 +73,8 @@ mod tests {
     #[test]
     fn numbers_have_groups_and_units() {
         assert_eq!([0, 999, 40_000].map(number), ["0", "999", "40\u{202f}000"]);
-        let durations = [1, 60, 90, 7200, 86_400].map(|seconds| duration(Duration::from_secs(seconds)));
+        let durations =
+            [1, 60, 90, 7200, 86_400].map(|seconds| duration(Duration::from_secs(seconds)));
         assert_eq!(durations, ["1 second", "1 minute", "90 seconds", "2 hours", "1 day"]);
     }
 }

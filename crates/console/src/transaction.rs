@@ -19,7 +19,10 @@ use crate::{query, text};
 
 const PER_PAGE: usize = 100;
 
-pub(crate) async fn page(State(console): State<Arc<Console>>, Query(scope): Query<Scope>) -> Response {
+pub(crate) async fn page(
+    State(console): State<Arc<Console>>,
+    Query(scope): Query<Scope>,
+) -> Response {
     let top = html! { h1 { "The rows of a transaction" } };
     query::respond(console, "When", &top, async move |console| answer(console, &scope).await)
 }

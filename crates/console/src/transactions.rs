@@ -29,7 +29,10 @@ enum Entry {
     Transaction(BTreeMap<String, RowCounts>),
 }
 
-pub(crate) async fn page(State(console): State<Arc<Console>>, Query(scope): Query<Scope>) -> Response {
+pub(crate) async fn page(
+    State(console): State<Arc<Console>>,
+    Query(scope): Query<Scope>,
+) -> Response {
     let top = html! {
         h1 { "Transactions" }
         form.fields action="/transactions" {
@@ -49,8 +52,9 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     let command = Command::new(console, &limited)?;
     let each = |event: &Event| {
         // The next page starts at a commit_ts, so this one ends only between two.
-        let is_new =
-            entries.last_key_value().is_none_or(|(id, _): (&RecordId, _)| id.commit_ts < event.commit_ts());
+        let is_new = entries
+            .last_key_value()
+            .is_none_or(|(id, _): (&RecordId, _)| id.commit_ts < event.commit_ts());
         if entries.len() >= PER_PAGE && is_new {
             next = Some(event.commit_ts());
         } else {

@@ -7,7 +7,8 @@ use axum::response::{IntoResponse as _, Redirect, Response};
 use binlog_cli::error_text;
 use binlog_monitor::page::Tone;
 use binlog_recovery::{
-    Conflict, Subcommand, Target, TransactionId, UndoPlan, UndoReport, advice_for_losses, write_undo_script,
+    Conflict, Subcommand, Target, TransactionId, UndoPlan, UndoReport, advice_for_losses,
+    write_undo_script,
 };
 use binlog_types::RecordId;
 use maud::{Markup, html};
@@ -53,13 +54,15 @@ pub(crate) async fn page(
             (top)
             @if !scope.table.trim().is_empty() {
                 (notice(Tone::Warning, html! {
-                    "Say from when. Without a start, the undo would also delete the rows that were inserted long before the mistake. "
+                    "Say from when. Without a start, the undo would also delete the rows that were \
+                     inserted long before the mistake. "
                     a href=(scope.href("/")) { "See when this table changed." }
                 }))
             }
             p.dim {
                 "Choose a transaction, or a table and a range here, or " a href="/" { "find the mistake first" }
-                ". You get the SQL that takes it back and keeps everything else. This page changes no database."
+                ". You get the SQL that takes it back and keeps everything else. This page changes \
+                 no database."
             }
         });
     }
@@ -83,7 +86,8 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
         Err(error) => return Err(error),
     };
     let report = plan.report().clone();
-    let flashbacks = Box::pin(advice_for_losses(&console.settings.window.range, &report.losses)).await;
+    let flashbacks =
+        Box::pin(advice_for_losses(&console.settings.window.range, &report.losses)).await;
     // The script and the commands must not take back changes that arrive after this page.
     let mut scope = scope.fixed(report.range.through, console.now())?;
     if scope.overwrite || scope.with_dependents {
@@ -103,7 +107,8 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     })
 }
 
-/// Limits an undo to the later changes that this page knows. It fails safely if a row has changed since.
+/// Limits an undo to the later changes that this page knows. It fails safely if a row has changed
+/// since.
 fn seen(report: &UndoReport, scope: &Scope) -> Scope {
     Scope { seen_tso: report.conflicts_through.to_string(), ..scope.clone() }
 }
@@ -136,7 +141,8 @@ fn verdict(report: &UndoReport, scope: &Scope) -> Markup {
                 @if !scope.condition.trim().is_empty() { " where " code { (scope.condition) } }
                 ". "
             }
-            @if scope.is_whole_history() { "Without a start, these rows go back to the beginning of the binlogs. " }
+            @if scope.is_whole_history() { "Without a start, these rows go back to the beginning \
+                of the binlogs. " }
             @if report.unchanged_rows > 0 { "Already as before: " (text::count(report.unchanged_rows, "row")) ". " }
             @if scope.overwrite {
                 "Later changes of these rows are lost. " a href=(Scope { overwrite: false, seen_tso: String::new(), ..scope.clone() }.href("/undo")) { "Keep them." }
@@ -202,8 +208,9 @@ fn dependents(report: &UndoReport, scope: &Scope) -> Markup {
         true => report.included_dependents.iter().collect(),
         false => report.dependents.iter().collect(),
     };
-    let other = Scope { with_dependents: !scope.with_dependents, seen_tso: String::new(), ..scope.clone() }
-        .href("/undo");
+    let other =
+        Scope { with_dependents: !scope.with_dependents, seen_tso: String::new(), ..scope.clone() }
+            .href("/undo");
     html! {
         @if !records.is_empty() {
             h2 { @if report.has_more_dependents { "More than " } (text::count(records.len() as u64, "dependent transaction")) }
@@ -247,7 +254,8 @@ fn ways(console: &Console, report: &UndoReport, scope: &Scope) -> anyhow::Result
     let write = Command::new(console, &download)?.for_shell(&into_file);
     let leave_conflicts = scope.leave_conflicts || report.conflict_count > 0;
     let into_database = Subcommand::Undo(Target::Database("mysql://USER@HOST:4000".to_owned()));
-    let apply = Command::new(console, &Scope { leave_conflicts, ..scope.clone() })?.for_shell(&into_database);
+    let apply = Command::new(console, &Scope { leave_conflicts, ..scope.clone() })?
+        .for_shell(&into_database);
     Ok(html! {
         h2 { "Run it " span.dim.aside { "This page changes nothing." } }
         div.cards {

@@ -19,7 +19,10 @@ use crate::{findings, heat_map, peaks, query, text};
 /// How many of the largest transactions to find. The pumps read two blocks for each.
 pub(crate) const TOP: usize = 4;
 
-pub(crate) async fn page(State(console): State<Arc<Console>>, Query(scope): Query<Scope>) -> Response {
+pub(crate) async fn page(
+    State(console): State<Arc<Console>>,
+    Query(scope): Query<Scope>,
+) -> Response {
     let top = html! {
         div.top {
             h1 { "When did it happen?" }
@@ -72,8 +75,9 @@ fn changed_range(activity: &Activity, axis: &Axis) -> Range {
 
 fn zoom_links(extent: &Extent, range: Range, changed: Range, scope: &Scope) -> Markup {
     // In whole seconds, so that the addresses are short.
-    let seconds =
-        |range: Range| (range.after.ts().next().physical() / 1000, range.through.ts().physical() / 1000 + 1);
+    let seconds = |range: Range| {
+        (range.after.ts().next().physical() / 1000, range.through.ts().physical() / 1000 + 1)
+    };
     let (start, end) = seconds(range);
     let span = end.saturating_sub(start);
     let newest = seconds(extent.range).1;

@@ -42,7 +42,8 @@ fn report(window: &Window, beginning: CommitTs) -> Markup {
                 ". "
             }
             @if !window.names_backups {
-                "A restore also needs a full backup from that time. To check yours, start the console with " code { "-full-backup DIR" } "."
+                "A restore also needs a full backup from that time. To check yours, start the \
+                 console with " code { "-full-backup DIR" } "."
             }
         }))
         @for holding in &window.holdings {
@@ -81,10 +82,13 @@ fn length(range: Range) -> Duration {
 }
 
 fn time_line(window: &Window, beginning: CommitTs) -> Markup {
-    let backups = || window.backups.iter().filter_map(|found| Some((found, found.backup.as_ref()?.tso)));
-    let ends = window.holdings.iter().flat_map(|holding| [holding.range.after, holding.range.through]);
+    let backups =
+        || window.backups.iter().filter_map(|found| Some((found, found.backup.as_ref()?.tso)));
+    let ends =
+        window.holdings.iter().flat_map(|holding| [holding.range.after, holding.range.through]);
     let ends = ends.chain([beginning]);
-    let times = || ends.clone().chain(backups().map(|(_, tso)| tso)).filter(|ts| *ts != CommitTs::ZERO);
+    let times =
+        || ends.clone().chain(backups().map(|(_, tso)| tso)).filter(|ts| *ts != CommitTs::ZERO);
     let (Some(first), Some(through)) = (times().min(), times().max()) else { return html! {} };
     let axis = Axis::new(Range { after: first.ts().prev().into(), through });
     let bar = |class: &str, range: Range| html! { span class=(class) style=(axis.over(range)) title=(text::range(range)) {} };

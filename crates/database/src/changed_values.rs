@@ -1,7 +1,8 @@
 //! Lets the server coerce values that it cannot store exactly, and logs a warning about them.
 //!
-//! Sessions use strict mode, so the server refuses such a value first. Then the sink runs the statement again without
-//! strict mode. The server changes the value, and returns a warning that names the column.
+//! Sessions use strict mode, so the server refuses such a value first. Then the sink runs the
+//! statement again without strict mode. The server changes the value, and returns a warning that
+//! names the column.
 
 use std::sync::Arc;
 
@@ -14,7 +15,8 @@ use crate::{literal, shorten_sql};
 
 const DISABLE_STRICT_MODE: &str =
     "SET SESSION sql_mode = REPLACE(@@SESSION.sql_mode, 'STRICT_ALL_TABLES', '')";
-const ENABLE_STRICT_MODE: &str = "SET SESSION sql_mode = CONCAT(@@SESSION.sql_mode, ',STRICT_ALL_TABLES')";
+const ENABLE_STRICT_MODE: &str =
+    "SET SESSION sql_mode = CONCAT(@@SESSION.sql_mode, ',STRICT_ALL_TABLES')";
 
 /// Warning codes for a DDL: the server shortened an index, or substituted another column type.
 const CHANGED_BY_DDL: [u32; 2] = [1071, 1246];
@@ -48,8 +50,8 @@ impl Connection {
         for row in self.fetch_once("SHOW WARNINGS").await? {
             let level: String = row.try_get_unchecked(0)?;
             let code: u32 = row.try_get_unchecked(1)?;
-            let is_changed_value =
-                code != NO_DEFAULT_VALUE && (REFUSED_VALUE.contains(&code) || CHANGED_BY_DDL.contains(&code));
+            let is_changed_value = code != NO_DEFAULT_VALUE
+                && (REFUSED_VALUE.contains(&code) || CHANGED_BY_DDL.contains(&code));
             if level == "Warning" && is_changed_value {
                 messages.push((code, row.try_get_unchecked::<String, _>(2)?));
             }
@@ -66,7 +68,8 @@ impl Connection {
         Ok(())
     }
 
-    /// Returns the server's warning if the last statement, which wrote rows of this table, has stored a value changed.
+    /// Returns the server's warning if the last statement, which wrote rows of this table, has
+    /// stored a value changed.
     pub async fn take_changed_value(&mut self, schema: &str, table: &str) -> Option<String> {
         let (code, message) = self.changed_value.take()?;
         // The server also warns of the empty value of an ENUM, which it stores as the source has.
@@ -75,8 +78,8 @@ impl Connection {
         {
             let [schema, table, column] = [schema, table, column].map(literal::text);
             let sql = format!(
-                "SELECT 1 FROM information_schema.columns WHERE table_schema = {schema} AND table_name = {table} AND \
-                 column_name = {column} AND data_type = 'enum'"
+                "SELECT 1 FROM information_schema.columns WHERE table_schema = {schema} AND \
+                 table_name = {table} AND column_name = {column} AND data_type = 'enum'"
             );
             if Box::pin(self.fetch_once(&sql)).await.is_ok_and(|rows| !rows.is_empty()) {
                 return None;

@@ -37,7 +37,8 @@ pub struct Connection {
     last_session_id: Option<SessionId>,
     /// The server that each new session must reach. `None`: any server.
     required_server: Option<Arc<ServerInstance>>,
-    /// Runs first in each transaction. Two clusters that replicate to each other recognise their own transactions by it.
+    /// Runs first in each transaction. Two clusters that replicate to each other recognise their
+    /// own transactions by it.
     update_mark_statement: Option<Arc<String>>,
     observer: Option<Arc<dyn StatementObserver>>,
     /// Must admit each new session. `None`: the sink keeps no checkpoint.
@@ -73,7 +74,8 @@ impl Connection {
         Connection { required_server, update_mark_statement, observer, ..Self::new(destination) }
     }
 
-    /// Pins the connection to the current server. Reconnecting fails from now on if commits may be lost.
+    /// Pins the connection to the current server. Reconnecting fails from now on if commits may be
+    /// lost.
     pub async fn pin_server(&mut self, has_checkpoint: bool) -> sqlx::Result<Arc<ServerInstance>> {
         let server = Arc::new(ServerInstance::of(self.session().await?, has_checkpoint).await?);
         self.required_server = Some(Arc::clone(&server));
@@ -84,7 +86,8 @@ impl Connection {
     pub async fn take_over(&mut self, table: &str, cluster: u64) -> sqlx::Result<Arc<Writer>> {
         let mut retries = Retries::default();
         loop {
-            let result = async { Writer::take_over(self.session().await?, table, cluster).await }.await;
+            let result =
+                async { Writer::take_over(self.session().await?, table, cluster).await }.await;
             match self.drop_if_lost(result) {
                 Err(error) if retries.wait(&error).await => {}
                 result => return Ok(Arc::clone(self.writer.insert(Arc::new(result?)))),
@@ -123,7 +126,8 @@ impl Connection {
         self.execute_observed(StatementKind::Commit, &Arc::new("COMMIT".to_owned())).await.map(drop)
     }
 
-    /// Writes rows in their own transaction. Retries while the server is busy or down, so it may take effect twice.
+    /// Writes rows in their own transaction. Retries while the server is busy or down, so it may
+    /// take effect twice.
     pub async fn execute_rows(&mut self, sql: &Arc<String>) -> sqlx::Result<u64> {
         let mut retries = Retries::default();
         loop {
@@ -150,17 +154,23 @@ impl Connection {
         Ok(rows)
     }
 
-    /// Runs a statement that writes rows, once and within the read timeout. Returns the number of matched rows.
+    /// Runs a statement that writes rows, once and within the read timeout. Returns the number of
+    /// matched rows.
     pub async fn execute_in_transaction(&mut self, sql: &Arc<String>) -> sqlx::Result<u64> {
         self.execute_row_statement(sql, TimeLimit::ReadTimeout).await
     }
 
-    /// Like [`Connection::execute_in_transaction`], but without a time limit, for a search in a whole table.
+    /// Like [`Connection::execute_in_transaction`], but without a time limit, for a search in a
+    /// whole table.
     pub async fn execute_search(&mut self, sql: &Arc<String>) -> sqlx::Result<u64> {
         self.execute_row_statement(sql, TimeLimit::None).await
     }
 
-    async fn execute_row_statement(&mut self, sql: &Arc<String>, limit: TimeLimit) -> sqlx::Result<u64> {
+    async fn execute_row_statement(
+        &mut self,
+        sql: &Arc<String>,
+        limit: TimeLimit,
+    ) -> sqlx::Result<u64> {
         match self.execute_within(sql, limit).await {
             Err(error) if is_refused_value(&error) && !self.destination.is_strict() => {
                 self.run_without_strict_mode(sql, limit).await
@@ -169,8 +179,8 @@ impl Connection {
         }
     }
 
-    /// Runs a DDL once, without a time limit. By default, the server may change values that do not fit a new column
-    /// type, because TiDB has changed them, too.
+    /// Runs a DDL once, without a time limit. By default, the server may change values that do not
+    /// fit a new column type, because TiDB has changed them, too.
     pub async fn execute_ddl(&mut self, sql: &str) -> sqlx::Result<u64> {
         if let Some(for_invoker) = views::for_invoker(sql) {
             return self.create_view(sql, &for_invoker).await;
@@ -184,7 +194,11 @@ impl Connection {
         result
     }
 
-    pub(crate) async fn execute_within(&mut self, sql: &Arc<String>, limit: TimeLimit) -> sqlx::Result<u64> {
+    pub(crate) async fn execute_within(
+        &mut self,
+        sql: &Arc<String>,
+        limit: TimeLimit,
+    ) -> sqlx::Result<u64> {
         match limit {
             TimeLimit::ReadTimeout => self.execute_observed(StatementKind::WriteRows, sql).await,
             TimeLimit::None => self.execute_long(sql).await,
@@ -196,11 +210,23 @@ impl Connection {
     }
 
     /// Runs a statement that writes rows: in the open transaction, or in its own one.
-    pub async fn execute_single_row(&mut self, sql: &Arc<String>, in_transaction: bool) -> sqlx::Result<u64> {
-        if in_transaction { self.execute_in_transaction(sql).await } else { self.execute_rows(sql).await }
+    pub async fn execute_single_row(
+        &mut self,
+        sql: &Arc<String>,
+        in_transaction: bool,
+    ) -> sqlx::Result<u64> {
+        if in_transaction {
+            self.execute_in_transaction(sql).await
+        } else {
+            self.execute_rows(sql).await
+        }
     }
 
-    async fn execute_observed(&mut self, kind: StatementKind, sql: &Arc<String>) -> sqlx::Result<u64> {
+    async fn execute_observed(
+        &mut self,
+        kind: StatementKind,
+        sql: &Arc<String>,
+    ) -> sqlx::Result<u64> {
         let started = Instant::now();
         let result = self.execute_with_timeout(sql).await;
         if let Some(observer) = &self.observer {
@@ -214,7 +240,9 @@ impl Connection {
         let result = match self.session().await {
             Ok(session) => {
                 let query = sqlx::raw_sql(AssertSqlSafe(Arc::clone(sql)));
-                opening::with_timeout(limit, query.execute(session)).await.map(|d| d.rows_affected())
+                opening::with_timeout(limit, query.execute(session))
+                    .await
+                    .map(|d| d.rows_affected())
             }
             Err(error) => Err(error),
         };
@@ -224,7 +252,8 @@ impl Connection {
     /// Returns the open session, or tries once to open one.
     async fn session(&mut self) -> sqlx::Result<&mut MySqlConnection> {
         if self.session.is_none() {
-            let (mut session, id) = opening::open(&self.destination, self.last_session_id.as_ref()).await?;
+            let (mut session, id) =
+                opening::open(&self.destination, self.last_session_id.as_ref()).await?;
             if let Some(server) = &self.required_server {
                 server.check(&mut session).await?;
             }
@@ -245,7 +274,8 @@ impl Connection {
         self.execute_with_timeout(&Arc::new(sql.to_owned())).await
     }
 
-    /// Runs a statement. Repeats it while the server is busy or unavailable, so it may take effect twice.
+    /// Runs a statement. Repeats it while the server is busy or unavailable, so it may take effect
+    /// twice.
     pub async fn execute(&mut self, sql: &str) -> sqlx::Result<u64> {
         let sql = Arc::new(sql.to_owned());
         let mut retries = Retries::default();
@@ -281,11 +311,13 @@ impl Connection {
         }
     }
 
-    /// Kills statements left over from an earlier run, because they could take effect after new ones. Identifies them
-    /// by `run_comment`. An account needs no privilege to kill its own sessions.
+    /// Kills statements left over from an earlier run, because they could take effect after new
+    /// ones. Identifies them by `run_comment`. An account needs no privilege to kill its own
+    /// sessions.
     pub async fn kill_old_statements(&mut self, run_comment: &str) -> sqlx::Result<()> {
         let sql = format!(
-            "SELECT CAST(ID AS UNSIGNED) FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() AND LEFT(INFO, 200) LIKE '%{}%'",
+            "SELECT CAST(ID AS UNSIGNED) FROM information_schema.PROCESSLIST WHERE ID <> \
+             CONNECTION_ID() AND LEFT(INFO, 200) LIKE '%{}%'",
             run_comment.replace('\\', "\\\\").replace('\'', "''")
         );
         let rows = self.fetch(&sql).await?;
@@ -302,7 +334,9 @@ impl Connection {
     pub async fn open(&mut self) -> Result<(), Error> {
         match self.session().await {
             Ok(_) => Ok(()),
-            Err(source) => Err(Error::Connect { destination: self.destination.to_string(), source }),
+            Err(source) => {
+                Err(Error::Connect { destination: self.destination.to_string(), source })
+            }
         }
     }
 
@@ -315,20 +349,22 @@ impl Connection {
         result
     }
 
-    /// Rolls the open transaction back. If that fails, drops the session, which has the same effect.
+    /// Rolls the open transaction back. If that fails, drops the session, which has the same
+    /// effect.
     pub async fn rollback(&mut self) {
         if self.session.is_some() && self.execute_once("ROLLBACK").await.is_err() {
             self.session = None;
         }
     }
 
-    /// Drops the session, even in the middle of a statement. The next statement opens a new session, and kills the old
-    /// one on the server.
+    /// Drops the session, even in the middle of a statement. The next statement opens a new
+    /// session, and kills the old one on the server.
     pub(crate) fn abandon_session(&mut self) {
         self.session = None;
     }
 
-    /// Sets the time zone in which the server converts TIMESTAMPs, until [`Connection::close_session`].
+    /// Sets the time zone in which the server converts TIMESTAMPs, until
+    /// [`Connection::close_session`].
     pub async fn set_time_zone(&mut self, zone: &Zone) -> sqlx::Result<u64> {
         self.execute_once(&format!("SET SESSION time_zone = {}", literal::text(zone.name()))).await
     }

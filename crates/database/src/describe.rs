@@ -34,8 +34,8 @@ pub fn columns_query(schema: &str, name: &str) -> String {
 /// The query for the indexes of a table.
 pub fn indexes_query(schema: &str, name: &str) -> String {
     format!(
-        "SELECT index_name, non_unique, column_name, sub_part FROM information_schema.statistics WHERE {} \
-         ORDER BY index_name, seq_in_index",
+        "SELECT index_name, non_unique, column_name, sub_part FROM information_schema.statistics \
+         WHERE {} ORDER BY index_name, seq_in_index",
         condition(schema, name)
     )
 }
@@ -44,8 +44,8 @@ fn condition(schema: &str, name: &str) -> String {
     format!("table_schema = {} AND table_name = {}", literal::text(schema), literal::text(name))
 }
 
-/// Builds a table definition from the results of `columns_query` and `indexes_query`. `None`: the server has no such
-/// table.
+/// Builds a table definition from the results of `columns_query` and `indexes_query`. `None`: the
+/// server has no such table.
 pub fn table_definition(name: &str, columns: TextRows, indexes: TextRows) -> Option<Table> {
     let columns: Vec<Column> = columns
         .into_iter()
@@ -60,15 +60,17 @@ pub fn table_definition(name: &str, columns: TextRows, indexes: TextRows) -> Opt
     let mut found_indexes: Vec<Index> = Vec::new();
     for row in indexes {
         let [Some(index), Some(non_unique), part, prefix] = row.as_slice() else { continue };
-        let offset =
-            part.as_ref().and_then(|part| columns.iter().position(|c| c.name.eq_ignore_ascii_case(part)));
+        let offset = part
+            .as_ref()
+            .and_then(|part| columns.iter().position(|c| c.name.eq_ignore_ascii_case(part)));
         if part.is_some() && offset.is_none() {
             // The index is over the hidden primary key, which is not in `columns`.
             continue;
         }
         let column = IndexColumn {
             name: part.clone().unwrap_or_default(),
-            // An index over an expression has no column. An invalid offset prevents its use as a key.
+            // An index over an expression has no column. An invalid offset prevents its use as a
+            // key.
             offset: offset.unwrap_or(usize::MAX),
             prefix: prefix.as_ref().and_then(|prefix| prefix.parse().ok()),
         };
@@ -111,7 +113,8 @@ fn column(offset: usize, row: Vec<String>) -> Column {
     if extra.to_ascii_uppercase().contains("ON UPDATE") {
         flags |= flag::ON_UPDATE_NOW;
     }
-    let generated = extra.to_ascii_uppercase().contains("GENERATED") && !extra.contains("DEFAULT_GENERATED");
+    let generated =
+        extra.to_ascii_uppercase().contains("GENERATED") && !extra.contains("DEFAULT_GENERATED");
     let tp = type_code(&data_type.to_ascii_lowercase());
     let first = numbers.first().copied().unwrap_or(-1);
     let second = numbers.get(1).copied().unwrap_or(-1);
@@ -141,7 +144,8 @@ fn column(offset: usize, row: Vec<String>) -> Column {
     }
 }
 
-/// Returns the numbers and the names in the parentheses of a type, such as `decimal(10,2)` or `enum('a','it''s')`.
+/// Returns the numbers and the names in the parentheses of a type, such as `decimal(10,2)` or
+/// `enum('a','it''s')`.
 pub fn type_arguments(column_type: &str) -> (Vec<i64>, Vec<String>) {
     let mut numbers = Vec::new();
     let mut names = Vec::new();
@@ -197,7 +201,8 @@ mod tests {
 
     #[test]
     fn the_arguments_of_a_type_are_read() {
-        let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
+        let names =
+            |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
         for (column_type, arguments) in [
             ("decimal(10,2) unsigned", (vec![10, 2], vec![])),
             ("datetime(3)", (vec![3], vec![])),

@@ -19,23 +19,25 @@ pub struct MySqlDestination {
     pub password: String,
     /// Path of a unix socket, in place of host and port.
     pub socket: Option<String>,
-    /// TLS settings. The CA verifies the server's certificate. Without a CA, the sink uses unverified TLS if the server
-    /// offers it.
+    /// TLS settings. The CA verifies the server's certificate. Without a CA, the sink uses
+    /// unverified TLS if the server offers it.
     pub tls: TlsConfig,
     /// SQL modes to set besides those that the sink always sets.
     pub extra_sql_modes: Vec<String>,
-    /// Names and values of session variables to set. If the server refuses one, the connection fails.
+    /// Names and values of session variables to set. If the server refuses one, the connection
+    /// fails.
     pub session_variables: Vec<(String, String)>,
-    /// Time zone for time literals in DDL text, used if the binlog does not specify one. Only used for TiDB, which gets
-    /// the original text. `None`: the server's time zone.
+    /// Time zone for time literals in DDL text, used if the binlog does not specify one. Only used
+    /// for TiDB, which gets the original text. `None`: the server's time zone.
     pub ddl_time_zone: Option<String>,
-    /// Time limit for a statement, except for DDL and searches in keyless tables: these may run as long as the server
-    /// says that it is working on them.
+    /// Time limit for a statement, except for DDL and searches in keyless tables: these may run as
+    /// long as the server says that it is working on them.
     pub read_timeout: Option<Duration>,
 }
 
 impl MySqlDestination {
-    /// Whether the user asked for strict mode. The server then refuses values that it cannot store unchanged.
+    /// Whether the user asked for strict mode. The server then refuses values that it cannot store
+    /// unchanged.
     pub(crate) fn is_strict(&self) -> bool {
         self.extra_sql_modes.iter().any(|mode| {
             let mode = mode.trim().to_ascii_uppercase();
@@ -55,7 +57,9 @@ impl fmt::Display for MySqlDestination {
         match &self.socket {
             Some(path) => write!(f, "{}@{path}", self.user),
             // An IPv6 address.
-            None if self.host.contains(':') => write!(f, "{}@[{}]:{}", self.user, self.host, self.port),
+            None if self.host.contains(':') => {
+                write!(f, "{}@[{}]:{}", self.user, self.host, self.port)
+            }
             None => write!(f, "{}@{}:{}", self.user, self.host, self.port),
         }
     }

@@ -3,10 +3,11 @@
 /// How to continue after a failed statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ErrorClass {
-    /// The statement had no effect (deadlock, lock wait, write conflict, full disk). Retry it on the same connection.
+    /// The statement had no effect (deadlock, lock wait, write conflict, full disk). Retry it on
+    /// the same connection.
     Retry,
-    /// The server does not accept writes now: it has become a replica, or is joining its cluster. The statement had
-    /// no effect. Retry it on a new connection, which may lead to another server.
+    /// The server does not accept writes now: it has become a replica, or is joining its cluster.
+    /// The statement had no effect. Retry it on a new connection, which may lead to another server.
     Reconnect,
     /// The connection is lost. The statement may have taken effect.
     ConnectionLost,
@@ -33,7 +34,8 @@ pub fn classify(error: &sqlx::Error) -> ErrorClass {
         | sqlx::Error::PoolClosed
         | sqlx::Error::WorkerCrashed => ErrorClass::ConnectionLost,
         sqlx::Error::Database(database_error) => {
-            let mysql = database_error.try_downcast_ref::<sqlx::mysql::MySqlDatabaseError>().is_some();
+            let mysql =
+                database_error.try_downcast_ref::<sqlx::mysql::MySqlDatabaseError>().is_some();
             match (mysql, server_code(error)) {
                 (false, Some(code)) if matches!(code & 0xff, SQLITE_BUSY | SQLITE_LOCKED) => {
                     ErrorClass::Retry
@@ -54,11 +56,13 @@ fn classify_mysql_code(code: u32, message: &str) -> ErrorClass {
     match code {
         // Too many connections, in total or of one account.
         1040 | 1203 | 1226 => ErrorClass::Retry,
-        // Lock wait timeout, lock table full, deadlock, tables locked, too many concurrent transactions.
+        // Lock wait timeout, lock table full, deadlock, tables locked, too many concurrent
+        // transactions.
         1205 | 1206 | 1213 | 1223 | 1637 => ErrorClass::Retry,
         // MariaDB with snapshot isolation: another transaction has changed the row.
         1020 => ErrorClass::Retry,
-        // The disk or a tablespace is full. Many other errors carry the system's reason in their text.
+        // The disk or a tablespace is full. Many other errors carry the system's reason in their
+        // text.
         1021 | 1114 => ErrorClass::Retry,
         3..=29 | 1004..=1006 | 1026 | 1030 if is_about_full_disk(message) => ErrorClass::Retry,
         // The table definition changed during the statement. A cluster rolled the transaction back.
@@ -69,13 +73,16 @@ fn classify_mysql_code(code: u32, message: &str) -> ErrorClass {
         8002 | 8022 | 8027 | 8028 | 8252 | 9001..=9008 | 9010 | 9011 => ErrorClass::Retry,
         // A read-only server or transaction. 3032: `offline_mode`.
         1792 | 1836 | 3032 => ErrorClass::Reconnect,
-        // Error 1290 names the option that forbids the statement. Only `read_only` and its variants go away after a
-        // failover.
-        1290 if message.contains("read-only") || message.contains("read_only") => ErrorClass::Reconnect,
+        // Error 1290 names the option that forbids the statement. Only `read_only` and its variants
+        // go away after a failover.
+        1290 if message.contains("read-only") || message.contains("read_only") => {
+            ErrorClass::Reconnect
+        }
         // Galera: "WSREP has not yet prepared node for application use".
         1047 if message.contains("WSREP") => ErrorClass::Reconnect,
-        // Server shutdown, connection killed or idle for too long, query interrupted, incomplete packets. 8501: TiDB
-        // does not know the outcome. 1153 (packet too large) is excluded, because a retry would fail again.
+        // Server shutdown, connection killed or idle for too long, query interrupted, incomplete
+        // packets. 8501: TiDB does not know the outcome. 1153 (packet too large) is excluded,
+        // because a retry would fail again.
         8501
         | 1053
         | 1077
@@ -107,17 +114,19 @@ fn is_about_full_disk(message: &str) -> bool {
 
 /// Error codes: the statement creates something that exists, or drops something that does not.
 pub const ALREADY_DONE: [u32; 9] = [1007, 1008, 1050, 1051, 1060, 1061, 1068, 1091, 1831];
-/// Error codes: the statement changes something that does not exist. If the statement may have run before, the sink
-/// treats it as already done.
+/// Error codes: the statement changes something that does not exist. If the statement may have run
+/// before, the sink treats it as already done.
 pub const MISSING_OBJECT: [u32; 4] = [1049, 1054, 1146, 1176];
 /// Error code: the statement adds a primary key to a table that has one.
 pub const MULTIPLE_PRIMARY_KEYS: u32 = 1068;
 
-/// `Field … doesn't have a default value`: the statement has no value for a column that only the destination has.
+/// `Field … doesn't have a default value`: the statement has no value for a column that only the
+/// destination has.
 pub(crate) const NO_DEFAULT_VALUE: u32 = 1364;
 
-/// Errors that a server raises only in strict mode. In non-strict mode, it coerces the value instead. The cases are:
-/// NULL in a multi-row INSERT, out of range, truncated, incorrect, no default, division by zero, too long, overflow.
+/// Errors that a server raises only in strict mode. In non-strict mode, it coerces the value
+/// instead. The cases are: NULL in a multi-row INSERT, out of range, truncated, incorrect, no
+/// default, division by zero, too long, overflow.
 pub(crate) const REFUSED_VALUE: [u32; 12] =
     [1048, 1264, 1265, 1292, NO_DEFAULT_VALUE, 1365, 1366, 1406, 1411, 1441, 1525, 1916];
 
@@ -126,8 +135,8 @@ pub(crate) fn is_refused_value(error: &sqlx::Error) -> bool {
     server_code(error).is_some_and(|code| REFUSED_VALUE.contains(&code))
 }
 
-/// Whether the server refuses `GET_LOCK` as such. The codes: unknown function, unsupported function, and the general code
-/// of proxies.
+/// Whether the server refuses `GET_LOCK` as such. The codes: unknown function, unsupported
+/// function, and the general code of proxies.
 pub(crate) fn has_no_named_locks(error: &sqlx::Error) -> bool {
     matches!(server_code(error), Some(1305 | 1235 | 1105))
 }
@@ -142,7 +151,11 @@ mod tests {
             (1213, "Deadlock found", ErrorClass::Retry),
             (1020, "Record has changed since last read", ErrorClass::Retry),
             (1105, "rpc error: code = Unavailable", ErrorClass::Retry),
-            (1290, "The MySQL server is running with the --read-only option", ErrorClass::Reconnect),
+            (
+                1290,
+                "The MySQL server is running with the --read-only option",
+                ErrorClass::Reconnect,
+            ),
             (1290, "running with the --secure-file-priv option", ErrorClass::Permanent),
             (1836, "Running in read-only mode", ErrorClass::Reconnect),
             (3032, "The server is currently in offline mode", ErrorClass::Reconnect),
@@ -156,7 +169,11 @@ mod tests {
                 "Error writing file './d/v.frm~' (Errcode: 28 \"No space left on device\")",
                 ErrorClass::Retry,
             ),
-            (3, "Error writing file './d/v.frm~' (Errcode: 13 \"Permission denied\")", ErrorClass::Permanent),
+            (
+                3,
+                "Error writing file './d/v.frm~' (Errcode: 13 \"Permission denied\")",
+                ErrorClass::Permanent,
+            ),
             (1062, "Duplicate entry", ErrorClass::Permanent),
         ] {
             assert_eq!(classify_mysql_code(code, message), class, "{code} {message}");

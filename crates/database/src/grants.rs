@@ -1,6 +1,7 @@
 //! Finds the privileges that an account lacks, from the output of SHOW GRANTS.
 //!
-//! That output includes the active roles: <https://dev.mysql.com/doc/refman/8.4/en/show-grants.html>.
+//! That output includes the active roles:
+//! <https://dev.mysql.com/doc/refman/8.4/en/show-grants.html>.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -61,24 +62,35 @@ impl Grants {
             Err(_) => return Ok(grants),
         };
         grants.granted = Some(lines.filter_map(|line| Grant::parse(&line)).collect());
-        let account: String =
-            session.fetch_texts("SELECT CURRENT_USER()").await?.into_iter().flatten().flatten().collect();
+        let account: String = session
+            .fetch_texts("SELECT CURRENT_USER()")
+            .await?
+            .into_iter()
+            .flatten()
+            .flatten()
+            .collect();
         let (user, host) = account.rsplit_once('@').unwrap_or((&account, "%"));
         grants.account = format!("{}@{}", literal::text(user), literal::text(host));
         Ok(grants)
     }
 
-    /// Notes those of `privileges` that the account lacks for a table. `None`: for all tables of the database.
+    /// Notes those of `privileges` that the account lacks for a table. `None`: for all tables of
+    /// the database.
     pub fn require(&mut self, privileges: &[&'static str], database: &str, table: Option<&str>) {
         let Some(granted) = &self.granted else { return };
         let name = format!("{database}.{}", table.unwrap_or_default()).replace(['`', '"'], "");
-        let held =
-            || granted.iter().filter(|grant| grant.tables.matches(&name)).flat_map(|grant| &grant.privileges);
+        let held = || {
+            granted
+                .iter()
+                .filter(|grant| grant.tables.matches(&name))
+                .flat_map(|grant| &grant.privileges)
+        };
         for privilege in privileges {
             if !held().any(|held| held == privilege || held == "ALL PRIVILEGES") {
                 // A grant for the database also serves later tables. But `mysql` has the passwords.
                 let table = table.filter(|_| database == "mysql");
-                let object = table.map_or(backtick(database) + ".*", |table| mysql_table(database, table));
+                let object =
+                    table.map_or(backtick(database) + ".*", |table| mysql_table(database, table));
                 self.missing.entry(object).or_default().insert(privilege);
             }
         }
@@ -87,7 +99,11 @@ impl Grants {
     /// The statements that give the account what it lacks.
     pub fn missing(self) -> Vec<String> {
         let statement = |(object, privileges)| {
-            format!("GRANT {} ON {object} TO {};", Vec::from_iter(privileges).join(", "), self.account)
+            format!(
+                "GRANT {} ON {object} TO {};",
+                Vec::from_iter(privileges).join(", "),
+                self.account
+            )
         };
         self.missing.into_iter().map(statement).collect()
     }
@@ -115,8 +131,8 @@ mod tests {
         for (database, table) in [("shops", None), ("one", Some("t21")), ("mysql", Some("tidb"))] {
             grants.require(&["SELECT", "INSERT"], database, table);
         }
-        let expected =
-            ["`mysql`.`tidb`", "`one`.*", "`shops`.*"].map(|on| format!("GRANT SELECT ON {on} TO u;"));
+        let expected = ["`mysql`.`tidb`", "`one`.*", "`shops`.*"]
+            .map(|on| format!("GRANT SELECT ON {on} TO u;"));
         assert_eq!(grants.missing(), expected);
     }
 }

@@ -1,7 +1,8 @@
 //! Tells the database systems apart.
 
-/// An expression for the server's version. TiDB's `server-version` can replace its own text, so a comment that only TiDB
-/// runs adds its name. See <https://docs.pingcap.com/tidb/stable/comment-syntax/#tidb-specific-comment-syntax>.
+/// An expression for the server's version. TiDB's `server-version` can replace its own text, so a
+/// comment that only TiDB runs adds its name. See
+/// <https://docs.pingcap.com/tidb/stable/comment-syntax/#tidb-specific-comment-syntax>.
 pub const VERSION: &str = "CONCAT(VERSION() /*T! , ' TiDB' */)";
 
 /// The database system of the destination.

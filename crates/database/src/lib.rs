@@ -2,9 +2,11 @@
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! - [`Session`] runs queries and single statements in a [`Destination`], and takes locks there. Start here.
+//! - [`Session`] runs queries and single statements in a [`Destination`], and takes locks there.
+//!   Start here.
 //! - [`OwnTable`] is a table in which a program keeps its progress.
-//! - [`connection`] is the lower level for servers. It reconnects and retries, and notices lost commits.
+//! - [`connection`] is the lower level for servers. It reconnects and retries, and notices lost
+//!   commits.
 //! - [`names`] and [`literal`] quote. No other code may put a name or a text into a statement.
 //! - [`error_class`] says what the error codes of a server mean for a retry.
 

@@ -1,7 +1,7 @@
 //! Writes values as SQL text.
 //!
-//! Servers read the MySQL literals correctly only with these session settings: `SET NAMES utf8mb4`, time zone UTC,
-//! and without the SQL modes `NO_BACKSLASH_ESCAPES` and `ANSI_QUOTES`.
+//! Servers read the MySQL literals correctly only with these session settings: `SET NAMES utf8mb4`,
+//! time zone UTC, and without the SQL modes `NO_BACKSLASH_ESCAPES` and `ANSI_QUOTES`.
 
 use std::fmt::Write;
 
@@ -16,7 +16,9 @@ pub fn push_literal(out: &mut String, value: &Value, column: &Column) {
         // Widen to f64 first. The server would parse the shorter f32 text as a different double.
         Value::Float(v) => push_double(out, f64::from(*v)),
         Value::Double(v) => push_double(out, *v),
-        Value::Decimal(text) if text.bytes().all(|b| b.is_ascii_digit() || b == b'-' || b == b'.') => {
+        Value::Decimal(text)
+            if text.bytes().all(|b| b.is_ascii_digit() || b == b'-' || b == b'.') =>
+        {
             out.push_str(text)
         }
         Value::Decimal(text) => push_text(out, text),
@@ -32,8 +34,8 @@ pub fn push_literal(out: &mut String, value: &Value, column: &Column) {
     }
 }
 
-/// Decodes a text that is not UTF-8. In a latin1 column, the bytes are latin1, because TiDB stores the text of latin1
-/// clients unchanged. In other columns, U+FFFD replaces the invalid bytes.
+/// Decodes a text that is not UTF-8. In a latin1 column, the bytes are latin1, because TiDB stores
+/// the text of latin1 clients unchanged. In other columns, U+FFFD replaces the invalid bytes.
 pub fn decode_text(bytes: &[u8], column: &Column) -> String {
     if !is_latin1(column) {
         return String::from_utf8_lossy(bytes).into_owned();
@@ -50,8 +52,9 @@ pub fn is_latin1(column: &Column) -> bool {
     column.ty.charset.eq_ignore_ascii_case("latin1")
 }
 
-/// Returns `text` with `?` for each character that the column's character set does not have. MySQL and MariaDB store
-/// it like this, while TiDB stores all characters. `None`: the character set has all of them.
+/// Returns `text` with `?` for each character that the column's character set does not have. MySQL
+/// and MariaDB store it like this, while TiDB stores all characters. `None`: the character set has
+/// all of them.
 pub fn lossy_text(text: &str, column: &Column) -> Option<String> {
     let can_store: fn(char) -> bool = match column.ty.charset.to_ascii_lowercase().as_str() {
         "utf8" | "utf8mb3" => |c| c.len_utf8() < 4,
@@ -65,8 +68,8 @@ pub fn lossy_text(text: &str, column: &Column) -> Option<String> {
 
 /// The characters 0x80 to 0x9f of latin1, as MySQL defines it.
 const WINDOWS_1252: [char; 32] = [
-    '€', '\u{81}', '‚', 'ƒ', '„', '…', '†', '‡', 'ˆ', '‰', 'Š', '‹', 'Œ', '\u{8d}', 'Ž', '\u{8f}', '\u{90}',
-    '‘', '’', '“', '”', '•', '–', '—', '˜', '™', 'š', '›', 'œ', '\u{9d}', 'ž', 'Ÿ',
+    '€', '\u{81}', '‚', 'ƒ', '„', '…', '†', '‡', 'ˆ', '‰', 'Š', '‹', 'Œ', '\u{8d}', 'Ž', '\u{8f}',
+    '\u{90}', '‘', '’', '“', '”', '•', '–', '—', '˜', '™', 'š', '›', 'œ', '\u{9d}', 'ž', 'Ÿ',
 ];
 
 /// Appends `text` as a MySQL literal on one line.
@@ -93,7 +96,8 @@ pub fn push_text(out: &mut String, text: &str) {
     out.push('\'');
 }
 
-/// Returns `text` as a MySQL literal, for sessions with the settings of a [`Session`](crate::Session).
+/// Returns `text` as a MySQL literal, for sessions with the settings of a
+/// [`Session`](crate::Session).
 pub fn text(text: &str) -> String {
     let mut out = String::new();
     push_text(&mut out, text);
@@ -181,7 +185,10 @@ mod tests {
         assert_eq!(lost("a😀中", "utf8").as_deref(), Some("a?中"));
         assert_eq!(lost("é€中", "latin1").as_deref(), Some("é€?"));
         assert_eq!(lost("é", "ascii").as_deref(), Some("?"));
-        assert_eq!((lost("é€", "latin1"), lost("中", "utf8"), lost("😀", "utf8mb4")), (None, None, None));
+        assert_eq!(
+            (lost("é€", "latin1"), lost("中", "utf8"), lost("😀", "utf8mb4")),
+            (None, None, None)
+        );
     }
 
     #[test]

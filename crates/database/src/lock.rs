@@ -15,26 +15,40 @@ use crate::session::Session;
 /// The pause between two attempts to lock a file.
 const FILE_LOCK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The highest `wait_timeout`: <https://dev.mysql.com/doc/refman/8.4/en/server-system-variables.html#sysvar_wait_timeout>.
+/// The highest `wait_timeout`:
+/// <https://dev.mysql.com/doc/refman/8.4/en/server-system-variables.html#sysvar_wait_timeout>.
 pub const MAX_IDLE_SECONDS: u32 = 31_536_000;
 
 impl Session {
-    /// Takes the server's lock of this name, or keeps it. Returns false if another connection keeps it for `wait_seconds`.
+    /// Takes the server's lock of this name, or keeps it. Returns false if another connection keeps
+    /// it for `wait_seconds`.
     ///
-    /// The lock ends with the connection, which the server closes after `idle_seconds` without a statement. If the server
-    /// has no such locks, this warns once and returns true. For SQLite, use [`lock_file`].
+    /// The lock ends with the connection, which the server closes after `idle_seconds` without a
+    /// statement. If the server has no such locks, this warns once and returns true. For SQLite,
+    /// use [`lock_file`].
     ///
     /// # Errors
     /// If the server does not say who has the lock.
-    pub async fn lock(&mut self, name: &str, wait_seconds: u32, idle_seconds: u32) -> Result<bool, Error> {
-        if let Err(error) = self.execute(&format!("SET SESSION wait_timeout = {idle_seconds}")).await {
+    pub async fn lock(
+        &mut self,
+        name: &str,
+        wait_seconds: u32,
+        idle_seconds: u32,
+    ) -> Result<bool, Error> {
+        if let Err(error) =
+            self.execute(&format!("SET SESSION wait_timeout = {idle_seconds}")).await
+        {
             tracing::debug!(%error, "the server does not accept another wait_timeout");
         }
-        match self.fetch_number(&format!("SELECT GET_LOCK({}, {wait_seconds})", literal::text(name))).await {
+        match self
+            .fetch_number(&format!("SELECT GET_LOCK({}, {wait_seconds})", literal::text(name)))
+            .await
+        {
             Err(Error::Statement { source, .. }) if has_no_named_locks(&source) => {
                 if !std::mem::replace(&mut self.has_warned_of_locks, true) {
                     tracing::warn!(
-                        "the server has no named locks ({source}). Make sure that no second process does the same work there"
+                        "the server has no named locks ({source}). Make sure that no second \
+                         process does the same work there"
                     );
                 }
                 Ok(true)
@@ -44,8 +58,8 @@ impl Session {
     }
 }
 
-/// Locks an empty file beside a SQLite file, whose own locks end with each transaction. Nobody deletes the empty file.
-/// Returns `None` if another process keeps the lock for `wait_seconds`.
+/// Locks an empty file beside a SQLite file, whose own locks end with each transaction. Nobody
+/// deletes the empty file. Returns `None` if another process keeps the lock for `wait_seconds`.
 pub async fn lock_file(path: &Path, wait_seconds: u32) -> io::Result<Option<FileLock>> {
     let deadline = Instant::now() + Duration::from_secs(wait_seconds.into());
     loop {

@@ -12,8 +12,8 @@ pub fn double_quote(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 
-/// Returns the name of the SQLite table for `schema`.`table`, without quotes. A `.` or `%` in the name of the
-/// database becomes `%2E` or `%25`, so that no two tables share a name.
+/// Returns the name of the SQLite table for `schema`.`table`, without quotes. A `.` or `%` in the
+/// name of the database becomes `%2E` or `%25`, so that no two tables share a name.
 pub fn sqlite_table_name(schema: &str, table: &str) -> String {
     format!("{}.{table}", schema.replace('%', "%25").replace('.', "%2E"))
 }

@@ -15,10 +15,11 @@ pub(super) const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
 ///
 /// - `NO_AUTO_VALUE_ON_ZERO`: an explicit 0 in an AUTO_INCREMENT column stays 0.
 /// - `ALLOW_INVALID_DATES`: dates like 2020-02-31 are stored as they are.
-/// - `STRICT_ALL_TABLES`: the server refuses values that it cannot store (see [`crate::changed_values`]).
+/// - `STRICT_ALL_TABLES`: the server refuses values that it cannot store (see
+///   [`crate::changed_values`]).
 ///
-/// This also removes the mode `IGNORE_SPACE`, which sqlx sets. That mode makes function names such as `count` reserved
-/// words.
+/// This also removes the mode `IGNORE_SPACE`, which sqlx sets. That mode makes function names such
+/// as `count` reserved words.
 const REQUIRED_SETTINGS: [&str; 5] = [
     "SET SESSION sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES,STRICT_ALL_TABLES'",
     "SET SESSION time_zone = '+00:00'",
@@ -30,7 +31,8 @@ const REQUIRED_SETTINGS: [&str; 5] = [
 /// The SQL modes in [`REQUIRED_SETTINGS`].
 const REQUIRED_MODES: &str = "NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES,STRICT_ALL_TABLES";
 
-/// Settings that some servers do not have, or allow only to some accounts. The server may refuse them.
+/// Settings that some servers do not have, or allow only to some accounts. The server may refuse
+/// them.
 const OPTIONAL_SETTINGS: [&str; 16] = [
     // Restore the usual defaults, in case the server's configuration overrides them.
     "SET SESSION sql_safe_updates = 0",
@@ -38,14 +40,16 @@ const OPTIONAL_SETTINGS: [&str; 16] = [
     "SET SESSION completion_type = 0",
     "SET SESSION transaction_read_only = 0",
     "SET SESSION default_storage_engine = 'InnoDB'",
-    // No time limit for statements: the sink has its own. MariaDB uses the second name, other servers the first.
+    // No time limit for statements: the sink has its own. MariaDB uses the second name, other
+    // servers the first.
     "SET SESSION max_execution_time = 0",
     "SET SESSION max_statement_time = 0",
     // Accept a table even if its longest possible row does not fit a page.
     "SET SESSION innodb_strict_mode = 0",
     // Allow the searches for rows in keyless tables.
     "SET SESSION sql_big_selects = 1",
-    // Otherwise MariaDB turns a long IN list into a join with a temporary table, whose column types may be wrong.
+    // Otherwise MariaDB turns a long IN list into a join with a temporary table, whose column types
+    // may be wrong.
     "SET SESSION in_predicate_conversion_threshold = 0",
     "SET SESSION check_constraint_checks = 0",
     "SET SESSION explicit_defaults_for_timestamp = 1",
@@ -56,10 +60,11 @@ const OPTIONAL_SETTINGS: [&str; 16] = [
     "SET SESSION tidb_placement_mode = 'ignore'",
 ];
 
-/// Makes MariaDB round fractions of a second as MySQL and TiDB do. Otherwise, changing a column's type could produce
-/// values that differ from the source's. The mode is in an executable comment, which other servers ignore.
-const ROUND_TIMES_SETTING: &str =
-    "SET SESSION sql_mode = CONCAT(@@SESSION.sql_mode, '' /*M!100401 , ',TIME_ROUND_FRACTIONAL' */)";
+/// Makes MariaDB round fractions of a second as MySQL and TiDB do. Otherwise, changing a column's
+/// type could produce values that differ from the source's. The mode is in an executable comment,
+/// which other servers ignore.
+const ROUND_TIMES_SETTING: &str = "SET SESSION sql_mode = CONCAT(@@SESSION.sql_mode, '' /*M!100401 \
+    , ',TIME_ROUND_FRACTIONAL' */)";
 
 /// Identifies a session, so that a later one can end it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,17 +76,22 @@ pub struct SessionId {
     mark: Option<Mark>,
 }
 
-/// Tells a session from a later one with the same ID. After a restart, a server gives out the same IDs again.
+/// Tells a session from a later one with the same ID. After a restart, a server gives out the same
+/// IDs again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Mark {
     /// The client's address and port, as the server sees them.
     Address(String),
-    /// The name of a lock that the session holds. All clients of a unix socket have the same address.
+    /// The name of a lock that the session holds. All clients of a unix socket have the same
+    /// address.
     Lock(String),
 }
 
 impl SessionId {
-    async fn of(connection: &mut MySqlConnection, destination: &MySqlDestination) -> sqlx::Result<Self> {
+    async fn of(
+        connection: &mut MySqlConnection,
+        destination: &MySqlDestination,
+    ) -> sqlx::Result<Self> {
         let sql = "SELECT CAST(CONNECTION_ID() AS UNSIGNED), CONCAT(@@hostname, ':', @@port)";
         let row = sqlx::raw_sql(sql).fetch_one(&mut *connection).await?;
         let id = row.try_get(0)?;
@@ -99,23 +109,29 @@ impl SessionId {
                 address_of(connection, self.id).await.is_some_and(|now| now != *then)
             }
             Some(Mark::Lock(name)) => {
-                let sql = format!("SELECT 'free' FROM DUAL WHERE IS_FREE_LOCK({})", literal::text(name));
+                let sql =
+                    format!("SELECT 'free' FROM DUAL WHERE IS_FREE_LOCK({})", literal::text(name));
                 first_text(connection, sql).await.is_some()
             }
             None => false,
         }
     }
 
-    /// Whether the server says that the session is idle or closed. False if the server does not answer.
+    /// Whether the server says that the session is idle or closed. False if the server does not
+    /// answer.
     pub(crate) async fn is_idle(&self, destination: &MySqlDestination) -> bool {
         let check = with_timeout(Some(OPEN_TIMEOUT), async {
             let mut connection = connect(destination).await?;
             if SessionId::of(&mut connection, destination).await?.server != self.server {
                 return Ok(false);
             }
-            let sql = format!("SELECT COMMAND FROM information_schema.PROCESSLIST WHERE ID = {}", self.id);
+            let sql = format!(
+                "SELECT COMMAND FROM information_schema.PROCESSLIST WHERE ID = {}",
+                self.id
+            );
             let rows = sqlx::raw_sql(AssertSqlSafe(sql)).fetch_all(&mut connection).await?;
-            let command: Option<String> = rows.first().map(|row| row.try_get_unchecked(0)).transpose()?;
+            let command: Option<String> =
+                rows.first().map(|row| row.try_get_unchecked(0)).transpose()?;
             connection.close().await?;
             Ok(command.is_none_or(|command| command.eq_ignore_ascii_case("sleep")))
         });
@@ -128,10 +144,15 @@ impl SessionId {
 
 /// `None`: there is no such session, or the server does not show it.
 async fn address_of(connection: &mut MySqlConnection, id: u64) -> Option<String> {
-    first_text(connection, format!("SELECT HOST FROM information_schema.PROCESSLIST WHERE ID = {id}")).await
+    first_text(
+        connection,
+        format!("SELECT HOST FROM information_schema.PROCESSLIST WHERE ID = {id}"),
+    )
+    .await
 }
 
-/// Takes a lock with a name that nobody else uses, and returns the name. `None`: the server has no locks.
+/// Takes a lock with a name that nobody else uses, and returns the name. `None`: the server has no
+/// locks.
 async fn take_new_lock(connection: &mut MySqlConnection) -> Option<String> {
     let name = first_text(connection, "SELECT CONCAT('tidb-binlog ', UUID())".to_owned()).await?;
     let sql = format!("SELECT 'taken' FROM DUAL WHERE GET_LOCK({}, 0)", literal::text(&name));
@@ -140,7 +161,13 @@ async fn take_new_lock(connection: &mut MySqlConnection) -> Option<String> {
 
 /// The first value of a query. `None`: there is none, or the query has failed.
 async fn first_text(connection: &mut MySqlConnection, sql: String) -> Option<String> {
-    sqlx::raw_sql(AssertSqlSafe(sql)).fetch_all(connection).await.ok()?.first()?.try_get_unchecked(0).ok()
+    sqlx::raw_sql(AssertSqlSafe(sql))
+        .fetch_all(connection)
+        .await
+        .ok()?
+        .first()?
+        .try_get_unchecked(0)
+        .ok()
 }
 
 /// Returns the result of `work`, or an error after the time limit.
@@ -153,8 +180,8 @@ pub(crate) async fn with_timeout<T>(
     result.unwrap_or_else(|_| Err(timeout_error(format!("no answer within {limit:?}"))))
 }
 
-/// Returns an I/O error, which makes the caller drop the connection. Otherwise, the next statement could receive the
-/// late response to this one.
+/// Returns an I/O error, which makes the caller drop the connection. Otherwise, the next statement
+/// could receive the late response to this one.
 pub(crate) fn timeout_error(text: String) -> sqlx::Error {
     sqlx::Error::Io(std::io::Error::new(std::io::ErrorKind::TimedOut, text))
 }
@@ -168,7 +195,8 @@ pub async fn open(
         let mut connection = connect(destination).await?;
         let session_id = SessionId::of(&mut connection, destination).await?;
         // On another server, the same ID may belong to an unrelated session.
-        if let Some(previous) = previous_session.filter(|previous| previous.server == session_id.server)
+        if let Some(previous) =
+            previous_session.filter(|previous| previous.server == session_id.server)
             && !previous.has_ended(&mut connection).await
         {
             end_session(&mut connection, previous.id).await;
@@ -211,9 +239,10 @@ async fn connect(destination: &MySqlDestination) -> sqlx::Result<MySqlConnection
         // MySQL 5.7 offers TLS, but no cipher that rustls accepts. Nobody has asked for TLS here.
         Err(error) if !tls.is_on() && is_failed_handshake(&error) => {
             static WARNING: std::sync::Once = std::sync::Once::new();
-            WARNING.call_once(
-                || tracing::warn!(%error, "cannot agree on TLS with {destination}; connecting without it"),
-            );
+            WARNING.call_once(|| {
+                tracing::warn!(%error, "cannot agree on TLS with {destination}; connecting without \
+                    it")
+            });
             Box::pin(options.ssl_mode(MySqlSslMode::Disabled).connect()).await?
         }
         connected => connected?,
@@ -225,7 +254,9 @@ async fn connect(destination: &MySqlDestination) -> sqlx::Result<MySqlConnection
         match sqlx::raw_sql(statement).execute(&mut connection).await {
             Ok(_) => {}
             // Unknown variable, no privilege, global variable, unknown value, read-only variable.
-            Err(error) if matches!(server_code(&error), Some(1193 | 1227 | 1228 | 1229 | 1231 | 1238)) => {}
+            Err(error)
+                if matches!(server_code(&error), Some(1193 | 1227 | 1228 | 1229 | 1231 | 1238)) => {
+            }
             Err(error) => return Err(error),
         }
     }
@@ -236,7 +267,8 @@ async fn connect(destination: &MySqlDestination) -> sqlx::Result<MySqlConnection
     }
     sqlx::raw_sql(ROUND_TIMES_SETTING).execute(&mut connection).await?;
     for (name, value) in &destination.session_variables {
-        // The program has checked the name. Do not quote numbers, because many variables accept only a number.
+        // The program has checked the name. Do not quote numbers, because many variables accept
+        // only a number.
         let value = if value.parse::<i64>().is_ok() { value.clone() } else { literal::text(value) };
         sqlx::raw_sql(AssertSqlSafe(format!("SET SESSION {name} = {value}")))
             .execute(&mut connection)
@@ -245,8 +277,8 @@ async fn connect(destination: &MySqlDestination) -> sqlx::Result<MySqlConnection
     Ok(connection)
 }
 
-/// Ends a session, and waits until it has ended. Otherwise its last statement could take effect after later ones.
-/// Errors are only logged, because the session has most often ended already.
+/// Ends a session, and waits until it has ended. Otherwise its last statement could take effect
+/// after later ones. Errors are only logged, because the session has most often ended already.
 pub(crate) async fn end_session(connection: &mut MySqlConnection, id: u64) {
     for _ in 0..50 {
         let kill = sqlx::raw_sql(AssertSqlSafe(format!("KILL {id}"))).execute(&mut *connection);
@@ -263,6 +295,7 @@ pub(crate) async fn end_session(connection: &mut MySqlConnection, id: u64) {
     }
     tracing::warn!(
         id,
-        "the server is still running a statement of a lost connection, which may take effect after later changes"
+        "the server is still running a statement of a lost connection, which may take effect after \
+         later changes"
     );
 }

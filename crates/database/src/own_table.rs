@@ -5,7 +5,8 @@
 use crate::error::Error;
 use crate::session::Session;
 
-/// A table of our own. Each function retries while the server is unavailable, so none may depend on running once.
+/// A table of our own. Each function retries while the server is unavailable, so none may depend on
+/// running once.
 ///
 /// ```no_run
 /// # use binlog_database::{OwnTable, Session};
@@ -57,7 +58,8 @@ impl<'a> OwnTable<'a> {
         if self.exists(session).await? {
             return Ok(());
         }
-        let mut sql = format!("CREATE TABLE IF NOT EXISTS {} ({})", self.quoted(session), self.columns);
+        let mut sql =
+            format!("CREATE TABLE IF NOT EXISTS {} ({})", self.quoted(session), self.columns);
         if !session.is_sqlite() {
             session.create_database(self.schema).await?;
             sql = format!("{sql} {}", self.options);
@@ -65,7 +67,8 @@ impl<'a> OwnTable<'a> {
         session.execute_with_retry(&sql).await.map(drop)
     }
 
-    /// Reads `columns` as texts. `clauses` follow the name of the table. A missing table has no rows.
+    /// Reads `columns` as texts. `clauses` follow the name of the table. A missing table has no
+    /// rows.
     pub async fn select(
         &self,
         session: &mut Session,
@@ -75,7 +78,9 @@ impl<'a> OwnTable<'a> {
         if !self.exists(session).await? {
             return Ok(Vec::new());
         }
-        session.fetch_texts(&format!("SELECT {columns} FROM {} {clauses}", self.quoted(session))).await
+        session
+            .fetch_texts(&format!("SELECT {columns} FROM {} {clauses}", self.quoted(session)))
+            .await
     }
 
     /// Like [`OwnTable::select`], for one column. Leaves out NULL.
@@ -98,6 +103,9 @@ impl<'a> OwnTable<'a> {
 
     /// Drops the table, if it exists.
     pub async fn remove(&self, session: &mut Session) -> Result<(), Error> {
-        session.execute_with_retry(&format!("DROP TABLE IF EXISTS {}", self.quoted(session))).await.map(drop)
+        session
+            .execute_with_retry(&format!("DROP TABLE IF EXISTS {}", self.quoted(session)))
+            .await
+            .map(drop)
     }
 }

@@ -1,10 +1,9 @@
 //! Checks that the destination has not lost acknowledged rows.
 //!
-//! After a failover, the same address may lead to a replica that does not have the last commits. A server that has
-//! restarted may lack them, too: it did not sync them, or it came back from a snapshot of its disk. Then the sink stops,
-//! because it does not know which rows are missing.
-//! A new sink continues from the checkpoint that the server has (see
-//! [`LostCommits`]).
+//! After a failover, the same address may lead to a replica that does not have the last commits. A
+//! server that has restarted may lack them, too: it did not sync them, or it came back from a
+//! snapshot of its disk. Then the sink stops, because it does not know which rows are missing. A
+//! new sink continues from the checkpoint that the server has (see [`LostCommits`]).
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -16,7 +15,8 @@ use tokio::time::Instant;
 
 use crate::DbKind;
 
-/// How much the computed start time of the same server may vary: servers report their uptime in whole seconds.
+/// How much the computed start time of the same server may vary: servers report their uptime in
+/// whole seconds.
 const UPTIME_TOLERANCE: Duration = Duration::from_secs(2);
 
 /// The name used for every server of a TiDB cluster, because they all serve the same data.
@@ -25,10 +25,12 @@ const TIDB_NAME: &str = "TiDB";
 /// What a server says about itself.
 #[derive(Clone, Debug)]
 struct ServerState {
-    /// Name of the server. For a cluster whose servers all have the same rows, the name of the cluster.
+    /// Name of the server. For a cluster whose servers all have the same rows, the name of the
+    /// cluster.
     name: String,
     is_cluster: bool,
-    /// When the server started. The longer its answer took, the wider this is. None: it does not say.
+    /// When the server started. The longer its answer took, the wider this is. None: it does not
+    /// say.
     started: Option<Range<Instant>>,
     /// Whether the server syncs each commit.
     syncs_commits: bool,
@@ -39,8 +41,8 @@ impl ServerState {
         let asked = Instant::now();
         let mut properties: HashMap<String, String> = HashMap::new();
         for sql in [
-            "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('hostname', 'port', 'server_id', 'server_uuid', \
-             'group_replication_group_name', 'innodb_flush_log_at_trx_commit')",
+            "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('hostname', 'port', 'server_id', \
+             'server_uuid', 'group_replication_group_name', 'innodb_flush_log_at_trx_commit')",
             &format!("SELECT 'version', {}", crate::VERSION),
             "SHOW GLOBAL STATUS WHERE Variable_name IN ('Uptime', 'wsrep_cluster_state_uuid')",
         ] {
@@ -63,7 +65,8 @@ impl ServerState {
             }
         };
         let started = get("uptime").parse().ok().map(|seconds| {
-            let start_from = |time: Instant| time.checked_sub(Duration::from_secs(seconds)).unwrap_or(time);
+            let start_from =
+                |time: Instant| time.checked_sub(Duration::from_secs(seconds)).unwrap_or(time);
             start_from(asked)..start_from(Instant::now()) + UPTIME_TOLERANCE
         });
         let syncs_commits = !matches!(get("innodb_flush_log_at_trx_commit"), "0" | "2");
@@ -76,32 +79,38 @@ impl ServerState {
 pub struct ServerInstance {
     /// The server's state when the sink was opened.
     initial: ServerState,
-    /// A new sink can continue from a checkpoint. Without one, stopping costs all the work, so the sink trusts a
-    /// server that syncs each commit.
+    /// A new sink can continue from a checkpoint. Without one, stopping costs all the work, so the
+    /// sink trusts a server that syncs each commit.
     has_checkpoint: bool,
 }
 
 impl ServerInstance {
-    /// Asks the server who it is. `has_checkpoint`: the caller can continue from a checkpoint after an error.
+    /// Asks the server who it is. `has_checkpoint`: the caller can continue from a checkpoint after
+    /// an error.
     pub async fn of(connection: &mut MySqlConnection, has_checkpoint: bool) -> sqlx::Result<Self> {
         Ok(ServerInstance { initial: ServerState::of(connection).await?, has_checkpoint })
     }
 
-    /// Checks that a new connection leads to a server that has all acknowledged rows. Nothing may be written to any
-    /// other: a row progress or an intent there would claim that the lost rows are applied.
+    /// Checks that a new connection leads to a server that has all acknowledged rows. Nothing may
+    /// be written to any other: a row progress or an intent there would claim that the lost rows
+    /// are applied.
     pub(crate) async fn check(&self, connection: &mut MySqlConnection) -> sqlx::Result<()> {
         let initial = &self.initial;
         let current = ServerState::of(connection).await?;
         if current.name != initial.name {
-            return Err(LostCommits::error(format!("{} was replaced by {}", initial.name, current.name)));
+            return Err(LostCommits::error(format!(
+                "{} was replaced by {}",
+                initial.name, current.name
+            )));
         }
         // An earlier start means another server with the same name. In a cluster, that is normal.
         let starts = initial.started.as_ref().zip(current.started.as_ref());
-        let is_other_run = starts
-            .is_some_and(|(then, now)| now.start > then.end || (now.end < then.start && !current.is_cluster));
+        let is_other_run = starts.is_some_and(|(then, now)| {
+            now.start > then.end || (now.end < then.start && !current.is_cluster)
+        });
         let syncs_commits = initial.syncs_commits && current.syncs_commits;
-        let is_trusted =
-            current.name == TIDB_NAME || (syncs_commits && (current.is_cluster || !self.has_checkpoint));
+        let is_trusted = current.name == TIDB_NAME
+            || (syncs_commits && (current.is_cluster || !self.has_checkpoint));
         if is_other_run && !is_trusted {
             return Err(LostCommits::error(format!("{} has restarted", initial.name)));
         }
@@ -112,7 +121,8 @@ impl ServerInstance {
 /// The server may have lost acknowledged rows.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "the destination may have lost acknowledged rows: {0}. The next start continues from the checkpoint that the destination has now"
+    "the destination may have lost acknowledged rows: {0}. The next start continues from the \
+     checkpoint that the destination has now"
 )]
 pub struct LostCommits(String);
 

@@ -19,8 +19,8 @@ use crate::{DbKind, Destination, VERSION, describe, literal};
 /// Error codes for a syntax error, an unknown statement or an unknown option.
 const UNSUPPORTED_STATEMENT: [u32; 4] = [1064, 1235, 1289, 1478];
 
-/// A connection with the same session settings as those of a sink (UTC, utf8mb4, no foreign key checks). If a
-/// statement fails, the error contains it.
+/// A connection with the same session settings as those of a sink (UTC, utf8mb4, no foreign key
+/// checks). If a statement fails, the error contains it.
 #[derive(Debug)]
 pub struct Session {
     backend: Backend,
@@ -63,9 +63,11 @@ impl Session {
                 let mut connection = Connection::new(server);
                 connection.open().await?;
                 let backend = Backend::MySql(Box::new(connection));
-                let mut session = Session { backend, kind: DbKind::MySql, has_warned_of_locks: false };
+                let mut session =
+                    Session { backend, kind: DbKind::MySql, has_warned_of_locks: false };
                 let version = session.fetch_texts(&format!("SELECT {VERSION}")).await?;
-                let version = version.first().and_then(|r| r.first().cloned().flatten()).unwrap_or_default();
+                let version =
+                    version.first().and_then(|r| r.first().cloned().flatten()).unwrap_or_default();
                 session.kind = DbKind::of_version(&version);
                 Ok(session)
             }
@@ -78,7 +80,8 @@ impl Session {
                     .disable_statement_logging();
                 let connect_error =
                     |source| Error::Connect { destination: path.display().to_string(), source };
-                let backend = Backend::Sqlite(Box::new(settings.connect().await.map_err(connect_error)?));
+                let backend =
+                    Backend::Sqlite(Box::new(settings.connect().await.map_err(connect_error)?));
                 Ok(Session { backend, kind: DbKind::Sqlite, has_warned_of_locks: false })
             }
         }
@@ -133,9 +136,9 @@ impl Session {
         if self.is_sqlite() { literal::sqlite_text(text) } else { literal::text(text) }
     }
 
-    /// Runs a statement once. Returns the number of changed rows. There is no time limit while the server reports that
-    /// the statement is running. A silently broken connection is detected by a periodic check, by default once a
-    /// minute.
+    /// Runs a statement once. Returns the number of changed rows. There is no time limit while the
+    /// server reports that the statement is running. A silently broken connection is detected by a
+    /// periodic check, by default once a minute.
     pub async fn execute(&mut self, sql: &str) -> Result<u64, Error> {
         let changed_rows = match &mut self.backend {
             Backend::MySql(connection) => {
@@ -149,15 +152,19 @@ impl Session {
         changed_rows.map_err(Error::in_statement(sql))
     }
 
-    /// Like [`Session::execute`], but retries while the server is busy or unavailable. So it may take effect twice.
+    /// Like [`Session::execute`], but retries while the server is busy or unavailable. So it may
+    /// take effect twice.
     pub async fn execute_with_retry(&mut self, sql: &str) -> Result<u64, Error> {
         match &mut self.backend {
-            Backend::MySql(connection) => connection.execute(sql).await.map_err(Error::in_statement(sql)),
+            Backend::MySql(connection) => {
+                connection.execute(sql).await.map_err(Error::in_statement(sql))
+            }
             Backend::Sqlite(_) => self.execute(sql).await,
         }
     }
 
-    /// Writes rows of a table once, as a sink does: a server may change a value that it cannot store. Returns its warning.
+    /// Writes rows of a table once, as a sink does: a server may change a value that it cannot
+    /// store. Returns its warning.
     pub async fn write_rows(
         &mut self,
         schema: &str,
@@ -180,7 +187,8 @@ impl Session {
             literal::text(name)
         );
         if !self.is_sqlite() && self.fetch_number(&count).await? == 0 {
-            let create = format!("CREATE DATABASE IF NOT EXISTS {} CHARACTER SET utf8mb4", backtick(name));
+            let create =
+                format!("CREATE DATABASE IF NOT EXISTS {} CHARACTER SET utf8mb4", backtick(name));
             self.execute_with_retry(&create).await?;
         }
         Ok(())
@@ -200,7 +208,9 @@ impl Session {
                 let query = sqlx::raw_sql(AssertSqlSafe(sql.to_owned()));
                 query.fetch_all(&mut **connection).await.and_then(|rows| {
                     rows.iter()
-                        .map(|row: &SqliteRow| (0..row.len()).map(|i| row.try_get_unchecked(i)).collect())
+                        .map(|row: &SqliteRow| {
+                            (0..row.len()).map(|i| row.try_get_unchecked(i)).collect()
+                        })
                         .collect()
                 })
             }
@@ -208,8 +218,12 @@ impl Session {
         rows.map_err(Error::in_statement(sql))
     }
 
-    /// Like [`Session::fetch_texts`], but tries only once. A new connection would go on outside the open transaction.
-    pub async fn fetch_in_transaction(&mut self, sql: &str) -> Result<Vec<Vec<Option<String>>>, Error> {
+    /// Like [`Session::fetch_texts`], but tries only once. A new connection would go on outside the
+    /// open transaction.
+    pub async fn fetch_in_transaction(
+        &mut self,
+        sql: &str,
+    ) -> Result<Vec<Vec<Option<String>>>, Error> {
         match &mut self.backend {
             Backend::MySql(connection) => {
                 connection.fetch_long(sql).await.and_then(texts).map_err(Error::in_statement(sql))
@@ -232,7 +246,8 @@ impl Session {
     /// Runs a DDL. Unqualified names belong to `database`. `unsure`: the DDL may have run before.
     ///
     /// # Errors
-    /// If the statement fails for a reason that is not in [`StatementOutcome`], or the server is down for minutes.
+    /// If the statement fails for a reason that is not in [`StatementOutcome`], or the server is
+    /// down for minutes.
     pub async fn execute_ddl(
         &mut self,
         database: Option<&str>,
@@ -242,7 +257,9 @@ impl Session {
         let mut retries = Retries::default();
         loop {
             let result = match &mut self.backend {
-                Backend::Sqlite(_) => return self.execute(sql).await.map(|_| StatementOutcome::Done),
+                Backend::Sqlite(_) => {
+                    return self.execute(sql).await.map(|_| StatementOutcome::Done);
+                }
                 Backend::MySql(connection) => {
                     let mut result = Ok(0);
                     if let Some(database) = database {
@@ -283,11 +300,13 @@ impl Session {
         Ok(describe::table_definition(table, columns, indexes))
     }
 
-    /// Returns the databases with this table, except those of the server and of TiDB Binlog. Not for SQLite.
+    /// Returns the databases with this table, except those of the server and of TiDB Binlog. Not
+    /// for SQLite.
     pub async fn databases_with_table(&mut self, table: &str) -> Result<Vec<String>, Error> {
         let sql = format!(
-            "SELECT table_schema FROM information_schema.tables WHERE table_name = {} AND table_type = 'BASE TABLE' \
-             AND table_schema NOT IN ('mysql', 'sys') AND table_schema NOT LIKE 'tidb\\_binlog%' ORDER BY table_schema",
+            "SELECT table_schema FROM information_schema.tables WHERE table_name = {} AND \
+             table_type = 'BASE TABLE' AND table_schema NOT IN ('mysql', 'sys') AND table_schema \
+             NOT LIKE 'tidb\\_binlog%' ORDER BY table_schema",
             literal::text(table)
         );
         Ok(self.fetch_texts(&sql).await?.into_iter().flatten().flatten().collect())
@@ -297,10 +316,14 @@ impl Session {
     pub async fn has_table(&mut self, schema: &str, table: &str) -> Result<bool, Error> {
         let sql = if self.is_sqlite() {
             let name = literal::sqlite_text(&sqlite_table_name(schema, table));
-            format!("SELECT COUNT(*) FROM sqlite_master WHERE type IN ('table', 'view') AND name = {name}")
+            format!(
+                "SELECT COUNT(*) FROM sqlite_master WHERE type IN ('table', 'view') AND name = \
+                 {name}"
+            )
         } else {
             format!(
-                "SELECT COUNT(*) FROM information_schema.tables WHERE table_schema = {} AND table_name = {}",
+                "SELECT COUNT(*) FROM information_schema.tables WHERE table_schema = {} AND \
+                 table_name = {}",
                 literal::text(schema),
                 literal::text(table)
             )
@@ -308,8 +331,9 @@ impl Session {
         Ok(self.fetch_number(&sql).await? > 0)
     }
 
-    /// Abandons any statement still running on this connection, along with its transaction. The next statement opens a
-    /// new connection, and first kills the old one on the server. Does nothing for SQLite.
+    /// Abandons any statement still running on this connection, along with its transaction. The
+    /// next statement opens a new connection, and first kills the old one on the server. Does
+    /// nothing for SQLite.
     pub fn abandon_statement(&mut self) {
         if let Backend::MySql(connection) = &mut self.backend {
             connection.abandon_session();

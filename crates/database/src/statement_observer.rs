@@ -10,7 +10,8 @@ pub enum StatementKind {
     WriteRows,
     /// Commits a transaction of several statements.
     Commit,
-    /// Updates the row by which two clusters that replicate to each other recognise their own transactions.
+    /// Updates the row by which two clusters that replicate to each other recognise their own
+    /// transactions.
     UpdateLoopbackMark,
 }
 
@@ -19,11 +20,13 @@ pub enum StatementKind {
 pub enum NotApplied {
     /// A DDL for a database, table, column or index that the destination does not have.
     Ddl,
-    /// A change of a row that a keyless table does not have. Another drainer may have applied it before a crash.
+    /// A change of a row that a keyless table does not have. Another drainer may have applied it
+    /// before a crash.
     Row,
 }
 
-/// Receives a call for each statement that writes rows, and for each skipped change. Not used for SQLite.
+/// Receives a call for each statement that writes rows, and for each skipped change. Not used for
+/// SQLite.
 pub trait StatementObserver: Debug + Send + Sync {
     /// A statement succeeded or failed after `duration`.
     fn statement_finished(&self, kind: StatementKind, duration: Duration);

@@ -1,10 +1,12 @@
-//! Creates a view whose definer the destination does not have, or whom the sink's account may not name.
+//! Creates a view whose definer the destination does not have, or whom the sink's account may not
+//! name.
 
 use binlog_catalog::internals::Cursor;
 use binlog_catalog::sql::{Token, tokens};
 
-/// Returns the statement for a view that runs with the rights of its user. `None`: `sql` creates no view with a definer.
-/// Leaving out only the definer would give the view's users the rights of the sink.
+/// Returns the statement for a view that runs with the rights of its user. `None`: `sql` creates no
+/// view with a definer. Leaving out only the definer would give the view's users the rights of the
+/// sink.
 pub(super) fn for_invoker(sql: &str) -> Option<String> {
     let words: Vec<Token<'_>> = tokens(sql).take(24).collect();
     let mut cursor = Cursor::new(&words);

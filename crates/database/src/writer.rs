@@ -1,12 +1,12 @@
 //! Lets only one sink write for a checkpoint: the one that was opened last.
 //!
-//! An earlier sink may still be alive: its drainer was suspended, or has lost its name while it could not reach PD.
-//! Statements of a killed drainer may also be on their way through the network. Both would change rows that the new sink
-//! has already passed.
+//! An earlier sink may still be alive: its drainer was suspended, or has lost its name while it
+//! could not reach PD. Statements of a killed drainer may also be on their way through the network.
+//! Both would change rows that the new sink has already passed.
 //!
-//! A new sink saves a random id in the destination, and ends the sessions of earlier sinks. It finds them by a named
-//! lock that each session holds. A session takes its lock first, and then compares the id. So it either gets ended, or
-//! sees the new id.
+//! A new sink saves a random id in the destination, and ends the sessions of earlier sinks. It
+//! finds them by a named lock that each session holds. A session takes its lock first, and then
+//! compares the id. So it either gets ended, or sees the new id.
 //!
 //! TiDB and Galera lack cheap named locks. There, a session that is already open goes on.
 
@@ -32,23 +32,31 @@ pub struct Writer {
 /// A later sink has taken over.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "another process has taken over the destination: it uses the same checkpoint ({0}). Stop one of them, or give each its own checkpoint schema"
+    "another process has taken over the destination: it uses the same checkpoint ({0}). Stop one \
+     of them, or give each its own checkpoint schema"
 )]
 struct TakenOver(String);
 
 impl Writer {
     /// Takes over from all earlier sinks that have used `table` for `cluster`.
-    pub async fn take_over(session: &mut MySqlConnection, table: &str, cluster: u64) -> sqlx::Result<Self> {
+    pub async fn take_over(
+        session: &mut MySqlConnection,
+        table: &str,
+        cluster: u64,
+    ) -> sqlx::Result<Self> {
         let row = sqlx::raw_sql(AssertSqlSafe(format!("SELECT UUID(), {VERSION}")))
             .fetch_one(&mut *session)
             .await?;
         let id: String = row.try_get_unchecked(0)?;
         let version: String = row.try_get_unchecked(1)?;
         // The name of a lock has at most 64 characters.
-        let prefix =
-            format!("'tidb_binlog ', LEFT(SHA2({}, 256), 24)", literal::text(&format!("{table}{cluster}")));
+        let prefix = format!(
+            "'tidb_binlog ', LEFT(SHA2({}, 256), 24)",
+            literal::text(&format!("{table}{cluster}"))
+        );
         let lock_prefix = (DbKind::of_version(&version) != DbKind::TiDb).then_some(prefix);
-        let mut writer = Writer { table: table.to_owned(), cluster, id, earlier_id: None, lock_prefix };
+        let mut writer =
+            Writer { table: table.to_owned(), cluster, id, earlier_id: None, lock_prefix };
         writer.take_lock(session).await?;
         // A sink that was killed at this point must not save its id after ours.
         writer.end_other_sessions(session).await?;
@@ -101,7 +109,10 @@ async fn fetch(session: &mut MySqlConnection, sql: String) -> sqlx::Result<Vec<M
     opening::with_timeout(Some(opening::OPEN_TIMEOUT), rows).await
 }
 
-async fn fetch_unless_unsupported(session: &mut MySqlConnection, sql: String) -> sqlx::Result<Vec<MySqlRow>> {
+async fn fetch_unless_unsupported(
+    session: &mut MySqlConnection,
+    sql: String,
+) -> sqlx::Result<Vec<MySqlRow>> {
     match fetch(session, sql).await {
         Err(error) if has_no_named_locks(&error) => Ok(Vec::new()),
         result => result,

@@ -1,8 +1,8 @@
-//! Adds a line with a checksum to a small text file, and checks it. Without it, a flipped bit turns a number into another
-//! valid number.
+//! Adds a line with a checksum to a small text file, and checks it. Without it, a flipped bit turns
+//! a number into another valid number.
 //!
-//! The checksum covers all other lines. A file without this line is accepted: the original and earlier versions write
-//! none, and an operator deletes it to edit the file.
+//! The checksum covers all other lines. A file without this line is accepted: the original and
+//! earlier versions write none, and an operator deletes it to edit the file.
 
 const JSON_START: &str = "  \"checksum\": \"crc32c ";
 const TOML_START: &str = "# checksum: crc32c ";
@@ -10,11 +10,13 @@ const TOML_START: &str = "# checksum: crc32c ";
 /// A file does not match its checksum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the checksum does not match: the file is damaged, or somebody has edited it. If its content is right, delete the line with the checksum"
+    "the checksum does not match: the file is damaged, or somebody has edited it. If its content \
+     is right, delete the line with the checksum"
 )]
 pub struct Mismatch;
 
-/// Adds the checksum as the first member of a JSON object. The object must have one member on each line.
+/// Adds the checksum as the first member of a JSON object. The object must have one member on each
+/// line.
 pub fn add_to_json(object: &str) -> String {
     let Some(members) = object.strip_prefix("{\n") else { return object.to_owned() };
     format!("{{\n{JSON_START}{:08x}\",\n{members}", crc32c::crc32c(object.as_bytes()))
@@ -36,7 +38,8 @@ pub fn verify(file: &[u8]) -> Result<(), Mismatch> {
     let mut stored = None;
     let mut computed = 0;
     for line in file.split_inclusive(|byte| *byte == b'\n') {
-        match [JSON_START, TOML_START].iter().find_map(|start| line.strip_prefix(start.as_bytes())) {
+        match [JSON_START, TOML_START].iter().find_map(|start| line.strip_prefix(start.as_bytes()))
+        {
             Some(rest) => stored = Some(rest),
             None => computed = crc32c::crc32c_append(computed, line),
         }

@@ -49,16 +49,16 @@ impl DirLock {
     }
 }
 
-/// A shared lock on a data directory. It allows other readers and keeps writers out. Taking it does not modify the
-/// directory.
+/// A shared lock on a data directory. It allows other readers and keeps writers out. Taking it does
+/// not modify the directory.
 #[derive(Debug)]
 pub struct ReadLock {
     _lock: Option<FileLock>,
 }
 
 impl ReadLock {
-    /// Locks a data directory. `dir` is either the data directory or its `binlog` subdirectory. Does nothing if there
-    /// is no `.lock` file.
+    /// Locks a data directory. `dir` is either the data directory or its `binlog` subdirectory.
+    /// Does nothing if there is no `.lock` file.
     ///
     /// # Errors
     /// [`DirLockError::InUse`] if another process holds the exclusive lock.

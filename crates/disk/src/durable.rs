@@ -1,7 +1,8 @@
 //! Changes files and directories so that the change survives a power failure.
 //!
 //! The name of a file is in its directory, and `fsync` of the file does not cover it:
-//! <https://man7.org/linux/man-pages/man2/fsync.2.html>. So each function here also syncs the directory.
+//! <https://man7.org/linux/man-pages/man2/fsync.2.html>. So each function here also syncs the
+//! directory.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
@@ -36,7 +37,8 @@ pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
 /// ```
 ///
 /// # Errors
-/// When the file system fails. The file is unchanged, unless only the final sync of the directory failed.
+/// When the file system fails. The file is unchanged, unless only the final sync of the directory
+/// failed.
 pub fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
     replace(path, bytes, 0o600)
 }
@@ -48,7 +50,8 @@ pub fn replace_shared_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
 
 fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
     let temporary = path.with_added_extension("tmp");
-    let mut file = OpenOptions::new().create(true).truncate(true).write(true).mode(mode).open(&temporary)?;
+    let mut file =
+        OpenOptions::new().create(true).truncate(true).write(true).mode(mode).open(&temporary)?;
     file.write_all(bytes)?;
     file.sync_all()?;
     rename(&temporary, path)

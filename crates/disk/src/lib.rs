@@ -2,9 +2,11 @@
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! - [`Spool`] and [`private_temp_dir`] keep rows that do not fit into memory. No other user can read them.
+//! - [`Spool`] and [`private_temp_dir`] keep rows that do not fit into memory. No other user can
+//!   read them.
 //! - [`replace_file`], [`rename`] and [`create_dir`] make changes that survive a power failure.
-//! - [`FileLock`] keeps a second process away. [`DirLock`] and [`ReadLock`] use it for a data directory.
+//! - [`FileLock`] keeps a second process away. [`DirLock`] and [`ReadLock`] use it for a data
+//!   directory.
 //! - [`checksum`] protects a text file that operators may edit.
 
 pub mod checksum;

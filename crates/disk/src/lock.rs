@@ -1,4 +1,5 @@
-//! Locks a file against other processes, with `flock`: <https://man7.org/linux/man-pages/man2/flock.2.html>.
+//! Locks a file against other processes, with `flock`:
+//! <https://man7.org/linux/man-pages/man2/flock.2.html>.
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io;
@@ -13,7 +14,9 @@ pub struct FileLock(File);
 impl FileLock {
     /// Locks the file at `path`, which it creates if needed. The content of the file stays.
     pub fn take(path: &Path) -> io::Result<Option<Self>> {
-        Self::exclusive(OpenOptions::new().create(true).truncate(false).read(true).write(true).open(path)?)
+        Self::exclusive(
+            OpenOptions::new().create(true).truncate(false).read(true).write(true).open(path)?,
+        )
     }
 
     /// Locks an open file or directory.

@@ -8,7 +8,10 @@ use std::sync::Arc;
 
 /// Creates a temporary directory in `parent` that only this user can open.
 pub fn private_temp_dir(parent: &Path, prefix: &str) -> io::Result<tempfile::TempDir> {
-    tempfile::Builder::new().prefix(prefix).permissions(Permissions::from_mode(0o700)).tempdir_in(parent)
+    tempfile::Builder::new()
+        .prefix(prefix)
+        .permissions(Permissions::from_mode(0o700))
+        .tempdir_in(parent)
 }
 
 /// A queue of bytes in a temporary file. The file has no name, so no crash leaves it behind.
@@ -32,7 +35,8 @@ pub struct Spool {
     bytes: Span,
 }
 
-/// Some bytes of a [`Spool`]. A clone reads the same bytes. The file lasts until its last span is read or dropped.
+/// Some bytes of a [`Spool`]. A clone reads the same bytes. The file lasts until its last span is
+/// read or dropped.
 #[derive(Clone, Debug, Default)]
 pub struct Span {
     file: Option<Arc<File>>,
@@ -46,7 +50,8 @@ impl Spool {
         Spool { directory: directory.to_owned(), bytes: Span::default() }
     }
 
-    /// Like [`Spool::new`], but creates the file now. So a wrong directory is found before the work begins.
+    /// Like [`Spool::new`], but creates the file now. So a wrong directory is found before the work
+    /// begins.
     pub fn create(directory: &Path) -> io::Result<Self> {
         let mut spool = Spool::new(directory);
         spool.append(&[])?;
@@ -128,7 +133,8 @@ impl Span {
     /// Fills `out` with the bytes from `offset` on.
     ///
     /// # Errors
-    /// If the span ends before. The kind is never `UnexpectedEof`, which a caller could take for the end of its own input.
+    /// If the span ends before. The kind is never `UnexpectedEof`, which a caller could take for
+    /// the end of its own input.
     pub fn read_at(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         match &self.file {
             _ if offset.saturating_add(out.len() as u64) > self.len() => {
@@ -190,8 +196,13 @@ mod tests {
     fn other_users_can_read_nothing() {
         let dir = private_temp_dir(&std::env::temp_dir(), "spool-").unwrap();
         let spool = Spool::create(dir.path()).unwrap();
-        let mode = |metadata: io::Result<std::fs::Metadata>| metadata.unwrap().permissions().mode() & 0o777;
-        assert_eq!((mode(dir.path().metadata()), mode(spool.bytes.file.unwrap().metadata())), (0o700, 0o600));
+        let mode = |metadata: io::Result<std::fs::Metadata>| {
+            metadata.unwrap().permissions().mode() & 0o777
+        };
+        assert_eq!(
+            (mode(dir.path().metadata()), mode(spool.bytes.file.unwrap().metadata())),
+            (0o700, 0o600)
+        );
         assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0, "the file has no name");
     }
 }

@@ -1,4 +1,5 @@
-//! What all binlog files share, whatever their format: appending, syncing, cutting a torn end, and the retention.
+//! What all binlog files share, whatever their format: appending, syncing, cutting a torn end, and
+//! the retention.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -25,7 +26,8 @@ pub(crate) struct AppendFile {
 impl AppendFile {
     /// Opens or creates a file. It must end with a complete record.
     pub(crate) fn open(path: &Path) -> io::Result<Self> {
-        let file = OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(path)?;
+        let file =
+            OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(path)?;
         let len = file.metadata()?.len();
         Ok(AppendFile { file, buffer: Vec::new(), written: len, synced: len, complete: len })
     }
@@ -67,7 +69,8 @@ impl AppendFile {
     pub(crate) fn sync(&mut self) -> io::Result<()> {
         if self.synced < self.complete {
             self.write_through(self.complete)?;
-            // After a failed sync, Linux keeps the bytes in memory but never writes them. The next start must not find them.
+            // After a failed sync, Linux keeps the bytes in memory but never writes them. The next
+            // start must not find them.
             self.file.sync_data().inspect_err(|_| drop(self.file.set_len(self.synced)))?;
             self.synced = self.complete;
         }
@@ -100,12 +103,17 @@ pub(crate) fn repair_end(file: &File, path: &Path, cut_at: Option<u64>) -> io::R
 }
 
 /// Deletes a file if its last write is at least `retention` ago. Returns whether it did.
-pub(crate) fn delete_if_old(path: &Path, clock: &ClockHandle, retention: Duration) -> io::Result<bool> {
+pub(crate) fn delete_if_old(
+    path: &Path,
+    clock: &ClockHandle,
+    retention: Duration,
+) -> io::Result<bool> {
     let limit = UNIX_EPOCH + Duration::from_millis(clock.unix_millis()).saturating_sub(retention);
     let is_old = fs::metadata(path)?.modified()? <= limit;
     if is_old {
         fs::remove_file(path)?;
-        tracing::info!(file = %path.display(), "deleted a binlog file that is older than the retention");
+        tracing::info!(file = %path.display(), "deleted a binlog file that is older than the \
+            retention");
     }
     Ok(is_old)
 }

@@ -26,21 +26,25 @@ impl Archive {
     /// # Errors
     /// When the bucket or a manifest cannot be read.
     pub fn find_all(url: &BucketUrl) -> Result<Vec<Archive>, Error> {
-        let (prefix, folders) = match url.split_name().filter(|(_, name)| names::is_archive_folder(name)) {
-            Some((parent, name)) => (Bucket::open(&parent)?, vec![name]),
-            None => {
-                let prefix = Bucket::open(url)?;
-                let folders = prefix.folders()?;
-                (prefix, folders)
-            }
-        };
+        let (prefix, folders) =
+            match url.split_name().filter(|(_, name)| names::is_archive_folder(name)) {
+                Some((parent, name)) => (Bucket::open(&parent)?, vec![name]),
+                None => {
+                    let prefix = Bucket::open(url)?;
+                    let folders = prefix.folders()?;
+                    (prefix, folders)
+                }
+            };
         let mut archives = Vec::new();
         for folder in folders {
-            let (Some(uuid), bucket) = (names::parse_folder(&folder), prefix.folder(&folder)) else {
+            let (Some(uuid), bucket) = (names::parse_folder(&folder), prefix.folder(&folder))
+            else {
                 continue;
             };
             match Catalog::read(&bucket)? {
-                Some(catalog) => archives.push(Archive { bucket, uuid, catalog: Arc::new(catalog) }),
+                Some(catalog) => {
+                    archives.push(Archive { bucket, uuid, catalog: Arc::new(catalog) })
+                }
                 None => tracing::warn!(
                     "{} is not read, because it has no manifest",
                     bucket.url().without_options()
@@ -68,7 +72,11 @@ impl Archive {
     /// The other pumps that its pump knew.
     pub fn peers(&self) -> KnownPumps {
         let mut peers = KnownPumps::default();
-        self.catalog.manifest.peers.iter().for_each(|(pump, seen)| peers.mark_seen(pump.clone(), *seen));
+        self.catalog
+            .manifest
+            .peers
+            .iter()
+            .for_each(|(pump, seen)| peers.mark_seen(pump.clone(), *seen));
         peers
     }
 
@@ -88,8 +96,13 @@ impl Archive {
         let cache = Cache::new(self.bucket, origin.clone(), temp_dir);
         let dir = cache.temporary_dir()?;
         let index = IndexDirectory::new(dir.path().join("index"), self.uuid);
-        let store =
-            Store::with_schema_only(dir, origin, manifest.range.through, &entries, manifest.schema.version)?;
+        let store = Store::with_schema_only(
+            dir,
+            origin,
+            manifest.range.through,
+            &entries,
+            manifest.schema.version,
+        )?;
         Ok(History::new(store, index).with_cache(cache, Some(self.catalog)))
     }
 

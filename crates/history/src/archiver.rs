@@ -22,7 +22,8 @@ const MAX_INDEX_UPLOADS: usize = 20;
 /// What the archive should have next.
 #[derive(Clone, Copy, Debug)]
 pub struct Upload {
-    /// The segments that end at or below this commit_ts expire, unless the store still has their records.
+    /// The segments that end at or below this commit_ts expire, unless the store still has their
+    /// records.
     pub expires_through: CommitTs,
     /// Where the segment ends at the latest. At most the watermark.
     pub through: CommitTs,
@@ -45,8 +46,9 @@ pub struct Archiver {
 }
 
 impl Archiver {
-    /// Locks the archive of a history, and reads what it has. From then on, the history can read it. See
-    /// [`Bucket::lock`] for `owner`. `started_at` is a timestamp from the start of the pump.
+    /// Locks the archive of a history, and reads what it has. From then on, the history can read
+    /// it. See [`Bucket::lock`] for `owner`. `started_at` is a timestamp from the start of the
+    /// pump.
     ///
     /// # Errors
     /// When the history has no archive, or the bucket cannot be read or written.
@@ -75,14 +77,19 @@ impl Archiver {
                 (manifest, Vec::new())
             }
         };
-        // A store remembers each manifest before it is uploaded. A captured store gets lost records again.
-        let known = history.last_archived_range().map_or_else(|| store.watermark(), |range| range.through);
-        if manifest.number > 0 && manifest.range.through > known && store.captured_after().is_none() {
+        // A store remembers each manifest before it is uploaded. A captured store gets lost records
+        // again.
+        let known =
+            history.last_archived_range().map_or_else(|| store.watermark(), |range| range.through);
+        if manifest.number > 0 && manifest.range.through > known && store.captured_after().is_none()
+        {
             let lost = Range { after: known, through: started_at.max(manifest.range.through) };
-            tracing::error!(%lost, "the archive has later binlogs than the store, so the data directory is an old copy; its missing time is a gap");
+            tracing::error!(%lost, "the archive has later binlogs than the store, so the data \
+                directory is an old copy; its missing time is a gap");
             store.record_gap_of_other_pump(lost)?;
         }
-        let archiver = Archiver { history: history.clone(), archive, lock, manifest, objects, schema: None };
+        let archiver =
+            Archiver { history: history.clone(), archive, lock, manifest, objects, schema: None };
         archiver.show_to_readers();
         Ok(archiver)
     }
@@ -91,7 +98,8 @@ impl Archiver {
         &self.archive.cache.bucket
     }
 
-    /// Uploads one segment, if there is something new, and a manifest. Returns the new end of the archive.
+    /// Uploads one segment, if there is something new, and a manifest. Returns the new end of the
+    /// archive.
     ///
     /// # Errors
     /// When the store or the bucket fails. The archive then is as before, or has the segment.
@@ -100,13 +108,20 @@ impl Archiver {
         let store = self.history.store().clone();
         let old_end = self.manifest.range.through;
         let safe_point = store.safe_point();
-        let mut range =
-            Range { after: old_end.max(safe_point), through: upload.through.min(store.watermark()) };
-        // Read the gaps before the records. If GC makes the store forget them in between, the export fails.
+        let mut range = Range {
+            after: old_end.max(safe_point),
+            through: upload.through.min(store.watermark()),
+        };
+        // Read the gaps before the records. If GC makes the store forget them in between, the
+        // export fails.
         let mut gaps = store.gaps();
-        range.through =
-            if range.is_empty() { range.after } else { self.upload_segment(range, upload.max_bytes)? };
-        // A store that was restored from a copy has gaps where the archive has none. Only a late commit makes a gap afterwards.
+        range.through = if range.is_empty() {
+            range.after
+        } else {
+            self.upload_segment(range, upload.max_bytes)?
+        };
+        // A store that was restored from a copy has gaps where the archive has none. Only a late
+        // commit makes a gap afterwards.
         gaps.retain_mut(|gap| {
             if gap.reason == GapReason::OtherPump {
                 gap.range.after = gap.range.after.max(old_end);
@@ -116,7 +131,8 @@ impl Archiver {
         });
         if old_end < safe_point {
             let lost = Range { after: old_end, through: safe_point };
-            tracing::error!(%lost, "GC has deleted binlogs that were not archived; the archive records a gap");
+            tracing::error!(%lost, "GC has deleted binlogs that were not archived; the archive \
+                records a gap");
             gaps.push(Gap::new(lost, NOT_ARCHIVED));
         }
         // Read the time first. The list must be at least as new.
@@ -153,13 +169,16 @@ impl Archiver {
         Ok(range.through)
     }
 
-    /// Deletes the objects that nobody needs any more. Also shows readers which objects somebody else has removed or put back.
+    /// Deletes the objects that nobody needs any more. Also shows readers which objects somebody
+    /// else has removed or put back.
     ///
     /// # Errors
     /// When the bucket fails. The archiver can still be used.
     pub fn clean_up(&mut self) -> Result<(), Error> {
         self.objects = catalog::list(self.bucket())?;
-        for name in cleanup::obsolete_objects(&self.show_to_readers()).into_iter().take(MAX_DELETIONS) {
+        for name in
+            cleanup::obsolete_objects(&self.show_to_readers()).into_iter().take(MAX_DELETIONS)
+        {
             self.lock.check()?;
             self.bucket().delete(&name.to_string())?;
         }
@@ -168,7 +187,8 @@ impl Archiver {
 
     /// Only whole segments expire. So the archive begins at 0 for as long as it has everything.
     fn start_after_expiry(&self, limit: CommitTs) -> CommitTs {
-        let segments = self.objects.iter().map(|object| object.name).filter(|name| name.kind.is_segment());
+        let segments =
+            self.objects.iter().map(|object| object.name).filter(|name| name.kind.is_segment());
         segments
             .map(|name| name.through)
             .filter(|end| *end <= limit)
@@ -195,7 +215,8 @@ impl Archiver {
         Ok(range.through)
     }
 
-    /// Uploads the schema history if it has changed. Also once a day, because a rule of the bucket may delete old objects.
+    /// Uploads the schema history if it has changed. Also once a day, because a rule of the bucket
+    /// may delete old objects.
     fn upload_schema(&mut self, manifest: &mut Manifest) -> Result<(), Error> {
         let history = SchemaHistory::of(self.history.store(), self.schema.take())?;
         self.schema = Some(history.clone());
@@ -205,9 +226,16 @@ impl Archiver {
                 && object.name.to_string() == manifest.schema.name
         };
         if history.sha256 != manifest.schema.sha256 || !self.objects.iter().any(is_current) {
-            let name = Name { first: manifest.number, through: manifest.range.through, kind: Kind::Schema };
-            // An earlier attempt may have left other content under this name. No manifest refers to that.
-            if let Err(error) = history.upload(self.history.store(), self.bucket(), &name.to_string()) {
+            let name = Name {
+                first: manifest.number,
+                through: manifest.range.through,
+                kind: Kind::Schema,
+            };
+            // An earlier attempt may have left other content under this name. No manifest refers to
+            // that.
+            if let Err(error) =
+                history.upload(self.history.store(), self.bucket(), &name.to_string())
+            {
                 if !matches!(error, Error::Bucket(binlog_bucket::Error::Exists { .. })) {
                     return Err(error);
                 }
@@ -226,8 +254,13 @@ impl Archiver {
     fn upload_index(&mut self, archived: Range) -> Result<(), Error> {
         let index = self.history.index.clone();
         let is_index = |name: &Name| name.kind == Kind::Index;
-        let known: HashSet<Range> =
-            self.objects.iter().map(|object| object.name).filter(is_index).map(Name::range).collect();
+        let known: HashSet<Range> = self
+            .objects
+            .iter()
+            .map(|object| object.name)
+            .filter(is_index)
+            .map(Name::range)
+            .collect();
         let new = index
             .ranges()
             .into_iter()
@@ -251,7 +284,8 @@ impl Archiver {
     fn upload_file(&mut self, name: Name, path: &std::path::Path) -> Result<(), Error> {
         let size = path.metadata().map_err(Error::file(path))?.len();
         match self.bucket().upload(&name.to_string(), path) {
-            // An earlier attempt has written the same records. RocksDB's files also contain the time.
+            // An earlier attempt has written the same records. RocksDB's files also contain the
+            // time.
             Ok(()) | Err(binlog_bucket::Error::Exists { .. }) => {}
             Err(error) => return Err(error.into()),
         }

@@ -19,8 +19,8 @@ const MAX_BYTES: u64 = 512 << 20;
 /// Each segment is an open database, with its files.
 const MAX_SEGMENTS: usize = 8;
 
-/// The objects of one archive on the local disk. The limits do not count the segments that scans have open:
-/// each scan holds the one that it reads, and the next.
+/// The objects of one archive on the local disk. The limits do not count the segments that scans
+/// have open: each scan holds the one that it reads, and the next.
 #[derive(Debug)]
 pub(crate) struct Cache {
     pub(crate) bucket: Bucket,
@@ -91,8 +91,8 @@ impl Cache {
         segments.remove(index).map(|(_, records)| records)
     }
 
-    /// If the error says that the object is damaged, drops it from the cache, because somebody may repair it. The returned
-    /// error then names the object.
+    /// If the error says that the object is damaged, drops it from the cache, because somebody may
+    /// repair it. The returned error then names the object.
     pub(crate) fn evict_if_damaged(&self, name: Name, error: binlog_storage::Error) -> Error {
         if error.kind() != ErrorKind::Corrupted {
             return error.into();
@@ -102,7 +102,8 @@ impl Cache {
             binlog_storage::Error::Corrupt { problem, .. } => problem,
             other => other.to_string(),
         };
-        // The message of RocksDB ends with the path of our temporary file, which means nothing to the user.
+        // The message of RocksDB ends with the path of our temporary file, which means nothing to
+        // the user.
         let problem = problem.split(" in /").next().unwrap_or_default().trim().to_owned();
         Error::Damaged { url: self.bucket.url().join(&name.to_string()).without_options(), problem }
     }

@@ -32,10 +32,12 @@ pub(crate) struct Catalog {
 impl Catalog {
     /// `None`: the archive has no manifest yet.
     ///
-    /// A listing takes many requests, in order of the names. Manifests come first, so it includes their segments.
+    /// A listing takes many requests, in order of the names. Manifests come first, so it includes
+    /// their segments.
     pub(crate) fn read(bucket: &Bucket) -> Result<Option<Self>, Error> {
         let objects = list(bucket)?;
-        let manifests = objects.iter().map(|object| object.name).filter(|name| name.kind == Kind::Manifest);
+        let manifests =
+            objects.iter().map(|object| object.name).filter(|name| name.kind == Kind::Manifest);
         let Some(newest) = manifests.max() else { return Ok(None) };
         Ok(Some(Catalog::new(Manifest::read(bucket, newest)?, objects)))
     }
@@ -47,7 +49,8 @@ impl Catalog {
         let mut segments = Vec::new();
         let mut holes = Vec::new();
         let mut position = range.after;
-        // A crash between a segment and its manifest leaves segments that overlap. All have the right records.
+        // A crash between a segment and its manifest leaves segments that overlap. All have the
+        // right records.
         for object in objects.iter().filter(|object| object.name.kind.is_segment()) {
             let covered = object.name.range();
             if covered.through > position && covered.after < range.through {
@@ -58,9 +61,12 @@ impl Catalog {
         }
         holes.push(Range { after: position, through: range.through });
         // The original's drainers stop only at gaps with a reason of this kind.
-        let explains =
-            |gap: &Gap, hole: Range| matches!(gap.reason, GapReason::Other(_)) && gap.range.covers(hole);
-        holes.retain(|hole| !hole.is_empty() && !manifest.gaps.iter().any(|gap| explains(gap, *hole)));
+        let explains = |gap: &Gap, hole: Range| {
+            matches!(gap.reason, GapReason::Other(_)) && gap.range.covers(hole)
+        };
+        holes.retain(|hole| {
+            !hole.is_empty() && !manifest.gaps.iter().any(|gap| explains(gap, *hole))
+        });
         let mut gaps = manifest.gaps.clone();
         gaps.extend(holes.into_iter().map(|hole| Gap::new(hole, MISSING_SEGMENT)));
         gaps.sort_by_key(|gap| gap.range.after);
@@ -69,7 +75,9 @@ impl Catalog {
 
     /// The first segment that ends after `position`.
     pub(crate) fn segment_after(&self, position: CommitTs) -> Option<Listed> {
-        self.segments.get(self.segments.partition_point(|segment| segment.name.through <= position)).copied()
+        self.segments
+            .get(self.segments.partition_point(|segment| segment.name.through <= position))
+            .copied()
     }
 
     /// The objects of a kind, in order.
@@ -82,7 +90,10 @@ pub(crate) fn list(bucket: &Bucket) -> Result<Vec<Listed>, Error> {
     let objects = bucket.list()?.into_iter().filter_map(|object| {
         let name = Name::parse(&object.name);
         if name.is_none() {
-            tracing::debug!(name = object.name, "ignoring an object that is no part of the archive");
+            tracing::debug!(
+                name = object.name,
+                "ignoring an object that is no part of the archive"
+            );
         }
         Some(Listed { name: name?, size: object.size })
     });

@@ -6,7 +6,8 @@ use crate::catalog::Catalog;
 use crate::names::{Kind, Name};
 
 const DAY_MILLIS: u64 = 86_400_000;
-/// A reader may have listed a manifest shortly before the next one came. So a manifest stays for this long after that.
+/// A reader may have listed a manifest shortly before the next one came. So a manifest stays for
+/// this long after that.
 const GRACE_MILLIS: u64 = 3_600_000;
 
 /// The number of the day, in UTC.
@@ -16,7 +17,8 @@ pub(crate) fn day(ts: CommitTs) -> u64 {
 
 /// The expired objects, and the manifests and schema histories that later ones replace.
 ///
-/// The last manifest and schema history of each day stay. If later ones are lost, the archive can be read up to that day.
+/// The last manifest and schema history of each day stay. If later ones are lost, the archive can
+/// be read up to that day.
 pub(crate) fn obsolete_objects(catalog: &Catalog) -> Vec<Name> {
     let range = catalog.manifest.range;
     let names = |kind| catalog.of_kind(kind).map(|object| object.name);
@@ -26,7 +28,8 @@ pub(crate) fn obsolete_objects(catalog: &Catalog) -> Vec<Name> {
         for (name, next) in names(kind).zip(names(kind).skip(1)) {
             let is_replaced = next.through.ts() < range.through.ts().minus_millis(GRACE_MILLIS);
             let is_in_use = name.to_string() == catalog.manifest.schema.name;
-            let is_last_of_kept_day = (day(range.after)..day(next.through)).contains(&day(name.through));
+            let is_last_of_kept_day =
+                (day(range.after)..day(next.through)).contains(&day(name.through));
             if is_replaced && !is_in_use && !is_last_of_kept_day {
                 obsolete.push(name);
             }

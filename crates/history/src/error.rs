@@ -17,7 +17,8 @@ pub enum Error {
     NotConnected,
     /// An object has wrong content.
     #[error(
-        "{url} is damaged: {problem}. If there is no intact copy, move it out of the archive; its range then is a gap"
+        "{url} is damaged: {problem}. If there is no intact copy, move it out of the archive; its \
+         range then is a gap"
     )]
     Damaged {
         /// The object.
@@ -46,7 +47,8 @@ pub enum Error {
 impl Error {
     /// Whether the same call may succeed later.
     pub fn is_transient(&self) -> bool {
-        matches!(self, Error::NotConnected) || matches!(self, Error::Bucket(error) if error.is_transient())
+        matches!(self, Error::NotConnected)
+            || matches!(self, Error::Bucket(error) if error.is_transient())
     }
 
     /// Whether an object is damaged or has disappeared.
@@ -59,11 +61,20 @@ impl Error {
     pub(crate) fn file(path: &Path) -> impl Fn(io::Error) -> Self {
         move |error| match error.downcast() {
             Ok(error) => Error::Bucket(error),
-            Err(error) => Error::File { path: path.display().to_string(), message: error.to_string() },
+            Err(error) => {
+                Error::File { path: path.display().to_string(), message: error.to_string() }
+            }
         }
     }
 
-    pub(crate) fn unusable(bucket: &binlog_bucket::Bucket, name: &str, problem: impl ToString) -> Self {
-        Error::Unusable { url: bucket.url().join(name).without_options(), problem: problem.to_string() }
+    pub(crate) fn unusable(
+        bucket: &binlog_bucket::Bucket,
+        name: &str,
+        problem: impl ToString,
+    ) -> Self {
+        Error::Unusable {
+            url: bucket.url().join(name).without_options(),
+            problem: problem.to_string(),
+        }
     }
 }

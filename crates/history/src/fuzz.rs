@@ -46,7 +46,10 @@ fn no_manifest_makes_a_reader_panic() {
         schema: SchemaFile::default(),
     };
     let name = Name::of_range(Kind::Manifest, real.range).to_string();
-    drive::drive(&[("manifest", manifest)], &[serde_json::to_vec(&real).unwrap(), name.into_bytes()]);
+    drive::drive(
+        &[("manifest", manifest)],
+        &[serde_json::to_vec(&real).unwrap(), name.into_bytes()],
+    );
 }
 
 fn schema_history(data: &[u8]) {
@@ -56,6 +59,7 @@ fn schema_history(data: &[u8]) {
 #[test]
 fn no_schema_history_makes_a_reader_panic() {
     let object = |id| SchemaObject { kind: 1, id, schema_version: id, ..SchemaObject::default() };
-    let real = SchemaResponse { objects: (1..4).map(object).collect(), ..SchemaResponse::default() };
+    let real =
+        SchemaResponse { objects: (1..4).map(object).collect(), ..SchemaResponse::default() };
     drive::drive(&[("schema_history", schema_history)], &[real.encode_to_vec()]);
 }

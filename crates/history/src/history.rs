@@ -46,7 +46,8 @@ pub(crate) struct SharedArchive {
 /// # Errors
 /// When the store cannot be read.
 pub fn captured_tables_of(store: &Store) -> Result<CapturedTables, binlog_storage::Error> {
-    let Some(bytes) = store.captured_after().and_then(|_| store.captured_tables().transpose()) else {
+    let Some(bytes) = store.captured_after().and_then(|_| store.captured_tables().transpose())
+    else {
         return Ok(CapturedTables::default());
     };
     let position = "the list of the captured tables".to_owned();
@@ -60,12 +61,15 @@ impl History {
         History { store, index, archive: None }
     }
 
-    /// Adds the store's archive under `prefix`. It can be read once an [`Archiver`](crate::Archiver) has connected. Temporary
-    /// files go to `temp_dir`.
+    /// Adds the store's archive under `prefix`. It can be read once an
+    /// [`Archiver`](crate::Archiver) has connected. Temporary files go to `temp_dir`.
     #[must_use]
     pub fn with_archive(self, prefix: &Bucket, temp_dir: &Path) -> Self {
-        let cache =
-            Cache::new(prefix.folder(&names::folder(self.store.uuid())), self.store.origin(), temp_dir);
+        let cache = Cache::new(
+            prefix.folder(&names::folder(self.store.uuid())),
+            self.store.origin(),
+            temp_dir,
+        );
         self.with_cache(cache, None)
     }
 
@@ -86,7 +90,9 @@ impl History {
     /// When the store cannot be read.
     pub fn captured_tables(&self) -> Result<CapturedTables, binlog_storage::Error> {
         match (captured_tables_of(&self.store)?, self.catalog()) {
-            (stored, Some(catalog)) if stored.is_everything() => Ok(catalog.manifest.captured_tables.clone()),
+            (stored, Some(catalog)) if stored.is_everything() => {
+                Ok(catalog.manifest.captured_tables.clone())
+            }
             (stored, _) => Ok(stored),
         }
     }
@@ -110,19 +116,21 @@ impl History {
         Some(self.catalog()?.manifest.range)
     }
 
-    /// The range that the store remembers for its archive. `None`: it has never written to this one.
+    /// The range that the store remembers for its archive. `None`: it has never written to this
+    /// one.
     pub fn last_archived_range(&self) -> Option<Range> {
         self.remembered_ranges().remove(&self.archive_url()?)
     }
 
-    /// The position from which archives need the schema history. Each upload takes the whole history from the store. So this
-    /// includes archives that are turned off, because they may be turned on again.
+    /// The position from which archives need the schema history. Each upload takes the whole
+    /// history from the store. So this includes archives that are turned off, because they may be
+    /// turned on again.
     pub fn schema_needed_after(&self) -> CommitTs {
         let url = self.archive_url();
         let limit = self.store.safe_point().ts().minus_millis(PAUSE_MILLIS);
         let ranges = self.remembered_ranges().into_iter();
-        let needed =
-            ranges.filter(|(other, range)| Some(other) == url.as_ref() || range.through.ts() > limit);
+        let needed = ranges
+            .filter(|(other, range)| Some(other) == url.as_ref() || range.through.ts() > limit);
         needed.map(|(_, range)| range.after).min().unwrap_or(CommitTs::MAX)
     }
 
@@ -140,7 +148,8 @@ impl History {
         self.write_meta(ARCHIVED_RANGES_KEY, &ranges)
     }
 
-    /// When the pump last renewed its list of the other pumps. A pump with an earlier time in that list was gone by then.
+    /// When the pump last renewed its list of the other pumps. A pump with an earlier time in that
+    /// list was gone by then.
     pub fn peers_polled_at(&self) -> CommitTs {
         let archived = self.catalog().map(|catalog| catalog.manifest.peers_polled_at);
         archived.unwrap_or_default().max(self.read_meta(PEERS_POLLED_KEY))
@@ -164,7 +173,8 @@ impl History {
     }
 
     fn write_meta(&self, key: &str, value: &impl Serialize) -> Result<(), binlog_storage::Error> {
-        self.store.put_meta(key, &serde_json::to_vec(value).expect("the value has only texts as keys"))
+        self.store
+            .put_meta(key, &serde_json::to_vec(value).expect("the value has only texts as keys"))
     }
 
     /// The TSO after which the pump received its first binlog. 0: not known.
@@ -172,15 +182,17 @@ impl History {
     /// # Errors
     /// When the store cannot be read.
     pub fn begins_after(&self) -> Result<CommitTs, Error> {
-        let archived = self.catalog().map_or(CommitTs::ZERO, |catalog| catalog.manifest.begins_after);
-        let known =
-            [archived, store_begins_after(&self.store)?].into_iter().filter(|ts| *ts > CommitTs::ZERO);
+        let archived =
+            self.catalog().map_or(CommitTs::ZERO, |catalog| catalog.manifest.begins_after);
+        let known = [archived, store_begins_after(&self.store)?]
+            .into_iter()
+            .filter(|ts| *ts > CommitTs::ZERO);
         Ok(known.min().unwrap_or_default())
     }
 }
 
-/// The time when the pump was registered. If it registered again and the store has older records, the TSO just before the
-/// oldest one.
+/// The time when the pump was registered. If it registered again and the store has older records,
+/// the TSO just before the oldest one.
 fn store_begins_after(store: &Store) -> Result<CommitTs, binlog_storage::Error> {
     if let Some(after) = store.captured_after() {
         return Ok(after);
@@ -195,5 +207,6 @@ fn store_begins_after(store: &Store) -> Result<CommitTs, binlog_storage::Error> 
         return Ok(registered);
     }
     let first = store.scan(range)?.next_batch(1)?.into_iter().next();
-    Ok(first.map_or(registered, |first| CommitTs::from(first.commit_ts.ts().prev()).min(registered)))
+    Ok(first
+        .map_or(registered, |first| CommitTs::from(first.commit_ts.ts().prev()).min(registered)))
 }

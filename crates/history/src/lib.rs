@@ -2,16 +2,18 @@
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! The archive is a folder in a bucket. The pump uploads its records there, one *segment* after another.
+//! The archive is a folder in a bucket. The pump uploads its records there, one *segment* after
+//! another.
 //!
 //! - [`Archiver`] writes the archive.
-//! - [`History`] is a store together with its archive. A [`Snapshot`] of it tells its gaps, and starts a [`HistoryScan`].
+//! - [`History`] is a store together with its archive. A [`Snapshot`] of it tells its gaps, and
+//!   starts a [`HistoryScan`].
 //! - [`Archive`] opens the archive of a pump that is gone.
 //!
 //! `names.rs` describes the objects.
 //!
-//! **Invariant:** the newest manifest says what the archive has. It is uploaded after everything that it refers to, and
-//! before anything that it gives up is deleted.
+//! **Invariant:** the newest manifest says what the archive has. It is uploaded after everything
+//! that it refers to, and before anything that it gives up is deleted.
 //!
 //! **Invariant:** each commit_ts in the manifest's range is in a segment, or in a gap.
 

@@ -62,14 +62,17 @@ impl Manifest {
         let name = name.to_string();
         let bytes = bucket.read(&name)?;
         let damaged = |error: &dyn Display| {
-            let problem = format!("{error}. If you move this manifest away, the one before it counts");
+            let problem =
+                format!("{error}. If you move this manifest away, the one before it counts");
             Error::unusable(bucket, &name, problem)
         };
         binlog_disk::checksum::verify(&bytes).map_err(|error| damaged(&error))?;
-        let OnlyFormat { format } = serde_json::from_slice(&bytes).map_err(|error| damaged(&error))?;
+        let OnlyFormat { format } =
+            serde_json::from_slice(&bytes).map_err(|error| damaged(&error))?;
         if format > FORMAT_OF_SOME_TABLES {
             let problem = format!(
-                "it has format {format}, this version reads up to {FORMAT_OF_SOME_TABLES}: use the newer version"
+                "it has format {format}, this version reads up to {FORMAT_OF_SOME_TABLES}: use the \
+                 newer version"
             );
             return Err(Error::unusable(bucket, &name, problem));
         }
@@ -89,7 +92,9 @@ impl Manifest {
         self.gaps.sort_by_cached_key(|gap| {
             (gap.range.after, std::cmp::Reverse(gap.range.through), gap.reason.to_string())
         });
-        self.gaps.dedup_by(|gap, earlier| earlier.reason == gap.reason && earlier.range.covers(gap.range));
+        self.gaps.dedup_by(|gap, earlier| {
+            earlier.reason == gap.reason && earlier.range.covers(gap.range)
+        });
         while self.gaps.len() > MAX_GAPS {
             let merge = |pair: &[Gap]| {
                 let through = pair[0].range.through.max(pair[pair.len() - 1].range.through);

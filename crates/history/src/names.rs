@@ -1,4 +1,5 @@
-//! Names the objects of an archive. Each store has a folder of its own, so all pumps can share a prefix.
+//! Names the objects of an archive. Each store has a folder of its own, so all pumps can share a
+//! prefix.
 //!
 //! | object in `PREFIX/store-UUID/` | content |
 //! |---|---|
@@ -39,7 +40,8 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    const ALL: [Kind; 5] = [Kind::Records, Kind::NoRecords, Kind::Index, Kind::Schema, Kind::Manifest];
+    const ALL: [Kind; 5] =
+        [Kind::Records, Kind::NoRecords, Kind::Index, Kind::Schema, Kind::Manifest];
 
     pub(crate) fn is_segment(self) -> bool {
         matches!(self, Kind::Records | Kind::NoRecords)
@@ -74,7 +76,11 @@ impl Name {
         let (numbers, extension) = text.split_once('.')?;
         let (first, through) = numbers.split_once('-')?;
         let kind = Kind::ALL.into_iter().find(|kind| kind.extension() == extension)?;
-        let name = Name { first: first.parse().ok()?, through: CommitTs::new(through.parse().ok()?), kind };
+        let name = Name {
+            first: first.parse().ok()?,
+            through: CommitTs::new(through.parse().ok()?),
+            kind,
+        };
         (name.to_string() == text).then_some(name)
     }
 

@@ -17,7 +17,8 @@ use crate::{Error, Snapshot};
 const INDEX_BYTES: u64 = 64 << 20;
 const INDEX_FILES: usize = 24;
 
-/// Reads the records of a range in order. With a selection, it downloads only segments that the index does not exclude.
+/// Reads the records of a range in order. With a selection, it downloads only segments that the
+/// index does not exclude.
 #[derive(Debug)]
 pub struct HistoryScan {
     snapshot: Snapshot,
@@ -67,7 +68,8 @@ impl HistoryScan {
             Part::Stored(scan) => scan.next_batch(max_bytes).map_err(Error::from),
         };
         self.part = Some(part).filter(|_| !batch.as_ref().is_ok_and(|batch| batch.is_last));
-        batch.map(|batch| ScanBatch { is_last: batch.is_last && self.remaining.is_empty(), ..batch })
+        batch
+            .map(|batch| ScanBatch { is_last: batch.is_last && self.remaining.is_empty(), ..batch })
     }
 
     fn open_part(&mut self) -> Result<Part, Error> {
@@ -75,19 +77,26 @@ impl HistoryScan {
         let selection = self.selection.clone();
         let mut range = self.remaining;
         let part = if range.after >= self.snapshot.stored_after {
-            let scan =
-                SelectiveScan::new(history.store(), &history.index, self.deletes_damaged, selection, range)?;
+            let scan = SelectiveScan::new(
+                history.store(),
+                &history.index,
+                self.deletes_damaged,
+                selection,
+                range,
+            )?;
             Part::Stored(Box::new(scan))
         } else {
             range.through = range.through.min(self.snapshot.stored_after);
             let segments = Segments::new(&self.snapshot, range.after)?;
-            let dir = selection.as_ref().map(|_| segments.archive.cache.temporary_dir()).transpose()?;
+            let dir =
+                selection.as_ref().map(|_| segments.archive.cache.temporary_dir()).transpose()?;
             let mut index = history.index.clone();
             if let Some(dir) = &dir {
                 index = IndexDirectory::new(dir.path().to_owned(), history.store().uuid());
                 range.through = segments.download_index(range, &index)?;
             }
-            let scan = SelectiveScan::of_source(segments, history.store(), &index, selection, range);
+            let scan =
+                SelectiveScan::of_source(segments, history.store(), &index, selection, range);
             Part::Archived { scan: Box::new(scan), _index: dir }
         };
         self.remaining.after = range.through;
@@ -113,20 +122,32 @@ impl Segments {
         if after < safe_point {
             return Err(binlog_storage::Error::Purged { safe_point }.into());
         }
-        let (archive, catalog) =
-            snapshot.history.archive.clone().zip(snapshot.catalog.clone()).ok_or(Error::NotConnected)?;
-        Ok(Segments { store: snapshot.history.store().clone(), archive, catalog, current: None, next: None })
+        let (archive, catalog) = snapshot
+            .history
+            .archive
+            .clone()
+            .zip(snapshot.catalog.clone())
+            .ok_or(Error::NotConnected)?;
+        Ok(Segments {
+            store: snapshot.history.store().clone(),
+            archive,
+            catalog,
+            current: None,
+            next: None,
+        })
     }
 
     /// Downloads the index of the first part of `range`. Returns the end of that part.
     fn download_index(&self, range: Range, index: &IndexDirectory) -> Result<CommitTs, Error> {
         let mut bytes = 0;
-        let files = self.catalog.of_kind(Kind::Index).filter(|file| file.name.range().overlaps(range));
+        let files =
+            self.catalog.of_kind(Kind::Index).filter(|file| file.name.range().overlaps(range));
         for (count, file) in (1..).zip(files) {
             match self.archive.cache.download(file.name, &index.path_of(file.name.range())) {
                 Err(error) if error.is_transient() => return Err(error),
                 Err(error) => {
-                    tracing::warn!(%error, "cannot use a file of the index; reading all binlogs of its range")
+                    tracing::warn!(%error, "cannot use a file of the index; reading all binlogs of \
+                        its range")
                 }
                 Ok(()) => bytes += file.size,
             }
@@ -137,10 +158,12 @@ impl Segments {
         Ok(range.through)
     }
 
-    /// Reads `range` up to the end of its first segment or gap. With `reads_ahead`, downloads the next segment meanwhile.
+    /// Reads `range` up to the end of its first segment or gap. With `reads_ahead`, downloads the
+    /// next segment meanwhile.
     pub(crate) fn open(&mut self, range: Range, reads_ahead: bool) -> Result<Scan, Error> {
-        let empty_through =
-            |end: CommitTs| self.store.empty_scan(Range { through: end.min(range.through), ..range });
+        let empty_through = |end: CommitTs| {
+            self.store.empty_scan(Range { through: end.min(range.through), ..range })
+        };
         let segment = match self.catalog.segment_after(range.after) {
             None => return Ok(empty_through(range.through)),
             Some(later) if later.name.range().after > range.after => {
@@ -166,15 +189,19 @@ impl Segments {
         {
             let archive = Arc::clone(&self.archive);
             let thread = std::thread::Builder::new().name("download".to_owned());
-            self.next =
-                thread.spawn(move || archive.cache.download_segment(next)).ok().map(|thread| (next, thread));
+            self.next = thread
+                .spawn(move || archive.cache.download_segment(next))
+                .ok()
+                .map(|thread| (next, thread));
         }
         Ok(self.current.insert((segment.name, records)).1.scan(range)?)
     }
 
     fn explain(&self, error: Error) -> Error {
         match (error, &self.current) {
-            (Error::Store(error), Some((name, _))) => self.archive.cache.evict_if_damaged(*name, error),
+            (Error::Store(error), Some((name, _))) => {
+                self.archive.cache.evict_if_damaged(*name, error)
+            }
             (error, _) => error,
         }
     }
@@ -193,13 +220,19 @@ impl RecordSource for Segments {
 }
 
 impl Snapshot {
-    /// Reads the records of `range` that `selection` needs, up to the watermark. `None`: all. With `deletes_damaged`, deletes
-    /// damaged files of the store's index.
-    pub fn scan(self, range: Range, selection: Option<Arc<Selection>>, deletes_damaged: bool) -> HistoryScan {
+    /// Reads the records of `range` that `selection` needs, up to the watermark. `None`: all. With
+    /// `deletes_damaged`, deletes damaged files of the store's index.
+    pub fn scan(
+        self,
+        range: Range,
+        selection: Option<Arc<Selection>>,
+        deletes_damaged: bool,
+    ) -> HistoryScan {
         HistoryScan::new(self, range, selection, deletes_damaged)
     }
 
-    /// Reads the first part of `range`: one segment, or all that is in the store. [`Scan::through`] says where it ends.
+    /// Reads the first part of `range`: one segment, or all that is in the store. [`Scan::through`]
+    /// says where it ends.
     ///
     /// # Errors
     /// When the start of the range is purged, or its segment cannot be read.

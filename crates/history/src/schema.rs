@@ -1,4 +1,5 @@
-//! Encodes the schema history of a store for its archive: a `SchemaResponse` with all objects, compressed with gzip.
+//! Encodes the schema history of a store for its archive: a `SchemaResponse` with all objects,
+//! compressed with gzip.
 
 use std::io::{Read as _, Write as _};
 
@@ -44,7 +45,11 @@ impl SchemaHistory {
     pub(crate) fn upload(&self, store: &Store, bucket: &Bucket, name: &str) -> Result<(), Error> {
         let mut encoder = GzEncoder::new(bucket.writer(name), Compression::default());
         if encode(store, &self.ids, |bytes| Ok(encoder.write_all(bytes)?))? != self.sha256 {
-            return Err(Error::unusable(bucket, name, "GC has changed the schema history during the upload"));
+            return Err(Error::unusable(
+                bucket,
+                name,
+                "GC has changed the schema history during the upload",
+            ));
         }
         Ok(encoder.finish().map_err(binlog_bucket::Error::from)?.finish()?)
     }

@@ -13,8 +13,8 @@ pub(crate) const NOT_ARCHIVED: &str = "GC deleted the binlogs before they were a
 
 /// A history at one moment.
 ///
-/// **Invariant:** a scan of a snapshot leaves out only what the same snapshot reports as a gap. If records disappear
-/// later, the scan fails.
+/// **Invariant:** a scan of a snapshot leaves out only what the same snapshot reports as a gap. If
+/// records disappear later, the scan fails.
 #[derive(Clone, Debug)]
 pub struct Snapshot {
     pub(crate) history: History,
@@ -47,7 +47,8 @@ impl Snapshot {
 
     /// The first gap that overlaps `range`, and for which `is_known` returns `false`.
     pub fn first_gap(&self, range: Range, is_known: impl Fn(&Gap) -> bool) -> Option<Gap> {
-        let stored = self.history.store().first_gap(range, |gap| is_known(gap) || self.is_only_purged(gap));
+        let stored =
+            self.history.store().first_gap(range, |gap| is_known(gap) || self.is_only_purged(gap));
         if range.after >= self.stored_after {
             return stored;
         }
@@ -55,19 +56,28 @@ impl Snapshot {
         archived.into_iter().chain(stored).min_by_key(|gap| gap.range.after)
     }
 
-    /// Whether the store reports this gap only because GC did not wait for a drainer. The archive may have the records.
+    /// Whether the store reports this gap only because GC did not wait for a drainer. The archive
+    /// may have the records.
     fn is_only_purged(&self, gap: &Gap) -> bool {
         let safe_point = self.safe_point();
-        gap.reason == GapReason::Purged && safe_point < self.stored_after && gap.range.through > safe_point
+        gap.reason == GapReason::Purged
+            && safe_point < self.stored_after
+            && gap.range.through > safe_point
     }
 
     /// The gaps in the part that is read from the archive.
     fn archive_gaps(&self) -> impl Iterator<Item = Gap> {
         let archived = Range { after: self.safe_point(), through: self.stored_after };
         self.catalog.iter().filter(move |_| !archived.is_empty()).flat_map(move |catalog| {
-            let between = Range { after: catalog.manifest.range.through, through: archived.through };
+            let between =
+                Range { after: catalog.manifest.range.through, through: archived.through };
             let between = Some(Gap::new(between, NOT_ARCHIVED)).filter(|gap| !gap.range.is_empty());
-            catalog.gaps.iter().filter(move |gap| gap.range.overlaps(archived)).cloned().chain(between)
+            catalog
+                .gaps
+                .iter()
+                .filter(move |gap| gap.range.overlaps(archived))
+                .cloned()
+                .chain(between)
         })
     }
 
@@ -77,10 +87,17 @@ impl Snapshot {
     /// When the bucket fails.
     pub fn verify(self) -> Result<VerifyReport, Error> {
         let range = Range { after: self.safe_point(), through: self.stored_after };
-        let mut report =
-            VerifyReport { range, records: 0, bytes: 0, corrupt_ranges: Vec::new(), gaps: self.gaps() };
+        let mut report = VerifyReport {
+            range,
+            records: 0,
+            bytes: 0,
+            corrupt_ranges: Vec::new(),
+            gaps: self.gaps(),
+        };
         let mut after = range.after;
-        while let Some(segment) = self.catalog.as_ref().and_then(|catalog| catalog.segment_after(after)) {
+        while let Some(segment) =
+            self.catalog.as_ref().and_then(|catalog| catalog.segment_after(after))
+        {
             let part = Range { after, through: segment.name.through };
             let mut scan = self.clone().scan(part, None, false);
             loop {

@@ -19,12 +19,12 @@ const BLOCK_BYTES: u64 = 1 << 20;
 const BLOCK_MILLIS: u64 = 60_000;
 /// A table counts as changed for this many milliseconds before and after a change to its schema.
 ///
-/// TiDB starts using a new schema some time before it writes the DDL's binlog, which often goes to another
-/// pump. So a reader may decode rows in this window with the old or the new schema, depending on where it
-/// starts.
+/// TiDB starts using a new schema some time before it writes the DDL's binlog, which often goes to
+/// another pump. So a reader may decode rows in this window with the old or the new schema,
+/// depending on where it starts.
 pub(crate) const SCHEMA_CHANGE_MILLIS: u64 = 120_000;
-/// Limits the memory for a block's keys. If a table has keys beyond this limit, the block's filter is not used
-/// for that table.
+/// Limits the memory for a block's keys. If a table has keys beyond this limit, the block's filter
+/// is not used for that table.
 const MAX_BLOCK_KEYS: usize = 8 << 20;
 
 /// Builds the content of one index file.
@@ -33,9 +33,9 @@ pub(crate) struct FileBuilder {
     after: CommitTs,
     tables: Vec<TableEntry>,
     table_numbers: HashMap<TableEntry, u32>,
-    /// A cache of tables, keyed by the addresses of the table definition and of the database name. The values
-    /// keep both allocations alive. The decoder allocates new names when it loads schema changes, so
-    /// [`KnownTable::changed_at`] is never stale.
+    /// A cache of tables, keyed by the addresses of the table definition and of the database name.
+    /// The values keep both allocations alive. The decoder allocates new names when it loads schema
+    /// changes, so [`KnownTable::changed_at`] is never stale.
     known_tables: HashMap<(usize, usize), Arc<KnownTable>>,
     blocks: Vec<BlockEntry>,
     counts: Vec<BlockCounts>,
@@ -48,8 +48,8 @@ struct KnownTable {
     number: u32,
     key_columns: Option<Vec<usize>>,
     is_system: bool,
-    /// The times at which the table's name or key changed, in milliseconds since 1970. 0 means that the time is
-    /// unknown.
+    /// The times at which the table's name or key changed, in milliseconds since 1970. 0 means that
+    /// the time is unknown.
     changed_at: Vec<u64>,
     table: TableRef,
 }
@@ -118,9 +118,9 @@ impl FileBuilder {
         last.map(|block| CommitTs::new(block.through))
     }
 
-    /// Whether this record begins a new block. All records with one commit_ts are in the same block, because a
-    /// scan cannot start between them. DDLs go into separate blocks from rows, because every reader needs the
-    /// DDLs.
+    /// Whether this record begins a new block. All records with one commit_ts are in the same
+    /// block, because a scan cannot start between them. DDLs go into separate blocks from rows,
+    /// because every reader needs the DDLs.
     pub(crate) fn begins_block(&self, commit_ts: CommitTs, is_ddl: bool) -> bool {
         let minute = |ts: u64| CommitTs::new(ts).ts().physical() / BLOCK_MILLIS;
         self.block.as_ref().is_none_or(|OpenBlock { entry, .. }| {
@@ -188,7 +188,8 @@ impl FileBuilder {
             return Arc::clone(known);
         }
         let key_columns = table.table.key_columns();
-        let name = |offset: &usize| table.table.columns.get(*offset).map(|column| column.name.clone());
+        let name =
+            |offset: &usize| table.table.columns.get(*offset).map(|column| column.name.clone());
         let entry = TableEntry {
             id: table.table.id.0,
             database: table.schema.to_string(),
@@ -199,10 +200,17 @@ impl FileBuilder {
             self.tables.push(entry.clone());
             self.tables.len() as u32 - 1
         });
-        let is_system = SYSTEM_SCHEMAS.iter().any(|schema| schema.eq_ignore_ascii_case(&table.schema));
+        let is_system =
+            SYSTEM_SCHEMAS.iter().any(|schema| schema.eq_ignore_ascii_case(&table.schema));
         let changes = history.identity_changes(table.table.id).into_iter();
         let changed_at = changes.map(|ts| CommitTs::new(ts).ts().physical()).collect();
-        let known = Arc::new(KnownTable { number, key_columns, is_system, changed_at, table: table.clone() });
+        let known = Arc::new(KnownTable {
+            number,
+            key_columns,
+            is_system,
+            changed_at,
+            table: table.clone(),
+        });
         binlog_catalog::packed::limit_cache(&mut self.known_tables);
         self.known_tables.insert(address, Arc::clone(&known));
         known
@@ -210,8 +218,15 @@ impl FileBuilder {
 
     fn finish_block(&mut self) {
         let Some(block) = self.block.take() else { return };
-        let OpenBlock { mut entry, mut totals, tables, tables_without_keys, changed_tables, keys, .. } =
-            block;
+        let OpenBlock {
+            mut entry,
+            mut totals,
+            tables,
+            tables_without_keys,
+            changed_tables,
+            keys,
+            ..
+        } = block;
         let mut previous = 0;
         for (position, (number, changes)) in tables.into_iter().enumerate() {
             entry.tables.push(number - previous);
@@ -256,11 +271,14 @@ impl FileBuilder {
 
 impl KnownTable {
     fn is_changed_at(&self, millis: u64) -> bool {
-        self.changed_at.iter().any(|change| *change == 0 || change.abs_diff(millis) <= SCHEMA_CHANGE_MILLIS)
+        self.changed_at
+            .iter()
+            .any(|change| *change == 0 || change.abs_diff(millis) <= SCHEMA_CHANGE_MILLIS)
     }
 
     fn is_same(&self, table: &TableRef) -> bool {
-        Arc::ptr_eq(&self.table.table, &table.table) && Arc::ptr_eq(&self.table.schema, &table.schema)
+        Arc::ptr_eq(&self.table.table, &table.table)
+            && Arc::ptr_eq(&self.table.schema, &table.schema)
     }
 }
 

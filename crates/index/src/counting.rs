@@ -1,4 +1,5 @@
-//! Counts changes from the index alone, and finds the blocks that may contain the largest transactions.
+//! Counts changes from the index alone, and finds the blocks that may contain the largest
+//! transactions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,8 +20,9 @@ pub(crate) struct CountedBlock<'a> {
     pub(crate) selected: &'a [SelectedRows],
 }
 
-/// A maximum over the transactions of a block: changed rows, deleted rows, or duration. For a subset of the
-/// tables, the index has only per-table maxima, so we know only a lower and an upper bound.
+/// A maximum over the transactions of a block: changed rows, deleted rows, or duration. For a
+/// subset of the tables, the index has only per-table maxima, so we know only a lower and an upper
+/// bound.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Maximum {
     pub(crate) at_least: u64,
@@ -44,14 +46,19 @@ impl CountedBlock<'_> {
 
     /// The selected tables, as pairs of (position in the block's lists, table number in the file).
     fn selected_tables(&self) -> Vec<(usize, usize)> {
-        self.entry.table_numbers().enumerate().filter(|(_, number)| self.is_selected(*number)).collect()
+        self.entry
+            .table_numbers()
+            .enumerate()
+            .filter(|(_, number)| self.is_selected(*number))
+            .collect()
     }
 
-    /// Whether all user tables of the block, and no system tables, are selected. The block's totals cover
-    /// exactly that set.
+    /// Whether all user tables of the block, and no system tables, are selected. The block's totals
+    /// cover exactly that set.
     fn selects_user_tables(&self) -> bool {
         self.entry.table_numbers().all(|number| {
-            self.is_selected(number) != self.is_system.get(number).is_none_or(|is_system| *is_system)
+            self.is_selected(number)
+                != self.is_system.get(number).is_none_or(|is_system| *is_system)
         })
     }
 
@@ -64,11 +71,12 @@ impl CountedBlock<'_> {
             && !self.has_changed_tables()
     }
 
-    /// Whether the name or key of a possibly selected table changed near the time of this block. If so, the
-    /// block must be read, because only the reader knows which name it uses for the table.
+    /// Whether the name or key of a possibly selected table changed near the time of this block. If
+    /// so, the block must be read, because only the reader knows which name it uses for the table.
     fn has_changed_tables(&self) -> bool {
-        let is_wanted =
-            |number: usize| self.selected.get(number).is_none_or(|rows| *rows != SelectedRows::None);
+        let is_wanted = |number: usize| {
+            self.selected.get(number).is_none_or(|rows| *rows != SelectedRows::None)
+        };
         let mut tables = self.entry.table_numbers().enumerate();
         !self.entry.changed_tables.is_empty()
             && tables.any(|(position, number)| {
@@ -76,19 +84,24 @@ impl CountedBlock<'_> {
             })
     }
 
-    /// The number of transactions with a row in a selected table. Returns `None` if the index cannot determine it.
+    /// The number of transactions with a row in a selected table. Returns `None` if the index
+    /// cannot determine it.
     pub(crate) fn transactions(&self) -> Option<u64> {
         if self.selects_user_tables() {
             return Some(self.counts.transactions);
         }
         let selected = self.selected_tables();
-        let sum =
-            selected.iter().map(|(position, _)| value(&self.counts.table_transactions, *position)).sum();
+        let sum = selected
+            .iter()
+            .map(|(position, _)| value(&self.counts.table_transactions, *position))
+            .sum();
         let has_no_shared_transactions = || {
             let is_user = |number: usize| self.is_system.get(number) == Some(&false);
-            let user_tables = self.entry.table_numbers().enumerate().filter(|(_, number)| is_user(*number));
-            let all: u64 =
-                user_tables.map(|(position, _)| value(&self.counts.table_transactions, position)).sum();
+            let user_tables =
+                self.entry.table_numbers().enumerate().filter(|(_, number)| is_user(*number));
+            let all: u64 = user_tables
+                .map(|(position, _)| value(&self.counts.table_transactions, position))
+                .sum();
             let selects_system = selected.iter().any(|(_, number)| !is_user(*number));
             !selects_system && all == self.counts.transactions
         };
@@ -127,8 +140,8 @@ pub(crate) fn value(list: &[u64], position: usize) -> u64 {
     list.get(position).copied().unwrap_or(0)
 }
 
-/// Finds the blocks that may contain one of the `top` largest or longest transactions, or the transaction with
-/// the most deleted rows. Ties go to the earlier transaction.
+/// Finds the blocks that may contain one of the `top` largest or longest transactions, or the
+/// transaction with the most deleted rows. Ties go to the earlier transaction.
 pub(crate) fn blocks_with_top_transactions(blocks: &[BlockMaxima], top: usize) -> BTreeSet<u64> {
     let mut found = BTreeSet::new();
     add_top_blocks(&mut found, blocks, top, |block| block.rows);
@@ -148,8 +161,8 @@ fn add_top_blocks(
     }
     let mut lowest: Vec<u64> = blocks.iter().map(|block| maximum(block).at_least).collect();
     lowest.sort_unstable_by(|a, b| b.cmp(a));
-    // At least `top` blocks contain a transaction of size `limit` or larger. So no smaller transaction is among
-    // the `top` largest.
+    // At least `top` blocks contain a transaction of size `limit` or larger. So no smaller
+    // transaction is among the `top` largest.
     let limit = lowest.get(top - 1).copied().unwrap_or(0);
     let mut missing =
         top.saturating_sub(blocks.iter().filter(|block| maximum(block).at_least > limit).count());
@@ -200,12 +213,13 @@ impl CountSum {
             Some(wire::TableCounts { database, table: name, inserted, updated, deleted })
         };
         let intervals = std::mem::take(&mut self.intervals).into_iter();
-        let intervals =
-            intervals.map(|(start_millis, IntervalSum { transactions, rows })| wire::IntervalCounts {
+        let intervals = intervals.map(|(start_millis, IntervalSum { transactions, rows })| {
+            wire::IntervalCounts {
                 start_millis,
                 transactions,
                 tables: rows.into_iter().enumerate().filter_map(table_counts).collect(),
-            });
+            }
+        });
         intervals.collect()
     }
 }
@@ -233,7 +247,11 @@ mod tests {
         assert_eq!(found(&exact(&[5, 5, 7, 5]), 2), [0, 2]);
         assert_eq!(found(&exact(&[0, 0]), 5), [0; 0], "nothing selected has changed");
         assert_eq!(found(&exact(&[2, 1]), 5), [0, 1]);
-        assert_eq!(found(&[(5, 5), (3, 8), (1, 4), (5, 5)], 1), [0, 1], "the second may have a larger one");
+        assert_eq!(
+            found(&[(5, 5), (3, 8), (1, 4), (5, 5)], 1),
+            [0, 1],
+            "the second may have a larger one"
+        );
         assert_eq!(
             found(&[(3, 5), (5, 5), (3, 5)], 1),
             [0, 1],

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use binlog_catalog::meta::{Job, objects_of_job};
 use binlog_catalog::packed::MAX_CACHED_TABLES;
 use binlog_catalog::{
-    Event, Interpreted, InterpretedLarge, Interpreter, PayloadReader as _, SchemaHistory, Start, Transaction,
+    Event, Interpreted, InterpretedLarge, Interpreter, PayloadReader as _, SchemaHistory, Start,
+    Transaction,
 };
 use binlog_proto::PrewriteBody;
 use binlog_proto::binlog::PrewriteValue;
@@ -20,8 +21,8 @@ use crate::records::{Payload, StoredRecord};
 
 /// Decodes the rows of a store.
 ///
-/// A DDL's binlog may be in the store of another pump. So the decoder does not wait for DDLs, but uses the
-/// newest schema version of the records that it has decoded.
+/// A DDL's binlog may be in the store of another pump. So the decoder does not wait for DDLs, but
+/// uses the newest schema version of the records that it has decoded.
 ///
 /// It reads the definitions of a table when it meets its first row.
 #[derive(Debug)]
@@ -87,7 +88,8 @@ impl Decoder {
         Ok(())
     }
 
-    /// Decodes a record. Passes its rows to `add_rows`, in one or more chunks. The record must not be a DDL.
+    /// Decodes a record. Passes its rows to `add_rows`, in one or more chunks. The record must not
+    /// be a DDL.
     ///
     /// # Errors
     /// When the store cannot be read.
@@ -99,8 +101,10 @@ impl Decoder {
     ) -> Result<Decoded, Error> {
         if self.loaded_tables.len() > MAX_CACHED_TABLES / 2 {
             let after = record.id.commit_ts.ts().prev().into();
-            *self =
-                Decoder { skipped_before: self.skipped_rows(), ..Decoder::new(self.store.clone(), after) };
+            *self = Decoder {
+                skipped_before: self.skipped_rows(),
+                ..Decoder::new(self.store.clone(), after)
+            };
         }
         if self.loaded_version.0 < 0 {
             self.load_schema()?;
@@ -121,11 +125,13 @@ impl Decoder {
         add_rows: &mut dyn FnMut(&Transaction, &SchemaHistory),
     ) -> Result<Decoded, Error> {
         loop {
-            let interpreted = self.interpreter.interpret(record.id.start_ts, record.id.commit_ts, body);
+            let interpreted =
+                self.interpreter.interpret(record.id.start_ts, record.id.commit_ts, body);
             let has_schema = match interpreted {
                 Ok(Interpreted::Event(Event::Transaction(transaction))) => {
                     // The job of another table may have brought single versions of a table along.
-                    let tables = transaction.changes.chunk_by(|a, b| a.table.table.id == b.table.table.id);
+                    let tables =
+                        transaction.changes.chunk_by(|a, b| a.table.table.id == b.table.table.id);
                     if self.load_tables(tables.map(|rows| rows[0].table.table.id))? {
                         continue;
                     }
@@ -136,13 +142,17 @@ impl Decoder {
                 Ok(Interpreted::EarlyIndexDrop(_)) => true,
                 Ok(Interpreted::NeedVersion(version)) => self.load_versions(version)?,
                 Ok(Interpreted::Event(Event::Ddl(_)) | Interpreted::NeedJob(_)) => {
-                    return Ok(Decoded::Undecodable("it is a DDL, but not marked as one".to_owned()));
+                    return Ok(Decoded::Undecodable(
+                        "it is a DDL, but not marked as one".to_owned(),
+                    ));
                 }
                 Err(binlog_catalog::Error::UnknownTable { table, .. })
                     if !self.loaded_tables.contains(&table) =>
                 {
-                    let value =
-                        body.prewrite_value.clone().and_then(|bytes| PrewriteValue::decode(bytes).ok());
+                    let value = body
+                        .prewrite_value
+                        .clone()
+                        .and_then(|bytes| PrewriteValue::decode(bytes).ok());
                     let mutations = value.unwrap_or_default().mutations.into_iter();
                     self.load_tables(mutations.map(|rows| TableId(rows.table_id)).chain([table]))?;
                     true
@@ -203,7 +213,8 @@ impl Decoder {
         }
     }
 
-    /// Loads the schema history up to `needed`. Returns `false` if the store does not have that version yet.
+    /// Loads the schema history up to `needed`. Returns `false` if the store does not have that
+    /// version yet.
     fn load_versions(&mut self, needed: SchemaVersion) -> Result<bool, Error> {
         // Read the version first, so that `entries` includes everything up to that version.
         let complete = self.store.schema_version();
@@ -215,7 +226,9 @@ impl Decoder {
         for id in self.store.schema_ids(self.loaded_version)? {
             match ObjectKind::try_from(i32::from(id.kind)) {
                 Ok(ObjectKind::Database) => databases.extend(self.store.schema_entry(id)?),
-                Ok(ObjectKind::Table) => changed.extend(self.loaded_tables.get(&TableId(id.id)).copied()),
+                Ok(ObjectKind::Table) => {
+                    changed.extend(self.loaded_tables.get(&TableId(id.id)).copied())
+                }
                 Ok(ObjectKind::Job) => _ = self.jobs.insert(id.schema_version.0, id.id),
                 _ => {}
             }
@@ -241,16 +254,18 @@ impl Decoder {
         Ok(self.loaded_tables.len() > count)
     }
 
-    /// The versions of a table above `after`. After a job on several tables, only that job and their earlier versions
-    /// tell in which database each one is. So these are included.
+    /// The versions of a table above `after`. After a job on several tables, only that job and
+    /// their earlier versions tell in which database each one is. So these are included.
     fn history_of(&self, id: TableId, after: SchemaVersion) -> Result<Vec<SchemaObject>, Error> {
-        let stored = |kind: ObjectKind, id| decode_objects(self.store.schema_object(kind as u8, id)?);
+        let stored =
+            |kind: ObjectKind, id| decode_objects(self.store.schema_object(kind as u8, id)?);
         let mut objects = stored(ObjectKind::Table, id.0)?;
         let changes = objects.iter().enumerate().filter(|(at, table)| {
             (*at > 0 || table.parent_id == 0) && !table.dropped && table.schema_version > after.0
         });
-        let jobs: Vec<i64> =
-            changes.filter_map(|(_, table)| self.jobs.get(&table.schema_version).copied()).collect();
+        let jobs: Vec<i64> = changes
+            .filter_map(|(_, table)| self.jobs.get(&table.schema_version).copied())
+            .collect();
         objects.retain(|table| table.schema_version > after.0);
         for job in jobs {
             let Some(job) = stored(ObjectKind::Job, job)?.pop() else { continue };

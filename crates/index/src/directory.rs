@@ -28,8 +28,8 @@ pub(crate) struct FileName {
 }
 
 impl IndexDirectory {
-    /// The index of the store in `store_path`. The index directory is next to the store: `DATA-DIR/index` for
-    /// `DATA-DIR/binlog`. It need not exist.
+    /// The index of the store in `store_path`. The index directory is next to the store:
+    /// `DATA-DIR/index` for `DATA-DIR/binlog`. It need not exist.
     pub fn of_store(store_path: &Path, store: StoreUuid) -> Self {
         IndexDirectory { path: store_path.with_file_name("index"), store }
     }
@@ -57,7 +57,11 @@ impl IndexDirectory {
     /// The total size of the files, in bytes.
     pub fn size(&self) -> u64 {
         let Ok(entries) = fs::read_dir(&self.path) else { return 0 };
-        entries.flatten().filter_map(|entry| entry.metadata().ok()).map(|metadata| metadata.len()).sum()
+        entries
+            .flatten()
+            .filter_map(|entry| entry.metadata().ok())
+            .map(|metadata| metadata.len())
+            .sum()
     }
 
     /// Lists the files, in the order of their ranges.
@@ -90,15 +94,18 @@ impl IndexDirectory {
         filters: &[u8],
     ) -> Result<(), Error> {
         outline.store_uuid = self.store.0.to_vec();
-        let path = self
-            .path_of(Range { after: CommitTs::new(outline.after), through: CommitTs::new(outline.through) });
-        let bytes =
-            format::encode(&outline, counts, filters).map_err(|problem| Error::damaged(&path, problem))?;
+        let path = self.path_of(Range {
+            after: CommitTs::new(outline.after),
+            through: CommitTs::new(outline.through),
+        });
+        let bytes = format::encode(&outline, counts, filters)
+            .map_err(|problem| Error::damaged(&path, problem))?;
         fs::create_dir_all(&self.path).map_err(Error::file(&self.path))?;
         replace_file(&path, &bytes).map_err(Error::file(&path))
     }
 
-    /// Deletes the files for which `is_obsolete` is true, and temporary files left by a killed indexer.
+    /// Deletes the files for which `is_obsolete` is true, and temporary files left by a killed
+    /// indexer.
     pub(crate) fn remove_files(&self, is_obsolete: impl Fn(Range) -> bool) -> Result<(), Error> {
         for file in self.files()?.iter().filter(|file| is_obsolete(file.range)) {
             remove(&file.path)?;

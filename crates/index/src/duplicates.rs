@@ -1,22 +1,24 @@
 //! Finds the ranges in which another store may hold copies of this store's records.
 //!
-//! If a pump does not answer in time, TiDB resends the prewrite to another pump, and sends the commit only
-//! there. The first pump may still have stored the prewrite. In that case it gets the outcome from TiKV, and
-//! ends up with the same record. Readers can drop duplicate records, but cannot deduplicate counts. So they
-//! read these ranges instead of counting them.
+//! If a pump does not answer in time, TiDB resends the prewrite to another pump, and sends the
+//! commit only there. The first pump may still have stored the prewrite. In that case it gets the
+//! outcome from TiKV, and ends up with the same record. Readers can drop duplicate records, but
+//! cannot deduplicate counts. So they read these ranges instead of counting them.
 
 use binlog_types::Range;
 
 use crate::directory::IndexDirectory;
 use crate::format::BlockEntry;
 
-/// Limits the size of the result, which is sent to the other pumps. Above the limit, neighbouring ranges are
-/// merged.
+/// Limits the size of the result, which is sent to the other pumps. Above the limit, neighbouring
+/// ranges are merged.
 const MAX_RANGES: usize = 10_000;
 
-/// Returns the parts of `range` in which another store may have the same records. Includes the parts without an index.
+/// Returns the parts of `range` in which another store may have the same records. Includes the
+/// parts without an index.
 ///
-/// If two stores have the same record, at least one of them returns a range that contains the record.
+/// If two stores have the same record, at least one of them returns a range that contains the
+/// record.
 pub fn possible_duplicates(directory: &IndexDirectory, range: Range) -> Vec<Range> {
     let files = directory.files().unwrap_or_default();
     let mut found = Vec::new();
@@ -33,7 +35,9 @@ pub fn possible_duplicates(directory: &IndexDirectory, range: Range) -> Vec<Rang
     found.retain(|part| !part.is_empty() && part.overlaps(range));
     Range::join(&mut found);
     while found.len() > MAX_RANGES {
-        let join = |pair: &[Range]| Some(Range { after: pair.first()?.after, through: pair.last()?.through });
+        let join = |pair: &[Range]| {
+            Some(Range { after: pair.first()?.after, through: pair.last()?.through })
+        };
         found = found.chunks(2).filter_map(join).collect();
     }
     found

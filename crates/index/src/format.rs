@@ -7,8 +7,8 @@
 //! filters   the filter of the row keys of each block, one after the other
 //! ```
 //!
-//! Most readers need only the outline and a few filters, so counts and filters are stored separately. A file
-//! with an unknown version is treated as damaged, so the indexer rebuilds it.
+//! Most readers need only the outline and a few filters, so counts and filters are stored
+//! separately. A file with an unknown version is treated as damaged, so the indexer rebuilds it.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
@@ -38,7 +38,8 @@ pub(crate) struct Outline {
     pub(crate) after: u64,
     #[prost(uint64, tag = "3")]
     pub(crate) through: u64,
-    /// The tables that have changed rows in the file's range. Blocks refer to them by their position here.
+    /// The tables that have changed rows in the file's range. Blocks refer to them by their
+    /// position here.
     #[prost(message, repeated, tag = "4")]
     pub(crate) tables: Vec<TableEntry>,
     /// In log order. Every record in the file's range belongs to a block.
@@ -83,8 +84,8 @@ pub(crate) struct BlockEntry {
     /// Tables with rows whose keys are not in the filter, as positions in `tables`.
     #[prost(uint32, repeated, tag = "7")]
     pub(crate) tables_without_keys: Vec<u32>,
-    /// Tables whose name or key changed near the time of this block, as positions in `tables`. A reader may
-    /// know such a table by its other name or key.
+    /// Tables whose name or key changed near the time of this block, as positions in `tables`. A
+    /// reader may know such a table by its other name or key.
     #[prost(uint32, repeated, tag = "8")]
     pub(crate) changed_tables: Vec<u32>,
     /// The filter of the row keys: its key count, length in bytes, and checksum.
@@ -122,7 +123,8 @@ pub(crate) struct FileCounts {
     pub(crate) blocks: Vec<BlockCounts>,
 }
 
-/// The numbers of changes in a block. The lists have an element for each table, in the order of [`BlockEntry::tables`].
+/// The numbers of changes in a block. The lists have an element for each table, in the order of
+/// [`BlockEntry::tables`].
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct BlockCounts {
     /// The number of transactions that changed a user table.
@@ -142,7 +144,8 @@ pub(crate) struct BlockCounts {
     pub(crate) updated: Vec<u64>,
     #[prost(uint64, repeated, tag = "7")]
     pub(crate) deleted: Vec<u64>,
-    /// Per table: the number of transactions that changed it, then the same three maxima, counting only its rows.
+    /// Per table: the number of transactions that changed it, then the same three maxima, counting
+    /// only its rows.
     #[prost(uint64, repeated, tag = "8")]
     pub(crate) table_transactions: Vec<u64>,
     #[prost(uint64, repeated, tag = "9")]
@@ -163,13 +166,18 @@ struct Part {
 }
 
 /// Encodes a file.
-pub(crate) fn encode(outline: &Outline, counts: &FileCounts, filters: &[u8]) -> Result<Vec<u8>, String> {
+pub(crate) fn encode(
+    outline: &Outline,
+    counts: &FileCounts,
+    filters: &[u8],
+) -> Result<Vec<u8>, String> {
     let mut header = Vec::with_capacity(HEADER_LEN);
     header.extend(MAGIC);
     header.extend(VERSION.to_le_bytes());
     let mut parts = Vec::new();
     for plain in [outline.encode_to_vec(), counts.encode_to_vec()] {
-        let stored = zstd::bulk::compress(&plain, COMPRESSION_LEVEL).map_err(|error| error.to_string())?;
+        let stored =
+            zstd::bulk::compress(&plain, COMPRESSION_LEVEL).map_err(|error| error.to_string())?;
         let length = |bytes: &[u8]| {
             u32::try_from(bytes.len())
                 .ok()
@@ -207,11 +215,16 @@ impl IndexFile {
             let bytes = header.get(offset..offset + 4).and_then(|bytes| bytes.try_into().ok());
             bytes.map_or(0, u32::from_le_bytes)
         };
-        if header[..8] != *MAGIC || number(HEADER_LEN - 4) != crc32c::crc32c(&header[..HEADER_LEN - 4]) {
+        if header[..8] != *MAGIC
+            || number(HEADER_LEN - 4) != crc32c::crc32c(&header[..HEADER_LEN - 4])
+        {
             return Err(Error::damaged(path, "the header is damaged"));
         }
         if number(8) != VERSION {
-            return Err(Error::damaged(path, format!("its format is {}, not {VERSION}", number(8))));
+            return Err(Error::damaged(
+                path,
+                format!("its format is {}, not {VERSION}", number(8)),
+            ));
         }
         let part = |offset: u64, at: usize| Part {
             offset,
@@ -238,7 +251,10 @@ impl IndexFile {
 
     /// The range that the file covers.
     pub(crate) fn range(&self) -> Range {
-        Range { after: CommitTs::new(self.outline.after), through: CommitTs::new(self.outline.through) }
+        Range {
+            after: CommitTs::new(self.outline.after),
+            through: CommitTs::new(self.outline.through),
+        }
     }
 
     /// Reads the counts of all blocks.
@@ -265,7 +281,11 @@ impl IndexFile {
     }
 
     /// Whether a block may have rows with one of these hashes.
-    pub(crate) fn may_contain_key(&self, block_index: usize, hashes: &[u64]) -> Result<bool, Error> {
+    pub(crate) fn may_contain_key(
+        &self,
+        block_index: usize,
+        hashes: &[u64],
+    ) -> Result<bool, Error> {
         let (Some(block), Some(offset)) =
             (self.outline.blocks.get(block_index), self.filter_offsets.get(block_index))
         else {

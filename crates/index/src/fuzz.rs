@@ -14,7 +14,11 @@ const HASHES: [u64; 3] = [1, 1 << 63, u64::MAX];
 /// Reads the bytes as a file, as a filter, and as the outline of a file whose checksums are right.
 fn file(data: &[u8]) {
     read(data);
-    key_filter::may_contain(data.first_chunk().map_or(0, |count| u64::from_le_bytes(*count)), data, &HASHES);
+    key_filter::may_contain(
+        data.first_chunk().map_or(0, |count| u64::from_le_bytes(*count)),
+        data,
+        &HASHES,
+    );
     if let Ok(outline) = Outline::decode(data) {
         read(&with_outline(&outline));
     }
@@ -28,10 +32,16 @@ fn with_outline(outline: &Outline) -> Vec<u8> {
 fn read(bytes: &[u8]) {
     drive::with_file("index", bytes, |dir| {
         let range = Range { after: CommitTs::new(1), through: CommitTs::new(9) };
-        let Ok(file) = IndexFile::open(&dir.join("index"), StoreUuid::default(), range) else { return };
+        let Ok(file) = IndexFile::open(&dir.join("index"), StoreUuid::default(), range) else {
+            return;
+        };
         let _ = file.read_counts();
         for (number, block) in file.outline.blocks.iter().enumerate() {
-            let _ = (block.range(), block.table_numbers().last(), file.may_contain_key(number, &HASHES));
+            let _ = (
+                block.range(),
+                block.table_numbers().last(),
+                file.may_contain_key(number, &HASHES),
+            );
         }
     });
 }
@@ -55,5 +65,8 @@ fn no_index_file_makes_the_reader_panic() {
         tables: vec![TableEntry { id: 1, name: "t".to_owned(), ..TableEntry::default() }; 2],
         blocks: vec![block; 2],
     };
-    drive::drive(&[("index_file", file)], &[with_outline(&outline), outline.encode_to_vec(), filter]);
+    drive::drive(
+        &[("index_file", file)],
+        &[with_outline(&outline), outline.encode_to_vec(), filter],
+    );
 }

@@ -28,7 +28,8 @@ pub enum Progress {
 
 /// Builds the index of a store.
 ///
-/// It stays two minutes behind the watermark. By then, the store knows all schema changes that affect the records.
+/// It stays two minutes behind the watermark. By then, the store knows all schema changes that
+/// affect the records.
 #[derive(Debug)]
 pub struct Indexer {
     store: Store,
@@ -39,7 +40,8 @@ pub struct Indexer {
 /// A file whose content is still in memory.
 #[derive(Debug)]
 struct UnfinishedFile {
-    /// The start of the next existing file, if this file fills a hole in the index. Otherwise `CommitTs::MAX`.
+    /// The start of the next existing file, if this file fills a hole in the index. Otherwise
+    /// `CommitTs::MAX`.
     limit: CommitTs,
     builder: FileBuilder,
     records: RecordReader,
@@ -47,8 +49,8 @@ struct UnfinishedFile {
 }
 
 impl Indexer {
-    /// Creates an indexer. Deletes files that cover records above the watermark. Such files may come from
-    /// another copy of the store.
+    /// Creates an indexer. Deletes files that cover records above the watermark. Such files may
+    /// come from another copy of the store.
     ///
     /// # Errors
     /// When the files cannot be listed or deleted.
@@ -64,10 +66,12 @@ impl Indexer {
         CommitTs::from(Ts::compose(millis.saturating_sub(SCHEMA_CHANGE_MILLIS), 0))
     }
 
-    /// Reads new records until a file is written or everything is read. Also deletes the files of purged records.
+    /// Reads new records until a file is written or everything is read. Also deletes the files of
+    /// purged records.
     ///
     /// # Errors
-    /// When the store or the index cannot be read or written. The indexer then restarts the unfinished file.
+    /// When the store or the index cannot be read or written. The indexer then restarts the
+    /// unfinished file.
     pub fn advance(&mut self, is_stopped: &dyn Fn() -> bool) -> Result<Progress, Error> {
         let mut file = match self.unfinished.take() {
             Some(file) => file,
@@ -106,8 +110,8 @@ impl Indexer {
         Ok(progress)
     }
 
-    /// Writes the unfinished file, before the pump stops. Does nothing if the file is empty, or if its last
-    /// record is above the position up to which reading is complete.
+    /// Writes the unfinished file, before the pump stops. Does nothing if the file is empty, or if
+    /// its last record is above the position up to which reading is complete.
     ///
     /// # Errors
     /// When the file cannot be written.
@@ -121,16 +125,20 @@ impl Indexer {
     }
 
     /// Writes a file, and begins the next.
-    fn write_file(&self, file: UnfinishedFile, through: CommitTs) -> Result<Option<UnfinishedFile>, Error> {
+    fn write_file(
+        &self,
+        file: UnfinishedFile,
+        through: CommitTs,
+    ) -> Result<Option<UnfinishedFile>, Error> {
         let UnfinishedFile { builder, records, decoder, .. } = file;
         let (outline, counts, filters) = builder.finish(through);
         self.directory.write(outline, &counts, &filters)?;
         self.begin_file(Some((through, records, decoder)))
     }
 
-    /// Finds the first unindexed records, and begins a file for them. `previous` holds the end of the file just
-    /// written, and its reader and decoder for reuse. Returns `None` if all records that are old enough are
-    /// indexed.
+    /// Finds the first unindexed records, and begins a file for them. `previous` holds the end of
+    /// the file just written, and its reader and decoder for reuse. Returns `None` if all records
+    /// that are old enough are indexed.
     fn begin_file(
         &self,
         previous: Option<(CommitTs, RecordReader, Decoder)>,
@@ -155,14 +163,16 @@ impl Indexer {
         {
             return Ok(Some(UnfinishedFile { limit, builder, records, decoder }));
         }
-        let records = RecordReader::new(self.store.clone(), self.directory.path().to_owned(), after);
+        let records =
+            RecordReader::new(self.store.clone(), self.directory.path().to_owned(), after);
         let decoder = Decoder::new(self.store.clone(), after);
         Ok(Some(UnfinishedFile { limit, builder, records, decoder }))
     }
 }
 
 impl UnfinishedFile {
-    /// Whether the file must end before it is full, because `position` is in a later hour than its first record.
+    /// Whether the file must end before it is full, because `position` is in a later hour than its
+    /// first record.
     fn is_due(&self, position: CommitTs) -> bool {
         let hour = |ts: CommitTs| ts.ts().physical() / FILE_MILLIS;
         self.builder.first_commit_ts().is_some_and(|first| hour(first) != hour(position))
@@ -170,14 +180,18 @@ impl UnfinishedFile {
 
     fn must_end_before(&self, record: &StoredRecord) -> bool {
         let commit_ts = record.id.commit_ts;
-        let is_full =
-            self.builder.block_count() >= FILE_BLOCKS && self.builder.begins_block(commit_ts, record.is_ddl);
+        let is_full = self.builder.block_count() >= FILE_BLOCKS
+            && self.builder.begins_block(commit_ts, record.is_ddl);
         let is_new_ts = self.builder.last_commit_ts().is_some_and(|last| last < commit_ts);
         is_new_ts && (is_full || self.is_due(commit_ts))
     }
 
     /// Adds a record to the file. Puts the record back if its schema is not known yet.
-    fn add_record(&mut self, record: StoredRecord, is_stopped: &dyn Fn() -> bool) -> Result<Decoded, Error> {
+    fn add_record(
+        &mut self,
+        record: StoredRecord,
+        is_stopped: &dyn Fn() -> bool,
+    ) -> Result<Decoded, Error> {
         let id = record.id;
         if record.is_ddl {
             self.builder.begin_record(&record);
@@ -206,10 +220,14 @@ impl UnfinishedFile {
             self.builder.begin_record(&record);
         }
         if let Decoded::Undecodable(reason) = &decoded {
-            tracing::debug!(commit_ts = %id.commit_ts, reason, "the index does not describe a record that cannot be decoded; every scan reads it");
+            tracing::debug!(commit_ts = %id.commit_ts, reason, "the index does not describe a \
+                record that cannot be decoded; every scan reads it");
         }
-        // Rows of a dropped table were not indexed, but a reader whose schema still has the table may need them.
-        if matches!(decoded, Decoded::Undecodable(_)) || self.decoder.skipped_rows() > skipped_before {
+        // Rows of a dropped table were not indexed, but a reader whose schema still has the table
+        // may need them.
+        if matches!(decoded, Decoded::Undecodable(_))
+            || self.decoder.skipped_rows() > skipped_before
+        {
             self.builder.mark_always_read();
         }
         self.builder.finish_record(id);

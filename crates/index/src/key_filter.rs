@@ -1,8 +1,9 @@
-//! A probabilistic filter of row keys (a Golomb-coded set). It has false positives, but no false negatives.
+//! A probabilistic filter of row keys (a Golomb-coded set). It has false positives, but no false
+//! negatives.
 //!
-//! The hashes of n keys are scaled to the range `0..128 * n`, sorted, and delta-encoded. Each delta is
-//! Golomb-Rice coded: the quotient by 128 in unary (ones, then a zero), then the remainder in 7 bits. The
-//! filter takes 8.6 bits per key, and its false positive rate is 1 in 128.
+//! The hashes of n keys are scaled to the range `0..128 * n`, sorted, and delta-encoded. Each delta
+//! is Golomb-Rice coded: the quotient by 128 in unary (ones, then a zero), then the remainder in 7
+//! bits. The filter takes 8.6 bits per key, and its false positive rate is 1 in 128.
 
 const REMAINDER_BITS: u32 = 7;
 /// Zeros after the last difference, so that the decoder can always read 8 bytes.
@@ -130,9 +131,14 @@ mod tests {
             let (stored, filter) = encode(doubled);
             assert_eq!(stored, count);
             assert!(hashes.iter().take(1000).all(|hash| may_contain(stored, &filter, &[*hash])));
-            let others = (count..count + 2000).filter(|n| may_contain(stored, &filter, &[mix(*n)])).count();
+            let others =
+                (count..count + 2000).filter(|n| may_contain(stored, &filter, &[mix(*n)])).count();
             assert!(others < 40, "{others} of 2000 others look like members of {count}");
-            assert!(filter.len() as u64 <= count * 9 / 8 + 12, "{} bytes for {count}", filter.len());
+            assert!(
+                filter.len() as u64 <= count * 9 / 8 + 12,
+                "{} bytes for {count}",
+                filter.len()
+            );
         }
     }
 
@@ -145,6 +151,9 @@ mod tests {
         assert!(may_contain(count, &filter, &[1 << 62, u64::MAX]));
         assert!(!may_contain(count, &filter, &[1 << 62, 3 << 62]));
         assert!(!may_contain(count, &filter, &[]));
-        assert!(may_contain(count, &filter[..1], &[1 << 62]), "a filter that was cut excludes nothing");
+        assert!(
+            may_contain(count, &filter[..1], &[1 << 62]),
+            "a filter that was cut excludes nothing"
+        );
     }
 }

@@ -18,8 +18,8 @@ pub(crate) fn hash_key<'a>(table: TableId, values: impl IntoIterator<Item = &'a 
     hash
 }
 
-/// Spreads a number over all 64 bits (the finalizer of SplitMix64). Index files store the results, so this
-/// function must not change.
+/// Spreads a number over all 64 bits (the finalizer of SplitMix64). Index files store the results,
+/// so this function must not change.
 pub(crate) fn mix(number: u64) -> u64 {
     let number = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let number = (number ^ number >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -34,12 +34,16 @@ mod tests {
     #[test]
     fn equal_texts_get_equal_hashes() {
         let hash = |text: &str| hash_key(TableId(7), [text.as_bytes()]);
-        for (a, b) in [("abc", "ABC  "), ("Ärger", "ärger"), ("ΑΣ", "ας"), ("\u{212a}g", "kg"), ("", "   ")]
+        for (a, b) in
+            [("abc", "ABC  "), ("Ärger", "ärger"), ("ΑΣ", "ας"), ("\u{212a}g", "kg"), ("", "   ")]
         {
             assert_eq!(hash(a), hash(b), "{a} {b}");
         }
         assert_ne!(hash("abc"), hash("abd"));
         assert_ne!(hash("abc"), hash_key(TableId(8), [&b"abc"[..]]));
-        assert_ne!(hash_key(TableId(7), [&b"a"[..], b"bc"]), hash_key(TableId(7), [&b"ab"[..], b"c"]));
+        assert_ne!(
+            hash_key(TableId(7), [&b"a"[..], b"bc"]),
+            hash_key(TableId(7), [&b"ab"[..], b"c"])
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! Finds the blocks with the largest deletes and updates of each table. The detector of accidents needs these.
+//! Finds the blocks with the largest deletes and updates of each table. The detector of accidents
+//! needs these.
 
 use std::collections::HashMap;
 
@@ -8,7 +9,8 @@ use binlog_types::TableId;
 use crate::counting::value;
 use crate::format::{BlockCounts, BlockEntry, TableEntry};
 
-/// For updates, the index gives only bounds. A scan reads so many of the blocks with the highest upper bound.
+/// For updates, the index gives only bounds. A scan reads so many of the blocks with the highest
+/// upper bound.
 const MAX_UNSURE_BLOCKS: usize = 16;
 
 /// Numbers of rows in descending order, each with the first commit_ts of its block.
@@ -46,13 +48,15 @@ impl LargeChanges {
             let rows = of(&counts.table_most_rows);
             let deleted = of(&counts.table_most_deleted);
             let updated = of(&counts.updated);
-            let updated_at_least = rows.saturating_sub(of(&counts.inserted).saturating_add(deleted));
+            let updated_at_least =
+                rows.saturating_sub(of(&counts.inserted).saturating_add(deleted));
             for (kind, lower, upper) in [
                 (AccidentKind::Delete, deleted, deleted),
                 (AccidentKind::Update, updated_at_least, rows.min(updated)),
             ] {
-                let Some(table) =
-                    tables.get(number).filter(|_| upper >= MIN_ROWS / MIN_FACTOR && is_selected(number))
+                let Some(table) = tables
+                    .get(number)
+                    .filter(|_| upper >= MIN_ROWS / MIN_FACTOR && is_selected(number))
                 else {
                     continue;
                 };
@@ -65,7 +69,8 @@ impl LargeChanges {
         }
     }
 
-    /// The blocks to read, by their first commit_ts. A table without a change that is large enough for an accident has none.
+    /// The blocks to read, by their first commit_ts. A table without a change that is large enough
+    /// for an accident has none.
     pub(crate) fn blocks(&self) -> impl Iterator<Item = u64> {
         let lists = self.0.values().map(|Bounds { lower, upper }| lower.0.iter().chain(&upper.0));
         lists

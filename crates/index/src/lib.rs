@@ -1,16 +1,18 @@
-//! The index of a store. It divides the log into *blocks*, and records which tables and rows each block
-//! changes, so that readers can skip irrelevant blocks.
+//! The index of a store. It divides the log into *blocks*, and records which tables and rows each
+//! block changes, so that readers can skip irrelevant blocks.
 //!
 //! This crate is internal: its items may change in any release.
 //!
 //! - [`Indexer`] builds the index from the records below the watermark.
-//! - [`SelectiveScan`] reads the records that match a [`Selection`], and skips blocks that cannot contain any.
+//! - [`SelectiveScan`] reads the records that match a [`Selection`], and skips blocks that cannot
+//!   contain any.
 //! - [`AccidentWatcher`] looks for accidents in the newest records.
 //! - [`RowKey`] names a row by its key.
 //! - [`possible_duplicates`] finds records that several stores may have.
 //!
-//! The files are in `DATA-DIR/index/`. They can be deleted at any time: a scan then reads everything, and the
-//! pump builds them again. A damaged file counts as missing. `format.rs` describes the file layout.
+//! The files are in `DATA-DIR/index/`. They can be deleted at any time: a scan then reads
+//! everything, and the pump builds them again. A damaged file counts as missing. `format.rs`
+//! describes the file layout.
 
 mod builder;
 mod counting;

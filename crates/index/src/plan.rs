@@ -7,7 +7,9 @@ use binlog_proto::store as wire;
 use binlog_storage::Store;
 use binlog_types::{CommitTs, Range};
 
-use crate::counting::{BlockMaxima, CountSum, CountedBlock, blocks_with_top_transactions, is_system};
+use crate::counting::{
+    BlockMaxima, CountSum, CountedBlock, blocks_with_top_transactions, is_system,
+};
 use crate::directory::{FileName, IndexDirectory, remove};
 use crate::error::Error;
 use crate::format::{BlockCounts, BlockEntry, IndexFile, TableEntry};
@@ -39,7 +41,8 @@ pub(crate) struct Plan {
     wanted_tables: HashMap<i64, bool>,
     files: Vec<FileName>,
     open: Option<OpenFile>,
-    /// For a scan that counts: the blocks that are read anyway, by the commit_ts of their first record.
+    /// For a scan that counts: the blocks that are read anyway, by the commit_ts of their first
+    /// record.
     read_blocks: BTreeSet<u64>,
     counted: Vec<wire::IntervalCounts>,
 }
@@ -114,7 +117,8 @@ impl Plan {
         });
         match opened {
             Ok((file, counts)) => {
-                let selected = file.outline.tables.iter().map(|table| self.selected_rows(table)).collect();
+                let selected =
+                    file.outline.tables.iter().map(|table| self.selected_rows(table)).collect();
                 let is_system = file.outline.tables.iter().map(is_system).collect();
                 Some(OpenFile { file, selected, is_system, counts, sum: CountSum::default() })
             }
@@ -133,23 +137,29 @@ impl Plan {
         let tables = &self.selection.tables;
         let had_wanted_name = *self.wanted_tables.entry(table.id).or_insert_with(|| {
             table_names(store, table.id).map_or(true, |names| {
-                names.is_empty() || names.iter().any(|(database, table)| tables.allows(database, table))
+                names.is_empty()
+                    || names.iter().any(|(database, table)| tables.allows(database, table))
             })
         });
         match had_wanted_name {
             false => SelectedRows::None,
             // Counts are reported under the name that the table had at the time of the change.
             true if self.selection.counting.is_some() => SelectedRows::UnderOtherName,
-            // The reader may need these rows, because the table has a selected name at another time.
+            // The reader may need these rows, because the table has a selected name at another
+            // time.
             true => self.selection.rows_of(table),
         }
     }
 
     /// Drops a file from the plan, so that the scan reads the file's whole range.
     fn forget_file(&mut self, range: Range, error: &Error) {
-        tracing::warn!(%error, %range, "cannot use a file of the index; reading all binlogs of its range");
-        let damaged =
-            self.files.iter().position(|name| name.range == range).map(|index| self.files.remove(index));
+        tracing::warn!(%error, %range, "cannot use a file of the index; reading all binlogs of its \
+            range");
+        let damaged = self
+            .files
+            .iter()
+            .position(|name| name.range == range)
+            .map(|index| self.files.remove(index));
         if let (true, Some(name), Error::Damaged { .. }) = (self.deletes_damaged, damaged, error)
             && let Err(error) = remove(&name.path)
         {
@@ -168,7 +178,8 @@ impl Plan {
         };
         if self.open.as_ref().is_none_or(|open| !is_within(open.file.range(), after)) {
             self.close_file();
-            let Some(name) = self.files.iter().find(|name| name.range.through > after).cloned() else {
+            let Some(name) = self.files.iter().find(|name| name.range.through > after).cloned()
+            else {
                 return read(through);
             };
             if name.range.after > after {
@@ -247,7 +258,9 @@ impl OpenFile {
         for (position, number) in block.table_numbers().enumerate() {
             match self.selected.get(number) {
                 Some(SelectedRows::None | SelectedRows::UnderOtherName) => {}
-                Some(SelectedRows::Keys(keys)) if !block.tables_without_keys.contains(&(position as u32)) => {
+                Some(SelectedRows::Keys(keys))
+                    if !block.tables_without_keys.contains(&(position as u32)) =>
+                {
                     hashes.extend(keys);
                 }
                 Some(SelectedRows::Keys(_) | SelectedRows::All) | None => return Ok(true),

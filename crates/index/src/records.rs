@@ -1,4 +1,5 @@
-//! Reads whole records from the store. Writes large ones to a file, so that they take little memory.
+//! Reads whole records from the store. Writes large ones to a file, so that they take little
+//! memory.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -67,7 +68,8 @@ impl RecordReader {
         }
     }
 
-    /// Everything at or below this commit_ts was read, once [`RecordReader::next`] has returned `None`.
+    /// Everything at or below this commit_ts was read, once [`RecordReader::next`] has returned
+    /// `None`.
     pub(crate) fn position(&self) -> CommitTs {
         self.position
     }
@@ -85,8 +87,8 @@ impl RecordReader {
         let Some(first) = self.next_fragment(through)? else { return Ok(None) };
         let id = RecordId { commit_ts: first.commit_ts, start_ts: first.start_ts };
         let is_ddl = first.ddl;
-        // TiDB's commits carry a key in `extra`. Commits written by the resolver, which asks TiKV for missing
-        // outcomes, do not.
+        // TiDB's commits carry a key in `extra`. Commits written by the resolver, which asks TiKV
+        // for missing outcomes, do not.
         let is_maybe_duplicate = first.extra.is_empty() && !first.fake;
         if first.last {
             let payload = Payload::Memory(first.payload);
@@ -102,7 +104,8 @@ impl RecordReader {
                 let file = match &mut file {
                     Some(file) => file,
                     none => {
-                        std::fs::create_dir_all(&self.directory).map_err(Error::file(&self.directory))?;
+                        std::fs::create_dir_all(&self.directory)
+                            .map_err(Error::file(&self.directory))?;
                         none.insert(Spool::new(&self.directory))
                     }
                 };
@@ -127,7 +130,10 @@ impl RecordReader {
             let scan = match &mut self.scan {
                 Some(scan) => scan,
                 None => {
-                    let range = Range { after: self.position, through: through.min(self.store.watermark()) };
+                    let range = Range {
+                        after: self.position,
+                        through: through.min(self.store.watermark()),
+                    };
                     if range.is_empty() {
                         return Ok(None);
                     }

@@ -37,11 +37,11 @@ impl RecordSource for Store {
     }
 }
 
-/// Reads the records of a range in order, without those that the index excludes. Like a [`Scan`], it sees the
-/// store as it was at the start.
+/// Reads the records of a range in order, without those that the index excludes. Like a [`Scan`],
+/// it sees the store as it was at the start.
 ///
-/// The index can only rule records out. So a scan may return records that are not selected, and returns all
-/// records of unindexed ranges.
+/// The index can only rule records out. So a scan may return records that are not selected, and
+/// returns all records of unindexed ranges.
 #[derive(Debug)]
 pub struct SelectiveScan<S = Store> {
     source: S,
@@ -78,8 +78,8 @@ const _: fn() = || {
 };
 
 impl SelectiveScan {
-    /// Starts to read `range`, up to the watermark. With `deletes_damaged`, deletes damaged index files, so
-    /// that the indexer writes them again.
+    /// Starts to read `range`, up to the watermark. With `deletes_damaged`, deletes damaged index
+    /// files, so that the indexer writes them again.
     ///
     /// # Errors
     /// As [`Store::scan`].
@@ -94,8 +94,9 @@ impl SelectiveScan {
         let range = Range { after: range.after, through };
         // Fails if the start of the range is purged.
         let scan = store.scan(range)?;
-        let plan = selection
-            .map(|selection| Plan::new(store.clone(), directory.clone(), deletes_damaged, selection, range));
+        let plan = selection.map(|selection| {
+            Plan::new(store.clone(), directory.clone(), deletes_damaged, selection, range)
+        });
         let scan = Some(scan).filter(|_| plan.is_none());
         Ok(SelectiveScan { source: store.clone(), through, position: range.after, plan, scan })
     }
@@ -110,8 +111,8 @@ impl<S: RecordSource> SelectiveScan<S> {
         selection: Option<Arc<Selection>>,
         range: Range,
     ) -> Self {
-        let plan =
-            selection.map(|selection| Plan::new(store.clone(), directory.clone(), false, selection, range));
+        let plan = selection
+            .map(|selection| Plan::new(store.clone(), directory.clone(), false, selection, range));
         SelectiveScan { source, through: range.through, position: range.after, plan, scan: None }
     }
 
@@ -131,7 +132,8 @@ impl<S: RecordSource> SelectiveScan<S> {
                 let fragments = scan.next_batch(max_bytes)?;
                 self.position = self.position.max(scan.complete_through());
                 if !fragments.is_empty() {
-                    batch.read_bytes = fragments.iter().map(|fragment| fragment.payload.len() as u64).sum();
+                    batch.read_bytes =
+                        fragments.iter().map(|fragment| fragment.payload.len() as u64).sum();
                     batch.fragments = fragments;
                     break;
                 }
@@ -152,7 +154,9 @@ impl<S: RecordSource> SelectiveScan<S> {
             };
             let step = plan.next_step(remaining);
             if step.is_read {
-                self.scan = Some(self.source.scan_first_part(Range { through: step.through, ..remaining })?);
+                self.scan = Some(
+                    self.source.scan_first_part(Range { through: step.through, ..remaining })?,
+                );
                 continue;
             }
             self.position = step.through;

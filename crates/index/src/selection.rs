@@ -10,7 +10,8 @@ use crate::key_hash::hash_key;
 /// Names a row by its key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RowKey {
-    /// The names of the columns. If empty, `values` refers to the table's key columns, in key order.
+    /// The names of the columns. If empty, `values` refers to the table's key columns, in key
+    /// order.
     pub columns: Vec<String>,
     /// The values as text.
     pub values: Vec<Vec<u8>>,
@@ -27,15 +28,17 @@ pub struct Selection {
     pub counting: Option<Counting>,
 }
 
-/// How to count changes. Transactions that may be among the largest or longest are read, not counted.
+/// How to count changes. Transactions that may be among the largest or longest are read, not
+/// counted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counting {
-    /// The length of a counting interval, in milliseconds. Counts are grouped by table and interval.
+    /// The length of a counting interval, in milliseconds. Counts are grouped by table and
+    /// interval.
     pub interval_millis: u64,
     /// How many of the largest and longest transactions the reader needs.
     pub top: usize,
-    /// Read these ranges instead of counting, because several stores may have the same records. The ranges are
-    /// sorted and merged. See [`possible_duplicates`](crate::possible_duplicates).
+    /// Read these ranges instead of counting, because several stores may have the same records. The
+    /// ranges are sorted and merged. See [`possible_duplicates`](crate::possible_duplicates).
     pub uncounted: Vec<Range>,
 }
 
@@ -65,9 +68,13 @@ impl Selection {
         };
         let do_tables = pairs(tables.do_tables);
         let ignored_tables = pairs(tables.ignored_tables);
-        let tables =
-            TableFilter::new(&tables.do_databases, &do_tables, &tables.ignored_databases, &ignored_tables)
-                .map_err(|error| format!("bad table pattern: {error}"))?;
+        let tables = TableFilter::new(
+            &tables.do_databases,
+            &do_tables,
+            &tables.ignored_databases,
+            &ignored_tables,
+        )
+        .map_err(|error| format!("bad table pattern: {error}"))?;
         let keys = selection.keys.iter().map(|key| RowKey {
             columns: key.columns.clone(),
             values: key.values.iter().map(|value| value.to_vec()).collect(),
@@ -86,9 +93,13 @@ impl Selection {
 
     /// Writes the selection into a request.
     pub fn to_wire(&self) -> wire::Selection {
-        let FilterLists { do_dbs, do_tables, ignore_dbs, ignore_tables } = self.tables.lists().clone();
+        let FilterLists { do_dbs, do_tables, ignore_dbs, ignore_tables } =
+            self.tables.lists().clone();
         let patterns = |pairs: Vec<(String, String)>| {
-            pairs.into_iter().map(|(database, table)| wire::TablePattern { database, table }).collect()
+            pairs
+                .into_iter()
+                .map(|(database, table)| wire::TablePattern { database, table })
+                .collect()
         };
         let keys = self.keys.iter().map(|key| wire::RowKey {
             columns: key.columns.clone(),
@@ -138,19 +149,20 @@ impl SelectedRows {
 }
 
 impl RowKey {
-    /// The hash of this key in a table. Returns `None` if the columns do not match the table's key, so that any
-    /// row may match.
+    /// The hash of this key in a table. Returns `None` if the columns do not match the table's key,
+    /// so that any row may match.
     fn hash_in(&self, table: &TableEntry) -> Option<u64> {
         if table.key_columns.is_empty() {
             return None;
         }
         let value_of = |column: &String| {
-            let position = self.columns.iter().position(|name| name.eq_ignore_ascii_case(column))?;
+            let position =
+                self.columns.iter().position(|name| name.eq_ignore_ascii_case(column))?;
             self.values.get(position)
         };
         let values: Vec<&Vec<u8>> = match self.columns.is_empty() {
-            // On a column count mismatch, select all rows, so that the reader can tell the user why nothing
-            // matches.
+            // On a column count mismatch, select all rows, so that the reader can tell the user why
+            // nothing matches.
             true if self.values.len() != table.key_columns.len() => return None,
             true => self.values.iter().collect(),
             false => table.key_columns.iter().map(value_of).collect::<Option<_>>()?,
@@ -183,7 +195,10 @@ mod tests {
         let by_position = key(&[], &["eu", "7"]).hash_in(&table);
         assert!(by_position.is_some());
         assert_eq!(key(&["id", "REGION"], &["7", "EU"]).hash_in(&table), by_position);
-        assert_eq!(key(&["id", "status", "region"], &["7", "new", "eu"]).hash_in(&table), by_position);
+        assert_eq!(
+            key(&["id", "status", "region"], &["7", "new", "eu"]).hash_in(&table),
+            by_position
+        );
         for other in [key(&["id"], &["7"]), key(&[], &["7"]), key(&["status"], &["new"])] {
             assert_eq!(other.hash_in(&table), None, "{other:?}");
         }
@@ -192,10 +207,12 @@ mod tests {
 
     #[test]
     fn a_selection_survives_the_wire() {
-        let tables = TableFilter::user_tables(&["shop".into()], &[("a".into(), "~^b".into())], &[], &[]);
+        let tables =
+            TableFilter::user_tables(&["shop".into()], &[("a".into(), "~^b".into())], &[], &[]);
         let uncounted = vec![Range { after: CommitTs::new(5), through: CommitTs::new(7) }];
         let counting = Some(Counting { interval_millis: 60_000, top: 10, uncounted });
-        let selection = Selection { tables: tables.unwrap(), keys: vec![key(&["id"], &["7"])], counting };
+        let selection =
+            Selection { tables: tables.unwrap(), keys: vec![key(&["id"], &["7"])], counting };
         let received = Selection::from_wire(&selection.to_wire()).unwrap();
         assert_eq!(received.tables.lists(), selection.tables.lists());
         assert_eq!((received.keys, received.counting), (selection.keys, selection.counting));

@@ -18,11 +18,11 @@ struct CaseInsensitiveName {
     lower: String,
 }
 
-/// Returns all names that a table ever had, as (database, table) in lower case. Returns an empty list if any
-/// name is unknown.
+/// Returns all names that a table ever had, as (database, table) in lower case. Returns an empty
+/// list if any name is unknown.
 ///
-/// A reader may know a renamed table by its old or its new name. So code that selects tables without decoding
-/// rows must consider all names.
+/// A reader may know a renamed table by its old or its new name. So code that selects tables
+/// without decoding rows must consider all names.
 ///
 /// # Errors
 /// As [`Store::schema_object`].

@@ -1,6 +1,7 @@
 //! Looks for accidents in the newest records of a store.
 //!
-//! It reads right behind the watermark, and counts the rows of most transactions without decoding them.
+//! It reads right behind the watermark, and counts the rows of most transactions without decoding
+//! them.
 
 use std::collections::HashSet;
 
@@ -55,7 +56,9 @@ impl AccidentWatcher {
         let files = directory.files().unwrap_or_default();
         let files = files.iter().filter(|name| name.range.through > earlier(start, PERIOD_MILLIS));
         for file in files.filter_map(|name| directory.open(name).ok()) {
-            for (block, counts) in file.outline.blocks.iter().zip(&file.read_counts().unwrap_or_default()) {
+            for (block, counts) in
+                file.outline.blocks.iter().zip(&file.read_counts().unwrap_or_default())
+            {
                 changes.add(&file.outline.tables, block, counts, |_| true);
             }
         }
@@ -73,7 +76,8 @@ impl AccidentWatcher {
         }
     }
 
-    /// Reads the new records. Returns the accidents of the hour before the watermark, in commit order.
+    /// Reads the new records. Returns the accidents of the hour before the watermark, in commit
+    /// order.
     ///
     /// # Errors
     /// When the store cannot be read. The next call goes on after the records of this one.
@@ -86,7 +90,8 @@ impl AccidentWatcher {
         }
         self.update_followed(oldest);
         self.read(watermark, is_stopped).inspect_err(|_| {
-            self.records = RecordReader::new(self.store.clone(), self.directory.path().to_owned(), watermark);
+            self.records =
+                RecordReader::new(self.store.clone(), self.directory.path().to_owned(), watermark);
         })?;
         Ok(self
             .detector
@@ -115,7 +120,8 @@ impl AccidentWatcher {
                 _ => {
                     let decoded = self.decoder.decode(&record, is_stopped, &mut |txn, _| {
                         self.detector.add_transaction(txn);
-                        self.followed.extend(txn.changes.last().map(|change| change.table.table.id));
+                        self.followed
+                            .extend(txn.changes.last().map(|change| change.table.table.id));
                     })?;
                     !matches!(decoded, Decoded::NeedsSchema)
                 }

@@ -17,8 +17,8 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 impl ClientSettings {
     /// Creates a producer, a consumer or an admin client. It connects later, in the background.
     ///
-    /// The user's properties override `defaults`, and must not differ from `fixed`. List every name of a fixed property:
-    /// librdkafka has two for some.
+    /// The user's properties override `defaults`, and must not differ from `fixed`. List every name
+    /// of a fixed property: librdkafka has two for some.
     ///
     /// # Errors
     /// When a property is unknown, has an invalid value, or differs from a fixed one.
@@ -31,7 +31,8 @@ impl ClientSettings {
         self.config(defaults, fixed)?.create_with_context(context).map_err(setting_error)
     }
 
-    /// Checks the names and values of the properties as [`Self::create`] does, but creates no client.
+    /// Checks the names and values of the properties as [`Self::create`] does, but creates no
+    /// client.
     ///
     /// # Errors
     /// As [`Self::create`].
@@ -39,7 +40,11 @@ impl ClientSettings {
         self.config(&[], fixed)?.create_native_config().map(drop).map_err(setting_error)
     }
 
-    fn config(&self, defaults: &[(&str, &str)], fixed: &[(&str, &str)]) -> Result<ClientConfig, Error> {
+    fn config(
+        &self,
+        defaults: &[(&str, &str)],
+        fixed: &[(&str, &str)],
+    ) -> Result<ClientConfig, Error> {
         let mut config = ClientConfig::new();
         // Only the property `debug` makes librdkafka write at this level.
         config.set_log_level(RDKafkaLogLevel::Debug);
@@ -92,8 +97,8 @@ pub struct Context {
 }
 
 impl Context {
-    /// Why the last connection failed. A request that times out does not say that. librdkafka reports failures only while
-    /// its client is polled.
+    /// Why the last connection failed. A request that times out does not say that. librdkafka
+    /// reports failures only while its client is polled.
     pub fn last_failure(&self) -> Option<String> {
         self.last_failure.lock().clone()
     }
@@ -101,7 +106,8 @@ impl Context {
 
 impl ClientContext for Context {
     fn log(&self, level: RDKafkaLogLevel, facility: &str, text: &str) {
-        // `error` gets failed connections, too. CONFWARN names properties that only another kind of client uses.
+        // `error` gets failed connections, too. CONFWARN names properties that only another kind of
+        // client uses.
         if matches!(facility, "FAIL" | "CONFWARN") || matches!(level, RDKafkaLogLevel::Debug) {
             tracing::debug!(facility, text, "the Kafka client reports");
         } else if matches!(level, RDKafkaLogLevel::Notice | RDKafkaLogLevel::Info) {

@@ -92,16 +92,23 @@ impl Consumer {
         let unavailable = |error: KafkaError| {
             // The client reports why its connections fail only when it is polled.
             while self.client.poll(Duration::from_millis(10)).is_some_and(|event| event.is_err()) {}
-            ReadError::Unavailable(self.client.context().last_failure().unwrap_or_else(|| error.to_string()))
+            ReadError::Unavailable(
+                self.client.context().last_failure().unwrap_or_else(|| error.to_string()),
+            )
         };
-        let metadata = self.client.fetch_metadata(Some(&self.topic), REQUEST_TIMEOUT).map_err(unavailable)?;
+        let metadata =
+            self.client.fetch_metadata(Some(&self.topic), REQUEST_TIMEOUT).map_err(unavailable)?;
         match metadata.topics().first().and_then(|topic| topic.error()).map(Code::from) {
-            Some(Code::UnknownTopicOrPartition | Code::UnknownTopic) => return Err(ReadError::MissingTopic),
+            Some(Code::UnknownTopicOrPartition | Code::UnknownTopic) => {
+                return Err(ReadError::MissingTopic);
+            }
             Some(code) if !is_temporary(code) => return Err(ReadError::Failed(code.to_string())),
             _ => {}
         }
-        let (oldest, end) =
-            self.client.fetch_watermarks(&self.topic, PARTITION, REQUEST_TIMEOUT).map_err(unavailable)?;
+        let (oldest, end) = self
+            .client
+            .fetch_watermarks(&self.topic, PARTITION, REQUEST_TIMEOUT)
+            .map_err(unavailable)?;
         Ok(oldest..end)
     }
 
@@ -140,7 +147,8 @@ impl Consumer {
                 | Code::UnknownTopicOrPartition,
             ) => Err(ReadError::OutOfRange),
             Some(code) if is_temporary(code) => Ok(None),
-            // librdkafka would continue after a damaged message, so every other error must stop the reader.
+            // librdkafka would continue after a damaged message, so every other error must stop the
+            // reader.
             _ => Err(ReadError::Failed(error.to_string())),
         }
     }

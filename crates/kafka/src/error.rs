@@ -24,8 +24,8 @@ pub enum Error {
     },
     /// A message is too large. No later message was written.
     #[error(
-        "the transaction at commit_ts {commit_ts} is too large for the topic {topic}: its message has {bytes} bytes. \
-         Raise {setting}, then start again"
+        "the transaction at commit_ts {commit_ts} is too large for the topic {topic}: its message \
+         has {bytes} bytes. Raise {setting}, then start again"
     )]
     TooLarge {
         /// The topic's name.
@@ -39,7 +39,8 @@ pub enum Error {
     },
     /// Kafka has refused a message for another reason, or does not answer.
     #[error(
-        "cannot write the message at commit_ts {commit_ts} ({bytes} bytes) to the topic {topic}: {reason}"
+        "cannot write the message at commit_ts {commit_ts} ({bytes} bytes) to the topic {topic}: \
+         {reason}"
     )]
     NotWritten {
         /// The topic's name.

@@ -2,7 +2,8 @@
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! - [`ClientSettings`] say how to reach the brokers: addresses, TLS, and any other property of librdkafka.
+//! - [`ClientSettings`] say how to reach the brokers: addresses, TLS, and any other property of
+//!   librdkafka.
 //! - [`Producer`] writes messages in order, and tells which are acknowledged.
 //! - `Consumer` reads a topic.
 //! - `Context` writes librdkafka's log to ours.

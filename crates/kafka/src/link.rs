@@ -8,7 +8,9 @@ use rdkafka::ClientContext;
 use rdkafka::admin::{AdminClient, AdminOptions, ResourceSpecifier};
 use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::error::KafkaError;
-use rdkafka::producer::{BaseRecord, DeliveryResult, Producer as _, ProducerContext, ThreadedProducer};
+use rdkafka::producer::{
+    BaseRecord, DeliveryResult, Producer as _, ProducerContext, ThreadedProducer,
+};
 use rdkafka::types::RDKafkaErrorCode as Code;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::UnboundedSender;
@@ -30,7 +32,8 @@ const BATCH_BYTES: usize = 1_000_000;
 
 const OWN_LIMIT: &str = "kafka-max-message-size in [syncer.to]";
 const TOPIC_LIMIT: &str = "max.message.bytes of the topic";
-const REQUEST_LIMIT: &str = "socket.request.max.bytes of the brokers and max.message.bytes of the topic";
+const REQUEST_LIMIT: &str =
+    "socket.request.max.bytes of the brokers and max.message.bytes of the topic";
 
 /// With other values, the client could drop a message and send the next one, or never report it.
 const FIXED: [(&str, &str); 11] = [
@@ -52,7 +55,9 @@ pub(crate) struct Link(ThreadedProducer<Reporter>);
 impl Link {
     pub(crate) fn check(settings: &ProducerSettings) -> Result<(), Error> {
         if settings.client.properties.get("transactional.id").is_some() {
-            return Err(Error::Setting("the drainer uses no transactions; remove transactional.id".into()));
+            return Err(Error::Setting(
+                "the drainer uses no transactions; remove transactional.id".into(),
+            ));
         }
         settings.client.check(&FIXED)
     }
@@ -72,24 +77,28 @@ impl Link {
     ) -> Result<(Self, SizeLimit), Error> {
         Self::check(settings)?;
         let mut link = Self::new(settings, BATCH_BYTES, reports.clone())?;
-        let leader = link.find_leader(&settings.topic).map_err(|why| unreachable_topic(settings, why))?;
+        let leader =
+            link.find_leader(&settings.topic).map_err(|why| unreachable_topic(settings, why))?;
         let admin = settings.client.create(&[], &[], Context::default())?;
         let topic = settings.topic.as_str();
         let topic_limit = read_size(&admin, ResourceSpecifier::Topic(topic), "max.message.bytes");
-        let request_limit = read_size(&admin, ResourceSpecifier::Broker(leader), "socket.request.max.bytes");
+        let request_limit =
+            read_size(&admin, ResourceSpecifier::Broker(leader), "socket.request.max.bytes");
         if topic_limit.is_some()
             && read_setting(&admin, ResourceSpecifier::Topic(topic), "compression.type").as_deref()
                 == Some("zstd")
         {
             tracing::warn!(
                 topic,
-                "the topic compresses with zstd, which the arbiter cannot read; if you use one, change compression.type of the topic"
+                "the topic compresses with zstd, which the arbiter cannot read; if you use one, \
+                 change compression.type of the topic"
             );
         }
 
         let bytes = settings.max_message_bytes.min(MAX_REQUEST_BYTES - HEADER_BYTES);
         let mut limit = SizeLimit { bytes, setting: OWN_LIMIT };
-        // A broker does not refuse a larger request. It closes the connection, and the client would try again and again.
+        // A broker does not refuse a larger request. It closes the connection, and the client would
+        // try again and again.
         if let Some(bytes) = request_limit.map(|bytes| bytes.saturating_sub(HEADER_BYTES))
             && bytes < limit.bytes
             && !compresses(settings)
@@ -101,15 +110,18 @@ impl Link {
                 topic,
                 topic_limit,
                 largest_message = limit.bytes,
-                "the topic refuses large messages, and a large transaction would stop the drainer; raise max.message.bytes of the topic"
+                "the topic refuses large messages, and a large transaction would stop the drainer; \
+                 raise max.message.bytes of the topic"
             ),
             Some(_) => {}
             None => tracing::warn!(
                 topic,
-                "cannot read max.message.bytes of the topic; check that the largest transaction fits, or allow DescribeConfigs"
+                "cannot read max.message.bytes of the topic; check that the largest transaction \
+                 fits, or allow DescribeConfigs"
             ),
         }
-        // The topic's limit applies to a batch. Small messages must not fail because they travel together.
+        // The topic's limit applies to a batch. Small messages must not fail because they travel
+        // together.
         if let Some(batch_bytes) = topic_limit.filter(|bytes| *bytes < BATCH_BYTES) {
             link = Self::new(settings, batch_bytes.max(1), reports)?;
         }
@@ -129,11 +141,13 @@ impl Link {
             ("batch.num.messages", batch_messages.as_str()),
             ("reconnect.backoff.max.ms", "2000"),
         ];
-        let reporter = Reporter { context: Context::default(), reports, is_refused: AtomicBool::new(false) };
+        let reporter =
+            Reporter { context: Context::default(), reports, is_refused: AtomicBool::new(false) };
         settings.client.create(&defaults, &FIXED, reporter).map(Link)
     }
 
-    /// Waits until the partition has a leader, and returns its id. The request makes the brokers create the topic.
+    /// Waits until the partition has a leader, and returns its id. The request makes the brokers
+    /// create the topic.
     fn find_leader(&self, topic: &str) -> Result<i32, String> {
         let deadline = Instant::now() + CONNECT_TIMEOUT;
         loop {
@@ -141,17 +155,25 @@ impl Link {
                 Ok(metadata) => {
                     let found = metadata.topics().first();
                     let mut partitions = found.into_iter().flat_map(|topic| topic.partitions());
-                    if let Some(first) = partitions.find(|it| it.id() == PARTITION && it.leader() >= 0) {
+                    if let Some(first) =
+                        partitions.find(|it| it.id() == PARTITION && it.leader() >= 0)
+                    {
                         return Ok(first.leader());
                     }
                     match found.and_then(|topic| topic.error()).map(Code::from) {
-                        Some(Code::UnknownTopicOrPartition) => "it does not exist; create it".to_owned(),
-                        Some(Code::TopicAuthorizationFailed) => return Err("access is denied".to_owned()),
+                        Some(Code::UnknownTopicOrPartition) => {
+                            "it does not exist; create it".to_owned()
+                        }
+                        Some(Code::TopicAuthorizationFailed) => {
+                            return Err("access is denied".to_owned());
+                        }
                         Some(code) => code.to_string(),
                         None => "partition 0 has no leader".to_owned(),
                     }
                 }
-                Err(error) => self.0.context().context.last_failure().unwrap_or_else(|| error.to_string()),
+                Err(error) => {
+                    self.0.context().context.last_failure().unwrap_or_else(|| error.to_string())
+                }
             };
             if Instant::now() >= deadline || self.0.context().is_refused.load(Ordering::SeqCst) {
                 return Err(problem);
@@ -185,7 +207,11 @@ impl fmt::Debug for Link {
 }
 
 fn unreachable_topic(settings: &ProducerSettings, reason: String) -> Error {
-    Error::Unreachable { addrs: settings.client.addrs.clone(), topic: settings.topic.clone(), reason }
+    Error::Unreachable {
+        addrs: settings.client.addrs.clone(),
+        topic: settings.topic.clone(),
+        reason,
+    }
 }
 
 fn compresses(settings: &ProducerSettings) -> bool {
@@ -198,7 +224,11 @@ fn read_size(admin: &AdminClient<Context>, of: ResourceSpecifier<'_>, name: &str
     read_setting(admin, of, name)?.parse().ok()
 }
 
-fn read_setting(admin: &AdminClient<Context>, of: ResourceSpecifier<'_>, name: &str) -> Option<String> {
+fn read_setting(
+    admin: &AdminClient<Context>,
+    of: ResourceSpecifier<'_>,
+    name: &str,
+) -> Option<String> {
     let options = AdminOptions::new().request_timeout(Some(CONNECT_TIMEOUT));
     let answers = Handle::current().block_on(admin.describe_configs([&of], &options)).ok()?;
     answers.first()?.as_ref().ok()?.get(name)?.value.clone()
@@ -207,7 +237,9 @@ fn read_setting(admin: &AdminClient<Context>, of: ResourceSpecifier<'_>, name: &
 fn failure(error: &KafkaError, size_setting: &'static str) -> Failure {
     match error.rdkafka_error_code() {
         Some(Code::MessageSizeTooLarge) => Failure::TooLarge { setting: size_setting },
-        Some(Code::MessageBatchTooLarge) => Failure::TooLarge { setting: "segment.bytes of the topic" },
+        Some(Code::MessageBatchTooLarge) => {
+            Failure::TooLarge { setting: "segment.bytes of the topic" }
+        }
         Some(code) => Failure::Other(code.to_string()),
         None => Failure::Other(error.to_string()),
     }

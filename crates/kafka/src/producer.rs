@@ -1,8 +1,8 @@
 //! Writes messages to partition 0 of a topic, in order and without a hole.
 //!
-//! The client numbers its messages, and the broker refuses one that does not follow the last. But the broker takes any
-//! number from a producer that it does not know, or has forgotten. So the first message travels alone, and so does the first
-//! one after a pause.
+//! The client numbers its messages, and the broker refuses one that does not follow the last. But
+//! the broker takes any number from a producer that it does not know, or has forgotten. So the
+//! first message travels alone, and so does the first one after a pause.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -15,14 +15,16 @@ use crate::link::Link;
 use crate::report::{Failure, Report, SizeLimit};
 use crate::{Error, ProducerSettings};
 
-/// After this time without an acknowledgement, the broker may have forgotten the producer. Its default is one day.
+/// After this time without an acknowledgement, the broker may have forgotten the producer. Its
+/// default is one day.
 const MAX_PAUSE: Duration = Duration::from_secs(10);
 /// How long the client repeats a message before the producer gives up.
 const MAX_WAIT: Duration = Duration::from_secs(300);
 /// See [`Producer::has_room`].
 const MAX_UNACKNOWLEDGED_BYTES: usize = 32 << 20;
 
-/// Sends messages, and tells how many of them Kafka has acknowledged. After a failed message, it sends no other.
+/// Sends messages, and tells how many of them Kafka has acknowledged. After a failed message, it
+/// sends no other.
 #[derive(Debug)]
 pub struct Producer {
     link: Link,
@@ -57,8 +59,8 @@ impl Producer {
         Link::check(settings)
     }
 
-    /// Connects, lets the brokers create the topic if they do that, and warns if they take only smaller messages than
-    /// the settings allow.
+    /// Connects, lets the brokers create the topic if they do that, and warns if they take only
+    /// smaller messages than the settings allow.
     ///
     /// # Errors
     /// When a setting is invalid, or the topic cannot be reached for some time.
@@ -85,13 +87,19 @@ impl Producer {
         self.limit.bytes
     }
 
-    /// Adds a message to the queue. `commit_ts` names it in errors. `Err`: the size of a message above
-    /// [`Self::max_message_bytes`], which fails when all earlier ones are acknowledged.
+    /// Adds a message to the queue. `commit_ts` names it in errors. `Err`: the size of a message
+    /// above [`Self::max_message_bytes`], which fails when all earlier ones are acknowledged.
     pub fn send(&mut self, commit_ts: CommitTs, message: Result<Vec<u8>, usize>) {
         let size = message.as_ref().map_or_else(|size| *size, Vec::len);
         let is_too_large = message.is_err() || size > self.limit.bytes;
-        let outcome = is_too_large.then_some(Err(Failure::TooLarge { setting: self.limit.setting }));
-        self.messages.push_back(Message { commit_ts, size, bytes: message.unwrap_or_default(), outcome });
+        let outcome =
+            is_too_large.then_some(Err(Failure::TooLarge { setting: self.limit.setting }));
+        self.messages.push_back(Message {
+            commit_ts,
+            size,
+            bytes: message.unwrap_or_default(),
+            outcome,
+        });
         self.bytes += size;
         self.pass_on();
     }
@@ -128,7 +136,10 @@ impl Producer {
                         self.note(report);
                         continue;
                     }
-                    _ => Failure::Other(format!("no acknowledgement within {} s", MAX_WAIT.as_secs())),
+                    _ => Failure::Other(format!(
+                        "no acknowledgement within {} s",
+                        MAX_WAIT.as_secs()
+                    )),
                 },
             };
             self.has_failure = true;
@@ -136,7 +147,9 @@ impl Producer {
             let commit_ts = first.commit_ts;
             let bytes = first.size;
             return Err(match failure {
-                Failure::TooLarge { setting } => Error::TooLarge { topic, commit_ts, bytes, setting },
+                Failure::TooLarge { setting } => {
+                    Error::TooLarge { topic, commit_ts, bytes, setting }
+                }
                 Failure::Other(reason) => {
                     Error::NotWritten { topic, commit_ts, bytes, reason: self.link.explain(reason) }
                 }
@@ -152,7 +165,8 @@ impl Producer {
         let is_known = self.acknowledged_at.is_some_and(|at| at.elapsed() < MAX_PAUSE);
         while !self.has_failure
             && (is_known || self.passed == 0)
-            && let Some(message) = self.messages.get_mut(self.passed).filter(|next| next.outcome.is_none())
+            && let Some(message) =
+                self.messages.get_mut(self.passed).filter(|next| next.outcome.is_none())
         {
             if self.passed == 0 {
                 self.waiting_since = Instant::now();
@@ -171,7 +185,9 @@ impl Producer {
         if let Some(message) = place.and_then(|place| self.messages.get_mut(place as usize)) {
             message.outcome = Some(outcome);
         }
-        while let Some(message) = self.messages.pop_front_if(|first| matches!(first.outcome, Some(Ok(())))) {
+        while let Some(message) =
+            self.messages.pop_front_if(|first| matches!(first.outcome, Some(Ok(()))))
+        {
             self.acknowledged += 1;
             self.passed -= 1;
             self.bytes -= message.size;

@@ -6,7 +6,8 @@ use std::fmt;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-/// Properties of librdkafka, such as `compression.type` or `sasl.password`. `Debug` shows only their names.
+/// Properties of librdkafka, such as `compression.type` or `sasl.password`. `Debug` shows only
+/// their names.
 #[derive(Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "Map<String, Value>")]
 pub struct Properties(BTreeMap<String, String>);
@@ -22,7 +23,8 @@ impl Properties {
         self.0.get(name).map(String::as_str)
     }
 
-    /// TOML reads `a.b = 1` as a table in a table, and `"a.b" = 1` as one key. Both name the same property.
+    /// TOML reads `a.b = 1` as a table in a table, and `"a.b" = 1` as one key. Both name the same
+    /// property.
     fn add(&mut self, prefix: &str, table: Map<String, Value>) -> Result<(), String> {
         for (key, value) in table {
             let name = format!("{prefix}{key}");
@@ -34,7 +36,9 @@ impl Properties {
                 Value::String(text) => text,
                 Value::Bool(_) | Value::Number(_) => value.to_string(),
                 Value::Null | Value::Array(_) => {
-                    return Err(format!("the Kafka setting {name} must be a text, a number, true or false"));
+                    return Err(format!(
+                        "the Kafka setting {name} must be a text, a number, true or false"
+                    ));
                 }
             };
             if self.0.insert(name.clone(), text).is_some() {
@@ -74,9 +78,10 @@ mod tests {
 
     #[test]
     fn names_with_and_without_quotes_are_the_same_and_values_are_hidden() {
-        let found: Properties =
-            from_value(json!({"sasl": {"password": "secret"}, "linger.ms": 7, "log": {"queue": true}}))
-                .unwrap();
+        let found: Properties = from_value(
+            json!({"sasl": {"password": "secret"}, "linger.ms": 7, "log": {"queue": true}}),
+        )
+        .unwrap();
         let expected = [("sasl.password", "secret"), ("linger.ms", "7"), ("log.queue", "true")];
         assert_eq!(found, expected.into_iter().collect());
         assert!(!format!("{found:?}").contains("secret"));

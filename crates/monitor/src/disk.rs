@@ -18,7 +18,10 @@ impl FreeSpace {
     /// When the path does not exist, or the file system fails.
     pub fn of(path: &Path) -> std::io::Result<Self> {
         let stat = rustix::fs::statvfs(path)?;
-        Ok(FreeSpace { available: stat.f_bavail * stat.f_frsize, capacity: stat.f_blocks * stat.f_frsize })
+        Ok(FreeSpace {
+            available: stat.f_bavail * stat.f_frsize,
+            capacity: stat.f_blocks * stat.f_frsize,
+        })
     }
 }
 

@@ -2,8 +2,9 @@
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! A node makes a [`Report`] from what it has in memory. [`Report::page`] and [`Report::metrics`] show it. A
-//! [`Sample`] reads in the background whatever can block: the store, the disk, the registry.
+//! A node makes a [`Report`] from what it has in memory. [`Report::page`] and [`Report::metrics`]
+//! show it. A [`Sample`] reads in the background whatever can block: the store, the disk, the
+//! registry.
 //!
 //! [`page`] has the frame and the style sheet of all web pages. The console uses them, too.
 //!

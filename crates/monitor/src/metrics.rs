@@ -1,6 +1,7 @@
 //! The metrics that the alerts need. docs/monitoring.md lists them.
 //!
-//! Each has the labels `cluster_id`, `kind` and `node_id`, so the rules work with any scrape configuration.
+//! Each has the labels `cluster_id`, `kind` and `node_id`, so the rules work with any scrape
+//! configuration.
 
 use std::collections::BTreeSet;
 
@@ -19,11 +20,13 @@ impl Report {
         let gauges = Gauges { registry: Registry::new(), report: self };
         let positions = gauges.family(
             "binlog_node_position_timestamp_seconds",
-            "The watermark of a pump, or the checkpoint of a drainer. A pump also reports the other nodes in the registry.",
+            "The watermark of a pump, or the checkpoint of a drainer. A pump also reports the \
+             other nodes in the registry.",
             &["kind", "node_id", "state"],
         )?;
         let add_position = |kind: NodeKind, id: &NodeId, state: NodeState, position| {
-            let gauge = positions.with_label_values(&[&kind.to_string(), id.as_str(), state.as_str()]);
+            let gauge =
+                positions.with_label_values(&[&kind.to_string(), id.as_str(), state.as_str()]);
             gauge.set(seconds(position));
         };
         add_position(self.kind(), &self.id, self.state, self.position);
@@ -33,20 +36,25 @@ impl Report {
             &["kind", "node_id", "path"],
         )?;
         for disk in &self.disks {
-            let labels = [self.kind().to_string(), self.id.to_string(), disk.path.display().to_string()];
+            let labels =
+                [self.kind().to_string(), self.id.to_string(), disk.path.display().to_string()];
             rooms.with_label_values(&labels).set(disk.room() as f64);
         }
         if let Role::Pump(pump) = &self.role {
-            pump.peers.iter().for_each(|peer| add_position(peer.kind, &peer.id, peer.state, peer.position));
+            pump.peers
+                .iter()
+                .for_each(|peer| add_position(peer.kind, &peer.id, peer.state, peer.position));
             gauges.add_pump(pump)?;
         }
         if let Role::Drainer(drainer) = &self.role {
-            let help =
-                "The tables of the destination that may differ from the source. GET /status names them.";
+            let help = "The tables of the destination that may differ from the source. GET /status \
+                        names them.";
             let tables: BTreeSet<String> = drainer.doubts.iter().map(Doubt::name).collect();
-            let family = gauges.family("binlog_drainer_tables_in_doubt", help, &["kind", "node_id"])?;
+            let family =
+                gauges.family("binlog_drainer_tables_in_doubt", help, &["kind", "node_id"])?;
             family.with_label_values(&["drainer", self.id.as_str()]).set(tables.len() as f64);
-            let help = "When the table was last found equal to the source. 0: a comparison has ended, but not with that.";
+            let help = "When the table was last found equal to the source. 0: a comparison has \
+                        ended, but not with that.";
             let family = gauges.family(
                 "binlog_drainer_table_equal_timestamp_seconds",
                 help,
@@ -55,7 +63,9 @@ impl Report {
             for table in &drainer.tables {
                 let has_failed = table.differs_as_of.is_some() || table.problem.is_some();
                 if let Some(time) = table.equal_as_of.map(seconds).or(has_failed.then_some(0.0)) {
-                    family.with_label_values(&["drainer", self.id.as_str(), &table.table]).set(time);
+                    family
+                        .with_label_values(&["drainer", self.id.as_str(), &table.table])
+                        .set(time);
                 }
             }
             if let Some(every) = drainer.compare_every {
@@ -77,8 +87,14 @@ struct Gauges<'a> {
 }
 
 impl Gauges<'_> {
-    fn family(&self, name: &str, help: &str, labels: &[&str]) -> Result<GaugeVec, prometheus::Error> {
-        let options = Opts::new(name, help).const_label("cluster_id", self.report.cluster.to_string());
+    fn family(
+        &self,
+        name: &str,
+        help: &str,
+        labels: &[&str],
+    ) -> Result<GaugeVec, prometheus::Error> {
+        let options =
+            Opts::new(name, help).const_label("cluster_id", self.report.cluster.to_string());
         let family = GaugeVec::new(options, labels)?;
         self.registry.register(Box::new(family.clone()))?;
         Ok(family)

@@ -10,7 +10,8 @@ use maud::{Markup, html};
 use crate::page::{Link, Page, Tone, badge, facts, meter, refreshing};
 use crate::{Disk, DrainerReport, GapList, PumpReport, Report, Role};
 
-/// A node that is further behind is marked. A drainer that writes to a bucket is a minute behind by default.
+/// A node that is further behind is marked. A drainer that writes to a bucket is a minute behind by
+/// default.
 const LATE: Duration = Duration::from_secs(120);
 /// After this time without an answer, the page says that it is out of date.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
@@ -26,7 +27,8 @@ impl Report {
             head: Some(html! { noscript { meta http-equiv="refresh" content="5"; } }),
         };
         let silence = format!(
-            "The {} does not answer. This is its last known state. If it has stopped, its log says why.",
+            "The {} does not answer. This is its last known state. If it has stopped, its log says \
+             why.",
             self.kind()
         );
         page.respond(&refreshing(&self.content(), &silence, ANSWER_WITHIN))
@@ -64,10 +66,12 @@ impl Report {
             history.push(("Gaps", gap_count(&store.gaps)));
         }
         history.push(("Retention", html! { (pump.retention.map_or("for ever".to_owned(), span)) }));
-        let archive = pump.archive_lag.map_or("none".to_owned(), |lag| format!("{} behind", span(lag)));
+        let archive =
+            pump.archive_lag.map_or("none".to_owned(), |lag| format!("{} behind", span(lag)));
         history.push(("Archive", html! { (archive) }));
         history.extend(pump.hold_end.map(|end| ("Hold until", time(end.into()))));
-        let peers: Vec<_> = pump.peers.iter().filter(|peer| peer.state != NodeState::Offline).collect();
+        let peers: Vec<_> =
+            pump.peers.iter().filter(|peer| peer.state != NodeState::Offline).collect();
         html! {
             (self.cards(progress, "History", history))
             @if let Some(store) = &pump.store { (gap_table("Gaps", &store.gaps)) }
@@ -142,7 +146,12 @@ impl Report {
         }
     }
 
-    fn cards(&self, progress: Vec<(&str, Markup)>, title: &str, more: Vec<(&str, Markup)>) -> Markup {
+    fn cards(
+        &self,
+        progress: Vec<(&str, Markup)>,
+        title: &str,
+        more: Vec<(&str, Markup)>,
+    ) -> Markup {
         html! {
             div.cards {
                 section.card { h3 { "Progress" } (facts(progress)) }
@@ -159,7 +168,11 @@ impl Report {
     }
 
     fn position_facts(&self, name: &'static str) -> [(&'static str, Markup); 3] {
-        [("Lag", self.lag(self.position)), (name, time(self.position)), ("As TSO", html! { (self.position) })]
+        [
+            ("Lag", self.lag(self.position)),
+            (name, time(self.position)),
+            ("As TSO", html! { (self.position) }),
+        ]
     }
 
     fn lag(&self, position: CommitTs) -> Markup {

@@ -86,7 +86,8 @@ pub struct StoreReport {
     pub oldest_unresolved: Option<Duration>,
     /// The gaps of the history, without those before its start.
     pub gaps: GapList,
-    /// The end of the newest gap. Binlogs that GC has deleted before a drainer read them count, too. 0: there is none.
+    /// The end of the newest gap. Binlogs that GC has deleted before a drainer read them count,
+    /// too. 0: there is none.
     pub newest_gap_end: CommitTs,
 }
 
@@ -152,7 +153,9 @@ impl FromIterator<SourceGap> for GapList {
         let mut list = GapList::default();
         for gap in gaps {
             list.count += 1;
-            let place = list.newest.partition_point(|newer| newer.gap.range.through > gap.gap.range.through);
+            let place = list
+                .newest
+                .partition_point(|newer| newer.gap.range.through > gap.gap.range.through);
             list.newest.insert(place, gap);
             list.newest.truncate(MAX_LISTED_GAPS);
         }

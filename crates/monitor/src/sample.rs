@@ -33,15 +33,16 @@ impl<T: Clone> Sample<T> {
         self.problem.lock().clone()
     }
 
-    /// Calls `read` every three seconds, until the future is dropped. A reading that hangs is not repeated, so it
-    /// occupies only one thread. `what` names the source in [`Sample::problem`].
+    /// Calls `read` every three seconds, until the future is dropped. A reading that hangs is not
+    /// repeated, so it occupies only one thread. `what` names the source in [`Sample::problem`].
     pub async fn keep_reading<F: Future<Output = Result<T, String>>>(
         &self,
         what: &str,
         read: impl Fn() -> F,
     ) {
         let report = |why: &str| {
-            *self.problem.lock() = Some(format!("Cannot read {what}, so its figures are out of date: {why}"));
+            *self.problem.lock() =
+                Some(format!("Cannot read {what}, so its figures are out of date: {why}"));
         };
         loop {
             let mut reading = pin!(read());

@@ -40,8 +40,11 @@ impl TableReport {
     /// The newest result, such as `equal as of 2026-01-31T08:30:00Z`.
     pub fn result(&self) -> String {
         let equal = if self.is_view { "the view works (definition not compared)" } else { "equal" };
-        let results =
-            [(self.differs_as_of, "differs"), (self.copied_as_of, "copied"), (self.equal_as_of, equal)];
+        let results = [
+            (self.differs_as_of, "differs"),
+            (self.copied_as_of, "copied"),
+            (self.equal_as_of, equal),
+        ];
         match results.into_iter().max_by_key(|(at, _)| *at) {
             Some((Some(at), result)) => format!("{result} as of {}", local_time(at.ts())),
             _ => "never compared".to_owned(),

@@ -9,8 +9,8 @@ use tonic_prost::ProstDecoder;
 
 /// Like tonic's codec, but allocates the whole buffer before it encodes a message.
 ///
-/// tonic's buffer doubles when it is full, so it may become twice as large as a large message. Later small
-/// messages then use the free half, and so keep the whole buffer in memory.
+/// tonic's buffer doubles when it is full, so it may become twice as large as a large message.
+/// Later small messages then use the free half, and so keep the whole buffer in memory.
 #[derive(Debug)]
 pub struct SizedCodec<T, U>(PhantomData<(T, U)>);
 
@@ -39,8 +39,8 @@ where
     }
 }
 
-/// Starts each message with a buffer of 256 bytes. tonic's default is 8 KiB, but most messages are much
-/// smaller, and each decoded payload keeps its buffer in memory.
+/// Starts each message with a buffer of 256 bytes. tonic's default is 8 KiB, but most messages are
+/// much smaller, and each decoded payload keeps its buffer in memory.
 fn small_buffers() -> BufferSettings {
     BufferSettings::new(256, 32 << 10)
 }

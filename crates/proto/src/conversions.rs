@@ -18,7 +18,11 @@ impl From<RangeInfo> for Range {
 
 impl From<&Gap> for GapInfo {
     fn from(Gap { range, reason }: &Gap) -> Self {
-        GapInfo { after: range.after.raw(), through: range.through.raw(), reason: reason.to_string() }
+        GapInfo {
+            after: range.after.raw(),
+            through: range.through.raw(),
+            reason: reason.to_string(),
+        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Adds a typed error, an [`ErrorDetail`], to a gRPC status.
 //!
-//! The typed error is in the trailer `grpc-status-details-bin`, in a `google.rpc.Status`. Go clients read the
-//! status code and the message from this trailer, too. So it must repeat both.
+//! The typed error is in the trailer `grpc-status-details-bin`, in a `google.rpc.Status`. Go
+//! clients read the status code and the message from this trailer, too. So it must repeat both.
 
 use bytes::Bytes;
 use prost::Message;
@@ -44,8 +44,8 @@ pub fn typed_status(code: Code, message: impl Into<String>, kind: Kind) -> Statu
     Status::with_details(code, message, status.encode_to_vec().into())
 }
 
-/// Reads the typed error of a status. Returns `None` if there is none, or if this version does not know it.
-/// Early versions of the pump sent it without a `google.rpc.Status` around it.
+/// Reads the typed error of a status. Returns `None` if there is none, or if this version does not
+/// know it. Early versions of the pump sent it without a `google.rpc.Status` around it.
 pub fn detail_of(status: &Status) -> Option<Kind> {
     if status.details().is_empty() {
         return None;
@@ -62,7 +62,9 @@ pub fn detail_of(status: &Status) -> Option<Kind> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::{GapInfo, NotOnline, NotYet, Purged, SchemaNotYet, WrongCluster, WrongStore};
+    use crate::store::{
+        GapInfo, NotOnline, NotYet, Purged, SchemaNotYet, WrongCluster, WrongStore,
+    };
 
     fn kinds() -> Vec<Kind> {
         vec![
@@ -94,7 +96,10 @@ mod tests {
     fn details_of_early_versions_are_read_and_others_ignored() {
         for kind in kinds() {
             let bare = ErrorDetail { kind: Some(kind.clone()) }.encode_to_vec();
-            assert_eq!(detail_of(&Status::with_details(Code::Unknown, "old", bare.into())), Some(kind));
+            assert_eq!(
+                detail_of(&Status::with_details(Code::Unknown, "old", bare.into())),
+                Some(kind)
+            );
         }
         let foreign = RpcStatus {
             code: 5,
@@ -105,7 +110,11 @@ mod tests {
             }],
         };
         assert_eq!(
-            detail_of(&Status::with_details(Code::NotFound, "gone", foreign.encode_to_vec().into())),
+            detail_of(&Status::with_details(
+                Code::NotFound,
+                "gone",
+                foreign.encode_to_vec().into()
+            )),
             None
         );
         assert_eq!(detail_of(&Status::not_found("gone")), None);

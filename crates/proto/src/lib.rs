@@ -1,10 +1,11 @@
 //! Defines gRPC messages and clients.
 //!
-//! - [`binlog`]: the protocol of the Go version of TiDB Binlog (the original) between TiDB, pumps and
-//!   drainers.
+//! - [`binlog`]: the protocol of the Go version of TiDB Binlog (the original) between TiDB, pumps
+//!   and drainers.
 //! - [`store`]: our own protocol, for reading ranges from a pump.
 //! - [`pb_binlog`]: the records in the binlog files of the original drainer.
-//! - [`pdpb`], [`metapb`], [`errorpb`], [`kvrpcpb`], [`tikvpb`]: the parts of PD and TiKV that we use.
+//! - [`pdpb`], [`metapb`], [`errorpb`], [`kvrpcpb`], [`tikvpb`]: the parts of PD and TiKV that we
+//!   use.
 
 mod codec;
 mod conversions;

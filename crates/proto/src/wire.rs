@@ -1,7 +1,9 @@
-//! Takes the data out of a prewrite binlog for storage, and builds a `PullBinlogs` response with this data.
+//! Takes the data out of a prewrite binlog for storage, and builds a `PullBinlogs` response with
+//! this data.
 //!
-//! The response has exactly the bytes that the Go version of TiDB Binlog (the original) sends: a commit
-//! binlog with the data of the prewrite. The fields are in order, and numbers are written even if they are 0:
+//! The response has exactly the bytes that the Go version of TiDB Binlog (the original) sends: a
+//! commit binlog with the data of the prewrite. The fields are in order, and numbers are written
+//! even if they are 0:
 //!
 //! ```text
 //! built for each response      08 01 | 10 start_ts | 18 commit_ts | [22 prewrite_key of the commit]
@@ -57,8 +59,8 @@ pub fn prewrite_body(binlog: &Binlog) -> PrewriteBody {
     }
 }
 
-/// A `PullBinlogs` response without the prewrite's body. So the sender can add the body piece by piece, and
-/// need not have all of it in memory.
+/// A `PullBinlogs` response without the prewrite's body. So the sender can add the body piece by
+/// piece, and need not have all of it in memory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Envelope {
     /// The bytes before the body.
@@ -68,7 +70,8 @@ pub struct Envelope {
 }
 
 impl Envelope {
-    /// Builds the envelope for a body of `body_len` bytes. `prewrite_key` is from the commit binlog.
+    /// Builds the envelope for a body of `body_len` bytes. `prewrite_key` is from the commit
+    /// binlog.
     pub fn new(
         binlog_type: BinlogType,
         start_ts: i64,
@@ -87,7 +90,8 @@ impl Envelope {
         }
         // The original always sends an empty position.
         let position = Entity { pos: Some(Pos::default()), ..Entity::default() }.encode_to_vec();
-        let tail = Entity { meta: Some(Meta { start_ts, commit_ts }), ..Entity::default() }.encode_to_vec();
+        let tail = Entity { meta: Some(Meta { start_ts, commit_ts }), ..Entity::default() }
+            .encode_to_vec();
         let payload_len = binlog_head.len() as u64 + body_len;
         let payload_field_len = 1 + encoded_len_varint(payload_len) as u64 + payload_len;
         let mut head = Vec::with_capacity(32 + binlog_head.len());
@@ -102,8 +106,8 @@ impl Envelope {
     }
 }
 
-/// Encodes the `prewrite_key` of a commit binlog, for the field `extra` of a stored record. The result is
-/// empty if there is no key, and has one byte if the key is empty.
+/// Encodes the `prewrite_key` of a commit binlog, for the field `extra` of a stored record. The
+/// result is empty if there is no key, and has one byte if the key is empty.
 pub fn encode_extra(prewrite_key: Option<&[u8]>) -> Bytes {
     match prewrite_key {
         None => Bytes::new(),
@@ -133,7 +137,9 @@ const KEY_FOLLOWS: u8 = 1;
 
 /// A newer version has written the extra bytes of a record. Contains their first byte.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a newer version has written this record: its extra bytes start with {0}; upgrade this program")]
+#[error(
+    "a newer version has written this record: its extra bytes start with {0}; upgrade this program"
+)]
 pub struct UnknownExtra(pub u8);
 
 #[cfg(test)]
@@ -200,7 +206,12 @@ mod tests {
 
     #[test]
     fn zeros_are_written_as_in_the_original() {
-        let fake = Binlog { tp: BinlogType::Rollback as i32, start_ts: 5, commit_ts: 5, ..Binlog::default() };
+        let fake = Binlog {
+            tp: BinlogType::Rollback as i32,
+            start_ts: 5,
+            commit_ts: 5,
+            ..Binlog::default()
+        };
         assert_eq!(fake.encode_to_vec(), [0x08, 2, 0x10, 5, 0x18, 5, 0x38, 0, 0x40, 0]);
         let body = PrewriteBody::default().encode_to_vec();
         assert_eq!(enclosed(BinlogType::Rollback, &fake, &body), answer(&fake));
@@ -210,8 +221,10 @@ mod tests {
     fn the_schema_version_is_read_without_decoding_the_rows() {
         assert_eq!(prewrite_body(&sample()).schema_version().unwrap(), 42);
         assert_eq!(PrewriteBody::default().schema_version().unwrap(), 0);
-        let torn =
-            PrewriteBody { prewrite_value: Some(Bytes::from_static(&[0x08])), ..PrewriteBody::default() };
+        let torn = PrewriteBody {
+            prewrite_value: Some(Bytes::from_static(&[0x08])),
+            ..PrewriteBody::default()
+        };
         assert!(torn.schema_version().is_err());
     }
 }

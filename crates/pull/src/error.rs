@@ -4,7 +4,8 @@ use binlog_proto::store::error_detail::Kind;
 use binlog_types::{ClusterId, CommitTs, Gap, JobId, NodeId, SchemaVersion, StartTs};
 use tonic::{Code, Status};
 
-/// An error of reading from pumps. The streams retry those for which [`Error::is_retryable`] holds. All others end the stream.
+/// An error of reading from pumps. The streams retry those for which [`Error::is_retryable`] holds.
+/// All others end the stream.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -18,7 +19,9 @@ pub enum Error {
     },
     /// The pump has purged binlogs of the requested range.
     #[error(
-        "pump {pump}: binlogs in ({after}, {safe_point}] are purged. Copy the data again from a backup taken at {safe_point} or later, or continue without these binlogs: drainer -accept-gap={pump}:{after}-{safe_point}"
+        "pump {pump}: binlogs in ({after}, {safe_point}] are purged. Copy the data again from a \
+         backup taken at {safe_point} or later, or continue without these binlogs: drainer \
+         -accept-gap={pump}:{after}-{safe_point}"
     )]
     Purged {
         /// The pump that says so.
@@ -30,7 +33,9 @@ pub enum Error {
     },
     /// The pump reports a gap in the requested range: binlogs may be missing there.
     #[error(
-        "pump {pump}: binlogs in ({after}, {through}] are incomplete: {}. Repair the rows that they changed by hand, then continue without these binlogs: drainer -accept-gap={pump}:{after}-{through}",
+        "pump {pump}: binlogs in ({after}, {through}] are incomplete: {}. Repair the rows that \
+         they changed by hand, then continue without these binlogs: drainer \
+         -accept-gap={pump}:{after}-{through}",
         .gap.reason, after = .gap.range.after, through = .gap.range.through
     )]
     Gap {
@@ -41,7 +46,8 @@ pub enum Error {
     },
     /// The pump belongs to another cluster.
     #[error(
-        "pump {pump} belongs to cluster {actual}, not to {requested} (0: not known). Check the pump's address"
+        "pump {pump} belongs to cluster {actual}, not to {requested} (0: not known). Check the \
+         pump's address"
     )]
     WrongCluster {
         /// The pump that says so.
@@ -53,7 +59,8 @@ pub enum Error {
     },
     /// The pump has another store than before, or an older state of the same store.
     #[error(
-        "pump {pump}: {why}. Some binlogs may be missing: check the pump's data directory. If the earlier store is lost, accept this one: drainer -accept-store={pump}:{uuid}"
+        "pump {pump}: {why}. Some binlogs may be missing: check the pump's data directory. If the \
+         earlier store is lost, accept this one: drainer -accept-store={pump}:{uuid}"
     )]
     WrongStore {
         /// The pump.
@@ -135,7 +142,9 @@ pub enum Error {
     },
     /// A record arrived after the stream had passed its position.
     #[error(
-        "pump {pump} sent the transaction at commit_ts {commit_ts} too late: the stream has already passed {returned_through}. The transaction was not applied. Restart from a checkpoint below {commit_ts}"
+        "pump {pump} sent the transaction at commit_ts {commit_ts} too late: the stream has \
+         already passed {returned_through}. The transaction was not applied. Restart from a \
+         checkpoint below {commit_ts}"
     )]
     LateRecord {
         /// The pump.
@@ -147,7 +156,8 @@ pub enum Error {
     },
     /// Two pumps sent different payloads for the same transaction.
     #[error(
-        "pumps {first_pump} and {second_pump} have different contents for the transaction at commit_ts {commit_ts} (start_ts {start_ts}): one of their stores is corrupt"
+        "pumps {first_pump} and {second_pump} have different contents for the transaction at \
+         commit_ts {commit_ts} (start_ts {start_ts}): one of their stores is corrupt"
     )]
     PayloadConflict {
         /// One pump.
@@ -161,7 +171,8 @@ pub enum Error {
     },
     /// Two pumps have different definitions for one version of a database, table or DDL job.
     #[error(
-        "pumps have different definitions of {object} at schema version {version}: one of their schema histories is corrupt"
+        "pumps have different definitions of {object} at schema version {version}: one of their \
+         schema histories is corrupt"
     )]
     SchemaConflict {
         /// Kind and id.
@@ -171,7 +182,8 @@ pub enum Error {
     },
     /// No pump serves the schema history, and there is no other source for it.
     #[error(
-        "cannot decode rows: none of the pumps ({pumps}) has the schema history, and there is no TiKV to read it from. Add at least one pump of this version"
+        "cannot decode rows: none of the pumps ({pumps}) has the schema history, and there is no \
+         TiKV to read it from. Add at least one pump of this version"
     )]
     NoPumpHasSchema {
         /// The pumps that were asked.
@@ -199,9 +211,11 @@ pub enum Error {
         /// Why.
         source: Box<binlog_catalog::Error>,
     },
-    /// A record needs a later schema version than the history has, and the history does not grow any more.
+    /// A record needs a later schema version than the history has, and the history does not grow
+    /// any more.
     #[error(
-        "schema version {needed} is needed, but the schema history in the stores ends at version {known}"
+        "schema version {needed} is needed, but the schema history in the stores ends at version \
+         {known}"
     )]
     SchemaHistoryEnds {
         /// The version that the record needs.
@@ -217,7 +231,8 @@ pub enum Error {
     },
     /// The schema history lacks what a record needs, and does not grow any more.
     #[error(
-        "cannot decode the record at commit_ts {commit_ts}: {source}. Read from a running pump, too (-from-pump), or end the range before this record"
+        "cannot decode the record at commit_ts {commit_ts}: {source}. Read from a running pump, \
+         too (-from-pump), or end the range before this record"
     )]
     RecordWithoutSchema {
         /// The commit_ts of the record.
@@ -233,14 +248,17 @@ pub enum Error {
     },
     /// A large transaction cannot be written to its temporary file, or cannot be read back.
     #[error(
-        "cannot keep a large transaction in a temporary file: {source}. Free space there, or give reparo another directory with -temp-dir"
+        "cannot keep a large transaction in a temporary file: {source}. Free space there, or give \
+         reparo another directory with -temp-dir"
     )]
     SpoolFailed {
         /// Why not.
         source: std::io::Error,
     },
     /// The task that reads from a pump panicked. This is a bug.
-    #[error("the task that reads from pump {pump} panicked, which is a bug. Start the program again")]
+    #[error(
+        "the task that reads from pump {pump} panicked, which is a bug. Start the program again"
+    )]
     TaskPanicked {
         /// The pump.
         pump: NodeId,
@@ -298,7 +316,8 @@ impl Error {
         }
     }
 
-    /// Whether the pump does not know the called method. Then it is a pump of the original, the Go version of TiDB Binlog.
+    /// Whether the pump does not know the called method. Then it is a pump of the original, the Go
+    /// version of TiDB Binlog.
     pub fn is_unimplemented(&self) -> bool {
         matches!(self, Error::Rpc { status, .. } if status.code() == Code::Unimplemented)
     }
@@ -307,11 +326,14 @@ impl Error {
         Error::SpoolFailed { source }
     }
 
-    /// Turns the status of a failed call into a typed error. `after` is the start of the requested range, or 0.
+    /// Turns the status of a failed call into a typed error. `after` is the start of the requested
+    /// range, or 0.
     pub(crate) fn from_status(pump: &NodeId, host: &str, after: CommitTs, status: Status) -> Self {
         let pump = pump.clone();
         match binlog_proto::detail_of(&status) {
-            Some(Kind::Purged(p)) => Error::Purged { pump, after, safe_point: CommitTs::new(p.safe_point) },
+            Some(Kind::Purged(p)) => {
+                Error::Purged { pump, after, safe_point: CommitTs::new(p.safe_point) }
+            }
             Some(Kind::Gap(gap)) => Error::Gap { pump, gap: Gap::from(&gap) },
             Some(Kind::NotYet(n)) => {
                 Error::EndsAboveWatermark { pump, watermark: CommitTs::new(n.watermark) }
@@ -319,9 +341,11 @@ impl Error {
             Some(Kind::SchemaNotYet(n)) => {
                 Error::SchemaNotYet { pump, known: SchemaVersion(n.known_version) }
             }
-            Some(Kind::WrongCluster(w)) => {
-                Error::WrongCluster { pump, requested: ClusterId(w.requested), actual: ClusterId(w.own) }
-            }
+            Some(Kind::WrongCluster(w)) => Error::WrongCluster {
+                pump,
+                requested: ClusterId(w.requested),
+                actual: ClusterId(w.own),
+            },
             Some(Kind::WrongStore(w)) => Error::WrongStore {
                 pump,
                 why: format!("its store is {}, not {} as before", hex(&w.own), hex(&w.requested)),
@@ -336,13 +360,14 @@ impl Error {
     }
 }
 
-/// Whether an original pump reports a wrong cluster id. It sends the code `Unknown`, so only the text tells.
+/// Whether an original pump reports a wrong cluster id. It sends the code `Unknown`, so only the
+/// text tells.
 fn is_original_cluster_mismatch(status: &Status) -> bool {
     status.code() == Code::Unknown && status.message().starts_with("cluster ID are mismatch")
 }
 
-/// The name and the address of a pump, for a message. Just the address if that is also the name, as for a pump that the user gave by its
-/// address.
+/// The name and the address of a pump, for a message. Just the address if that is also the name, as
+/// for a pump that the user gave by its address.
 fn name_and_address(pump: &NodeId, host: &str) -> String {
     if pump.as_str() == host { format!("pump {pump}") } else { format!("pump {pump} at {host}") }
 }

@@ -13,7 +13,8 @@ pub use crate::pump::inbox::Inbox;
 use crate::pump::receiver::Receiver;
 use crate::{Error, Feed};
 
-/// Receives the messages of one connection into `inbox`. Needs no runtime, because it spools nothing.
+/// Receives the messages of one connection into `inbox`. Needs no runtime, because it spools
+/// nothing.
 pub async fn receive(
     feed: Feed,
     inbox: Arc<Inbox>,
@@ -21,6 +22,7 @@ pub async fn receive(
     through: Option<CommitTs>,
 ) -> Result<(), Error> {
     let disk_budget = ByteBudget::new(0);
-    let receiver = Receiver { inbox, memory_budget, disk_budget, spool_dir: None, through, observer: None };
+    let receiver =
+        Receiver { inbox, memory_budget, disk_budget, spool_dir: None, through, observer: None };
     receiver.receive(RecordFeed::Other(feed)).await
 }

@@ -1,4 +1,5 @@
-//! Reads the binlogs of one or several pumps as one ordered stream, of records or of decoded events.
+//! Reads the binlogs of one or several pumps as one ordered stream, of records or of decoded
+//! events.
 //!
 //! This crate is internal: its items may change in any release.
 //!
@@ -8,10 +9,12 @@
 //! pump C ── task ──► inbox ─┘                                  ▲ SchemaFetcher
 //! ```
 //!
-//! The stream returns records only up to the position that every pump has reached. If the pumps capture from TiKV, one of
-//! them is enough. Each pump has a part of the memory budget, which its records use until their batch is dropped.
+//! The stream returns records only up to the position that every pump has reached. If the pumps
+//! capture from TiKV, one of them is enough. Each pump has a part of the memory budget, which its
+//! records use until their batch is dropped.
 //!
-//! The stream itself retries errors that may pass, such as a lost connection. An error from `next()` is final.
+//! The stream itself retries errors that may pass, such as a lost connection. An error from
+//! `next()` is final.
 
 mod decode;
 mod error;

@@ -1,4 +1,5 @@
-//! Remembers across restarts which store each pump had, and which gaps (missing binlogs) the operator has accepted.
+//! Remembers across restarts which store each pump had, and which gaps (missing binlogs) the
+//! operator has accepted.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,15 +8,16 @@ use binlog_types::{CommitTs, Gap, GapReason, NodeId, StoreUuid};
 
 use crate::Error;
 
-/// The store of a pump, as a client last saw it. If the pump later has another store, the client returns an error, because binlogs may be
-/// missing.
+/// The store of a pump, as a client last saw it. If the pump later has another store, the client
+/// returns an error, because binlogs may be missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LastSeenStore {
     /// The uuid that the store got when it was created.
     pub uuid: StoreUuid,
     /// A number that rises each time the store is opened.
     pub incarnation: u64,
-    /// The last watermark that the client has seen in this incarnation: the store was complete up to there.
+    /// The last watermark that the client has seen in this incarnation: the store was complete up
+    /// to there.
     pub watermark: CommitTs,
 }
 
@@ -41,11 +43,16 @@ pub trait ReaderState: fmt::Debug + Send + Sync {
 }
 
 /// Checks that the operator accepts a gap. Otherwise returns the error that tells how to accept it.
-pub(crate) fn check_accepted(state: &dyn ReaderState, pump: &NodeId, gap: &Gap) -> Result<(), Error> {
+pub(crate) fn check_accepted(
+    state: &dyn ReaderState,
+    pump: &NodeId,
+    gap: &Gap,
+) -> Result<(), Error> {
     let pump = pump.clone();
     match state.accept_gap(&pump, gap) {
         Ok(true) => {
-            tracing::warn!(%gap, "continuing without missing binlogs, because this gap was accepted: the destination may lack their changes");
+            tracing::warn!(%gap, "continuing without missing binlogs, because this gap was \
+                accepted: the destination may lack their changes");
             Ok(())
         }
         Ok(false) if gap.reason == GapReason::Purged => {
@@ -56,7 +63,8 @@ pub(crate) fn check_accepted(state: &dyn ReaderState, pump: &NodeId, gap: &Gap) 
     }
 }
 
-/// For programs that read a range once: accepts the gaps that the program knows beforehand, and no others. Remembers nothing.
+/// For programs that read a range once: accepts the gaps that the program knows beforehand, and no
+/// others. Remembers nothing.
 #[derive(Clone, Debug, Default)]
 pub struct KnownGaps(pub BTreeMap<NodeId, Vec<Gap>>);
 

@@ -10,6 +10,7 @@ pub trait ReceiveObserver: Debug + Send + Sync {
     /// Notes that a record with `bytes` bytes of payload was received.
     fn record_received(&self, pump: &NodeId, commit_ts: CommitTs, bytes: usize);
 
-    /// Notes that a response was received. Its fragments are taken out already. The pump never sends its counts again.
+    /// Notes that a response was received. Its fragments are taken out already. The pump never
+    /// sends its counts again.
     fn response_received(&self, _response: &ScanResponse) {}
 }

@@ -20,7 +20,8 @@ pub struct Record {
     pub commit_ts: CommitTs,
     /// The schema version under which its rows were written; 0 for DDL.
     pub schema_version: SchemaVersion,
-    /// The data that only the commit binlog has, from its field `prewrite_key`. `binlog_proto::encode_extra` describes the format.
+    /// The data that only the commit binlog has, from its field `prewrite_key`.
+    /// `binlog_proto::encode_extra` describes the format.
     pub extra: Bytes,
     /// The encoded prewrite: fields 5 to 8 of `binlog.Binlog`. Empty if the payload is in a file.
     pub payload: Bytes,
@@ -40,7 +41,8 @@ impl Record {
         prost::Message::decode(self.payload.clone())
     }
 
-    /// Whether this is a fake binlog: it has no changes, and only shows that time has advanced. Its start_ts equals its commit_ts.
+    /// Whether this is a fake binlog: it has no changes, and only shows that time has advanced. Its
+    /// start_ts equals its commit_ts.
     pub fn is_fake(&self) -> bool {
         self.start_ts.ts() == self.commit_ts.ts()
     }
@@ -70,21 +72,26 @@ impl BudgetedRecord {
 
     /// The length of the payload, in memory or in a file.
     pub(crate) fn payload_len(&self) -> usize {
-        self.spool_file.as_ref().map_or(self.record.payload.len(), |spool_file| spool_file.len() as usize)
+        self.spool_file
+            .as_ref()
+            .map_or(self.record.payload.len(), |spool_file| spool_file.len() as usize)
     }
 }
 
 /// Records in order of (commit_ts, start_ts).
 ///
-/// Every record at or below `complete_through` is in this batch or an earlier one. The last records of a batch can have a
-/// higher commit_ts. Then the next batch continues with records of the same commit_ts.
+/// Every record at or below `complete_through` is in this batch or an earlier one. The last records
+/// of a batch can have a higher commit_ts. Then the next batch continues with records of the same
+/// commit_ts.
 ///
-/// The memory of the records stays reserved until the batch is dropped, so keep it until you no longer use them.
+/// The memory of the records stays reserved until the batch is dropped, so keep it until you no
+/// longer use them.
 #[derive(Debug, Default)]
 pub struct RecordBatch {
     /// The records, without fake binlogs.
     pub records: Vec<Record>,
-    /// Every record at or below this commit_ts was returned. It never falls, and rises even if nothing commits.
+    /// Every record at or below this commit_ts was returned. It never falls, and rises even if
+    /// nothing commits.
     pub complete_through: CommitTs,
     /// Whether this is the last batch.
     pub is_last: bool,

@@ -1,4 +1,5 @@
-//! Merges the records of all pumps into one stream. One task per pump fetches them, within its part of the memory budget.
+//! Merges the records of all pumps into one stream. One task per pump fetches them, within its part
+//! of the memory budget.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -19,8 +20,8 @@ use crate::pump::receiver::Receiver;
 use crate::pump::spool::{MAX_SPOOLED_BYTES, SpoolDir};
 use crate::reader_state::{KnownGaps, ReaderState, check_accepted};
 use crate::{
-    ConnectOptions, Error, HistoryPart, LastSeenStore, Member, ReceiveObserver, RecordBatch, SchemaSource,
-    SkippedCommits, StreamStatus,
+    ConnectOptions, Error, HistoryPart, LastSeenStore, Member, ReceiveObserver, RecordBatch,
+    SchemaSource, SkippedCommits, StreamStatus,
 };
 
 /// Each pump gets at least this many bytes of the budget.
@@ -33,7 +34,8 @@ const MAX_BATCH_BYTES: usize = 4 << 20;
 pub struct StreamOptions {
     /// How to connect to the pumps.
     pub connect: ConnectOptions,
-    /// Remembers the store of each pump, and the gaps (missing binlogs) that the operator has accepted.
+    /// Remembers the store of each pump, and the gaps (missing binlogs) that the operator has
+    /// accepted.
     pub reader_state: Arc<dyn ReaderState>,
     /// Where to read the schema history if no pump serves it.
     pub schema_source: Option<Arc<dyn SchemaSource>>,
@@ -45,14 +47,18 @@ pub struct StreamOptions {
     pub after: CommitTs,
     /// The end of the range, inclusive. None: the stream has no end.
     pub through: Option<CommitTs>,
-    /// What the reader looks for. Pumps then skip other records, as far as they can tell without decoding them. None: everything.
+    /// What the reader looks for. Pumps then skip other records, as far as they can tell without
+    /// decoding them. None: everything.
     pub selection: Option<Selection>,
-    /// The stream fails if a pump has not captured these tables. By default, it needs all. None: it takes what there is.
+    /// The stream fails if a pump has not captured these tables. By default, it needs all. None: it
+    /// takes what there is.
     pub needed_tables: Option<binlog_catalog::FilterLists>,
-    /// The reader needs neither the definitions nor the rows of other tables than these. None: it needs all definitions.
+    /// The reader needs neither the definitions nor the rows of other tables than these. None: it
+    /// needs all definitions.
     pub only_schema_of: Option<binlog_proto::store::TableSelection>,
-    /// Bytes of memory for records in flight, over all pumps. An [`EventStream`](crate::EventStream) uses a quarter of it for payloads, and
-    /// the rest for decoded events.
+    /// Bytes of memory for records in flight, over all pumps. An
+    /// [`EventStream`](crate::EventStream) uses a quarter of it for payloads, and the rest for
+    /// decoded events.
     pub memory_budget: usize,
     /// What to do with DDL of a kind that this version does not know.
     pub unknown_ddl: UnknownDdlPolicy,
@@ -62,14 +68,16 @@ pub struct StreamOptions {
     pub observer: Option<Arc<dyn ReceiveObserver>>,
     /// The transactions and DDLs that an [`EventStream`](crate::EventStream) skips.
     pub skipped_commits: SkippedCommits,
-    /// The directory where an [`EventStream`](crate::EventStream) spools transactions of more than 4 MiB, in files without a name, up to 1
-    /// GiB a pump. It returns their rows in chunks ([`Chunk`](binlog_catalog::Chunk)). None: it keeps them in memory and returns them
-    /// whole, as a [`MergedStream`] always does.
+    /// The directory where an [`EventStream`](crate::EventStream) spools transactions of more than
+    /// 4 MiB, in files without a name, up to 1 GiB a pump. It returns their rows in chunks
+    /// ([`Chunk`](binlog_catalog::Chunk)). None: it keeps them in memory and returns them whole, as
+    /// a [`MergedStream`] always does.
     pub spool_dir: Option<PathBuf>,
 }
 
 impl Default for StreamOptions {
-    /// Creates options for all binlogs of any cluster, without an end, over connections without TLS.
+    /// Creates options for all binlogs of any cluster, without an end, over connections without
+    /// TLS.
     fn default() -> Self {
         StreamOptions {
             connect: ConnectOptions::default(),
@@ -109,8 +117,8 @@ impl MergedStream {
         Self::with_spool(StreamOptions { spool_dir: None, ..options }, members)
     }
 
-    /// Like [`MergedStream::new`], but spools large transactions if the options name a directory. The caller must then read their payloads
-    /// from the files.
+    /// Like [`MergedStream::new`], but spools large transactions if the options name a directory.
+    /// The caller must then read their payloads from the files.
     pub(crate) fn with_spool(options: StreamOptions, members: Vec<Member>) -> Self {
         let merge = Merge::new(options.after, options.through);
         let status = StreamStatus::default();
@@ -132,8 +140,12 @@ impl MergedStream {
     /// - The stream no longer waits for a removed pump, which is offline.
     /// - A pump with a new address continues where it stopped.
     pub fn set_members(&mut self, members: Vec<Member>) {
-        let removed_ids: Vec<NodeId> =
-            self.pull_tasks.keys().filter(|id| !members.iter().any(|m| m.id == **id)).cloned().collect();
+        let removed_ids: Vec<NodeId> = self
+            .pull_tasks
+            .keys()
+            .filter(|id| !members.iter().any(|m| m.id == **id))
+            .cloned()
+            .collect();
         for id in removed_ids {
             self.move_records_to_merge(&id);
             self.pull_tasks.remove(&id);
@@ -153,8 +165,11 @@ impl MergedStream {
             self.move_records_to_merge(&member.id);
             self.pull_tasks.remove(&member.id);
             let id = member.id.clone();
-            let after =
-                if member.is_replica { self.merge.add_replica(&id) } else { self.merge.add_member(&id) };
+            let after = if member.is_replica {
+                self.merge.add_replica(&id)
+            } else {
+                self.merge.add_member(&id)
+            };
             tracing::info!(pump = %id, host = member.host, after = %after.complete_through(), "reading from the pump");
             let receiver = self.new_receiver(member, after, last_seen_store, pump_budget);
             let options = PumpOptions {
@@ -171,12 +186,13 @@ impl MergedStream {
     }
 
     fn update_status(&self) {
-        *self.status.inboxes.lock() = self.pull_tasks.values().map(|s| Arc::clone(&s.inbox)).collect();
+        *self.status.inboxes.lock() =
+            self.pull_tasks.values().map(|s| Arc::clone(&s.inbox)).collect();
         self.stream_wakeup.notify_one();
     }
 
-    /// Adds members that are not running pumps, such as store directories. Call this before reading from the stream.
-    /// [`MergedStream::set_members`] removes them.
+    /// Adds members that are not running pumps, such as store directories. Call this before reading
+    /// from the stream. [`MergedStream::set_members`] removes them.
     pub fn add_feeds(&mut self, feeds: Vec<FeedMember>) {
         let members = self.pull_tasks.len() + feeds.len();
         let pump_budget = (self.options.memory_budget / members.max(1)).max(MIN_PUMP_BUDGET);
@@ -184,7 +200,8 @@ impl MergedStream {
         for FeedMember { id, feed, replica_gaps } in feeds {
             let id = self.unused_id(&id);
             let is_replica = replica_gaps.is_some();
-            let after = if is_replica { self.merge.add_replica(&id) } else { self.merge.add_member(&id) };
+            let after =
+                if is_replica { self.merge.add_replica(&id) } else { self.merge.add_member(&id) };
             let member = Member { id: id.clone(), host: "its directory".to_owned(), is_replica };
             let receiver = self.new_receiver(member, after, None, pump_budget);
             replica_gaps.into_iter().flatten().for_each(|gap| receiver.inbox.add_gap(gap));
@@ -193,14 +210,15 @@ impl MergedStream {
         self.update_status();
     }
 
-    /// The id of a new feed. A pump that lost its store starts again with an empty one, and keeps its name. If both stores are read, the
-    /// second gets a number.
+    /// The id of a new feed. A pump that lost its store starts again with an empty one, and keeps
+    /// its name. If both stores are read, the second gets a number.
     fn unused_id(&self, id: &NodeId) -> NodeId {
         let mut unused = id.clone();
         let mut number = 1;
         while self.pull_tasks.contains_key(&unused) {
             number += 1;
-            unused = NodeId::new(&format!("{id}#{number}")).expect("a node id may end with a number");
+            unused =
+                NodeId::new(&format!("{id}#{number}")).expect("a node id may end with a number");
         }
         unused
     }
@@ -213,7 +231,12 @@ impl MergedStream {
         pump_budget: usize,
     ) -> Receiver {
         Receiver {
-            inbox: Arc::new(Inbox::new(member, after, last_seen_store, Arc::clone(&self.stream_wakeup))),
+            inbox: Arc::new(Inbox::new(
+                member,
+                after,
+                last_seen_store,
+                Arc::clone(&self.stream_wakeup),
+            )),
             memory_budget: ByteBudget::new(pump_budget),
             disk_budget: ByteBudget::new(MAX_SPOOLED_BYTES),
             spool_dir: self.options.spool_dir.clone().map(SpoolDir),
@@ -222,14 +245,16 @@ impl MergedStream {
         }
     }
 
-    /// Moves the records that a member has received into the merge, before the member is removed or replaced.
+    /// Moves the records that a member has received into the merge, before the member is removed or
+    /// replaced.
     fn move_records_to_merge(&mut self, id: &NodeId) {
         let Some(task) = self.pull_tasks.get(id) else { return };
         if let Ok(received) = task.inbox.take_records(self.merge.position()) {
             self.merge.add_gaps(id, received.gaps);
             // Logging is enough: the next reader from this position gets the same error.
             if let Err(error) = self.merge.add_records(id, received.records, received.through) {
-                tracing::warn!(pump = %id, %error, "ignoring the last binlogs that the pump sent, because they are invalid");
+                tracing::warn!(pump = %id, %error, "ignoring the last binlogs that the pump sent, \
+                    because they are invalid");
             }
         }
     }
@@ -237,7 +262,8 @@ impl MergedStream {
     /// Returns the next batch, in order. Cancel safe. Do not call this after the last batch.
     ///
     /// # Errors
-    /// The stream has already retried temporary errors. After an error, it cannot be read any further.
+    /// The stream has already retried temporary errors. After an error, it cannot be read any
+    /// further.
     pub async fn next(&mut self) -> Result<RecordBatch, Error> {
         loop {
             if let Some(batch) = self.take_batch()? {
@@ -247,8 +273,8 @@ impl MergedStream {
         }
     }
 
-    /// Moves new records from the inboxes into the merge, and takes the next batch from it. This must not await: if `next` were cancelled
-    /// in between, records would be lost.
+    /// Moves new records from the inboxes into the merge, and takes the next batch from it. This
+    /// must not await: if `next` were cancelled in between, records would be lost.
     fn take_batch(&mut self) -> Result<Option<RecordBatch>, Error> {
         for (id, task) in &self.pull_tasks {
             match task.inbox.take_records(self.merge.position()) {
@@ -257,7 +283,8 @@ impl MergedStream {
                     self.merge.add_records(id, received.records, received.through)?;
                 }
                 Err(error) if task.inbox.member.is_replica && self.merge.live_replicas() > 1 => {
-                    tracing::error!(pump = %id, %error, "a pump that captures has failed; continuing with the others. It is read again after a restart");
+                    tracing::error!(pump = %id, %error, "a pump that captures has failed; \
+                        continuing with the others. It is read again after a restart");
                     self.merge.remove_member(id);
                 }
                 Err(error) => return Err(error),
@@ -273,7 +300,8 @@ impl MergedStream {
         let max_batch_bytes = (self.options.memory_budget / 8).clamp(64 << 10, MAX_BATCH_BYTES);
         let batch = self.merge.next_batch(max_batch_bytes)?;
         if batch.is_none() && self.pull_tasks.values().any(|s| s.inbox.has_failed()) {
-            // All records before the failure are taken. Try again at once, because the next `take_records` returns the error.
+            // All records before the failure are taken. Try again at once, because the next
+            // `take_records` returns the error.
             self.stream_wakeup.notify_one();
         }
         Ok(batch)

@@ -1,7 +1,7 @@
 //! Turns the start and the end that the user gave into a range.
 //!
-//! A range is always `(after, through]`. An inclusive start, such as that of `-start-tso`, becomes the TSO before it. Notes tell the user
-//! how each bound was understood.
+//! A range is always `(after, through]`. An inclusive start, such as that of `-start-tso`, becomes
+//! the TSO before it. Notes tell the user how each bound was understood.
 
 use std::path::PathBuf;
 
@@ -11,7 +11,8 @@ use jiff::tz::{Offset, TimeZone};
 
 use crate::error::Error;
 
-/// The start and the end of a range as the user gives them, with flags of these names. Empty texts and zeros mean that the flag is not set.
+/// The start and the end of a range as the user gives them, with flags of these names. Empty texts
+/// and zeros mean that the flag is not set.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BoundsSettings {
     /// Start at this time, inclusive. Takes precedence over `start_tso`.
@@ -43,7 +44,9 @@ impl BoundsSettings {
 
     /// Whether one of the fields sets the end. `latest` counts, too.
     pub fn has_stop(&self) -> bool {
-        self.stop_tso != 0 || !self.stop_datetime.trim().is_empty() || !self.before.trim().is_empty()
+        self.stop_tso != 0
+            || !self.stop_datetime.trim().is_empty()
+            || !self.before.trim().is_empty()
     }
 }
 
@@ -64,14 +67,18 @@ impl Bounds {
     /// Turns the settings into TSOs. `zone` is the time zone of times that name none.
     ///
     /// # Errors
-    /// [`Error::InvalidSettings`] for unreadable times, and for a range that stops before it starts.
+    /// [`Error::InvalidSettings`] for unreadable times, and for a range that stops before it
+    /// starts.
     pub fn resolve(settings: &BoundsSettings, zone: &TimeZone) -> Result<Self, Error> {
         let mut notes = Vec::new();
-        let start = parse_bound("start", &settings.start_datetime, settings.start_tso, zone, &mut notes)?;
-        let stop = parse_bound("stop", &settings.stop_datetime, settings.stop_tso, zone, &mut notes)?;
+        let start =
+            parse_bound("start", &settings.start_datetime, settings.start_tso, zone, &mut notes)?;
+        let stop =
+            parse_bound("stop", &settings.stop_datetime, settings.stop_tso, zone, &mut notes)?;
         let stop = match (stop, parse_before(&settings.before, zone, &mut notes)?) {
             (Some(_), Some(_)) => {
-                let text = "-before and -stop (or -stop-tso, -stop-datetime) both set the end of the range: give one of them";
+                let text = "-before and -stop (or -stop-tso, -stop-datetime) both set the end of \
+                            the range: give one of them";
                 return Err(Error::InvalidSettings(text.to_owned()));
             }
             (stop, before) => stop.or(before.flatten()),
@@ -82,7 +89,8 @@ impl Bounds {
             let backup = Backup::read_with_tso(&settings.full_backup, after.map(CommitTs::from))?;
             if after.is_some_and(|after| after != backup.tso.ts()) {
                 let text = format!(
-                    "-full-backup and -after-tso both set the start, and the backup has the TSO {}: give one of them",
+                    "-full-backup and -after-tso both set the start, and the backup has the TSO \
+                     {}: give one of them",
                     backup.tso
                 );
                 return Err(Error::InvalidSettings(text));
@@ -99,24 +107,30 @@ impl Bounds {
         let after = match (start, after) {
             (Some(start), Some(backup)) if start <= backup && settings.after_tso == 0 => {
                 notes.push(
-                    "the backup has the changes since the start, so the range starts after it".to_owned(),
+                    "the backup has the changes since the start, so the range starts after it"
+                        .to_owned(),
                 );
                 backup
             }
             (Some(_), Some(_)) => {
-                let text = "-full-backup, -after-tso and -start (or -start-tso, -start-datetime) all set the start of the range: give one of them";
+                let text = "-full-backup, -after-tso and -start (or -start-tso, -start-datetime) \
+                            all set the start of the range: give one of them";
                 return Err(Error::InvalidSettings(text.to_owned()));
             }
             (Some(start), None) => start.prev(),
             (None, Some(after)) => {
                 if settings.full_backup.as_os_str().is_empty() {
-                    notes.push(format!("start after {after} ({}), exclusive", time_in_zone(after, zone)));
+                    notes.push(format!(
+                        "start after {after} ({}), exclusive",
+                        time_in_zone(after, zone)
+                    ));
                 }
                 after
             }
             (None, None) => start_of_transaction(settings.txn, zone, &mut notes)?,
         };
-        let bounds = Bounds { after: after.into(), through: stop.map(CommitTs::from), cluster, notes };
+        let bounds =
+            Bounds { after: after.into(), through: stop.map(CommitTs::from), cluster, notes };
         bounds.refuse_empty(|ts| time_in_zone(ts, zone))
     }
 
@@ -127,7 +141,8 @@ impl Bounds {
     pub fn starting_after(mut self, after: CommitTs) -> Result<Self, Error> {
         self.after = after;
         self.notes.push(format!("start after {after} ({}), exclusive", local_time(after.ts())));
-        // A restore that was killed just after its end is finished. The same command must not fail then.
+        // A restore that was killed just after its end is finished. The same command must not fail
+        // then.
         if self.through == Some(after) { Ok(self) } else { self.refuse_empty(local_time) }
     }
 
@@ -142,11 +157,18 @@ impl Bounds {
     }
 }
 
-/// The start of a range that must contain one transaction. `number` is its start_ts or its commit_ts, which is never lower.
-fn start_of_transaction(number: i64, zone: &TimeZone, notes: &mut Vec<String>) -> Result<Ts, Error> {
+/// The start of a range that must contain one transaction. `number` is its start_ts or its
+/// commit_ts, which is never lower.
+fn start_of_transaction(
+    number: i64,
+    zone: &TimeZone,
+    notes: &mut Vec<String>,
+) -> Result<Ts, Error> {
     let Some(ts) = parse_tso("txn", number)? else { return Ok(Ts::ZERO) };
     let time = time_in_zone(ts, zone);
-    notes.push(format!("start {ts} ({time}), inclusive: the transaction of -txn commits there or later"));
+    notes.push(format!(
+        "start {ts} ({time}), inclusive: the transaction of -txn commits there or later"
+    ));
     Ok(ts.prev())
 }
 
@@ -156,7 +178,8 @@ fn parse_tso(flag: &str, number: i64) -> Result<Option<Ts>, Error> {
         Ok(0) => Ok(None),
         Ok(raw) if is_plausible_ts(Ts::new(raw)) => Ok(Some(Ts::new(raw))),
         Ok(raw) => refuse(format!(
-            "={raw} is not a TSO: as a TSO, it would be from {}. Give a time, also seconds since 1970, as -start, -stop or -before",
+            "={raw} is not a TSO: as a TSO, it would be from {}. Give a time, also seconds since \
+             1970, as -start, -stop or -before",
             time_in_zone(Ts::new(raw), &TimeZone::UTC)
         )),
         Err(_) => refuse(" must not be negative".to_owned()),
@@ -186,8 +209,13 @@ fn parse_bound(
     Ok(Some(ts))
 }
 
-/// Reads `-before`, and returns the last TSO before it. Outer None: the flag is not set. Inner None: `latest`.
-fn parse_before(text: &str, zone: &TimeZone, notes: &mut Vec<String>) -> Result<Option<Option<Ts>>, Error> {
+/// Reads `-before`, and returns the last TSO before it. Outer None: the flag is not set. Inner
+/// None: `latest`.
+fn parse_before(
+    text: &str,
+    zone: &TimeZone,
+    notes: &mut Vec<String>,
+) -> Result<Option<Option<Ts>>, Error> {
     let text = text.trim();
     if text.is_empty() {
         return Ok(None);
@@ -196,7 +224,8 @@ fn parse_before(text: &str, zone: &TimeZone, notes: &mut Vec<String>) -> Result<
         notes.push("-before latest: everything there is".to_owned());
         return Ok(Some(None));
     }
-    let ts = parse_ts(text, zone).map_err(|e| Error::InvalidSettings(format!("-before: {e}, or latest")))?;
+    let ts = parse_ts(text, zone)
+        .map_err(|e| Error::InvalidSettings(format!("-before: {e}, or latest")))?;
     let zone_note = assumed_zone_note(text, zone);
     let time = time_in_zone(ts, zone);
     notes.push(format!("stop before {text}{zone_note}: TSO {ts} ({time}), exclusive"));
@@ -231,7 +260,10 @@ mod tests {
     #[test]
     fn no_bounds_mean_everything() {
         let bounds = resolve(|_| ()).unwrap();
-        assert_eq!(bounds, Bounds { after: CommitTs::ZERO, through: None, cluster: None, notes: vec![] });
+        assert_eq!(
+            bounds,
+            Bounds { after: CommitTs::ZERO, through: None, cluster: None, notes: vec![] }
+        );
     }
 
     /// A TSO of 2019.
@@ -260,16 +292,22 @@ mod tests {
                 |c: &mut BoundsSettings, n| c.after_tso = n,
             ] {
                 let error = resolve(|c| change(c, number)).unwrap_err().to_string();
-                assert!(error.contains("is not a TSO: as a TSO, it would be from 1970-01-01"), "{error}");
+                assert!(
+                    error.contains("is not a TSO: as a TSO, it would be from 1970-01-01"),
+                    "{error}"
+                );
             }
         }
     }
 
     #[test]
     fn before_is_exclusive() {
-        let before = |text: &str| resolve(|c| c.before = text.to_owned()).map(|bounds| bounds.through);
+        let before =
+            |text: &str| resolve(|c| c.before = text.to_owned()).map(|bounds| bounds.through);
         let last = Some(CommitTs::new(TSO as u64 - 1));
-        for text in [TSO.to_string().as_str(), "2019-01-01T15:07:00Z", "2019-01-01 23:07:00", "1546355220"] {
+        for text in
+            [TSO.to_string().as_str(), "2019-01-01T15:07:00Z", "2019-01-01 23:07:00", "1546355220"]
+        {
             assert_eq!(before(text).unwrap(), last, "{text}");
         }
         assert_eq!(before("latest").unwrap(), None);

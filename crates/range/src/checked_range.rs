@@ -17,7 +17,8 @@ pub struct CheckedRange {
     pub feed: RangeFeed,
     /// The range that is read.
     pub range: Range,
-    /// The range that the user asked for. `range` is smaller if binlogs are missing at its start or end, or if a restore resumes.
+    /// The range that the user asked for. `range` is smaller if binlogs are missing at its start or
+    /// end, or if a restore resumes.
     pub requested_range: Range,
     /// The end that the user gave. None: the newest binlog.
     pub stop: Option<CommitTs>,
@@ -31,23 +32,25 @@ impl CheckedRange {
     /// Opens the source, logs how the range was understood, and waits until all of it is there.
     ///
     /// # Errors
-    /// For a source that cannot be read, and for a range that is not complete, unless `allow_gaps` is set.
+    /// For a source that cannot be read, and for a range that is not complete, unless `allow_gaps`
+    /// is set.
     pub async fn open(settings: &RangeSettings) -> Result<Self, Error> {
         let mut checked = Self::open_unchecked(settings).await?;
         checked.check_and_wait(checked.requested_range.after, settings.allow_gaps).await?;
         Ok(checked)
     }
 
-    /// Like [`CheckedRange::open`], for commands that only show binlogs. If binlogs are missing or a pump does not answer, logs a warning and
-    /// continues with the binlogs that are there.
+    /// Like [`CheckedRange::open`], for commands that only show binlogs. If binlogs are missing or
+    /// a pump does not answer, logs a warning and continues with the binlogs that are there.
     ///
     /// # Errors
     /// When there is nothing to read from.
     pub async fn open_with_gaps(settings: &RangeSettings) -> Result<Self, Error> {
-        // With `allow_gaps`, every prewrite without an outcome in a store counts as missing, because its pump may never start again. So do
-        // not set it for stores unless the user did.
+        // With `allow_gaps`, every prewrite without an outcome in a store counts as missing,
+        // because its pump may never start again. So do not set it for stores unless the user did.
         let allow_gaps = settings.allow_gaps || !settings.source.has_stores();
-        let mut checked = Self::open_unchecked(&RangeSettings { allow_gaps, ..settings.clone() }).await?;
+        let mut checked =
+            Self::open_unchecked(&RangeSettings { allow_gaps, ..settings.clone() }).await?;
         if let RangeFeed::Pumps(pumps) = &mut checked.feed {
             pumps.only_shows = true;
             if crate::names::to_wire(&settings.tables).is_none() {
@@ -61,7 +64,8 @@ impl CheckedRange {
         Ok(checked)
     }
 
-    /// Opens the source and logs how the range was understood. Does not check whether the range is complete.
+    /// Opens the source and logs how the range was understood. Does not check whether the range is
+    /// complete.
     ///
     /// # Errors
     /// When the source cannot be read.
@@ -74,7 +78,8 @@ impl CheckedRange {
         let cluster = feed.cluster();
         if let Some(backup) = bounds.cluster.filter(|backup| cluster.0 != 0 && *backup != cluster) {
             let text = format!(
-                "the backup comes from cluster {backup}, but the binlogs from cluster {cluster}: use a backup of the same cluster"
+                "the backup comes from cluster {backup}, but the binlogs from cluster {cluster}: \
+                 use a backup of the same cluster"
             );
             return Err(Error::InvalidSettings(text));
         }
@@ -99,8 +104,8 @@ impl CheckedRange {
         })
     }
 
-    /// Checks that no binlogs are missing above `after`, and waits until all pumps are complete through the end of the range. Sets `range`
-    /// and `gaps` to what can be read.
+    /// Checks that no binlogs are missing above `after`, and waits until all pumps are complete
+    /// through the end of the range. Sets `range` and `gaps` to what can be read.
     ///
     /// # Errors
     /// When binlogs are missing, unless `allow_gaps`.
@@ -125,8 +130,8 @@ impl CheckedRange {
         self.feed.wait_for_watermark(self.range.through).await
     }
 
-    /// Finds all binlogs that are missing above `after`, and accepts the gaps. Returns the errors that a restore without `allow_gaps` would
-    /// get.
+    /// Finds all binlogs that are missing above `after`, and accepts the gaps. Returns the errors
+    /// that a restore without `allow_gaps` would get.
     ///
     /// # Errors
     /// When a pump does not answer any more.
@@ -173,11 +178,11 @@ impl CheckedRange {
         self.open_selective_reader(self.range, Vec::new(), None).await
     }
 
-    /// Starts reading `range`, a part of the range, for one row: pumps may leave out other rows, but do not have to. `keys` are the keys that
-    /// the row had. Without keys, all rows are read.
+    /// Starts reading `range`, a part of the range, for one row: pumps may leave out other rows,
+    /// but do not have to. `keys` are the keys that the row had. Without keys, all rows are read.
     ///
-    /// With `counting`, pumps count the changes instead of sending them, as far as they can. [`RangeReader::take_counted_intervals`] returns
-    /// the counts.
+    /// With `counting`, pumps count the changes instead of sending them, as far as they can.
+    /// [`RangeReader::take_counted_intervals`] returns the counts.
     ///
     /// # Errors
     /// When reading cannot start.

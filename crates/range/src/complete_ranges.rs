@@ -15,7 +15,8 @@ impl RangeFeed {
         }
     }
 
-    /// Returns the longest complete range that starts after `after`. If it ends before the newest binlog, also returns why.
+    /// Returns the longest complete range that starts after `after`. If it ends before the newest
+    /// binlog, also returns why.
     pub fn complete_after(&self, after: CommitTs) -> (Range, Option<Error>) {
         let ends = self.holdings().into_iter().map(|holding| holding.range.through);
         let are_replicas = matches!(self, RangeFeed::Pumps(pumps) if pumps.are_replicas());
@@ -35,7 +36,8 @@ impl RangeFeed {
         }
     }
 
-    /// Returns all complete ranges, in order. A backup from one of them can be restored up to the end of the range.
+    /// Returns all complete ranges, in order. A backup from one of them can be restored up to the
+    /// end of the range.
     pub fn complete_ranges(&self) -> Vec<Range> {
         let mut starts: Vec<CommitTs> = Vec::new();
         for holding in self.holdings() {

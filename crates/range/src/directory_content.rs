@@ -27,11 +27,13 @@ impl DirectoryContent {
     /// Finds out what the directory contains. It may be a URL.
     ///
     /// # Errors
-    /// [`Error::InvalidSettings`] if it has no binlogs. The message names its subdirectories that have some.
+    /// [`Error::InvalidSettings`] if it has no binlogs. The message names its subdirectories that
+    /// have some.
     pub(crate) fn of(dir: &Path) -> Result<Self, Error> {
         let name = dir.display();
         let refuse = |text: String| Err(Error::InvalidSettings(text));
-        let location = Location::new(dir).map_err(|error| Error::InvalidSettings(error.to_string()))?;
+        let location =
+            Location::new(dir).map_err(|error| Error::InvalidSettings(error.to_string()))?;
         if location.bucket().is_some() {
             return Self::of_bucket(&location);
         }
@@ -47,12 +49,14 @@ impl DirectoryContent {
         }
         if dir.join("value").is_dir() && dir.join("kv").is_dir() {
             return refuse(format!(
-                "{name} is the data directory of a pump of TiDB Binlog's Go version. Start this version's pump on it once, so that it takes over the binlogs"
+                "{name} is the data directory of a pump of TiDB Binlog's Go version. Start this \
+                 version's pump on it once, so that it takes over the binlogs"
             ));
         }
         let entries = fs::read_dir(dir).into_iter().flatten().filter_map(Result::ok);
-        let is_source =
-            |entry: &fs::DirEntry| entry.path().is_dir() && Self::recognize(&entry.path()).is_some();
+        let is_source = |entry: &fs::DirEntry| {
+            entry.path().is_dir() && Self::recognize(&entry.path()).is_some()
+        };
         let mut sources: Vec<String> =
             entries.filter(is_source).map(|entry| entry.path().display().to_string()).collect();
         sources.sort();
@@ -62,7 +66,8 @@ impl DirectoryContent {
             format!(". These have some: {}", sources.join(", "))
         };
         refuse(format!(
-            "{name} has no binlogs: it is neither a pump's data directory, nor an embedded cluster, nor does it have binlog files of a drainer{hint}"
+            "{name} has no binlogs: it is neither a pump's data directory, nor an embedded \
+             cluster, nor does it have binlog files of a drainer{hint}"
         ))
     }
 
@@ -73,7 +78,12 @@ impl DirectoryContent {
             return Ok(DirectoryContent::BinlogFiles);
         }
         let own_name = dir.path().file_name().and_then(|name| name.to_str());
-        if directories.iter().map(String::as_str).chain(own_name).any(binlog_history::is_archive_folder) {
+        if directories
+            .iter()
+            .map(String::as_str)
+            .chain(own_name)
+            .any(binlog_history::is_archive_folder)
+        {
             return Ok(DirectoryContent::PumpData);
         }
         let shown = directories[..directories.len().min(MAX_SHOWN_FOLDERS)].join(", ");
@@ -108,7 +118,8 @@ mod tests {
     fn directories_are_recognized_by_their_content() {
         let dir = tempfile::tempdir().unwrap();
         let path = |name: &str| dir.path().join(name);
-        let content = |name: &str| DirectoryContent::of(&path(name)).map_err(|error| error.to_string());
+        let content =
+            |name: &str| DirectoryContent::of(&path(name)).map_err(|error| error.to_string());
         for file in [
             "pump/binlog/CURRENT",
             "files/binlog-0000000000000000-20190101010101",
@@ -123,7 +134,11 @@ mod tests {
         assert_eq!(content("pump/binlog"), Ok(DirectoryContent::PumpData));
         assert_eq!(content("cluster"), Ok(DirectoryContent::EmbeddedCluster));
         assert_eq!(content("files"), Ok(DirectoryContent::BinlogFiles));
-        assert!(content("old").unwrap_err().contains("data directory of a pump of TiDB Binlog's Go version"));
+        assert!(
+            content("old")
+                .unwrap_err()
+                .contains("data directory of a pump of TiDB Binlog's Go version")
+        );
         assert!(content("missing").unwrap_err().contains("no such directory"));
         let parent = content("").unwrap_err();
         assert!(

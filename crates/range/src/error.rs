@@ -34,8 +34,8 @@ pub enum Error {
     ClusterUnavailable(#[from] binlog_cluster::Error),
     /// An entry of the registry is unreadable.
     #[error(
-        "cannot read the registry's entry {key}: {why}. It may be a pump that the range needs. Correct the entry, or name all pumps \
-         (-from-pump=HOST:PORT,…) without the registry"
+        "cannot read the registry's entry {key}: {why}. It may be a pump that the range needs. \
+         Correct the entry, or name all pumps (-from-pump=HOST:PORT,…) without the registry"
     )]
     InvalidRegistryEntry {
         /// The key in etcd, or the file.
@@ -45,14 +45,16 @@ pub enum Error {
     },
     /// There is no pump to read from.
     #[error(
-        "no pump to read from: the registry has none, or only offline ones. Name the pumps (-from-pump=HOST:PORT,…), or read their data \
-         directories (reparo -from DIR, tools -store DIR). Without any pump, `reparo -from tikv://PD` reads what TiKV still has"
+        "no pump to read from: the registry has none, or only offline ones. Name the pumps \
+         (-from-pump=HOST:PORT,…), or read their data directories (reparo -from DIR, tools -store \
+         DIR). Without any pump, `reparo -from tikv://PD` reads what TiKV still has"
     )]
     NoPump,
     /// The registry lists a pump that the caller did not name.
     #[error(
-        "the registry also has pump {pump} at {host}, which was not named: the range would lack its binlogs. Add it to -from-pump, or write \
-         -from-pump without addresses to read from all pumps"
+        "the registry also has pump {pump} at {host}, which was not named: the range would lack \
+         its binlogs. Add it to -from-pump, or write -from-pump without addresses to read from all \
+         pumps"
     )]
     PumpNotNamed {
         /// The pump.
@@ -62,8 +64,8 @@ pub enum Error {
     },
     /// A pump does not answer.
     #[error(
-        "cannot read from pump {host}: {message}. A complete range needs all pumps: start this one, or add its data directory \
-         (-from DIR). -allow-gaps continues without it"
+        "cannot read from pump {host}: {message}. A complete range needs all pumps: start this \
+         one, or add its data directory (-from DIR). -allow-gaps continues without it"
     )]
     PumpUnreachable {
         /// Its `host:port`.
@@ -73,7 +75,8 @@ pub enum Error {
     },
     /// Two of the named pumps belong to different clusters.
     #[error(
-        "pump {host} belongs to cluster {cluster}, the others to {expected}: name only pumps of one cluster"
+        "pump {host} belongs to cluster {cluster}, the others to {expected}: name only pumps of \
+         one cluster"
     )]
     MixedClusters {
         /// The `host:port` of one of them.
@@ -85,8 +88,9 @@ pub enum Error {
     },
     /// The range starts before the oldest binlog that a pump or a store still has.
     #[error(
-        "{holder} no longer holds all binlogs above {after}: those up to {safe_point} are purged. Start from a newer backup \
-         (-after-tso={safe_point} or higher), or add -allow-gaps to continue without them"
+        "{holder} no longer holds all binlogs above {after}: those up to {safe_point} are purged. \
+         Start from a newer backup (-after-tso={safe_point} or higher), or add -allow-gaps to \
+         continue without them"
     )]
     Purged {
         /// The source, such as `pump p1`.
@@ -98,8 +102,9 @@ pub enum Error {
     },
     /// The range starts before the first of the pumps received its first binlog.
     #[error(
-        "the range starts after {after}, but the pumps have binlogs only since {begins_after} ({time}); earlier ones may be missing. \
-         Start there (-after-tso={begins_after}), omit the start to read everything there is, or add -allow-gaps"
+        "the range starts after {after}, but the pumps have binlogs only since {begins_after} \
+         ({time}); earlier ones may be missing. Start there (-after-tso={begins_after}), omit the \
+         start to read everything there is, or add -allow-gaps"
     )]
     StartsBeforePumps {
         /// The start of the range, exclusive.
@@ -111,13 +116,15 @@ pub enum Error {
     },
     /// A source knows that binlogs inside the range are missing.
     #[error(
-        "binlogs inside the range are missing: {0}. Add -allow-gaps to continue without them, or end the range before the gap or start after it"
+        "binlogs inside the range are missing: {0}. Add -allow-gaps to continue without them, or \
+         end the range before the gap or start after it"
     )]
     Gap(SourceGap),
-    /// The range ends above the watermark of a pump or a store, up to which its binlogs are complete.
+    /// The range ends above the watermark of a pump or a store, up to which its binlogs are
+    /// complete.
     #[error(
-        "the range ends at {}, but {holder} is complete only through {}. End the range there (-stop {watermark}), or try again later if the pump is \
-         running", local_time(through.ts()), local_time(watermark.ts())
+        "the range ends at {}, but {holder} is complete only through {}. End the range there \
+         (-stop {watermark}), or try again later if the pump is running", local_time(through.ts()), local_time(watermark.ts())
     )]
     EndsAboveWatermark {
         /// The source, such as `pump p1`.
@@ -132,7 +139,8 @@ pub enum Error {
     CaptureFailed(Box<binlog_capture::Error>),
     /// TiKV's GC has deleted versions of the range.
     #[error(
-        "the range starts at {}, but TiKV only has the changes after {}. Start there (-after-tso {oldest}), or read from pumps",
+        "the range starts at {}, but TiKV only has the changes after {}. Start there (-after-tso \
+         {oldest}), or read from pumps",
         local_time(after.ts()), local_time(oldest.ts())
     )]
     StartsBeforeTikv {
@@ -163,8 +171,9 @@ pub enum Error {
     Archive(#[from] binlog_history::Error),
     /// The store of one of the cluster's pumps was not given.
     #[error(
-        "pump {pump} may have binlogs of the range, but is not read ({holder} last saw it at {last_seen}). Add its data directory or its archive \
-         (reparo -from DIR, tools -store DIR), or add -allow-gaps to continue without its binlogs"
+        "pump {pump} may have binlogs of the range, but is not read ({holder} last saw it at \
+         {last_seen}). Add its data directory or its archive (reparo -from DIR, tools -store DIR), \
+         or add -allow-gaps to continue without its binlogs"
     )]
     StoreNotGiven {
         /// The store or registry that knows the pump.
@@ -182,8 +191,9 @@ pub enum Error {
     RelayLogFailed(#[from] binlog_formats::relay::Error),
     /// The range begins before a relay log, or ends after it.
     #[error(
-        "{holder} does not cover the range: it reaches only from {covered}. A drainer deletes the files that it has applied, and \
-         writes nothing while it is down. Read from the pumps: reparo restore -from pd://PD:2379 -after-tso {} -stop {} -into URL",
+        "{holder} does not cover the range: it reaches only from {covered}. A drainer deletes the \
+         files that it has applied, and writes nothing while it is down. Read from the pumps: \
+         reparo restore -from pd://PD:2379 -after-tso {} -stop {} -into URL",
         requested.after,
         requested.through
     )]
@@ -197,8 +207,9 @@ pub enum Error {
     },
     /// The texts of the DDLs in binlog files do not tell enough about a table.
     #[error(
-        "the binlog files do not tell SQLite enough at commit_ts {commit_ts}: {why}. Restore into a new file, and \
-         stop before it with -before or leave the table out. Or restore into MySQL, MariaDB or TiDB"
+        "the binlog files do not tell SQLite enough at commit_ts {commit_ts}: {why}. Restore into \
+         a new file, and stop before it with -before or leave the table out. Or restore into \
+         MySQL, MariaDB or TiDB"
     )]
     NoDefinition {
         /// The commit_ts of the DDL or of the rows.
@@ -216,7 +227,8 @@ pub enum Error {
     },
     /// The thread that reads has panicked.
     #[error(
-        "a panic ended reading after {position}. This is a bug: please report it with the panic's message"
+        "a panic ended reading after {position}. This is a bug: please report it with the panic's \
+         message"
     )]
     ReaderPanicked {
         /// Everything at or below it was returned.
@@ -224,7 +236,8 @@ pub enum Error {
     },
     /// No binlog came for a long time.
     #[error(
-        "no new binlogs after {position} for {seconds} s: {waits_for}. Check that the pumps run and can be reached"
+        "no new binlogs after {position} for {seconds} s: {waits_for}. Check that the pumps run \
+         and can be reached"
     )]
     Stalled {
         /// Everything at or below it was returned.

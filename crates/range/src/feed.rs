@@ -38,22 +38,29 @@ impl RangeFeed {
     /// Opens the source that the settings name.
     ///
     /// # Errors
-    /// When a pump, store or file cannot be read, because binlogs of the range would then be missing.
+    /// When a pump, store or file cannot be read, because binlogs of the range would then be
+    /// missing.
     pub async fn open(settings: &RangeSettings) -> Result<Self, Error> {
         match &settings.source {
             Source::Files { dir, decoding } => {
                 if let Some(zone) = &decoding.time_zone {
                     let name = zone.iana_name().unwrap_or("local");
                     tracing::info!(
-                        "reading the TIMESTAMP values of the original drainer's files as times in the zone {name} (-archive-timezone)"
+                        "reading the TIMESTAMP values of the original drainer's files as times in \
+                         the zone {name} (-archive-timezone)"
                     );
                 }
                 let files = Files::open(dir, decoding.clone(), settings);
                 Ok(RangeFeed::Files(Box::new(Box::pin(files).await?)))
             }
             Source::Pumps { running, stores } => {
-                let pumps =
-                    Pumps::open(running, stores, &settings.cluster, settings.allow_gaps, &settings.spool_dir);
+                let pumps = Pumps::open(
+                    running,
+                    stores,
+                    &settings.cluster,
+                    settings.allow_gaps,
+                    &settings.spool_dir,
+                );
                 Ok(Self::of_pumps(Box::pin(pumps).await?, settings))
             }
             Source::Tikv => {
@@ -86,7 +93,8 @@ impl RangeFeed {
         }
     }
 
-    /// Whether the source is a relay log. It has only what its drainer has applied, under the names of the destination.
+    /// Whether the source is a relay log. It has only what its drainer has applied, under the names
+    /// of the destination.
     pub fn is_relay_log(&self) -> bool {
         matches!(self, RangeFeed::Files(files) if files.is_relay_log())
     }
@@ -123,7 +131,8 @@ impl RangeFeed {
         }
     }
 
-    /// Checks that the source has all of `range`. With `allow_gaps`, returns the part that it has, and the gaps.
+    /// Checks that the source has all of `range`. With `allow_gaps`, returns the part that it has,
+    /// and the gaps.
     ///
     /// # Errors
     /// When binlogs are missing, unless `allow_gaps`.
@@ -139,17 +148,24 @@ impl RangeFeed {
         }
     }
 
-    /// Checks that the binlogs mention all required names. For binlog files, this reads the whole range.
+    /// Checks that the binlogs mention all required names. For binlog files, this reads the whole
+    /// range.
     ///
     /// # Errors
     /// [`Error::UnknownName`], with similar names.
-    pub(crate) async fn check_names(&self, required: &RequiredNames, range: Range) -> Result<(), Error> {
+    pub(crate) async fn check_names(
+        &self,
+        required: &RequiredNames,
+        range: Range,
+    ) -> Result<(), Error> {
         if required.is_empty() {
             return Ok(());
         }
         match self {
             RangeFeed::Pumps(pumps) => pumps.check_names(required).await,
-            RangeFeed::Files(files) => names::check_names(required, &files.table_names(range).await?),
+            RangeFeed::Files(files) => {
+                names::check_names(required, &files.table_names(range).await?)
+            }
         }
     }
 
@@ -167,13 +183,19 @@ impl RangeFeed {
     /// Starts reading a range that was checked.
     ///
     /// # Errors
-    /// When the schema history of a store cannot be read. Later errors come from [`RangeReader::next`].
-    pub async fn open_reader(&self, range: Range, tables: TableFilter) -> Result<RangeReader, Error> {
+    /// When the schema history of a store cannot be read. Later errors come from
+    /// [`RangeReader::next`].
+    pub async fn open_reader(
+        &self,
+        range: Range,
+        tables: TableFilter,
+    ) -> Result<RangeReader, Error> {
         let selection = Selection { tables: tables.clone(), ..Selection::default() };
         self.open_selective_reader(range, tables, selection).await
     }
 
-    /// Like [`RangeFeed::open_reader`], but pumps may leave out transactions that `selection` does not need. Binlog files are read completely.
+    /// Like [`RangeFeed::open_reader`], but pumps may leave out transactions that `selection` does
+    /// not need. Binlog files are read completely.
     ///
     /// # Errors
     /// As [`RangeFeed::open_reader`].

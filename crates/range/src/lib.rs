@@ -1,11 +1,14 @@
-//! Reads a range of binlogs from pumps, store directories or binlog files, after checking that none are missing.
+//! Reads a range of binlogs from pumps, store directories or binlog files, after checking that none
+//! are missing.
 //!
 //! - [`RangeSettings`]: the source, the bounds and the tables, from a program's flags.
-//! - [`Bounds`]: the start and the end as TSOs. A [full backup](binlog_formats::backup::Backup) can be the start.
+//! - [`Bounds`]: the start and the end as TSOs. A [full backup](binlog_formats::backup::Backup) can
+//!   be the start.
 //! - [`CheckedRange`]: the range, after the check. Start here.
 //! - [`RangeReader`]: reads the events of the range, in order.
 //! - [`Holding`]: what each pump of the source has.
-//! - [`RangeFeed`]: the source: running pumps, store directories, or binlog files of the Go version of TiDB Binlog.
+//! - [`RangeFeed`]: the source: running pumps, store directories, or binlog files of the Go version
+//!   of TiDB Binlog.
 //!
 //! This crate only reads.
 //!

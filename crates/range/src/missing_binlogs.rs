@@ -27,7 +27,11 @@ pub(crate) fn gaps_or_error(
 }
 
 /// Checks whether binlogs of the range are purged.
-pub(crate) fn find_purged(holder: &str, range: Range, safe_point: CommitTs) -> Option<MissingBinlogs> {
+pub(crate) fn find_purged(
+    holder: &str,
+    range: Range,
+    safe_point: CommitTs,
+) -> Option<MissingBinlogs> {
     let holder = holder.to_owned();
     let purged_range = Range { after: range.after, through: safe_point.min(range.through) };
     (safe_point > range.after).then(|| MissingBinlogs {
@@ -53,8 +57,9 @@ pub(crate) fn find_gap(
     Some(MissingBinlogs { error: Error::Gap(gap.clone()), gap })
 }
 
-/// Checks whether a pump that has left the cluster may have binlogs of the range. `holder` knows the pump, and last saw it at `last_seen` (0: not
-/// known). If that was before the range, the pump has none.
+/// Checks whether a pump that has left the cluster may have binlogs of the range. `holder` knows
+/// the pump, and last saw it at `last_seen` (0: not known). If that was before the range, the pump
+/// has none.
 pub(crate) fn find_unread_pump(
     holder: &str,
     pump: &NodeId,
@@ -66,18 +71,25 @@ pub(crate) fn find_unread_pump(
 }
 
 /// The binlogs of a pump that is not read.
-pub(crate) fn unread_pump(holder: &str, pump: &NodeId, last_seen: Ts, range: Range) -> MissingBinlogs {
+pub(crate) fn unread_pump(
+    holder: &str,
+    pump: &NodeId,
+    last_seen: Ts,
+    range: Range,
+) -> MissingBinlogs {
     let holder = holder.to_owned();
     let gap = Gap::new(range, format!("pump {pump} is not read"));
-    let last_seen = if last_seen == Ts::ZERO { "an unknown time".to_owned() } else { local_time(last_seen) };
+    let last_seen =
+        if last_seen == Ts::ZERO { "an unknown time".to_owned() } else { local_time(last_seen) };
     MissingBinlogs {
         gap: SourceGap { holder: holder.clone(), gap },
         error: Error::StoreNotGiven { holder, pump: pump.clone(), last_seen },
     }
 }
 
-/// Checks whether the range starts before any of the pumps received its first binlog. If so, earlier pumps may have had binlogs that are
-/// missing now. A range without a start begins with the first binlog there is.
+/// Checks whether the range starts before any of the pumps received its first binlog. If so,
+/// earlier pumps may have had binlogs that are missing now. A range without a start begins with the
+/// first binlog there is.
 pub(crate) fn find_unknown_start(
     pumps_begin_after: impl Iterator<Item = CommitTs>,
     range: Range,

@@ -28,7 +28,8 @@ pub struct NamedSources {
 }
 
 impl NamedSources {
-    /// Reads the values: `pd://HOST:PORT`, `tikv://HOST:PORT`, `HOST:PORT`, a directory or `s3://BUCKET/PREFIX`.
+    /// Reads the values: `pd://HOST:PORT`, `tikv://HOST:PORT`, `HOST:PORT`, a directory or
+    /// `s3://BUCKET/PREFIX`.
     ///
     /// # Errors
     /// [`Error::InvalidSettings`] for another URL, and for a directory without binlogs.
@@ -37,9 +38,11 @@ impl NamedSources {
         let mut sources = NamedSources::default();
         let mut follows_pd = false;
         for value in values {
-            // The list was split at commas, so the further addresses of `pd://A:1,B:2` are values of their own.
+            // The list was split at commas, so the further addresses of `pd://A:1,B:2` are values
+            // of their own.
             sources.reads_tikv |= value.starts_with(TIKV_SCHEME);
-            // Not `https://`: without certificates, the connection would be plain against the user's wish.
+            // Not `https://`: without certificates, the connection would be plain against the
+            // user's wish.
             let schemes = [PD_SCHEME, TIKV_SCHEME, "http://"];
             let address = schemes.iter().find_map(|scheme| value.strip_prefix(scheme));
             let address = address.or((follows_pd && is_address(value)).then_some(value.as_str()));
@@ -56,7 +59,8 @@ impl NamedSources {
                     Some(("s3", _)) => sources.add_directory(value.into())?,
                     Some((scheme, _)) => {
                         return refuse(format!(
-                            "-from {shown}: {scheme}:// is not known. Use pd://HOST:PORT, s3://BUCKET/PREFIX or a directory"
+                            "-from {shown}: {scheme}:// is not known. Use pd://HOST:PORT, \
+                             s3://BUCKET/PREFIX or a directory"
                         ));
                     }
                     None if is_address(value) && !Path::new(value).exists() => {
@@ -67,13 +71,15 @@ impl NamedSources {
             }
         }
         if sources.reads_tikv
-            && (sources.pd.len() < values.len() || values.iter().any(|value| value.starts_with(PD_SCHEME)))
+            && (sources.pd.len() < values.len()
+                || values.iter().any(|value| value.starts_with(PD_SCHEME)))
         {
             return refuse("-from tikv://… cannot be combined with other sources".to_owned());
         }
         if sources.clusters.len() > 1 || !sources.clusters.is_empty() && !sources.pd.is_empty() {
             return refuse(
-                "-from names more than one cluster: the binlogs of different clusters cannot be combined"
+                "-from names more than one cluster: the binlogs of different clusters cannot be \
+                 combined"
                     .to_owned(),
             );
         }
@@ -93,7 +99,8 @@ impl NamedSources {
 
 /// Whether the text is `HOST:PORT`.
 fn is_address(text: &str) -> bool {
-    HostPort::parse(text).is_some_and(|address| !address.host.is_empty() && !address.host.contains('/'))
+    HostPort::parse(text)
+        .is_some_and(|address| !address.host.is_empty() && !address.host.contains('/'))
 }
 
 #[cfg(test)]
@@ -121,7 +128,10 @@ mod tests {
         std::fs::write(path("pump/binlog/CURRENT"), "").unwrap();
         EmbeddedCluster::open_or_create(path("cluster").as_ref()).unwrap();
         let sources = parse(&["pd://a:1", "[::1]:2", &path("pump"), "c:3"]).unwrap();
-        assert_eq!((sources.pd, sources.pumps), (vec!["a:1".into(), "[::1]:2".into()], vec!["c:3".into()]));
+        assert_eq!(
+            (sources.pd, sources.pumps),
+            (vec!["a:1".into(), "[::1]:2".into()], vec!["c:3".into()])
+        );
         assert_eq!(sources.stores, [PathBuf::from(path("pump"))]);
         assert_eq!(parse(&[&path("cluster")]).unwrap().clusters.len(), 1);
         for (values, reason) in [

@@ -1,4 +1,5 @@
-//! Checks that the databases and tables that the user named occur in the binlogs. So a mistyped name is an error, not an empty result.
+//! Checks that the databases and tables that the user named occur in the binlogs. So a mistyped
+//! name is an error, not an empty result.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -16,15 +17,16 @@ use crate::error::Error;
 /// A database and a table. An empty table stands for the database itself.
 pub(crate) type TableName = (String, String);
 
-/// How long to wait until the pumps' schema history has all required names. A new table is missing there for about a second.
+/// How long to wait until the pumps' schema history has all required names. A new table is missing
+/// there for about a second.
 pub(crate) const SCHEMA_TIMEOUT: Duration = Duration::from_secs(3);
 /// How alike two names must be to count as similar, in thousandths.
 const MIN_LIKENESS: u32 = 800;
 /// How many names an error shows.
 const MAX_SHOWN_NAMES: usize = 5;
 
-/// The names in the flags `-db` and `-table`, which must occur in the binlogs. A name with wildcards must match one. Regular
-/// expressions, which start with `~`, are not checked.
+/// The names in the flags `-db` and `-table`, which must occur in the binlogs. A name with
+/// wildcards must match one. Regular expressions, which start with `~`, are not checked.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RequiredNames {
     /// Databases.
@@ -43,8 +45,9 @@ impl RequiredNames {
     pub(crate) fn to_wire(&self) -> Option<TableSelection> {
         let databases: Vec<_> = self.databases.iter().map(|name| wildcard_pattern(name)).collect();
         let tables = self.tables.iter().filter_map(|name| name.split_once('.'));
-        let tables: Vec<_> =
-            tables.map(|(database, table)| (wildcard_pattern(database), wildcard_pattern(table))).collect();
+        let tables: Vec<_> = tables
+            .map(|(database, table)| (wildcard_pattern(database), wildcard_pattern(table)))
+            .collect();
         to_wire(&TableFilter::new(&databases, &tables, &[], &[]).ok()?)
     }
 }
@@ -56,10 +59,15 @@ pub(crate) fn to_wire(filter: &TableFilter) -> Option<TableSelection> {
 }
 
 /// Checks that all required names are among the known ones.
-pub(crate) fn check_names(required: &RequiredNames, known: &BTreeSet<TableName>) -> Result<(), Error> {
-    let tables = required.tables.iter().filter_map(|name| name.split_once('.')).map(|name| ("-table", name));
+pub(crate) fn check_names(
+    required: &RequiredNames,
+    known: &BTreeSet<TableName>,
+) -> Result<(), Error> {
+    let tables =
+        required.tables.iter().filter_map(|name| name.split_once('.')).map(|name| ("-table", name));
     let databases = required.databases.iter().map(|name| ("-db", (name.as_str(), "")));
-    let is_literal = |(database, table): (&str, &str)| !database.starts_with('~') && !table.starts_with('~');
+    let is_literal =
+        |(database, table): (&str, &str)| !database.starts_with('~') && !table.starts_with('~');
     for (flag, (database, table)) in tables.chain(databases).filter(|(_, name)| is_literal(*name)) {
         let database_pattern = wildcard_pattern(database);
         let table_pattern = wildcard_pattern(table);
@@ -70,10 +78,15 @@ pub(crate) fn check_names(required: &RequiredNames, known: &BTreeSet<TableName>)
         let filter = filter.map_err(|error| Error::InvalidSettings(format!("{flag}: {error}")))?;
         // The database of an old table may be unknown. Then every database matches.
         let is_unknown = |d: &str| d.is_empty() && !table.is_empty();
-        let matches_name = |(d, t): &TableName| filter.allows(if is_unknown(d) { database } else { d }, t);
+        let matches_name =
+            |(d, t): &TableName| filter.allows(if is_unknown(d) { database } else { d }, t);
         if !known.iter().any(matches_name) {
             let requested = display_name(database, table);
-            return Err(Error::UnknownName { flag, suggestion: suggestion(&requested, known), requested });
+            return Err(Error::UnknownName {
+                flag,
+                suggestion: suggestion(&requested, known),
+                requested,
+            });
         }
     }
     Ok(())
@@ -86,8 +99,9 @@ fn display_name(database: &str, table: &str) -> String {
 /// A sentence that suggests similar names, or lists some that exist.
 fn suggestion(requested: &str, known: &BTreeSet<TableName>) -> String {
     let is_table = requested.contains('.');
-    let candidates =
-        known.iter().filter(|(database, table)| !database.is_empty() && table.is_empty() != is_table);
+    let candidates = known
+        .iter()
+        .filter(|(database, table)| !database.is_empty() && table.is_empty() != is_table);
     let table_of = |name: &str| name.split_once('.').map(|(_, table)| table.to_lowercase());
     // An integer, because floating-point numbers cannot be sorted.
     let likeness_to_requested = |name: &str| {
@@ -101,7 +115,8 @@ fn suggestion(requested: &str, known: &BTreeSet<TableName>) -> String {
         .map(|name| (Reverse(likeness_to_requested(&name)), name))
         .collect();
     names.sort();
-    let similar_count = names.iter().filter(|(Reverse(likeness), _)| *likeness >= MIN_LIKENESS).count();
+    let similar_count =
+        names.iter().filter(|(Reverse(likeness), _)| *likeness >= MIN_LIKENESS).count();
     let list = |count: usize| {
         let shown = names.iter().take(count.min(MAX_SHOWN_NAMES));
         shown.map(|(_, name)| name.as_str()).collect::<Vec<_>>().join(", ")
@@ -129,7 +144,10 @@ pub(crate) fn names_in_schema(
 }
 
 /// The names in binlog files. Reads the whole range, because the files have no schema history.
-pub(crate) fn names_in_files(archive: &Archive, range: Range) -> Result<BTreeSet<TableName>, Error> {
+pub(crate) fn names_in_files(
+    archive: &Archive,
+    range: Range,
+) -> Result<BTreeSet<TableName>, Error> {
     let mut records = archive.records(range);
     let mut names = BTreeSet::new();
     // Corrupt parts are reported when the range is read.
@@ -149,8 +167,9 @@ pub(crate) fn names_in_files(archive: &Archive, range: Range) -> Result<BTreeSet
         match statement.subject {
             Subject::Database { name, .. } => add(&name, ""),
             Subject::Tables(tables) => {
-                let names =
-                    tables.iter().map(|(database, table)| (database.as_deref().unwrap_or_default(), table));
+                let names = tables
+                    .iter()
+                    .map(|(database, table)| (database.as_deref().unwrap_or_default(), table));
                 names.for_each(|(database, table)| add(database, table));
             }
             Subject::Other => {}
@@ -179,7 +198,8 @@ mod tests {
         assert!(refused.contains("-table=bank.z*"), "{refused}");
         let refused = checked(&["bank.audit", "bank.acounts"], &[]).unwrap_err();
         assert!(
-            refused.contains("-table=bank.acounts") && refused.contains("Did you mean bank.accounts"),
+            refused.contains("-table=bank.acounts")
+                && refused.contains("Did you mean bank.accounts"),
             "{refused}"
         );
         let refused = checked(&["bnak.audit"], &[]).unwrap_err();

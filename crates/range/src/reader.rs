@@ -72,7 +72,10 @@ impl RangeReader {
     }
 
     /// Reads from binlog files. Their thread ends when the receiver is dropped.
-    pub(crate) fn of_files(messages: mpsc::Receiver<Result<ReaderMessage, Error>>, after: CommitTs) -> Self {
+    pub(crate) fn of_files(
+        messages: mpsc::Receiver<Result<ReaderMessage, Error>>,
+        after: CommitTs,
+    ) -> Self {
         Self::new(EventSource::Files(messages), after)
     }
 
@@ -110,7 +113,8 @@ impl RangeReader {
         self.totals.bytes()
     }
 
-    /// Returns the changes that were counted so far, and forgets them. The keys are the starts of the intervals, in milliseconds since 1970.
+    /// Returns the changes that were counted so far, and forgets them. The keys are the starts of
+    /// the intervals, in milliseconds since 1970.
     pub fn take_counted_intervals(&self) -> BTreeMap<u64, CountedInterval> {
         self.totals.take_intervals()
     }
@@ -118,8 +122,8 @@ impl RangeReader {
     /// Returns the next batch. Cancel safe. Do not call this after the last batch.
     ///
     /// # Errors
-    /// [`Error::Stalled`] if there are no binlogs for two minutes. The reader has already retried temporary
-    /// errors.
+    /// [`Error::Stalled`] if there are no binlogs for two minutes. The reader has already retried
+    /// temporary errors.
     pub async fn next(&mut self) -> Result<EventBatch, Error> {
         let position = self.position;
         let mut batch = match &mut self.source {
@@ -149,8 +153,9 @@ impl RangeReader {
         batch.remarks.doubts.append(&mut self.doubts);
         if !self.renames.is_empty() {
             let events = std::mem::take(&mut batch.events).into_iter();
-            batch.events =
-                events.map(|event| self.renames.rename_event(event)).collect::<Result<_, Error>>()?;
+            batch.events = events
+                .map(|event| self.renames.rename_event(event))
+                .collect::<Result<_, Error>>()?;
             self.renames.rename_remarks(&mut batch.remarks);
         }
         self.position = self.position.max(batch.complete_through);

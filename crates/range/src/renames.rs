@@ -15,16 +15,19 @@ impl Renames {
     /// Reads `OLD:NEW` pairs.
     ///
     /// # Errors
-    /// [`Error::InvalidSettings`] for a text that is not such a pair, and for names that occur twice.
+    /// [`Error::InvalidSettings`] for a text that is not such a pair, and for names that occur
+    /// twice.
     pub fn parse(pairs: &[String]) -> Result<Self, Error> {
         let mut renames = Renames::default();
         for pair in pairs {
             let parts = binlog_cli::split_name(pair, ':');
             let names = parts.split_first().map(|(old, new)| (old.trim(), new.join(":")));
             let names = names.as_ref().map(|(old, new)| (*old, new.trim()));
-            let Some((old, new)) = names.filter(|(old, new)| !old.is_empty() && !new.is_empty()) else {
-                let text =
-                    format!("-rename: {pair:?} is not OLD:NEW, the old and the new name of a database");
+            let Some((old, new)) = names.filter(|(old, new)| !old.is_empty() && !new.is_empty())
+            else {
+                let text = format!(
+                    "-rename: {pair:?} is not OLD:NEW, the old and the new name of a database"
+                );
                 return Err(Error::InvalidSettings(text));
             };
             renames.add(old, new)?;
@@ -68,11 +71,14 @@ impl Renames {
     /// Renames the databases in an event.
     ///
     /// # Errors
-    /// [`Error::InvalidSettings`] if the binlogs also have changes of a database that already has the new name. The two would be mixed.
+    /// [`Error::InvalidSettings`] if the binlogs also have changes of a database that already has
+    /// the new name. The two would be mixed.
     pub fn rename_event(&self, event: Event) -> Result<Event, Error> {
         match event {
             Event::Transaction(mut txn) => {
-                txn.changes.iter_mut().try_for_each(|change| self.rename_table(&mut change.table))?;
+                txn.changes
+                    .iter_mut()
+                    .try_for_each(|change| self.rename_table(&mut change.table))?;
                 Ok(Event::Transaction(txn))
             }
             Event::Ddl(ddl) => self.rename_ddl(ddl).map(Event::Ddl),
@@ -142,7 +148,8 @@ impl Renames {
     fn checked_new_name(&self, name: &str) -> Result<Option<&Arc<str>>, Error> {
         match self.new_name(name) {
             None if self.is_new_name(name) => Err(Error::InvalidSettings(format!(
-                "-rename: the binlogs also have changes of a database {name}. Choose another new name, or name the databases to read with -db"
+                "-rename: the binlogs also have changes of a database {name}. Choose another new \
+                 name, or name the databases to read with -db"
             ))),
             new => Ok(new),
         }
@@ -164,7 +171,10 @@ mod tests {
             commit_ts: CommitTs::new(2),
             schema_version: SchemaVersion(1),
             chunk: Chunk::WHOLE,
-            changes: vec![RowChange { table, kind: binlog_catalog::ChangeKind::Insert(Vec::new()) }],
+            changes: vec![RowChange {
+                table,
+                kind: binlog_catalog::ChangeKind::Insert(Vec::new()),
+            }],
         })
     }
 

@@ -1,4 +1,5 @@
-//! Sums up how much the pumps have read and skipped for a reader, and the changes that they have counted.
+//! Sums up how much the pumps have read and skipped for a reader, and the changes that they have
+//! counted.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! The settings of a range, which a program makes from its flags: the source, the bounds and the tables.
+//! The settings of a range, which a program makes from its flags: the source, the bounds and the
+//! tables.
 
 use std::path::PathBuf;
 
@@ -17,14 +18,15 @@ use crate::renames::Renames;
 pub struct RangeSettings {
     /// Where the binlogs are.
     pub source: Source,
-    /// How to reach the cluster that the binlogs come from. Only needed for [`RunningPumps::Registered`] and for pumps of the original, the
-    /// Go version of TiDB Binlog.
+    /// How to reach the cluster that the binlogs come from. Only needed for
+    /// [`RunningPumps::Registered`] and for pumps of the original, the Go version of TiDB Binlog.
     pub cluster: ClusterAccess,
     /// Where the range starts and ends.
     pub bounds: Bounds,
     /// The tables to read.
     pub tables: TableFilter,
-    /// Databases and tables that must occur in the binlogs, so that a mistyped name is an error and not an empty result.
+    /// Databases and tables that must occur in the binlogs, so that a mistyped name is an error and
+    /// not an empty result.
     pub required_names: RequiredNames,
     /// Databases to rename.
     pub renames: Renames,
@@ -32,7 +34,8 @@ pub struct RangeSettings {
     pub allow_gaps: bool,
     /// What to do with DDL of a kind that this version does not know.
     pub unknown_ddl: UnknownDdlPolicy,
-    /// The directory for temporary files, which hold transactions of more than 4 MiB until they are read.
+    /// The directory for temporary files, which hold transactions of more than 4 MiB until they are
+    /// read.
     pub spool_dir: PathBuf,
 }
 
@@ -74,12 +77,15 @@ pub enum Source {
     },
 }
 
-/// How to decode the records of the original drainer. Those of our drainer have all that a reader needs.
+/// How to decode the records of the original drainer. Those of our drainer have all that a reader
+/// needs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FileDecoding {
-    /// The time zone of the drainer's host, in which TIMESTAMPs are written. None: do not convert them.
+    /// The time zone of the drainer's host, in which TIMESTAMPs are written. None: do not convert
+    /// them.
     pub time_zone: Option<TimeZone>,
-    /// Derive table definitions from the texts of the DDLs. Then all events have definitions, as those from pumps.
+    /// Derive table definitions from the texts of the DDLs. Then all events have definitions, as
+    /// those from pumps.
     pub derives_definitions: bool,
 }
 
@@ -103,7 +109,9 @@ impl RunningPumps {
         let hosts = hosts.into_iter().map(str::trim).filter(|host| !host.is_empty());
         let hosts: Vec<String> = hosts.map(str::to_owned).collect();
         match hosts.iter().find(|host| !host.contains(':') || host.contains('/')) {
-            Some(bad) => Err(Error::InvalidSettings(format!("-from-pump: {bad:?} is not HOST:PORT"))),
+            Some(bad) => {
+                Err(Error::InvalidSettings(format!("-from-pump: {bad:?} is not HOST:PORT")))
+            }
             None => Ok(RunningPumps::Addresses(hosts)),
         }
     }
@@ -120,7 +128,8 @@ impl Source {
         matches!(self, Source::Pumps { stores, .. } if !stores.is_empty())
     }
 
-    /// Whether the source is a directory of binlog files. Those of the original contain neither the keys of tables nor the start_ts.
+    /// Whether the source is a directory of binlog files. Those of the original contain neither the
+    /// keys of tables nor the start_ts.
     pub fn is_files(&self) -> bool {
         matches!(self, Source::Files { .. })
     }

@@ -28,10 +28,11 @@ impl Context {
         Context { masks, ..Context::default() }
     }
 
-    /// Runs `task`, which uses this context. When `shutdown` ends, the task stops at the next safe place.
+    /// Runs `task`, which uses this context. When `shutdown` ends, the task stops at the next safe
+    /// place.
     ///
-    /// This polls `shutdown` only once the task can react. Before that, it has changed nothing, so a signal may end the
-    /// process in the usual way.
+    /// This polls `shutdown` only once the task can react. Before that, it has changed nothing, so
+    /// a signal may end the process in the usual way.
     pub fn run_until<T>(
         &self,
         shutdown: impl Future<Output = ()>,

@@ -1,9 +1,10 @@
 //! Restores a database to any moment, takes changes back, and shows the history of rows.
 //!
-//! This crate is internal: its items may change in any release. What `binlog_reparo` exports of it stays.
+//! This crate is internal: its items may change in any release. What `binlog_reparo` exports of it
+//! stays.
 //!
-//! Each task takes typed settings, and returns a typed report. It reads a checked range of binlogs ([`binlog_range`]), and succeeds only if it has read the whole
-//! range.
+//! Each task takes typed settings, and returns a typed report. It reads a checked range of binlogs
+//! ([`binlog_range`]), and succeeds only if it has read the whole range.
 //!
 //! - [`restore`], [`plan`]: apply a range to a destination, or say what that would do.
 //! - [`restore_with_backup`]: load a full backup first.
@@ -17,8 +18,8 @@
 //! - [`window`]: what can be restored.
 //! - [`drill`]: rehearse a restore.
 //!
-//! Reparo and the console make their settings from a [`Request`]. [`shell_command`] writes one for a
-//! shell.
+//! Reparo and the console make their settings from a [`Request`]. [`shell_command`] writes one for
+//! a shell.
 
 mod advice;
 mod bookkeeping;
@@ -57,7 +58,8 @@ pub use commands::restore::settings::{BackupToLoad, DestinationSettings, Restore
 pub use commands::restore::without_stop::allow_if_harmless;
 pub use commands::table_copy::{CopiedTable, TableCopyReport, TableCopySettings, copy_tables};
 pub use commands::undo::{
-    Conflict, UndoBuilder, UndoPlan, UndoReport, UndoScope, UndoSettings, plan_undo, undo, write_undo_script,
+    Conflict, UndoBuilder, UndoPlan, UndoReport, UndoScope, UndoSettings, plan_undo, undo,
+    write_undo_script,
 };
 pub use commands::window::{BackupWindow, Window, window};
 pub use context::Context;
@@ -73,7 +75,9 @@ pub use reading::progress_bar::with_progress;
 pub use reading::summary::Summary;
 pub use request::settings::{RequestSource, require_keys};
 pub use request::tables::TableRequest;
-pub use request::{Histogram, Request, UndoRequest, parse_condition, parse_seen_tso, parse_transactions};
+pub use request::{
+    Histogram, Request, UndoRequest, parse_condition, parse_seen_tso, parse_transactions,
+};
 pub use selection::condition::{BoundCondition, Condition, ConditionError};
 pub use selection::transaction_id::TransactionId;
 pub use selection::undo_options::UndoOptions;

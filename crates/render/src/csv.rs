@@ -1,4 +1,5 @@
-//! CSV: one line per column of a changed row, so that tables with different columns can share one file.
+//! CSV: one line per column of a changed row, so that tables with different columns can share one
+//! file.
 
 use std::io::{self, Write};
 
@@ -14,8 +15,8 @@ pub(crate) fn write(out: &mut dyn Write, event: &Event) -> io::Result<()> {
     write_with(out, event, field)
 }
 
-/// Writes an event as CSV in which a spreadsheet takes no text for a formula: a text that could be one begins with `'`.
-/// See <https://owasp.org/www-community/attacks/CSV_Injection>.
+/// Writes an event as CSV in which a spreadsheet takes no text for a formula: a text that could be
+/// one begins with `'`. See <https://owasp.org/www-community/attacks/CSV_Injection>.
 ///
 /// # Errors
 /// When `out` fails.
@@ -25,7 +26,11 @@ pub fn write_for_spreadsheets(out: &mut dyn Write, event: &Event) -> io::Result<
             text.trim_start().starts_with(['=', '+', '-', '@']) || text.starts_with(['\t', '\r']);
         let text = if is_formula { format!("'{text}") } else { text.to_owned() };
         // In some countries, spreadsheets split at these.
-        if text.contains([';', '\t']) { format!("\"{}\"", text.replace('"', "\"\"")) } else { field(&text) }
+        if text.contains([';', '\t']) {
+            format!("\"{}\"", text.replace('"', "\"\""))
+        } else {
+            field(&text)
+        }
     })
 }
 
@@ -48,13 +53,17 @@ fn write_with(out: &mut dyn Write, event: &Event, field: fn(&str) -> String) -> 
                     if old.is_none() && new.is_none() {
                         continue;
                     }
-                    let text =
-                        |value: Option<Value>| value.map(|v| of(&v, column, field)).unwrap_or_default();
+                    let text = |value: Option<Value>| {
+                        value.map(|v| of(&v, column, field)).unwrap_or_default()
+                    };
                     let old = text(old);
                     let new = text(new);
                     let ty = column.ty.name();
                     let name = field(&column.name);
-                    writeln!(out, "{head},{sequence},{kind},{schema},{table},{name},{ty},{old},{new}")?;
+                    writeln!(
+                        out,
+                        "{head},{sequence},{kind},{schema},{table},{name},{ty},{old},{new}"
+                    )?;
                 }
             }
             Ok(())
@@ -70,11 +79,14 @@ fn of(value: &Value, column: &Column, field: fn(&str) -> String) -> String {
     match value {
         Value::Null => "\\N".to_owned(),
         // A minus makes no formula of a number.
-        Value::Int(_) | Value::Float(_) | Value::Double(_) | Value::Decimal(_) => shown(value, column),
+        Value::Int(_) | Value::Float(_) | Value::Double(_) | Value::Decimal(_) => {
+            shown(value, column)
+        }
         Value::Bytes(bytes) => format!("0x{}", hex(bytes)),
         _ => {
             let text = shown(value, column);
-            // Quote texts that would otherwise look like a missing value (empty) or like NULL (`\N`).
+            // Quote texts that would otherwise look like a missing value (empty) or like NULL
+            // (`\N`).
             if text.is_empty() || text == "\\N" { format!("\"{text}\"") } else { field(&text) }
         }
     }
@@ -98,7 +110,9 @@ mod tests {
     #[test]
     fn a_spreadsheet_gets_no_formula() {
         let Event::Transaction(mut transaction) = update() else { unreachable!() };
-        let ChangeKind::Update { before, after } = &mut transaction.changes[0].kind else { unreachable!() };
+        let ChangeKind::Update { before, after } = &mut transaction.changes[0].kind else {
+            unreachable!()
+        };
         before[1] = Some(Value::Int(-7));
         after[2] = Some(Value::Text("=1+1".into()));
         let event = Event::Transaction(transaction);

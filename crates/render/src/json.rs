@@ -1,7 +1,8 @@
 //! JSON lines: an object for each changed row, and for each DDL.
 //!
-//! The JSON type of a value depends only on the column's type, so it is the same in all rows. 64-bit numbers are
-//! strings, because many readers (JavaScript, jq 1.6) round numbers above 2^53. A commit_ts is always above that.
+//! The JSON type of a value depends only on the column's type, so it is the same in all rows.
+//! 64-bit numbers are strings, because many readers (JavaScript, jq 1.6) round numbers above 2^53.
+//! A commit_ts is always above that.
 
 use std::fmt::Write as _;
 use std::io::{self, Write};
@@ -43,12 +44,16 @@ pub(crate) fn write(out: &mut dyn Write, event: &Event) -> io::Result<()> {
 }
 
 fn head(commit_ts: CommitTs, start_ts: StartTs) -> String {
-    format!(r#"{{"commit_ts":"{commit_ts}","time":"{}","start_ts":"{start_ts}""#, utc(commit_ts.ts()))
+    format!(
+        r#"{{"commit_ts":"{commit_ts}","time":"{}","start_ts":"{start_ts}""#,
+        utc(commit_ts.ts())
+    )
 }
 
 fn push_row(out: &mut String, table: &Table, row: &Row) {
     out.push('{');
-    let bound = table.columns.iter().zip(row).filter_map(|(column, value)| Some((column, value.as_ref()?)));
+    let bound =
+        table.columns.iter().zip(row).filter_map(|(column, value)| Some((column, value.as_ref()?)));
     for (at, (column, value)) in bound.enumerate() {
         if at > 0 {
             out.push(',');

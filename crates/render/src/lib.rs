@@ -1,7 +1,8 @@
 //! Writes events as text, JSON and CSV. `docs/output.md` describes JSON and CSV for users.
 //!
 //! - [`Format`]: the formats. Start here.
-//! - [`csv_field`], [`hex`], [`shown`], [`images`]: parts of these formats, for programs that write others.
+//! - [`csv_field`], [`hex`], [`shown`], [`images`]: parts of these formats, for programs that write
+//!   others.
 //!
 //! ```
 //! use std::sync::Arc;
@@ -66,8 +67,8 @@ impl Format {
         }
     }
 
-    /// Writes an event. Skips early index drops, because the catalog synthesizes these DDLs: they are not in the
-    /// stream.
+    /// Writes an event. Skips early index drops, because the catalog synthesizes these DDLs: they
+    /// are not in the stream.
     ///
     /// # Errors
     /// If writing to `out` fails.

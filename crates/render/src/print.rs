@@ -1,7 +1,8 @@
 //! Prints events as the original reparo (the Go version) does, byte for byte.
 //!
-//! Prints one line per DDL, per changed row, and per column of that row. Omits generated and hidden columns, which have
-//! no value. TEXT and BLOB are printed as lists of bytes, ENUM and SET as numbers.
+//! Prints one line per DDL, per changed row, and per column of that row. Omits generated and hidden
+//! columns, which have no value. TEXT and BLOB are printed as lists of bytes, ENUM and SET as
+//! numbers.
 
 use std::io::{self, Write};
 
@@ -14,12 +15,15 @@ const CREATE_SCHEMA: u8 = 1;
 pub(crate) fn write(out: &mut dyn Write, event: &Event) -> io::Result<()> {
     match event {
         Event::Ddl(ddl) => write_ddl(out, ddl),
-        Event::Transaction(txn) => txn.changes.iter().try_for_each(|change| write_change(out, change)),
+        Event::Transaction(txn) => {
+            txn.changes.iter().try_for_each(|change| write_change(out, change))
+        }
     }
 }
 
 fn write_ddl(out: &mut dyn Write, ddl: &Ddl) -> io::Result<()> {
-    // The original drainer writes DDLs like this into its files, and the original reparo prints them unchanged.
+    // The original drainer writes DDLs like this into its files, and the original reparo prints
+    // them unchanged.
     if ddl.schema.is_empty() {
         writeln!(out, "DDL query: {}", ddl.query)
     } else if ddl.job_type == CREATE_SCHEMA {
@@ -94,8 +98,8 @@ fn is_shown_as_text(tp: u8) -> bool {
     )
 }
 
-/// Prints a float as Go's `%v` does: with the fewest digits possible. Uses an exponent if the magnitude is below 1e-4
-/// or at least 1e6.
+/// Prints a float as Go's `%v` does: with the fewest digits possible. Uses an exponent if the
+/// magnitude is below 1e-4 or at least 1e6.
 fn go_float(number: f64) -> String {
     if !number.is_finite() {
         return match number {
@@ -109,7 +113,8 @@ fn go_float(number: f64) -> String {
     if magnitude != 0.0 && !(1e-4..1e6).contains(&magnitude) {
         let text = format!("{number:e}");
         let Some((mantissa, exponent)) = text.split_once('e') else { return text };
-        let (sign, digits) = exponent.strip_prefix('-').map_or(('+', exponent), |digits| ('-', digits));
+        let (sign, digits) =
+            exponent.strip_prefix('-').map_or(('+', exponent), |digits| ('-', digits));
         return format!("{mantissa}e{sign}{digits:0>2}");
     }
     format!("{number}")

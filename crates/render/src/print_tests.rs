@@ -53,7 +53,8 @@ fn transaction(kinds: Vec<ChangeKind>) -> Event {
 
 #[test]
 fn an_insert_prints_as_the_original_prints_it() {
-    let expected = "schema: test; table: t1; type: Insert\nid(int): 1\nv(varchar): ab\nt(text): [97 98]\nn(int): <nil>\ne(enum): 2\nd(decimal): 1.50\n";
+    let expected = "schema: test; table: t1; type: Insert\nid(int): 1\nv(varchar): ab\nt(text): \
+                    [97 98]\nn(int): <nil>\ne(enum): 2\nd(decimal): 1.50\n";
     assert_eq!(printed(&[transaction(vec![ChangeKind::Insert(row(1, "ab"))])]), expected);
 }
 
@@ -63,7 +64,8 @@ fn updates_show_both_values_and_unbound_columns_none() {
     let mut after = row(1, "b");
     before[5] = None;
     after[5] = None;
-    let expected = "schema: test; table: t1; type: Update\nid(int): 1 => 1\nv(varchar): a => b\nt(text): [97] => [98]\n\
+    let expected = "schema: test; table: t1; type: Update\nid(int): 1 => 1\nv(varchar): a => b\n\
+                    t(text): [97] => [98]\n\
                     n(int): <nil> => <nil>\ne(enum): 2 => 2\n";
     assert_eq!(printed(&[transaction(vec![ChangeKind::Update { before, after }])]), expected);
     assert!(

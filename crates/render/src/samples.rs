@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use binlog_catalog::{
-    ChangeKind, Chunk, ColumnType, Ddl, Event, RowChange, TableBuilder, TableRef, Transaction, Value, tp,
+    ChangeKind, Chunk, ColumnType, Ddl, Event, RowChange, TableBuilder, TableRef, Transaction,
+    Value, tp,
 };
 use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs, TableId};
 use bytes::Bytes;
@@ -51,10 +52,14 @@ pub(crate) fn update() -> Event {
 
 /// Rows of a large transaction that come after `before` others.
 pub(crate) fn chunk(before: u64, rows: i64) -> Event {
-    let table = TableBuilder::new(TableId(2), "n", SchemaVersion(1)).column("id", ColumnType::int()).build();
+    let table = TableBuilder::new(TableId(2), "n", SchemaVersion(1))
+        .column("id", ColumnType::int())
+        .build();
     let table = TableRef { schema: "d".into(), table: Arc::new(table) };
-    let change =
-        |id| RowChange { table: table.clone(), kind: ChangeKind::Insert(vec![Some(Value::Int(id))]) };
+    let change = |id| RowChange {
+        table: table.clone(),
+        kind: ChangeKind::Insert(vec![Some(Value::Int(id))]),
+    };
     transaction(Chunk { before, through: None }, (0..rows).map(change).collect())
 }
 

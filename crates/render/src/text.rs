@@ -12,7 +12,11 @@ pub(crate) fn write(out: &mut dyn Write, event: &Event) -> io::Result<()> {
     write!(out, "{}  commit_ts {commit_ts}  ", utc(commit_ts.ts()))?;
     match event {
         Event::Ddl(ddl) => {
-            write!(out, "DDL in {}", if ddl.schema.is_empty() { "no database" } else { &ddl.schema })?;
+            write!(
+                out,
+                "DDL in {}",
+                if ddl.schema.is_empty() { "no database" } else { &ddl.schema }
+            )?;
             // DDLs from binlog files have no job ID and no schema version.
             if ddl.job_id != JobId(0) {
                 write!(out, ", job {}, schema version {}", ddl.job_id, ddl.schema_version)?;
@@ -29,7 +33,8 @@ pub(crate) fn write(out: &mut dyn Write, event: &Event) -> io::Result<()> {
     }
 }
 
-/// Writes a row change. Inserts and deletes show all columns, updates only the key and the changed columns.
+/// Writes a row change. Inserts and deletes show all columns, updates only the key and the changed
+/// columns.
 fn line(change: &RowChange) -> String {
     let table = &change.table.table;
     let (kind, old, new) = images(change);
@@ -54,7 +59,13 @@ fn line(change: &RowChange) -> String {
             (None, None) => {}
         }
     }
-    format!("{}  {}.{}  {}", kind.to_uppercase(), change.table.schema, table.name, columns.join(", "))
+    format!(
+        "{}  {}.{}  {}",
+        kind.to_uppercase(),
+        change.table.schema,
+        table.name,
+        columns.join(", ")
+    )
 }
 
 /// Whether the column is a part of the key. In a keyless table, all columns are.

@@ -12,12 +12,14 @@ pub fn hex(bytes: &[u8]) -> String {
     })
 }
 
-/// Formats a value as MySQL displays it, except that BIT is a number and NULL is an empty string. ENUM and SET are
-/// numbers if their labels are unknown, as in binlog files.
+/// Formats a value as MySQL displays it, except that BIT is a number and NULL is an empty string.
+/// ENUM and SET are numbers if their labels are unknown, as in binlog files.
 pub fn shown(value: &Value, column: &Column) -> String {
     match value {
         Value::Bit(number) => number.to_string(),
-        Value::Enum(number) | Value::Set(number) if column.ty.elems.is_empty() => number.to_string(),
+        Value::Enum(number) | Value::Set(number) if column.ty.elems.is_empty() => {
+            number.to_string()
+        }
         _ => String::from_utf8_lossy(&value.to_text(column).unwrap_or_default()).into_owned(),
     }
 }
@@ -31,7 +33,8 @@ pub fn images(change: &RowChange) -> (&'static str, Option<&Row>, Option<&Row>) 
     }
 }
 
-/// Numbers the row changes of a transaction, from 1. Numbering continues across the chunks of a large transaction.
+/// Numbers the row changes of a transaction, from 1. Numbering continues across the chunks of a
+/// large transaction.
 pub(crate) fn numbered(txn: &Transaction) -> impl Iterator<Item = (u64, &RowChange)> {
     (txn.chunk.before + 1..).zip(&txn.changes)
 }

@@ -11,15 +11,18 @@ use crate::sqlite;
 
 pub use crate::ddl::sqlite_rename;
 
-/// The positions of the columns whose values a destination gets from the source. It computes the others.
+/// The positions of the columns whose values a destination gets from the source. It computes the
+/// others.
 pub fn replicated_columns(table: &Table, kind: DbKind) -> Vec<usize> {
     let columns = table.columns.iter().enumerate();
-    let replicated = columns
-        .filter(|(_, column)| column.is_writable() || kind != DbKind::Sqlite && is_zoned(table, column));
+    let replicated = columns.filter(|(_, column)| {
+        column.is_writable() || kind != DbKind::Sqlite && is_zoned(table, column)
+    });
     replicated.map(|(offset, _)| offset).collect()
 }
 
-/// Inserts these columns of rows, in the open transaction. If the destination has changed a value, returns how.
+/// Inserts these columns of rows, in the open transaction. If the destination has changed a value,
+/// returns how.
 ///
 /// # Errors
 /// If the destination refuses the rows. Nothing is tried again.
@@ -44,5 +47,9 @@ pub async fn insert_rows(
     sql.pop();
     let warning = session.write_rows(&table.schema, &table.table.name, sql).await?;
     let invalid = rows.iter().find_map(|row| layout.invalid_text_column(row));
-    Ok(warning.or(invalid.map(|column| format!("column `{}` holds bytes that are not text", column.name))))
+    Ok(
+        warning
+            .or(invalid
+                .map(|column| format!("column `{}` holds bytes that are not text", column.name))),
+    )
 }

@@ -34,7 +34,8 @@ impl fmt::Display for ErrorLocation {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The database cannot be reached, or a statement of a [`Session`](binlog_database::Session) failed.
+    /// The database cannot be reached, or a statement of a [`Session`](binlog_database::Session)
+    /// failed.
     #[error(transparent)]
     Database(#[from] binlog_database::Error),
     /// A statement that applies an event failed.
@@ -47,7 +48,8 @@ pub enum Error {
         /// The cause.
         source: sqlx::Error,
     },
-    /// An internal statement failed: one that accesses the sink's own tables, or reads the server's properties.
+    /// An internal statement failed: one that accesses the sink's own tables, or reads the server's
+    /// properties.
     #[error("cannot {action}: {source}")]
     SinkStatement {
         /// Follows "cannot" in the message.
@@ -57,10 +59,12 @@ pub enum Error {
     },
     /// The source changed a row of a keyless table, and the destination does not have that row.
     #[error(
-        "{location}: cannot {action} a row of a table without a key: found {found} copies of it, expected {expected}. The destination differs \
-         from the source. Compare the table, and copy it again if rows are missing. Another cause is a TIMESTAMP in the hour that \
-         repeats in autumn, for which TiDB's binlog has a wrong old value. With -source, the drainer repairs such a table by itself, \
-         and pumps that capture have the right value; statement: {statement}"
+        "{location}: cannot {action} a row of a table without a key: found {found} copies of it, \
+         expected {expected}. The destination differs from the source. Compare the table, and copy \
+         it again if rows are missing. Another cause is a TIMESTAMP in the hour that repeats in \
+         autumn, for which TiDB's binlog has a wrong old value. With -source, the drainer repairs \
+         such a table by itself, and pumps that capture have the right value; statement: \
+         {statement}"
     )]
     RowNotFound {
         /// Table and event.
@@ -74,11 +78,11 @@ pub enum Error {
         /// The start of the statement.
         statement: String,
     },
-    /// The connection was lost during the COMMIT of rows of a keyless table. The outcome is unknown, because this sink
-    /// saves no row progress.
+    /// The connection was lost during the COMMIT of rows of a keyless table. The outcome is
+    /// unknown, because this sink saves no row progress.
     #[error(
-        "{location}: lost the connection during the COMMIT of rows of a table without a key. Without a checkpoint, the outcome is unknown. \
-         Restore again into an empty database"
+        "{location}: lost the connection during the COMMIT of rows of a table without a key. \
+         Without a checkpoint, the outcome is unknown. Restore again into an empty database"
     )]
     OutcomeUnknown {
         /// Table and event of the last row.
@@ -102,7 +106,8 @@ pub enum Error {
     },
     /// A value does not fit the new type of its column.
     #[error(
-        "{location}: {source}: the value does not fit the column's new type, so it differs from the source's. Correct it in the destination, then start again"
+        "{location}: {source}: the value does not fit the column's new type, so it differs from \
+         the source's. Correct it in the destination, then start again"
     )]
     ValueDoesNotFit {
         /// Table and event.
@@ -120,7 +125,8 @@ pub enum Error {
     },
     /// The statement for one row is longer than the server accepts.
     #[error(
-        "{location}: a row needs a statement of {bytes} bytes, but the server accepts only {limit}. Raise max_allowed_packet on the server, then start again"
+        "{location}: a row needs a statement of {bytes} bytes, but the server accepts only \
+         {limit}. Raise max_allowed_packet on the server, then start again"
     )]
     RowTooLarge {
         /// Table and event.
@@ -145,7 +151,8 @@ pub enum Error {
     },
     /// The list of the tables in doubt cannot be read or saved.
     #[error(
-        "cannot use the list of the tables in doubt in {place}: {why}. Without the list, every table counts as equal to the source"
+        "cannot use the list of the tables in doubt in {place}: {why}. Without the list, every \
+         table counts as equal to the source"
     )]
     Doubts {
         /// The file or table.
@@ -155,7 +162,8 @@ pub enum Error {
     },
     /// The text in the checkpoint row is not a checkpoint.
     #[error(
-        "the checkpoint of cluster {cluster} is invalid: {reason}. Correct it in the checkpoint table; its text is {text}"
+        "the checkpoint of cluster {cluster} is invalid: {reason}. Correct it in the checkpoint \
+         table; its text is {text}"
     )]
     InvalidCheckpoint {
         /// ID of the source cluster.
@@ -167,9 +175,10 @@ pub enum Error {
     },
     /// Somebody else has changed the checkpoint row.
     #[error(
-        "{table}: somebody else changed the checkpoint of cluster {cluster}: it is {stored:?}, but this drainer wrote {last_saved:?}. \
-         If two drainers replicate this cluster, give each its own checkpoint schema ([syncer.to.checkpoint] schema). If you set the \
-         checkpoint yourself, start the drainer again"
+        "{table}: somebody else changed the checkpoint of cluster {cluster}: it is {stored:?}, but \
+         this drainer wrote {last_saved:?}. If two drainers replicate this cluster, give each its \
+         own checkpoint schema ([syncer.to.checkpoint] schema). If you set the checkpoint \
+         yourself, start the drainer again"
     )]
     CheckpointChanged {
         /// ID of the source cluster.
@@ -188,7 +197,9 @@ pub enum Error {
     #[error("cannot write MySQL's binlog: {0}")]
     MySqlBinlog(std::io::Error),
     /// An earlier write to the binlog files has failed or panicked.
-    #[error("the writer of the binlog files has failed; start again to continue from the checkpoint")]
+    #[error(
+        "the writer of the binlog files has failed; start again to continue from the checkpoint"
+    )]
     FileWriterFailed,
     /// Kafka cannot be reached, or refuses a message.
     #[error(transparent)]
@@ -222,14 +233,15 @@ pub enum Error {
 }
 
 impl Error {
-    /// Whether the cause may go away by itself: the server was down, busy or restarting. The sink has already retried
-    /// for minutes before it returns such an error.
+    /// Whether the cause may go away by itself: the server was down, busy or restarting. The sink
+    /// has already retried for minutes before it returns such an error.
     pub fn is_retryable(&self) -> bool {
         self.statement_error().is_some_and(|source| classify(source) != ErrorClass::Permanent)
     }
 
-    /// Whether the destination may have lost acknowledged rows, because the server restarted or was replaced. Then
-    /// open a new sink: it continues from the checkpoint in the destination, and so writes the lost rows again.
+    /// Whether the destination may have lost acknowledged rows, because the server restarted or was
+    /// replaced. Then open a new sink: it continues from the checkpoint in the destination, and so
+    /// writes the lost rows again.
     pub fn may_have_lost_rows(&self) -> bool {
         self.statement_error().is_some_and(LostCommits::caused)
     }

@@ -1,4 +1,5 @@
-//! Measures the age of binlog files without a clock that can jump. Only time in which the drainer runs counts.
+//! Measures the age of binlog files without a clock that can jump. Only time in which the drainer
+//! runs counts.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -35,13 +36,17 @@ struct Mark {
 impl FileAges {
     /// Reads the ages from `path`. `index` is the number of the first incomplete file.
     pub(crate) fn open(path: PathBuf, retention: Duration, index: u64) -> Self {
-        let mut marks: Vec<Mark> = match fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?))
+        let mut marks: Vec<Mark> = match fs::read(&path)
+            .and_then(|bytes| Ok(serde_json::from_slice(&bytes)?))
         {
             Ok(marks) => marks,
             // Nobody has measured the age of the existing files, so only their times can decide.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => vec![Mark { index, seconds: u64::MAX }],
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                vec![Mark { index, seconds: u64::MAX }]
+            }
             Err(error) => {
-                tracing::warn!(%error, file = %path.display(), "cannot read the ages of the binlog files; their retention begins again");
+                tracing::warn!(%error, file = %path.display(), "cannot read the ages of the binlog \
+                    files; their retention begins again");
                 Vec::new()
             }
         };
@@ -52,7 +57,8 @@ impl FileAges {
         FileAges { path, retention, marks, counted_at: None }
     }
 
-    /// Lets the files age until `now`. `index` is the number of the first incomplete file. Call this regularly.
+    /// Lets the files age until `now`. `index` is the number of the first incomplete file. Call
+    /// this regularly.
     pub(crate) fn advance(&mut self, now: Instant, index: u64) {
         let passed = self.counted_at.map(|counted_at| now.saturating_duration_since(counted_at));
         if passed.is_some_and(|passed| passed < SAVE_INTERVAL) {
@@ -62,14 +68,18 @@ impl FileAges {
         for mark in &mut self.marks {
             mark.seconds = mark.seconds.saturating_add(passed.unwrap_or_default().as_secs());
         }
-        if self.marks.last().is_none_or(|last| last.index < index && last.seconds >= MARK_INTERVAL.as_secs())
+        if self
+            .marks
+            .last()
+            .is_none_or(|last| last.index < index && last.seconds >= MARK_INTERVAL.as_secs())
         {
             self.marks.push(Mark { index, seconds: 0 });
         }
         let keep_from = self.keep_from();
         self.marks.retain(|mark| mark.index >= keep_from);
         if let Err(error) = self.save() {
-            tracing::warn!(%error, file = %self.path.display(), "cannot save the ages of the binlog files; trying again in a minute");
+            tracing::warn!(%error, file = %self.path.display(), "cannot save the ages of the \
+                binlog files; trying again in a minute");
         }
     }
 

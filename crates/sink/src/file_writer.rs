@@ -16,7 +16,8 @@ pub(crate) enum FileWriter {
     MySql(Box<BinlogWriter>),
     Bucket {
         writer: Box<BucketWriter>,
-        /// Checkpoints, each with the number of uploads that it waits for. Only the newest one for each number is kept.
+        /// Checkpoints, each with the number of uploads that it waits for. Only the newest one for
+        /// each number is kept.
         waiting: VecDeque<(u64, Checkpoint)>,
     },
 }
@@ -59,7 +60,8 @@ impl FileWriter {
         }
     }
 
-    /// Returns the newest checkpoint that has become durable. In a bucket, that may be an earlier one, or none.
+    /// Returns the newest checkpoint that has become durable. In a bucket, that may be an earlier
+    /// one, or none.
     pub(crate) fn sync(&mut self, checkpoint: Checkpoint) -> Result<Option<Checkpoint>, Error> {
         match self {
             FileWriter::MySql(writer) => {
@@ -92,7 +94,11 @@ impl FileWriter {
         }
     }
 
-    pub(crate) fn delete_old_files(&self, retention: Duration, keep_from: u64) -> Result<(), Error> {
+    pub(crate) fn delete_old_files(
+        &self,
+        retention: Duration,
+        keep_from: u64,
+    ) -> Result<(), Error> {
         match self {
             FileWriter::MySql(writer) => {
                 writer.files.delete_old_files(retention, keep_from).map_err(Error::MySqlBinlog)?
@@ -126,7 +132,8 @@ mod tests {
     use super::*;
 
     fn insert(commit_ts: u64) -> Event {
-        let table = TableBuilder::new(TableId(1), "t", SchemaVersion(1)).column("id", ColumnType::bigint());
+        let table =
+            TableBuilder::new(TableId(1), "t", SchemaVersion(1)).column("id", ColumnType::bigint());
         let table = TableRef { schema: "d".into(), table: Arc::new(table.build()) };
         Event::Transaction(Transaction {
             start_ts: StartTs::ZERO,
@@ -147,14 +154,19 @@ mod tests {
         let options = WriterOptions { dir, max_file_bytes: u64::MAX, zone, clock };
         let url = store.url("files").parse().unwrap();
         let owner = "the test".to_owned();
-        let upload = UploadOptions { url, owner, object_bytes: u64::MAX, object_age: Duration::MAX };
+        let upload =
+            UploadOptions { url, owner, object_bytes: u64::MAX, object_age: Duration::MAX };
         let mut writer = FileWriter::open(options, Some(upload), None).unwrap();
         let at = |ts, consistent| Checkpoint {
             commit_ts: CommitTs::new(ts),
             schema_version: SchemaVersion(1),
             consistent,
         };
-        assert_eq!(writer.sync(at(1, false)).unwrap(), Some(at(1, false)), "there is nothing to upload");
+        assert_eq!(
+            writer.sync(at(1, false)).unwrap(),
+            Some(at(1, false)),
+            "there is nothing to upload"
+        );
         writer.append(&insert(3)).unwrap();
         assert_eq!(writer.sync(at(2, false)).unwrap(), Some(at(2, false)));
         assert_eq!(writer.sync(at(3, false)).unwrap(), None);

@@ -27,7 +27,8 @@ const NO_CHECKPOINT: Checkpoint =
 pub struct FileDestination {
     /// The directory. It must exist, and the caller must keep other writers away from it.
     pub dir: PathBuf,
-    /// Moves the files to a bucket. Then `dir` has only those that are not uploaded yet, and need not exist.
+    /// Moves the files to a bucket. Then `dir` has only those that are not uploaded yet, and need
+    /// not exist.
     pub upload: Option<UploadOptions>,
     /// The file for the checkpoint.
     pub savepoint: PathBuf,
@@ -60,28 +61,36 @@ impl FileSink {
             let zone = TimeZone::system();
             let clock = SystemClock::handle();
             let options = WriterOptions { dir, max_file_bytes: MAX_FILE_BYTES, zone, clock };
-            // A savepoint with the commit_ts 0 is no checkpoint, but it shows that no record was synced.
+            // A savepoint with the commit_ts 0 is no checkpoint, but it shows that no record was
+            // synced.
             let at_zero = destination.savepoint.exists().then_some(CommitTs::ZERO);
             let saved_through = saved.map(|checkpoint| checkpoint.commit_ts).or(at_zero);
             let (checkpoint, writer) = match mysql {
                 Some(mut mysql) => {
-                    mysql.identity.start = saved.map_or(mysql.identity.start, |saved| saved.commit_ts);
+                    mysql.identity.start =
+                        saved.map_or(mysql.identity.start, |saved| saved.commit_ts);
                     let writer = BinlogWriter::open(options, mysql).map_err(Error::MySqlBinlog)?;
                     (Some(writer.checkpoint()), FileWriter::MySql(Box::new(writer)))
                 }
                 None => {
-                    let writer = FileWriter::open(options, destination.upload.clone(), saved_through)?;
-                    (saved.or_else(|| writer.last_existing().map(checkpoint_without_savepoint)), writer)
+                    let writer =
+                        FileWriter::open(options, destination.upload.clone(), saved_through)?;
+                    (
+                        saved.or_else(|| writer.last_existing().map(checkpoint_without_savepoint)),
+                        writer,
+                    )
                 }
             };
-            // Without a savepoint, the next start could not tell damage from writes that were never synced.
+            // Without a savepoint, the next start could not tell damage from writes that were never
+            // synced.
             if saved_through.is_none() && destination.upload.is_none() {
                 savepoint.save(&checkpoint.unwrap_or(NO_CHECKPOINT))?;
             }
             let check_retention_at = Instant::now();
             let ages_path = destination.savepoint.with_file_name(file_ages::FILE_NAME);
-            let ages =
-                destination.retention.map(|retention| FileAges::open(ages_path, retention, writer.index()));
+            let ages = destination
+                .retention
+                .map(|retention| FileAges::open(ages_path, retention, writer.index()));
             Ok(FileSink {
                 writer: Some(writer),
                 destination,
@@ -119,7 +128,9 @@ impl FileSink {
         let write = move |writer: &mut FileWriter| {
             events.into_iter().try_for_each(|event| writer.append(&event))?;
             match writer {
-                FileWriter::MySql(writer) => writer.publish(complete_through).map_err(Error::MySqlBinlog),
+                FileWriter::MySql(writer) => {
+                    writer.publish(complete_through).map_err(Error::MySqlBinlog)
+                }
                 _ => Ok(()),
             }
         };
@@ -130,7 +141,8 @@ impl FileSink {
 
     pub(crate) async fn save_checkpoint(&mut self, checkpoint: Checkpoint) -> Result<(), Error> {
         let savepoint = FileCheckpoint::new(&self.destination.savepoint);
-        let retention = self.destination.retention.filter(|_| Instant::now() >= self.check_retention_at);
+        let retention =
+            self.destination.retention.filter(|_| Instant::now() >= self.check_retention_at);
         if retention.is_some() {
             self.check_retention_at = Instant::now() + RETENTION_CHECK_INTERVAL;
         }
@@ -145,7 +157,8 @@ impl FileSink {
                 if let Some(Err(error)) =
                     retention.map(|retention| writer.delete_old_files(retention, ages.keep_from()))
                 {
-                    tracing::warn!(%error, "cannot delete old binlog files; trying again in an hour");
+                    tracing::warn!(%error, "cannot delete old binlog files; trying again in an \
+                        hour");
                 }
             }
             Ok((durable, ages))
@@ -173,8 +186,10 @@ impl FileSink {
     }
 }
 
-/// Continues at the last record. Any later start would leave a gap in the files that no reader could notice.
+/// Continues at the last record. Any later start would leave a gap in the files that no reader
+/// could notice.
 fn checkpoint_without_savepoint(last_record: CommitTs) -> Checkpoint {
-    tracing::warn!(%last_record, "the savepoint is missing; continuing after the last record of the binlog files");
+    tracing::warn!(%last_record, "the savepoint is missing; continuing after the last record of \
+        the binlog files");
     Checkpoint { commit_ts: last_record.ts().prev().into(), ..NO_CHECKPOINT }
 }

@@ -56,21 +56,35 @@ impl Jobs {
     pub fn new(earlier_progress: SavedProgress) -> Self {
         let dialect = Dialect::new(DbKind::MariaDb, HashSet::new());
         let version = String::new();
-        let server = Server { dialect, version, max_statement_bytes: MAX_BYTES, max_packet_bytes: MAX_BYTES };
+        let server = Server {
+            dialect,
+            version,
+            max_statement_bytes: MAX_BYTES,
+            max_packet_bytes: MAX_BYTES,
+        };
         Jobs { server, scheduler: Scheduler::new(0), earlier_progress }
     }
 
     /// Plans jobs with at most `max_rows` rows each.
-    pub fn submit(&mut self, transactions: &[Transaction], max_rows: usize) -> Result<Ticket, Error> {
+    pub fn submit(
+        &mut self,
+        transactions: &[Transaction],
+        max_rows: usize,
+    ) -> Result<Ticket, Error> {
         let batch = Batch::new(transactions, self.earlier_progress.0, |_, _| false, Layout::new)?;
-        let writer =
-            StatementWriter { server: &self.server, max_rows, run_comment: "", gets_net_changes: false };
+        let writer = StatementWriter {
+            server: &self.server,
+            max_rows,
+            run_comment: "",
+            gets_net_changes: false,
+        };
         let mut jobs = Vec::new();
         for table in &batch.keyed {
             writer.plan_table(table, &mut jobs)?;
         }
         let unsure_through = binlog_types::CommitTs::ZERO;
-        let limits = Limits { max_statement_bytes: MAX_BYTES, max_packet_bytes: MAX_BYTES, unsure_through };
+        let limits =
+            Limits { max_statement_bytes: MAX_BYTES, max_packet_bytes: MAX_BYTES, unsure_through };
         plan_keyless(
             &batch.keyless,
             max_rows.saturating_mul(crate::dml::ordered_change::KEY_BYTES),
@@ -99,9 +113,10 @@ impl Jobs {
 
 fn statements(job: &Job) -> Option<Statements> {
     match job {
-        Job::Rows(rows) => {
-            Some(Statements::Keyed { sql: Arc::clone(&rows.sql), on_duplicate: rows.overwriting_sql() })
-        }
+        Job::Rows(rows) => Some(Statements::Keyed {
+            sql: Arc::clone(&rows.sql),
+            on_duplicate: rows.overwriting_sql(),
+        }),
         Job::ProgressTransaction(transaction) => {
             let sql = |part: &TxnPart| {
                 if let TxnPart::Sql { sql, .. } = part { Some(Arc::clone(sql)) } else { None }

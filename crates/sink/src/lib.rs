@@ -1,17 +1,18 @@
-//! Applies transactions and schema changes to a database or to binlog files, with exactly-once semantics. Also
-//! writes them to Kafka, where a crash repeats messages.
+//! Applies transactions and schema changes to a database or to binlog files, with exactly-once
+//! semantics. Also writes them to Kafka, where a crash repeats messages.
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! A [`Sink`] takes the events of the stream in order. It does not read or filter binlogs. A [`SinkQueue`] feeds it,
-//! and knows up to which position everything is durable.
+//! A [`Sink`] takes the events of the stream in order. It does not read or filter binlogs. A
+//! [`SinkQueue`] feeds it, and knows up to which position everything is durable.
 //!
-//! - Rows of a table with a key are reduced to their net changes: each row is deleted, or *put* (inserted or
-//!   replaced). Idempotent multi-row statements write these changes over several connections.
-//! - Rows of keyless tables are written one transaction after the other. Each transaction also saves the row
-//!   progress.
-//! - A DDL waits for earlier changes of its tables. An intent row records each of its statements, so that a restart
-//!   after a crash repeats only what must be repeated.
+//! - Rows of a table with a key are reduced to their net changes: each row is deleted, or *put*
+//!   (inserted or replaced). Idempotent multi-row statements write these changes over several
+//!   connections.
+//! - Rows of keyless tables are written one transaction after the other. Each transaction also
+//!   saves the row progress.
+//! - A DDL waits for earlier changes of its tables. An intent row records each of its statements,
+//!   so that a restart after a crash repeats only what must be repeated.
 //!
 //! ```text
 //! events ─► cut at DDLs ─► rows by table ─┬─ keyed: net changes ─► deletes, then puts ─┐
@@ -19,8 +20,9 @@
 //!                                   DDL ──┴─ statements, each recorded ────────────────┘
 //! ```
 //!
-//! A job waits only for earlier jobs that share a conflict key or a table with it. Jobs for keyless tables run
-//! serially. Events from different calls of [`Sink::submit`] may be applied at the same time.
+//! A job waits only for earlier jobs that share a conflict key or a table with it. Jobs for keyless
+//! tables run serially. Events from different calls of [`Sink::submit`] may be applied at the same
+//! time.
 
 pub mod bulk;
 mod checkpoint;

@@ -15,53 +15,61 @@ pub struct SinkOptions {
     pub cluster_id: ClusterId,
     /// Number of connections that write rows (MySQL). Minimum: 1.
     pub workers: usize,
-    /// Number of rows in a statement. If many rows are waiting, statements get longer than this. Minimum: 1.
+    /// Number of rows in a statement. If many rows are waiting, statements get longer than this.
+    /// Minimum: 1.
     pub batch_rows: usize,
-    /// Never let readers of the destination see only a part of a source transaction. The events of each
-    /// [`Sink::submit`](crate::Sink::submit) become one transaction, and one connection writes them in order.
+    /// Never let readers of the destination see only a part of a source transaction. The events of
+    /// each [`Sink::submit`](crate::Sink::submit) become one transaction, and one connection writes
+    /// them in order.
     pub keep_transactions_whole: bool,
     /// Schema of the checkpoint, progress and intent tables (MySQL).
     pub checkpoint_schema: String,
     /// Name of the checkpoint table (MySQL).
     pub checkpoint_table: String,
-    /// Keep the checkpoint of this Kafka topic, in the table format of the original's arbiter (MySQL). Its schema
-    /// version must be 0.
+    /// Keep the checkpoint of this Kafka topic, in the table format of the original's arbiter
+    /// (MySQL). Its schema version must be 0.
     pub checkpoint_topic: Option<String>,
-    /// Another server for the checkpoint table (MySQL). The progress and intent tables stay in the destination.
+    /// Another server for the checkpoint table (MySQL). The progress and intent tables stay in the
+    /// destination.
     pub checkpoint_destination: Option<MySqlDestination>,
-    /// Marks the sink's transactions, for two clusters that replicate to each other (MySQL). `None`: no marks.
+    /// Marks the sink's transactions, for two clusters that replicate to each other (MySQL).
+    /// `None`: no marks.
     pub loopback_marks: Option<LoopbackMarks>,
     /// Skip the values of columns that the destination lacks (MySQL).
     pub skip_missing_columns: bool,
-    /// Skip a DDL with a warning if the destination lacks the database, table, column or index that it changes.
-    /// False: it is an error (MySQL).
+    /// Skip a DDL with a warning if the destination lacks the database, table, column or index that
+    /// it changes. False: it is an error (MySQL).
     pub skip_ddl_of_missing_objects: bool,
     /// Observes the statements, for metrics (MySQL).
     pub observer: Option<Arc<dyn StatementObserver>>,
-    /// Keep a checkpoint for later runs. False: write only the data, for a restore that is never resumed.
+    /// Keep a checkpoint for later runs. False: write only the data, for a restore that is never
+    /// resumed.
     pub keep_checkpoint: bool,
-    /// Allows rows of tables with a key to arrive out of order: after later DDLs of other tables, and after later rows
-    /// of keyless tables. They must still arrive before the next DDL of their own table
-    /// ([`Sink::ddl_scope`](crate::Sink::ddl_scope)). With this option, a SQLite sink saves extra state, and a TiDB
-    /// destination's timestamp is rarely saved with the checkpoint.
+    /// Allows rows of tables with a key to arrive out of order: after later DDLs of other tables,
+    /// and after later rows of keyless tables. They must still arrive before the next DDL of their
+    /// own table ([`Sink::ddl_scope`](crate::Sink::ddl_scope)). With this option, a SQLite sink
+    /// saves extra state, and a TiDB destination's timestamp is rarely saved with the checkpoint.
     ///
-    /// A submitted transaction may also carry the net keyless changes of many records. It then has the position of the
-    /// last of these changes.
+    /// A submitted transaction may also carry the net keyless changes of many records. It then has
+    /// the position of the last of these changes.
     pub late_rows: bool,
     /// Which dropped and truncated tables to keep.
     pub recycle_bin: RecycleBin,
-    /// The source compares texts by their bytes, whatever the collation. The sink creates tables that do the same.
+    /// The source compares texts by their bytes, whatever the collation. The sink creates tables
+    /// that do the same.
     pub source_compares_bytes: bool,
     /// Tells which tables get only some of their changes (MySQL).
     pub change_filter: Option<Arc<dyn ChangeFilter>>,
-    /// The caller copies tables in doubt again. So rows that the destination lacks make a doubt, and no error.
+    /// The caller copies tables in doubt again. So rows that the destination lacks make a doubt,
+    /// and no error.
     pub expects_repairs: bool,
 }
 
 /// Knows the tables of which the caller leaves out inserts, updates or deletes on purpose.
 ///
-/// Such a table keeps rows that the source no longer has, and a later row may take their unique values. The sink applies
-/// its changes one by one, so that the result does not depend on the batches.
+/// Such a table keeps rows that the source no longer has, and a later row may take their unique
+/// values. The sink applies its changes one by one, so that the result does not depend on the
+/// batches.
 pub trait ChangeFilter: fmt::Debug + Send + Sync {
     /// Whether some changes of this table are left out.
     fn leaves_out_changes(&self, database: &str, table: &str) -> bool;
@@ -92,11 +100,13 @@ impl Default for SinkOptions {
     }
 }
 
-/// Settings for two clusters that replicate to each other. Each transaction of a sink also updates a row of a mark
-/// table, so that the drainer in the other direction recognises the transaction and does not send it back.
+/// Settings for two clusters that replicate to each other. Each transaction of a sink also updates
+/// a row of a mark table, so that the drainer in the other direction recognises the transaction and
+/// does not send it back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LoopbackMarks {
-    /// The channel ID written into the mark. A drainer skips transactions marked with its own channel ID.
+    /// The channel ID written into the mark. A drainer skips transactions marked with its own
+    /// channel ID.
     pub channel: i64,
 }
 
@@ -111,6 +121,9 @@ mod tests {
             let user = "root".to_owned();
             MySqlDestination { host, port: 4000, user, ..MySqlDestination::default() }.to_string()
         };
-        assert_eq!((text("::1"), text("db")), ("root@[::1]:4000".to_owned(), "root@db:4000".to_owned()));
+        assert_eq!(
+            (text("::1"), text("db")),
+            ("root@[::1]:4000".to_owned(), "root@db:4000".to_owned())
+        );
     }
 }

@@ -11,8 +11,8 @@ pub(crate) fn record_of(event: &Event) -> RecordId {
     }
 }
 
-/// How far row changes have been applied: all records before `record`, plus the first `applied_changes` changes of
-/// `record`.
+/// How far row changes have been applied: all records before `record`, plus the first
+/// `applied_changes` changes of `record`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RowProgress {
     pub(crate) record: RecordId,
@@ -21,7 +21,8 @@ pub(crate) struct RowProgress {
 }
 
 impl RowProgress {
-    /// Stands for all changes of a record. Larger than any number of changes, and fits a signed 64-bit column.
+    /// Stands for all changes of a record. Larger than any number of changes, and fits a signed
+    /// 64-bit column.
     pub(crate) const ALL_CHANGES: u64 = i64::MAX as u64;
 
     /// Returns the progress after an event and all earlier ones.

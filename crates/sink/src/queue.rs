@@ -1,7 +1,8 @@
-//! Gives events to a sink, waits for it, and advances the position. The drainer, the arbiter, a restore and a copy all do
-//! that through [`SinkQueue`].
+//! Gives events to a sink, waits for it, and advances the position. The drainer, the arbiter, a
+//! restore and a copy all do that through [`SinkQueue`].
 //!
-//! **Invariant:** the position never passes an event that is not durable in the destination, and never falls.
+//! **Invariant:** the position never passes an event that is not durable in the destination, and
+//! never falls.
 
 use std::collections::VecDeque;
 
@@ -28,7 +29,11 @@ impl Position for CommitTs {
 impl Position for Checkpoint {
     fn and(self, later: Self) -> Self {
         let schema_version = self.schema_version.max(later.schema_version);
-        Checkpoint { commit_ts: self.commit_ts.max(later.commit_ts), schema_version, consistent: false }
+        Checkpoint {
+            commit_ts: self.commit_ts.max(later.commit_ts),
+            schema_version,
+            consistent: false,
+        }
     }
 }
 
@@ -41,7 +46,8 @@ impl<T: Copy> Position for Option<T> {
 
 /// The submissions that are not durable yet, and the position before them. This part does no I/O.
 ///
-/// `T` is what the caller keeps until a submission is durable, such as its share of a memory budget.
+/// `T` is what the caller keeps until a submission is durable, such as its share of a memory
+/// budget.
 #[derive(Debug)]
 pub struct Submissions<P, T> {
     unfinished: VecDeque<(Ticket, P, T)>,
@@ -59,16 +65,20 @@ impl<P: Position, T> Submissions<P, T> {
         self.unfinished.push_back((ticket, through, kept));
     }
 
-    /// Passes a part of the stream that has no events. The position follows when all earlier events are durable.
+    /// Passes a part of the stream that has no events. The position follows when all earlier events
+    /// are durable.
     pub fn pass(&mut self, through: P) {
         let last = self.unfinished.back_mut().map_or(&mut self.durable, |(_, last, _)| last);
         *last = last.and(through);
     }
 
-    /// Passes the submissions up to `ticket`, which are durable now. Returns what the caller has kept for them.
+    /// Passes the submissions up to `ticket`, which are durable now. Returns what the caller has
+    /// kept for them.
     pub fn finish(&mut self, ticket: Ticket) -> Vec<T> {
         let mut finished = Vec::new();
-        while let Some((_, through, kept)) = self.unfinished.pop_front_if(|(own, ..)| *own <= ticket) {
+        while let Some((_, through, kept)) =
+            self.unfinished.pop_front_if(|(own, ..)| *own <= ticket)
+        {
             self.durable = self.durable.and(through);
             finished.push(kept);
         }
@@ -100,7 +110,8 @@ impl<P: Position, T> SinkQueue<P, T> {
         SinkQueue { sink, submissions: Submissions::new(durable) }
     }
 
-    /// Gives events to the sink, even if it is full. Once they are durable, the position is `through`.
+    /// Gives events to the sink, even if it is full. Once they are durable, the position is
+    /// `through`.
     pub async fn submit(&mut self, events: Vec<Event>, through: P, kept: T) -> Result<(), Error> {
         self.submit_through(events, CommitTs::MAX, through, kept).await
     }
@@ -127,13 +138,15 @@ impl<P: Position, T> SinkQueue<P, T> {
         self.submissions.pass(through);
     }
 
-    /// Waits until more submissions are durable, and returns what the caller has kept for them. Cancel safe.
+    /// Waits until more submissions are durable, and returns what the caller has kept for them.
+    /// Cancel safe.
     pub async fn wait_for_progress(&mut self) -> Result<Vec<T>, Error> {
         let ticket = self.sink.wait_for_progress().await?;
         Ok(self.submissions.finish(ticket))
     }
 
-    /// Waits while the sink is full. A full sink without work waits for the next checkpoint, and still accepts events.
+    /// Waits while the sink is full. A full sink without work waits for the next checkpoint, and
+    /// still accepts events.
     pub async fn wait_for_room(&mut self) -> Result<(), Error> {
         while !self.sink.has_room() && self.unfinished() > 0 {
             self.wait_for_progress().await?;
@@ -141,7 +154,8 @@ impl<P: Position, T> SinkQueue<P, T> {
         Ok(())
     }
 
-    /// Waits until at most `max_unfinished` submissions are not durable. Returns what the caller has kept for the others.
+    /// Waits until at most `max_unfinished` submissions are not durable. Returns what the caller
+    /// has kept for the others.
     pub async fn wait_until(&mut self, max_unfinished: usize) -> Result<Vec<T>, Error> {
         let mut finished = Vec::new();
         while self.unfinished() > max_unfinished {

@@ -1,4 +1,5 @@
-//! Asks a destination how many of some rows it has. A check and an undo compare rows in this way, without reading them.
+//! Asks a destination how many of some rows it has. A check and an undo compare rows in this way,
+//! without reading them.
 
 use binlog_catalog::{Row, TableRef, Value};
 use binlog_database::{DbKind, Session};
@@ -23,8 +24,13 @@ pub fn count_copies_query(table: &TableRef, kind: DbKind, patterns: &[RowPattern
     pattern::count_copies_query(&Layout::new(table).with_kind(kind), patterns)
 }
 
-/// Counts the rows of `table` that equal one of `rows`, byte for byte. Skips columns without a value in `rows`.
-pub async fn count_equal(session: &mut Session, table: &TableRef, rows: &[&Row]) -> Result<u64, Error> {
+/// Counts the rows of `table` that equal one of `rows`, byte for byte. Skips columns without a
+/// value in `rows`.
+pub async fn count_equal(
+    session: &mut Session,
+    table: &TableRef,
+    rows: &[&Row],
+) -> Result<u64, Error> {
     let patterns: Vec<RowPattern<'_>> = rows.iter().map(|row| RowPattern::from(*row)).collect();
     count_matching(session, table, &patterns).await
 }
@@ -42,8 +48,8 @@ pub async fn count_matching(
     Ok(session.fetch_number(&pattern::count_any_query(&layout, patterns)).await?)
 }
 
-/// Counts the matching rows of `table` for each pattern. On a server, a single scan counts all patterns, so a row
-/// counts only toward the first pattern that it matches.
+/// Counts the matching rows of `table` for each pattern. On a server, a single scan counts all
+/// patterns, so a row counts only toward the first pattern that it matches.
 pub async fn count_copies(
     session: &mut Session,
     table: &TableRef,
@@ -53,7 +59,8 @@ pub async fn count_copies(
     if let Some(connection) = session.sqlite_connection() {
         let mut copies = vec![0; patterns.len()];
         for (copies, pattern) in copies.iter_mut().zip(patterns) {
-            *copies = rows::count_matching(connection, &layout, std::slice::from_ref(pattern)).await?;
+            *copies =
+                rows::count_matching(connection, &layout, std::slice::from_ref(pattern)).await?;
         }
         return Ok(copies);
     }
@@ -61,9 +68,9 @@ pub async fn count_copies(
     Ok(copy_counts(patterns.len(), rows))
 }
 
-/// For each row in `rows_to_find`, counts the other rows of `table` with the same values in the columns at
-/// `offsets`. The server compares the values as a unique index would. A table row counts only toward its first
-/// match in `rows_to_find`. Not for SQLite.
+/// For each row in `rows_to_find`, counts the other rows of `table` with the same values in the
+/// columns at `offsets`. The server compares the values as a unique index would. A table row counts
+/// only toward its first match in `rows_to_find`. Not for SQLite.
 pub async fn count_by_columns(
     session: &mut Session,
     table: &TableRef,
@@ -74,7 +81,9 @@ pub async fn count_by_columns(
     let condition = |row: &&Row| {
         let same_values = statement::columns_condition(&layout, offsets, row);
         match layout.key_offsets {
-            Some(_) => format!("{same_values} AND NOT ({})", statement::key_condition(&layout, row)),
+            Some(_) => {
+                format!("{same_values} AND NOT ({})", statement::key_condition(&layout, row))
+            }
             None => same_values,
         }
     };
@@ -87,13 +96,17 @@ pub async fn count_by_columns(
 }
 
 /// Counts the rows of `table` that have the same key as one of `rows`, byte for byte.
-pub async fn count_by_key(session: &mut Session, table: &TableRef, rows: &[&Row]) -> Result<u64, Error> {
+pub async fn count_by_key(
+    session: &mut Session,
+    table: &TableRef,
+    rows: &[&Row],
+) -> Result<u64, Error> {
     let keys = only_keys(&table.table, rows);
     count_equal(session, table, &keys.iter().collect::<Vec<_>>()).await
 }
 
-/// Counts the copies of many rows of a keyless table. A server reads the table once. Only the rows for whose index and
-/// count `is_expected` is false are then counted again, by their values.
+/// Counts the copies of many rows of a keyless table. A server reads the table once. Only the rows
+/// for whose index and count `is_expected` is false are then counted again, by their values.
 pub async fn count_keyless(
     session: &mut Session,
     table: &TableRef,
@@ -109,12 +122,14 @@ pub async fn count_keyless(
     let is_unsure = |index: &usize| counts[*index].is_none_or(|count| !is_expected(*index, count));
     let unsure: Vec<usize> = (0..rows.len()).filter(is_unsure).collect();
     for indexes in unsure.chunks(ROWS_PER_QUERY) {
-        let patterns: Vec<RowPattern<'_>> = indexes.iter().map(|index| rows[*index].into()).collect();
+        let patterns: Vec<RowPattern<'_>> =
+            indexes.iter().map(|index| rows[*index].into()).collect();
         let found = count_copies(session, table, &patterns).await?;
         for ((&index, pattern), mut count) in indexes.iter().zip(&patterns).zip(found) {
             let has_json = pattern.values.iter().any(|value| matches!(value, Some(Value::Json(_))));
             if has_json && !is_expected(index, count) {
-                count = count_alone(session, &layout, *pattern, |count| is_expected(index, count)).await?;
+                count = count_alone(session, &layout, *pattern, |count| is_expected(index, count))
+                    .await?;
             }
             counts[index] = Some(count);
         }
@@ -130,7 +145,8 @@ async fn count_alone(
     is_expected: impl Fn(u64) -> bool,
 ) -> Result<u64, Error> {
     let count = count_matching(session, &layout.table, &[pattern]).await?;
-    let Some(same_types) = json::same_types(layout, pattern.values).filter(|_| !is_expected(count)) else {
+    let Some(same_types) = json::same_types(layout, pattern.values).filter(|_| !is_expected(count))
+    else {
         return Ok(count);
     };
     let sql = format!("{} AND {same_types}", pattern::count_any_query(layout, &[pattern]));

@@ -1,13 +1,14 @@
 //! Decides which jobs may run now. Does no I/O.
 //!
-//! A job claims the rows, tables or databases that it changes. It waits for all earlier unfinished jobs with an
-//! overlapping claim, and for no others. So a DDL delays only jobs of its own tables.
+//! A job claims the rows, tables or databases that it changes. It waits for all earlier unfinished
+//! jobs with an overlapping claim, and for no others. So a DDL delays only jobs of its own tables.
 //!
-//! Jobs are added in groups. Each group gets a sequence number, its *ticket*. Groups are not barriers: a job can start
-//! before the previous group has finished.
+//! Jobs are added in groups. Each group gets a sequence number, its *ticket*. Groups are not
+//! barriers: a job can start before the previous group has finished.
 //!
-//! **Invariant:** of two jobs with overlapping claims, the later one starts after the earlier one has finished.
-//! **Invariant:** a ticket is done once all its jobs and those of all earlier tickets have finished.
+//! **Invariant:** of two jobs with overlapping claims, the later one starts after the earlier one
+//! has finished. **Invariant:** a ticket is done once all its jobs and those of all earlier tickets
+//! have finished.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::sync::Arc;
@@ -20,7 +21,8 @@ pub(crate) type JobId = u64;
 /// The rows, tables or databases that a job changes. The case of names does not matter, as in TiDB.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Claim {
-    /// Individual rows of a table, identified by their conflict keys (hashes of their unique key values).
+    /// Individual rows of a table, identified by their conflict keys (hashes of their unique key
+    /// values).
     Rows(TableName, Vec<u64>),
     /// Rows of keyless tables. Jobs of keyless tables run one after the other.
     KeylessTables(Vec<TableName>),
@@ -38,8 +40,8 @@ struct TableState {
     last_table_claim: Option<JobId>,
     /// The unfinished jobs with a claim on this table or its rows.
     unfinished_jobs: BTreeSet<JobId>,
-    /// The last job with each conflict key. Cleared when a job claims the whole table: later jobs wait for that one
-    /// anyway.
+    /// The last job with each conflict key. Cleared when a job claims the whole table: later jobs
+    /// wait for that one anyway.
     last_job_by_key: HashMap<u64, JobId>,
 }
 
@@ -91,7 +93,11 @@ pub(crate) struct Scheduler<J> {
 }
 
 fn lower_case(name: &Arc<str>) -> Arc<str> {
-    if name.chars().any(char::is_uppercase) { Arc::from(name.to_lowercase()) } else { Arc::clone(name) }
+    if name.chars().any(char::is_uppercase) {
+        Arc::from(name.to_lowercase())
+    } else {
+        Arc::clone(name)
+    }
 }
 
 impl<J> Scheduler<J> {
@@ -151,7 +157,9 @@ impl<J> Scheduler<J> {
                 self.ready_jobs.insert(dependent, job);
             }
         }
-        if let Some(ticket) = self.unfinished_tickets.iter_mut().find(|t| t.ticket == finished.ticket) {
+        if let Some(ticket) =
+            self.unfinished_tickets.iter_mut().find(|t| t.ticket == finished.ticket)
+        {
             ticket.unfinished_jobs -= 1;
         }
         self.remove_done_tickets();
@@ -171,7 +179,9 @@ impl<J> Scheduler<J> {
     }
 
     fn remove_done_tickets(&mut self) {
-        while let Some(done) = self.unfinished_tickets.pop_front_if(|ticket| ticket.unfinished_jobs == 0) {
+        while let Some(done) =
+            self.unfinished_tickets.pop_front_if(|ticket| ticket.unfinished_jobs == 0)
+        {
             self.last_done_ticket = done.ticket;
         }
     }
@@ -190,9 +200,15 @@ impl<J> Scheduler<J> {
     }
 
     /// Adds the last jobs that claimed the whole table or its database to `blockers`.
-    fn add_whole_table_claims(&self, name: &TableName, index: usize, blockers: &mut HashSet<JobId>) {
+    fn add_whole_table_claims(
+        &self,
+        name: &TableName,
+        index: usize,
+        blockers: &mut HashSet<JobId>,
+    ) {
         blockers.extend(self.tables.get(index).and_then(|t| t.last_table_claim));
-        blockers.extend(self.schemas.get(&lower_case(&name.schema)).and_then(|s| s.last_schema_claim));
+        blockers
+            .extend(self.schemas.get(&lower_case(&name.schema)).and_then(|s| s.last_schema_claim));
     }
 
     fn claim_table(&mut self, id: JobId, name: &TableName, blockers: &mut HashSet<JobId>) -> usize {
@@ -333,7 +349,8 @@ mod tests {
             }
             (Claim::Rows(t, k), Claim::Rows(u, l)) => t == u && k.iter().any(|x| l.contains(x)),
             (Claim::KeylessTables(_), Claim::KeylessTables(_)) => true,
-            (Claim::Rows(..), Claim::KeylessTables(_)) | (Claim::KeylessTables(_), Claim::Rows(..)) => false,
+            (Claim::Rows(..), Claim::KeylessTables(_))
+            | (Claim::KeylessTables(_), Claim::Rows(..)) => false,
             _ => share_table,
         }
     }

@@ -58,9 +58,9 @@ impl Sink {
         });
         let doubts = Doubts::new(options.expects_repairs);
         let backend = match destination {
-            Destination::MySql(server) => {
-                Backend::MySql(Box::new(Box::pin(MySqlSink::open(server, options, doubts.clone())).await?))
-            }
+            Destination::MySql(server) => Backend::MySql(Box::new(
+                Box::pin(MySqlSink::open(server, options, doubts.clone())).await?,
+            )),
             Destination::Sqlite(path) => {
                 let sink = Box::pin(SqliteSink::open(path, options, doubts.clone())).await?;
                 Backend::Sqlite(Box::new(SqliteActor::spawn(sink)))
@@ -77,12 +77,14 @@ impl Sink {
         Ok(Sink { backend, doubts, unfinished_ddls: VecDeque::new(), sequences: Vec::new() })
     }
 
-    /// The tables of the destination that may differ from the source. The sink saves them with each checkpoint.
+    /// The tables of the destination that may differ from the source. The sink saves them with each
+    /// checkpoint.
     pub fn doubts(&self) -> &Doubts {
         &self.doubts
     }
 
-    /// Takes what records have said besides their events. Call this before a checkpoint passes these records.
+    /// Takes what records have said besides their events. Call this before a checkpoint passes
+    /// these records.
     pub fn add_remarks(&mut self, remarks: Remarks) {
         remarks.doubts.into_iter().for_each(|doubt| self.doubts.add(doubt));
         for new in remarks.sequences {
@@ -91,7 +93,8 @@ impl Sink {
         }
     }
 
-    /// Opens a sink that writes binlog files. Its events are durable only after [`Sink::save_checkpoint`].
+    /// Opens a sink that writes binlog files. Its events are durable only after
+    /// [`Sink::save_checkpoint`].
     ///
     /// # Errors
     /// If the directory cannot be written, or the savepoint cannot be read.
@@ -99,7 +102,8 @@ impl Sink {
         Sink::open_files_as(destination, None).await
     }
 
-    /// Like [`Sink::open_files`]. With `mysql`, the files are MySQL's binlog, and need [`Sink::submit_through`].
+    /// Like [`Sink::open_files`]. With `mysql`, the files are MySQL's binlog, and need
+    /// [`Sink::submit_through`].
     ///
     /// # Errors
     /// As [`Sink::open_files`].
@@ -120,13 +124,17 @@ impl Sink {
     ///
     /// # Errors
     /// If the topic cannot be reached, or the checkpoint cannot be read.
-    pub async fn open_topic(destination: TopicDestination, options: &SinkOptions) -> Result<Self, Error> {
+    pub async fn open_topic(
+        destination: TopicDestination,
+        options: &SinkOptions,
+    ) -> Result<Self, Error> {
         let place = Place::File(destination.savepoint.with_file_name(DOUBTS_FILE));
         let sink = Box::pin(TopicSink::open(destination, options)).await?;
         Sink::new(Backend::Topic(Box::new(sink)), Doubts::default(), Some(place)).await
     }
 
-    /// Returns the last saved checkpoint. `None`: nothing was saved yet, or the sink keeps no checkpoint.
+    /// Returns the last saved checkpoint. `None`: nothing was saved yet, or the sink keeps no
+    /// checkpoint.
     ///
     /// # Errors
     /// Never. A later version may read the checkpoint from the destination.
@@ -139,8 +147,9 @@ impl Sink {
         })
     }
 
-    /// Returns the last keyless-table change that an earlier run applied beyond the checkpoint, as its record and its
-    /// number within that record. A caller that submits net changes must itself skip the changes up to this one.
+    /// Returns the last keyless-table change that an earlier run applied beyond the checkpoint, as
+    /// its record and its number within that record. A caller that submits net changes must itself
+    /// skip the changes up to this one.
     pub fn applied_keyless(&self) -> (RecordId, u64) {
         let progress = match &self.backend {
             Backend::MySql(sink) => sink.earlier_progress(),
@@ -151,7 +160,8 @@ impl Sink {
     }
 
     /// Announces dropped tables that a later event will recover. With
-    /// [`RecycleBin::Tables`](crate::RecycleBin::Tables), the sink keeps these tables in the recycle bin.
+    /// [`RecycleBin::Tables`](crate::RecycleBin::Tables), the sink keeps these tables in the
+    /// recycle bin.
     pub fn expect_recovery(&mut self, tables: Vec<TableId>) {
         match &mut self.backend {
             Backend::MySql(sink) => sink.expect_recovery(tables),
@@ -160,8 +170,8 @@ impl Sink {
         }
     }
 
-    /// Makes the sink read the definitions of the destination's tables again. Call this after somebody else has
-    /// changed them, and when all submitted events are durable.
+    /// Makes the sink read the definitions of the destination's tables again. Call this after
+    /// somebody else has changed them, and when all submitted events are durable.
     pub fn reread_tables(&mut self) {
         match &mut self.backend {
             Backend::MySql(sink) => sink.reread_tables(),
@@ -170,13 +180,14 @@ impl Sink {
         }
     }
 
-    /// Returns the tables that a DDL changes or reads. Submit all earlier rows of these tables before the DDL. See
-    /// [`SinkOptions::late_rows`].
+    /// Returns the tables that a DDL changes or reads. Submit all earlier rows of these tables
+    /// before the DDL. See [`SinkOptions::late_rows`].
     pub fn ddl_scope(&self, ddl: &Ddl) -> DdlScope {
         DdlScope::of(ddl, self.destination_kind())
     }
 
-    /// Whether the destination itself keeps dropped tables, so that a later DDL can recover them. Only TiDB does.
+    /// Whether the destination itself keeps dropped tables, so that a later DDL can recover them.
+    /// Only TiDB does.
     pub fn keeps_dropped_tables(&self) -> bool {
         self.destination_kind() == DbKind::TiDb
     }
@@ -190,8 +201,8 @@ impl Sink {
         }
     }
 
-    /// Whether the caller should submit more events now. This is advisory: the sink accepts further events, but they
-    /// only queue up in memory.
+    /// Whether the caller should submit more events now. This is advisory: the sink accepts further
+    /// events, but they only queue up in memory.
     pub fn has_room(&self) -> bool {
         match &self.backend {
             Backend::MySql(sink) => sink.has_room(),
@@ -211,22 +222,23 @@ impl Sink {
         }
     }
 
-    /// Starts to apply events in the background. Submit them in the order of the stream. After a crash, submit all
-    /// events after the checkpoint again: the sink skips or repeats what is already applied, so that each event takes
-    /// effect exactly once.
+    /// Starts to apply events in the background. Submit them in the order of the stream. After a
+    /// crash, submit all events after the checkpoint again: the sink skips or repeats what is
+    /// already applied, so that each event takes effect exactly once.
     ///
-    /// The sink retries after deadlocks and lost connections. After an error, open a new sink and continue from its
-    /// checkpoint.
+    /// The sink retries after deadlocks and lost connections. After an error, open a new sink and
+    /// continue from its checkpoint.
     ///
     /// # Errors
-    /// If the sink cannot plan the statements of an event. Errors from running the statements are returned by
-    /// [`Sink::wait_for_progress`].
+    /// If the sink cannot plan the statements of an event. Errors from running the statements are
+    /// returned by [`Sink::wait_for_progress`].
     pub async fn submit(&mut self, events: Vec<Event>) -> Result<Ticket, Error> {
         self.submit_through(events, CommitTs::MAX).await
     }
 
-    /// Like [`Sink::submit`], but more events may follow with a commit_ts above `complete_through`. A sink for Kafka
-    /// holds the rows of such a commit_ts back until it has all, and the ticket does not cover them.
+    /// Like [`Sink::submit`], but more events may follow with a commit_ts above `complete_through`.
+    /// A sink for Kafka holds the rows of such a commit_ts back until it has all, and the ticket
+    /// does not cover them.
     ///
     /// # Errors
     /// As [`Sink::submit`].
@@ -235,7 +247,8 @@ impl Sink {
         events: Vec<Event>,
         complete_through: CommitTs,
     ) -> Result<Ticket, Error> {
-        let as_ddl = |event: &Event| if let Event::Ddl(ddl) = event { Some(ddl.clone()) } else { None };
+        let as_ddl =
+            |event: &Event| if let Event::Ddl(ddl) = event { Some(ddl.clone()) } else { None };
         let ddls: Vec<Ddl> = events.iter().filter_map(as_ddl).collect();
         ddls.iter().for_each(|ddl| self.add_doubts_of(ddl));
         let ticket = match &mut self.backend {
@@ -259,19 +272,23 @@ impl Sink {
             unknown_rows(ddl, kind).into_iter().for_each(|doubt| self.doubts.add(doubt));
         }
         conversion_doubts(ddl, kind).into_iter().for_each(|doubt| self.doubts.add(doubt));
-        if let Some(UncheckedExchange { partitioned, query: None }) = UncheckedExchange::of(ddl, kind) {
+        if let Some(UncheckedExchange { partitioned, query: None }) =
+            UncheckedExchange::of(ddl, kind)
+        {
             self.doubts.add_misplaced_rows(&partitioned, ddl.commit_ts);
         }
         self.doubts.expect(ddl);
     }
 
-    /// Whether the sink holds events back. Only a call of [`Sink::submit_through`] releases them, even one without events.
+    /// Whether the sink holds events back. Only a call of [`Sink::submit_through`] releases them,
+    /// even one without events.
     pub fn holds_events(&self) -> bool {
         matches!(&self.backend, Backend::Topic(sink) if sink.holds_events())
             || matches!(&self.backend, Backend::Files(sink) if sink.has_readers())
     }
 
-    /// Notes that the stream lacks `what` from `since` on. MySQL's binlog then gets a new server UUID.
+    /// Notes that the stream lacks `what` from `since` on. MySQL's binlog then gets a new server
+    /// UUID.
     ///
     /// # Errors
     /// If the files cannot be written.
@@ -282,7 +299,8 @@ impl Sink {
         }
     }
 
-    /// Waits until more events are durable. Returns the last ticket up to which all are durable. Cancel safe.
+    /// Waits until more events are durable. Returns the last ticket up to which all are durable.
+    /// Cancel safe.
     ///
     /// # Errors
     /// If a statement fails. The sink then applies nothing more.
@@ -294,7 +312,8 @@ impl Sink {
             Backend::Topic(sink) => sink.wait_for_progress().await,
         }
         .map(Ticket)?;
-        while let Some((_, ddl)) = self.unfinished_ddls.pop_front_if(|(ticket, _)| *ticket <= done) {
+        while let Some((_, ddl)) = self.unfinished_ddls.pop_front_if(|(ticket, _)| *ticket <= done)
+        {
             self.doubts.follow(&ddl);
             if self.unfinished_ddls.is_empty() {
                 self.doubts.expect_no_ddl();
@@ -313,18 +332,20 @@ impl Sink {
         Ok(())
     }
 
-    /// Saves the checkpoint, if the sink keeps one. First wait until all events up to the checkpoint are durable
-    /// ([`Sink::wait_for_progress`]).
+    /// Saves the checkpoint, if the sink keeps one. First wait until all events up to the
+    /// checkpoint are durable ([`Sink::wait_for_progress`]).
     ///
-    /// A sink that writes to a bucket saves it only in a later call, when the events are uploaded. One for Kafka
-    /// may leave a checkpoint out. [`Sink::checkpoint`] tells what is saved.
+    /// A sink that writes to a bucket saves it only in a later call, when the events are uploaded.
+    /// One for Kafka may leave a checkpoint out. [`Sink::checkpoint`] tells what is saved.
     ///
     /// # Errors
     /// If the destination cannot be written.
     pub async fn save_checkpoint(&mut self, checkpoint: Checkpoint) -> Result<(), Error> {
         self.doubts.save().await?;
-        for value in
-            self.sequences.extract_if(.., |value| value.commit_ts <= checkpoint.commit_ts).collect::<Vec<_>>()
+        for value in self
+            .sequences
+            .extract_if(.., |value| value.commit_ts <= checkpoint.commit_ts)
+            .collect::<Vec<_>>()
         {
             if let Backend::MySql(sink) = &mut self.backend {
                 Box::pin(sink.raise_sequence(&value)).await?;

@@ -43,7 +43,10 @@ enum CheckpointStore {
 }
 
 impl TopicSink {
-    pub(crate) async fn open(destination: TopicDestination, options: &SinkOptions) -> Result<Self, Error> {
+    pub(crate) async fn open(
+        destination: TopicDestination,
+        options: &SinkOptions,
+    ) -> Result<Self, Error> {
         let (store, checkpoint) = match &options.checkpoint_destination {
             Some(server) => {
                 let mut table = CheckpointTable::new(options);
@@ -59,7 +62,14 @@ impl TopicSink {
         };
         let producer = Producer::connect(destination.producer).await?;
         let packer = Some(Packer::new(TimeZone::system(), producer.max_message_bytes()));
-        Ok(TopicSink { packer, producer, tickets: VecDeque::new(), finished_tickets: 0, store, checkpoint })
+        Ok(TopicSink {
+            packer,
+            producer,
+            tickets: VecDeque::new(),
+            finished_tickets: 0,
+            store,
+            checkpoint,
+        })
     }
 
     pub(crate) fn has_room(&self) -> bool {
@@ -93,7 +103,8 @@ impl TopicSink {
 
     pub(crate) async fn wait_for_progress(&mut self) -> Result<u64, Error> {
         self.producer.wait_for(self.tickets.front().copied().unwrap_or(0)).await?;
-        while self.tickets.pop_front_if(|needed| *needed <= self.producer.acknowledged()).is_some() {
+        while self.tickets.pop_front_if(|needed| *needed <= self.producer.acknowledged()).is_some()
+        {
             self.finished_tickets += 1;
         }
         Ok(self.finished_tickets)
@@ -127,6 +138,8 @@ impl TopicSink {
     }
 }
 
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Error> {
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Error> {
     spawn_blocking(work).await.map_err(|_| Error::Stopped)
 }

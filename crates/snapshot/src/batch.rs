@@ -1,21 +1,22 @@
 //! Commits a batch of rows exactly once.
 //!
-//! Each batch is committed together with a progress entry. If the connection is lost during COMMIT, that entry shows
-//! whether the batch committed.
+//! Each batch is committed together with a progress entry. If the connection is lost during COMMIT,
+//! that entry shows whether the batch committed.
 
 use std::time::Duration;
 
 use binlog_database::Session;
 use binlog_sink::Error;
 
-/// The most attempts per batch, for example after deadlocks. A single attempt may wait several minutes if the server is
-/// down.
+/// The most attempts per batch, for example after deadlocks. A single attempt may wait several
+/// minutes if the server is down.
 const MAX_ATTEMPTS: u32 = 20;
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// Rows with their progress entry, which has a unique key.
 pub(crate) trait Batch {
-    /// Writes both in the open transaction. Tries no statement again, because a new connection would be outside of it.
+    /// Writes both in the open transaction. Tries no statement again, because a new connection
+    /// would be outside of it.
     async fn write(&self, session: &mut Session) -> Result<(), Error>;
 
     /// The query that counts the progress entry.
@@ -28,8 +29,8 @@ pub(crate) async fn commit(session: &mut Session, batch: &impl Batch) -> Result<
         attempts += 1;
         // Ignore a failed ROLLBACK: if the connection is lost, the server rolls back anyway.
         let _ = session.execute("ROLLBACK").await;
-        // If the connection was lost during COMMIT, the batch may have committed. That commit may even complete
-        // during our next attempt, which then fails on the duplicate progress entry.
+        // If the connection was lost during COMMIT, the batch may have committed. That commit may
+        // even complete during our next attempt, which then fails on the duplicate progress entry.
         match session.fetch_number(&batch.find_sql()).await {
             Ok(0) if error.is_retryable() && attempts < MAX_ATTEMPTS => {}
             Ok(0) | Err(_) => return Err(error),
@@ -42,7 +43,9 @@ pub(crate) async fn commit(session: &mut Session, batch: &impl Batch) -> Result<
 }
 
 async fn try_commit(session: &mut Session, batch: &impl Batch) -> Result<(), Error> {
-    session.execute(if session.is_sqlite() { "BEGIN IMMEDIATE" } else { "START TRANSACTION" }).await?;
+    session
+        .execute(if session.is_sqlite() { "BEGIN IMMEDIATE" } else { "START TRANSACTION" })
+        .await?;
     batch.write(session).await?;
     session.execute("COMMIT").await?;
     Ok(())

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_catalog::sql::backtick;
-use binlog_catalog::{ChangeKind, Chunk, Event, Row, RowChange, SchemaChange, Table, TableRef, Transaction};
+use binlog_catalog::{
+    ChangeKind, Chunk, Event, Row, RowChange, SchemaChange, Table, TableRef, Transaction,
+};
 use binlog_changes::codec::row_size;
 use binlog_cli::time_left;
 use binlog_database::{Destination, Session, StatementOutcome};
@@ -69,9 +71,12 @@ fn copy_schema(target: &CopyTarget<'_>, source: &SourceTable) -> Arc<str> {
 /// Returns the names of the copies, as `db.table`. Writes nothing.
 ///
 /// # Errors
-/// [`Error::CopyExists`] if the destination already has a table with one of these names. That table may be the live
-/// table itself.
-pub async fn copy_names(target: &CopyTarget<'_>, tables: &[SourceTable]) -> Result<Vec<String>, Error> {
+/// [`Error::CopyExists`] if the destination already has a table with one of these names. That table
+/// may be the live table itself.
+pub async fn copy_names(
+    target: &CopyTarget<'_>,
+    tables: &[SourceTable],
+) -> Result<Vec<String>, Error> {
     let is_new_file = matches!(target.destination, Destination::Sqlite(path) if !path.exists());
     let mut session = match is_new_file {
         true => None,
@@ -108,22 +113,28 @@ impl CopyWriter {
                 TableRef { schema: Arc::clone(schema), table: Arc::new(table) }
             };
             let name = &definition.table.name;
-            // Check again under the lock: another run may have created the table since `copy_names`.
+            // Check again under the lock: another run may have created the table since
+            // `copy_names`.
             if session.has_table(schema, name).await.map_err(Error::copy)? {
                 return Err(Error::CopyExists { table: format!("{schema}.{name}") });
             }
             let incomplete = with_name(incomplete_name(name));
             let quoted_name = session.quoted_table_name(schema, &incomplete.table.name);
             if !session.is_sqlite() {
-                execute(&mut session, &format!("CREATE DATABASE IF NOT EXISTS {}", backtick(schema))).await?;
+                execute(
+                    &mut session,
+                    &format!("CREATE DATABASE IF NOT EXISTS {}", backtick(schema)),
+                )
+                .await?;
             }
             execute(&mut session, &format!("DROP TABLE IF EXISTS {quoted_name}")).await?;
             if !session.is_sqlite() {
-                let statement = copy_statement(&source.create_statement, &quoted_name).ok_or_else(|| {
-                    let statement = source.create_statement.clone();
-                    let why = "it has an unknown form".into();
-                    Error::CopyNotCreated { statement, why }
-                })?;
+                let statement =
+                    copy_statement(&source.create_statement, &quoted_name).ok_or_else(|| {
+                        let statement = source.create_statement.clone();
+                        let why = "it has an unknown form".into();
+                        Error::CopyNotCreated { statement, why }
+                    })?;
                 execute(&mut session, &statement).await?;
             }
             let complete = with_name(name.clone());
@@ -149,7 +160,8 @@ impl CopyWriter {
             expected_rows: tables.iter().map(|table| table.size.rows).sum(),
         };
         if writer.session.is_sqlite() {
-            let created = writer.copies.iter().map(|copy| SchemaChange::CreateTable(copy.incomplete.clone()));
+            let created =
+                writer.copies.iter().map(|copy| SchemaChange::CreateTable(copy.incomplete.clone()));
             let created = created.collect();
             writer.apply_ddl(created).await?;
         }
@@ -168,8 +180,11 @@ impl CopyWriter {
         let mut row_count = 0;
         while let Some(row) = rows.next().await? {
             row_count += 1;
-            self.push(row_size(&row), RowChange { table: table.clone(), kind: ChangeKind::Insert(row) })
-                .await?;
+            self.push(
+                row_size(&row),
+                RowChange { table: table.clone(), kind: ChangeKind::Insert(row) },
+            )
+            .await?;
         }
         self.submit().await?;
         if let Some(copy) = self.copy_of(&source.definition) {
@@ -186,13 +201,16 @@ impl CopyWriter {
         self.copies.iter_mut().find(is_source)
     }
 
-    /// Applies changes of one table to its copy. Call [`CopyWriter::finish_rows`] before the first ones, and give all
-    /// deletes first.
+    /// Applies changes of one table to its copy. Call [`CopyWriter::finish_rows`] before the first
+    /// ones, and give all deletes first.
     pub async fn take_back(&mut self, changes: Vec<GuardedChange>) -> Result<(), Error> {
-        let Some(definition) = changes.first().map(|change| change.table.clone()) else { return Ok(()) };
+        let Some(definition) = changes.first().map(|change| change.table.clone()) else {
+            return Ok(());
+        };
         let Some(copy) = self.copy_of(&definition) else { return Ok(()) };
         // The changes refer to the source table. Redirect them to the incomplete copy.
-        let table = Table { name: copy.incomplete.table.name.clone(), ..(*definition.table).clone() };
+        let table =
+            Table { name: copy.incomplete.table.name.clone(), ..(*definition.table).clone() };
         let table = TableRef { schema: copy.incomplete.schema.clone(), table: Arc::new(table) };
         for change in &changes {
             match (&change.expected, &change.wanted) {
@@ -205,8 +223,10 @@ impl CopyWriter {
             let bytes = expected.iter().chain(&wanted).map(row_size).sum::<usize>();
             let Some(kind) = change_kind(expected, wanted) else { continue };
             let is_delete = |kind: &ChangeKind| matches!(kind, ChangeKind::Delete(_));
-            // Submit the deletes first, because they free unique values that the following changes need.
-            if self.pending.0.last().is_some_and(|last| is_delete(&last.kind)) && !is_delete(&kind) {
+            // Submit the deletes first, because they free unique values that the following changes
+            // need.
+            if self.pending.0.last().is_some_and(|last| is_delete(&last.kind)) && !is_delete(&kind)
+            {
                 self.submit().await?;
             }
             for _ in 0..copies {
@@ -216,7 +236,8 @@ impl CopyWriter {
         Ok(())
     }
 
-    /// Verifies the row counts of the copies, and renames them to their final names. Returns the counts.
+    /// Verifies the row counts of the copies, and renames them to their final names. Returns the
+    /// counts.
     ///
     /// # Errors
     /// [`Error::CopyIncomplete`] if a copy does not have all rows.
@@ -247,7 +268,8 @@ impl CopyWriter {
         Ok(self.copies.into_iter().map(|copy| copy.rows).collect())
     }
 
-    /// Renames all copies on a server. Uses a single statement, so that an interrupted run renames all of them or none.
+    /// Renames all copies on a server. Uses a single statement, so that an interrupted run renames
+    /// all of them or none.
     async fn rename_all(&mut self) -> Result<(), Error> {
         let renames = self.copies.iter().map(|TableCopy { incomplete, complete, .. }| {
             let [from, to] = [incomplete, complete]
@@ -255,7 +277,8 @@ impl CopyWriter {
             format!("{from} TO {to}")
         });
         let renames: Vec<String> = renames.collect();
-        // Bypass the sink, which would not notice if somebody else had created a table with the final name.
+        // Bypass the sink, which would not notice if somebody else had created a table with the
+        // final name.
         match execute(&mut self.session, &format!("RENAME TABLE {}", renames.join(", "))).await {
             // TiDB before 5.0 renames only one table in a statement.
             Err(Error::CopyFailed { source }) if renames.len() > 1 && !source.is_retryable() => {
@@ -278,7 +301,8 @@ impl CopyWriter {
         }
     }
 
-    /// Submits the pending changes, without waiting for them to be durable. Waits while the sink is full.
+    /// Submits the pending changes, without waiting for them to be durable. Waits while the sink is
+    /// full.
     async fn submit(&mut self) -> Result<(), Error> {
         let (changes, _) = std::mem::take(&mut self.pending);
         if changes.is_empty() {
@@ -334,7 +358,9 @@ async fn execute(session: &mut Session, sql: &str) -> Result<(), Error> {
         StatementOutcome::AlreadyDone(why)
         | StatementOutcome::Unsupported(why)
         | StatementOutcome::HasPrimaryKey(why)
-        | StatementOutcome::NoPartition(why) => Err(Error::CopyNotCreated { statement: sql.to_owned(), why }),
+        | StatementOutcome::NoPartition(why) => {
+            Err(Error::CopyNotCreated { statement: sql.to_owned(), why })
+        }
     }
 }
 
@@ -344,17 +370,21 @@ fn incomplete_name(table: &str) -> String {
     if name.chars().count() <= MAX_NAME_CHARS {
         return name;
     }
-    let digest: String = Sha256::digest(table).iter().take(12).map(|byte| format!("{byte:02x}")).collect();
+    let digest: String =
+        Sha256::digest(table).iter().take(12).map(|byte| format!("{byte:02x}")).collect();
     format!("{INCOMPLETE_PREFIX}{digest}")
 }
 
-/// Returns the change that reverts a row from `present` to `earlier`. Columns that were added later keep their present
-/// values.
+/// Returns the change that reverts a row from `present` to `earlier`. Columns that were added later
+/// keep their present values.
 fn change_kind(present: Option<Row>, earlier: Option<Row>) -> Option<ChangeKind> {
     Some(match (present, earlier) {
         (Some(present), Some(earlier)) => {
-            let after: Row =
-                earlier.into_iter().zip(&present).map(|(old, now)| old.or_else(|| now.clone())).collect();
+            let after: Row = earlier
+                .into_iter()
+                .zip(&present)
+                .map(|(old, now)| old.or_else(|| now.clone()))
+                .collect();
             ChangeKind::Update { before: present, after }
         }
         (Some(present), None) => ChangeKind::Delete(present),

@@ -6,11 +6,11 @@ use binlog_catalog::sql::{Token, TokenKind, backtick, tokens};
 use binlog_catalog::{Ddl, SchemaChange};
 use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs};
 
-/// Rewrites `create_table`, the output of SHOW CREATE TABLE, to create the table `copy`. `copy` must be quoted. Returns
-/// `None` if the statement has an unexpected form.
+/// Rewrites `create_table`, the output of SHOW CREATE TABLE, to create the table `copy`. `copy`
+/// must be quoted. Returns `None` if the statement has an unexpected form.
 ///
-/// Removes foreign keys, because the destination may lack the referenced tables. Disables TTL, because TiDB would
-/// otherwise delete the old rows at once.
+/// Removes foreign keys, because the destination may lack the referenced tables. Disables TTL,
+/// because TiDB would otherwise delete the old rows at once.
 pub fn copy_statement(create_table: &str, copy: &str) -> Option<String> {
     let name = tokens(create_table).find(|token| token.kind == TokenKind::QuotedName)?;
     let mut lines: Vec<&str> = create_table.get(name.end()..)?.split('\n').collect();
@@ -25,8 +25,9 @@ pub fn copy_statement(create_table: &str, copy: &str) -> Option<String> {
     Some(if keeps_name { statement } else { with_own_check_names(&statement, copy) })
 }
 
-/// Gives the CHECK constraints of a copy names that depend on `copy`, its name. MySQL and TiDB want these names to be unique
-/// in a database: see `checkConstraintNamesNotExists` in <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/ddl/table.go>.
+/// Gives the CHECK constraints of a copy names that depend on `copy`, its name. MySQL and TiDB want
+/// these names to be unique in a database: see `checkConstraintNamesNotExists` in
+/// <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/ddl/table.go>.
 pub fn with_own_check_names(create_table: &str, copy: &str) -> String {
     /// A name has at most 64 characters, and the suffix takes nine.
     const MAX_KEPT_CHARS: usize = 55;
@@ -89,24 +90,32 @@ mod tests {
 
     #[test]
     fn a_copy_has_neither_foreign_keys_nor_a_ttl() {
-        let created = "CREATE TABLE `or``ders` (\n  `id` bigint(20) NOT NULL COMMENT 'a,\\n) b',\n  PRIMARY KEY (`id`) /*T![clustered_index] CLUSTERED */,\n  \
-                       CONSTRAINT `fk` FOREIGN KEY (`id`) REFERENCES `shop`.`users` (`id`)\n) ENGINE=InnoDB /*T![ttl] TTL=`at` + INTERVAL 1 DAY */ \
-                       /*T![ttl] TTL_ENABLE='ON' */";
+        let created = "CREATE TABLE `or``ders` (\n  `id` bigint(20) NOT NULL COMMENT 'a,\\n) \
+                       b',\n  PRIMARY KEY (`id`) /*T![clustered_index] CLUSTERED */,\n  CONSTRAINT \
+                       `fk` FOREIGN KEY (`id`) REFERENCES `shop`.`users` (`id`)\n) ENGINE=InnoDB \
+                       /*T![ttl] TTL=`at` + INTERVAL 1 DAY */ /*T![ttl] TTL_ENABLE='ON' */";
         assert!(has_ttl(created) && !has_ttl("CREATE TABLE `a` (\n  `TTL_ENABLE='ON'` int\n)"));
         assert_eq!(
             copy_statement(created, "`d`.`c`").unwrap(),
-            "CREATE TABLE `d`.`c` (\n  `id` bigint(20) NOT NULL COMMENT 'a,\\n) b',\n  PRIMARY KEY (`id`) /*T![clustered_index] CLUSTERED */\n) \
-             ENGINE=InnoDB /*T![ttl] TTL=`at` + INTERVAL 1 DAY */ /*T![ttl] TTL_ENABLE='OFF' */"
+            "CREATE TABLE `d`.`c` (\n  `id` bigint(20) NOT NULL COMMENT 'a,\\n) b',\n  PRIMARY KEY \
+             (`id`) /*T![clustered_index] CLUSTERED */\n) ENGINE=InnoDB /*T![ttl] TTL=`at` + \
+             INTERVAL 1 DAY */ /*T![ttl] TTL_ENABLE='OFF' */"
         );
         assert_eq!(copy_statement("CREATE VIEW `a` AS SELECT 1", "`b`"), None);
     }
 
     #[test]
     fn a_copy_beside_its_table_has_other_names_for_its_checks() {
-        let created = "CREATE TABLE `t` (\n  `a` int,\n  CONSTRAINT `positive` CHECK ((`a` > 0))\n)";
+        let created =
+            "CREATE TABLE `t` (\n  `a` int,\n  CONSTRAINT `positive` CHECK ((`a` > 0))\n)";
         let name = |copy: &str| {
             let text = copy_statement(created, copy).unwrap();
-            tokens(&text).skip_while(|word| !word.is_word("constraint")).nth(1).unwrap().name().unwrap()
+            tokens(&text)
+                .skip_while(|word| !word.is_word("constraint"))
+                .nth(1)
+                .unwrap()
+                .name()
+                .unwrap()
         };
         assert_eq!(name("`other`.`t`"), "positive");
         assert!(name("`d`.`t_copy`").starts_with("positive_"));

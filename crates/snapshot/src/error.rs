@@ -1,4 +1,5 @@
-//! Why a snapshot cannot be read, written or loaded. The program adds what the user can do about it.
+//! Why a snapshot cannot be read, written or loaded. The program adds what the user can do about
+//! it.
 
 use std::path::PathBuf;
 
@@ -75,7 +76,9 @@ impl Error {
     pub fn cause(&self) -> Option<&sqlx::Error> {
         match self {
             Error::Live(binlog_sink::Error::Database(error))
-            | Error::CopyFailed { source: binlog_sink::Error::Database(error) } => Some(error.cause()),
+            | Error::CopyFailed { source: binlog_sink::Error::Database(error) } => {
+                Some(error.cause())
+            }
             _ => None,
         }
     }

@@ -21,22 +21,25 @@ pub struct KeptVersions {
 }
 
 impl KeptVersions {
-    /// Asks the PD of the server's cluster to keep old versions. If the server does not name its PD to this account,
-    /// asks the one at `pd_urls`. If that fails, too, logs a warning.
+    /// Asks the PD of the server's cluster to keep old versions. If the server does not name its PD
+    /// to this account, asks the one at `pd_urls`. If that fails, too, logs a warning.
     pub async fn of(reader: &mut SnapshotReader, pd_urls: &[String], tls: &TlsConfig) -> Self {
         if !reader.is_tidb() {
             return KeptVersions { renewal: None };
         }
         let hosts = reader.pd_addresses().await;
-        let own_urls: Vec<String> = hosts.iter().map(|host| format!("{}://{host}", tls.scheme())).collect();
+        let own_urls: Vec<String> =
+            hosts.iter().map(|host| format!("{}://{host}", tls.scheme())).collect();
         let renewal = match Self::keep(&own_urls, tls).await {
             None => Self::keep(pd_urls, tls).await,
             renewal => renewal,
         };
         if renewal.is_none() {
             tracing::warn!(
-                "cannot ask PD to keep old versions of rows. If reading takes longer than tidb_gc_life_time (usually 10 minutes), it fails. \
-                 Grant the account PROCESS so that TiDB names its PD, or give a restore -from pd://HOST:PORT. `binlogctl hold` prevents it, too"
+                "cannot ask PD to keep old versions of rows. If reading takes longer than \
+                 tidb_gc_life_time (usually 10 minutes), it fails. Grant the account PROCESS so \
+                 that TiDB names its PD, or give a restore -from pd://HOST:PORT. `binlogctl hold` \
+                 prevents it, too"
             );
         }
         KeptVersions { renewal }
@@ -47,12 +50,14 @@ impl KeptVersions {
             return None;
         }
         let service = format!("reparo-{}", std::process::id());
-        let pd = tokio::time::timeout(PD_TIMEOUT, PdClient::connect(pd_urls, tls)).await.ok()?.ok()?;
+        let pd =
+            tokio::time::timeout(PD_TIMEOUT, PdClient::connect(pd_urls, tls)).await.ok()?.ok()?;
         Self::since(pd, service, Ts::ZERO, KEEP_FOR).await.ok()?.0.renewal.take()
     }
 
-    /// Keeps the versions from `wanted` on, until `ttl` after the last renewal. This replaces an earlier hold of
-    /// `service`. Also returns the oldest moment that is kept, which is later than `wanted` if GC has passed that.
+    /// Keeps the versions from `wanted` on, until `ttl` after the last renewal. This replaces an
+    /// earlier hold of `service`. Also returns the oldest moment that is kept, which is later than
+    /// `wanted` if GC has passed that.
     ///
     /// # Errors
     /// If PD does not answer.

@@ -1,12 +1,15 @@
-//! Reads tables as they are at one moment, and brings them elsewhere. It needs neither binlogs nor RocksDB.
+//! Reads tables as they are at one moment, and brings them elsewhere. It needs neither binlogs nor
+//! RocksDB.
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! - [`SnapshotReader`] reads one moment of a server, and never writes. [`KeptVersions`] holds TiKV's GC meanwhile.
+//! - [`SnapshotReader`] reads one moment of a server, and never writes. [`KeptVersions`] holds
+//!   TiKV's GC meanwhile.
 //! - [`Dump`] writes a snapshot into a full backup.
 //! - [`Load`] loads a full backup into a server.
 //! - [`CopyWriter`] writes tables of a snapshot into a database.
-//! - [`Fill`] fills the tables of a replica, and continues after a crash. [`Swap`] puts a copy in the place of a table.
+//! - [`Fill`] fills the tables of a replica, and continues after a crash. [`Swap`] puts a copy in
+//!   the place of a table.
 //! - [`Comparison`] finds the rows in which a replica differs from a snapshot.
 
 mod batch;

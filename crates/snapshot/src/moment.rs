@@ -1,7 +1,7 @@
 //! Chooses the snapshot of TiDB that has the tables as they were at a moment.
 //!
-//! A DDL has its commit_ts at the end of its job. But a job that drops something hides it some steps earlier. So just
-//! before that commit_ts, TiDB shows the table as it is after the accident.
+//! A DDL has its commit_ts at the end of its job. But a job that drops something hides it some
+//! steps earlier. So just before that commit_ts, TiDB shows the table as it is after the accident.
 
 use binlog_catalog::TableFilter;
 use binlog_catalog::meta::JobStep;
@@ -10,8 +10,8 @@ use binlog_types::{CommitTs, local_time};
 use crate::error::Error;
 use crate::reader::SnapshotReader;
 
-/// Pins `reader` to `moment`. If a DDL was dropping parts of the selected tables then, takes the last moment before that.
-/// Returns the chosen moment, or None if TiDB no longer has its rows.
+/// Pins `reader` to `moment`. If a DDL was dropping parts of the selected tables then, takes the
+/// last moment before that. Returns the chosen moment, or None if TiDB no longer has its rows.
 pub async fn read_before_drops(
     reader: &mut SnapshotReader,
     moment: CommitTs,
@@ -23,7 +23,8 @@ pub async fn read_before_drops(
     let jobs = match dropping_jobs(reader, selected).await {
         Ok(jobs) => jobs,
         Err(error) => {
-            tracing::warn!(%error, "cannot see whether a DDL was running at that moment. If the accident was a DDL, give a time before its statement, and not its commit_ts");
+            tracing::warn!(%error, "cannot see whether a DDL was running at that moment. If the \
+                accident was a DDL, give a time before its statement, and not its commit_ts");
             return Ok(Some(moment));
         }
     };
@@ -42,15 +43,22 @@ pub async fn read_before_drops(
     }
     let earlier = CommitTs::new(whole);
     tracing::warn!(
-        "at {}, a DDL had begun to drop data. The copy has the tables as they were just before that, at {}",
+        "at {}, a DDL had begun to drop data. The copy has the tables as they were just before \
+         that, at {}",
         local_time(moment.ts()),
         local_time(earlier.ts())
     );
     Ok(reader.read_at(earlier).await?.then_some(earlier))
 }
 
-async fn dropping_jobs(reader: &mut SnapshotReader, selected: &TableFilter) -> Result<Vec<JobStep>, Error> {
-    let jobs =
-        reader.running_ddl_jobs().await?.into_iter().filter_map(|json| JobStep::parse(json.into()).ok());
+async fn dropping_jobs(
+    reader: &mut SnapshotReader,
+    selected: &TableFilter,
+) -> Result<Vec<JobStep>, Error> {
+    let jobs = reader
+        .running_ddl_jobs()
+        .await?
+        .into_iter()
+        .filter_map(|json| JobStep::parse(json.into()).ok());
     Ok(jobs.filter(|job| job.hides_data_of(selected)).collect())
 }

@@ -15,13 +15,13 @@ use sqlx::{AssertSqlSafe, Connection as _, Row as _};
 use crate::error::Error;
 use crate::text_rows::{TextRows, parse_row, select_list, text};
 
-/// The session's `wait_timeout` and `net_write_timeout`. Set to the server's maximum, because this program may be busy
-/// with other work between reads.
+/// The session's `wait_timeout` and `net_write_timeout`. Set to the server's maximum, because this
+/// program may be busy with other work between reads.
 const MAX_TIMEOUT_SECONDS: u32 = 31_536_000;
 
-/// A connection that reads one snapshot of a server. Choose the snapshot with [`SnapshotReader::read_at`] or
-/// [`SnapshotReader::read_now`]. If the connection is lost, all functions fail, because a new connection would not see
-/// the same snapshot.
+/// A connection that reads one snapshot of a server. Choose the snapshot with
+/// [`SnapshotReader::read_at`] or [`SnapshotReader::read_now`]. If the connection is lost, all
+/// functions fail, because a new connection would not see the same snapshot.
 #[derive(Debug)]
 pub struct SnapshotReader {
     connection: MySqlConnection,
@@ -52,12 +52,16 @@ impl SnapshotReader {
         let version = reader.fetch(&format!("SELECT {}", binlog_database::VERSION)).await?;
         reader.kind = DbKind::of_version(&first_text(version).unwrap_or_default());
         for variable in ["net_write_timeout", "wait_timeout"] {
-            if let Err(error) = reader.run(&format!("SET SESSION {variable} = {MAX_TIMEOUT_SECONDS}")).await {
+            if let Err(error) =
+                reader.run(&format!("SET SESSION {variable} = {MAX_TIMEOUT_SECONDS}")).await
+            {
                 tracing::debug!(%error, "the server does not accept another {variable}");
             }
         }
         if !reader.is_tidb() {
-            reader.run("SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY").await?;
+            reader
+                .run("SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY")
+                .await?;
         }
         Ok(reader)
     }
@@ -79,13 +83,14 @@ impl SnapshotReader {
         self.kind == DbKind::TiDb
     }
 
-    /// Returns the commit_ts up to which the snapshot has all transactions. `None`: the server is not TiDB.
+    /// Returns the commit_ts up to which the snapshot has all transactions. `None`: the server is
+    /// not TiDB.
     pub fn position(&self) -> Option<CommitTs> {
         self.position
     }
 
-    /// Pins all later reads to the snapshot at `position`. Returns false if GC has passed `position`, or if the server
-    /// is not TiDB.
+    /// Pins all later reads to the snapshot at `position`. Returns false if GC has passed
+    /// `position`, or if the server is not TiDB.
     ///
     /// # Errors
     /// If the server refuses the position, for example because it is in the future.
@@ -113,8 +118,8 @@ impl SnapshotReader {
         if !self.is_tidb() {
             return Ok(());
         }
-        // Switch to `tidb_snapshot`, because TiDB limits a transaction to an hour, but has no such limit for a snapshot
-        // session.
+        // Switch to `tidb_snapshot`, because TiDB limits a transaction to an hour, but has no such
+        // limit for a snapshot session.
         const PRESENT_TS: &str = "SELECT CAST(@@tidb_current_ts AS UNSIGNED)";
         let present = first_text(self.fetch(PRESENT_TS).await?).and_then(|text| text.parse().ok());
         self.run("ROLLBACK").await?;
@@ -138,7 +143,8 @@ impl SnapshotReader {
             .collect())
     }
 
-    /// Counts the rows of `table` that equal one of `rows`, byte for byte. Skips columns without a value in `rows`.
+    /// Counts the rows of `table` that equal one of `rows`, byte for byte. Skips columns without a
+    /// value in `rows`.
     ///
     /// # Errors
     /// If the table cannot be read.
@@ -162,15 +168,21 @@ impl SnapshotReader {
     ///
     /// # Errors
     /// If the table cannot be read.
-    pub async fn count_copies(&mut self, table: &TableRef, rows: &[&Row]) -> Result<Vec<u64>, Error> {
+    pub async fn count_copies(
+        &mut self,
+        table: &TableRef,
+        rows: &[&Row],
+    ) -> Result<Vec<u64>, Error> {
         let patterns: Vec<RowPattern<'_>> = rows.iter().map(|row| RowPattern::from(*row)).collect();
         let sql = row_counts::count_copies_query(table, self.kind, &patterns);
         Ok(row_counts::copy_counts(rows.len(), self.fetch(&sql).await?))
     }
 
-    /// Returns the addresses of the cluster's PD servers. Empty: the server is not TiDB, or does not report them.
+    /// Returns the addresses of the cluster's PD servers. Empty: the server is not TiDB, or does
+    /// not report them.
     pub async fn pd_addresses(&mut self) -> Vec<String> {
-        self.cluster_texts("SELECT INSTANCE FROM information_schema.CLUSTER_INFO WHERE TYPE = 'pd'").await
+        self.cluster_texts("SELECT INSTANCE FROM information_schema.CLUSTER_INFO WHERE TYPE = 'pd'")
+            .await
     }
 
     /// Returns the id of the cluster. `None`: the server is not TiDB, or does not report it.
@@ -180,7 +192,8 @@ impl SnapshotReader {
         self.cluster_texts(sql).await.first()?.parse().ok()
     }
 
-    /// Returns the UUIDs of the cluster's running TiDB servers. Empty: the server is not TiDB, or does not report them.
+    /// Returns the UUIDs of the cluster's running TiDB servers. Empty: the server is not TiDB, or
+    /// does not report them.
     pub async fn server_ids(&mut self) -> Vec<String> {
         self.cluster_texts("SELECT DDL_ID FROM information_schema.TIDB_SERVERS_INFO").await
     }
@@ -189,8 +202,13 @@ impl SnapshotReader {
     ///
     /// # Errors
     /// If there is no such sequence.
-    pub async fn next_of_sequence(&mut self, schema: &str, name: &str) -> Result<Option<i64>, Error> {
-        let rows = self.fetch(&format!("SHOW TABLE {} NEXT_ROW_ID", mysql_table(schema, name))).await?;
+    pub async fn next_of_sequence(
+        &mut self,
+        schema: &str,
+        name: &str,
+    ) -> Result<Option<i64>, Error> {
+        let rows =
+            self.fetch(&format!("SHOW TABLE {} NEXT_ROW_ID", mysql_table(schema, name))).await?;
         Ok(rows.iter().find_map(|row| match row.as_slice() {
             [.., Some(next), Some(kind)] if kind == "SEQUENCE" => next.parse().ok(),
             _ => None,
@@ -202,7 +220,9 @@ impl SnapshotReader {
             return Vec::new();
         }
         match self.fetch(sql).await {
-            Ok(rows) => rows.into_iter().filter_map(|row| row.into_iter().next().flatten()).collect(),
+            Ok(rows) => {
+                rows.into_iter().filter_map(|row| row.into_iter().next().flatten()).collect()
+            }
             Err(error) => {
                 tracing::debug!(%error, "TiDB does not describe its cluster");
                 Vec::new()
@@ -212,15 +232,19 @@ impl SnapshotReader {
 
     /// Starts to read all rows of a table. Leaves out generated columns.
     pub fn rows(&mut self, table: &TableRef) -> SnapshotRows<'_> {
-        let writable = table.table.columns.iter().enumerate().filter(|(_, column)| column.is_writable());
+        let writable =
+            table.table.columns.iter().enumerate().filter(|(_, column)| column.is_writable());
         let columns: Vec<usize> = writable.map(|(offset, _)| offset).collect();
         let name = mysql_table(&table.schema, &table.table.name);
-        let rows =
-            self.stream(format!("SELECT {} FROM {name}", select_list(&table.table, &columns).join(", ")));
+        let rows = self.stream(format!(
+            "SELECT {} FROM {name}",
+            select_list(&table.table, &columns).join(", ")
+        ));
         SnapshotRows { rows, columns, table: table.clone() }
     }
 
-    /// Runs one SELECT that the caller has checked, in a time zone. Returns the name and type of each column, and the rows.
+    /// Runs one SELECT that the caller has checked, in a time zone. Returns the name and type of
+    /// each column, and the rows.
     ///
     /// # Errors
     /// If the server refuses it.
@@ -251,13 +275,16 @@ impl SnapshotReader {
     }
 
     async fn run(&mut self, sql: &str) -> Result<(), Error> {
-        let result = sqlx::raw_sql(AssertSqlSafe(sql.to_owned())).execute(&mut self.connection).await;
+        let result =
+            sqlx::raw_sql(AssertSqlSafe(sql.to_owned())).execute(&mut self.connection).await;
         result.map(drop).map_err(with_statement(sql))
     }
 
     async fn fetch(&mut self, sql: &str) -> Result<Vec<Vec<Option<String>>>, Error> {
-        let rows = sqlx::raw_sql(AssertSqlSafe(sql.to_owned())).fetch_all(&mut self.connection).await;
-        let texts = |row: &MySqlRow| (0..row.len()).map(|index| row.try_get_unchecked(index)).collect();
+        let rows =
+            sqlx::raw_sql(AssertSqlSafe(sql.to_owned())).fetch_all(&mut self.connection).await;
+        let texts =
+            |row: &MySqlRow| (0..row.len()).map(|index| row.try_get_unchecked(index)).collect();
         rows.and_then(|rows| rows.iter().map(texts).collect()).map_err(with_statement(sql))
     }
 
@@ -290,17 +317,20 @@ impl SnapshotRows<'_> {
         &self.columns
     }
 
-    /// Returns the next row as the server sends it: one text for each column in [`SnapshotRows::columns`].
+    /// Returns the next row as the server sends it: one text for each column in
+    /// [`SnapshotRows::columns`].
     ///
     /// # Errors
     /// If the connection is lost, or TiDB deletes old versions that the snapshot needs.
     pub async fn next_texts(&mut self) -> Result<Option<Vec<Option<Vec<u8>>>>, Error> {
-        let texts =
-            |row| (0..self.columns.len()).map(|index| text(&row, index).map(<[u8]>::to_vec)).collect();
+        let texts = |row| {
+            (0..self.columns.len()).map(|index| text(&row, index).map(<[u8]>::to_vec)).collect()
+        };
         Ok(self.rows.next().await?.map(texts))
     }
 
-    /// Returns the next row, with one element for each column of the table. Generated columns have no value.
+    /// Returns the next row, with one element for each column of the table. Generated columns have
+    /// no value.
     ///
     /// # Errors
     /// As [`SnapshotRows::next_texts`], and if a value does not fit its column's type.
@@ -324,9 +354,10 @@ mod tests {
         for server in SqlServer::both().unwrap() {
             server
                 .sql(
-                    "CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY, f FLOAT, e ENUM('it''s', 'B'), g INT AS (id + 1), \
-                     n DECIMAL(9,3), at TIMESTAMP(3) NULL); \
-                     INSERT INTO d.t (id, f, e, n, at) VALUES (1, 16777217, 'it''s', 1.5, '2026-01-02 03:04:05.678'), (2, 0.1, 'b', NULL, NULL)",
+                    "CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY, f FLOAT, e \
+                     ENUM('it''s', 'B'), g INT AS (id + 1), n DECIMAL(9,3), at TIMESTAMP(3) NULL); \
+                     INSERT INTO d.t (id, f, e, n, at) VALUES (1, 16777217, 'it''s', 1.5, \
+                     '2026-01-02 03:04:05.678'), (2, 0.1, 'b', NULL, NULL)",
                 )
                 .unwrap();
             // root may do everything.
@@ -349,7 +380,9 @@ mod tests {
             let texts = |row: &Row| -> Vec<String> {
                 let values = row.iter().zip(&table.table.columns);
                 let text = |(value, column): (&Option<Value>, _)| match value {
-                    Some(value) => value.to_text(column).map(|text| String::from_utf8(text).unwrap()),
+                    Some(value) => {
+                        value.to_text(column).map(|text| String::from_utf8(text).unwrap())
+                    }
                     None => Some("generated".to_owned()),
                 };
                 values.map(|value| text(value).unwrap_or("NULL".to_owned())).collect()
@@ -362,7 +395,9 @@ mod tests {
             assert_eq!(reader.count_equal(&table, &[&first, &second]).await.unwrap(), 2);
             assert_eq!(reader.count_copies(&table, &[&second]).await.unwrap(), [1]);
             // DROP TABLE ends the snapshot, although it is refused.
-            for statement in ["DELETE FROM d.t", "DROP TABLE d.t", "INSERT INTO d.t (id) VALUES (3)"] {
+            for statement in
+                ["DELETE FROM d.t", "DROP TABLE d.t", "INSERT INTO d.t (id) VALUES (3)"]
+            {
                 let refused = reader.run(statement).await.unwrap_err().to_string();
                 assert!(refused.contains("READ ONLY"), "{refused}");
             }

@@ -21,7 +21,10 @@ pub struct SourceTable {
 
 impl SourceTable {
     /// Reads the definitions and sizes of the selected tables.
-    pub async fn read_all(reader: &mut SnapshotReader, selected: &TableFilter) -> Result<Vec<Self>, Error> {
+    pub async fn read_all(
+        reader: &mut SnapshotReader,
+        selected: &TableFilter,
+    ) -> Result<Vec<Self>, Error> {
         let mut tables = Vec::new();
         for (schema, table) in reader.table_names().await? {
             if selected.allows(&schema, &table)
@@ -40,8 +43,8 @@ impl SourceTable {
         format!("{}.{}", self.definition.schema, self.definition.table.name)
     }
 
-    /// Whether the table existed at the requested moment. Warns if the table has a TTL, because TTL deletes leave no
-    /// binlogs.
+    /// Whether the table existed at the requested moment. Warns if the table has a TTL, because TTL
+    /// deletes leave no binlogs.
     pub fn existed_before(&self, created_tables: &HashSet<(String, String)>) -> bool {
         let name = (self.definition.schema.to_string(), self.definition.table.name.clone());
         if created_tables.contains(&name) {
@@ -50,7 +53,8 @@ impl SourceTable {
         }
         if has_ttl(&self.create_statement) {
             tracing::warn!(
-                "{} has a TTL: rows that TiDB has deleted since then because of their age are missing in the copy",
+                "{} has a TTL: rows that TiDB has deleted since then because of their age are \
+                 missing in the copy",
                 self.name()
             );
         }

@@ -1,7 +1,9 @@
-//! Puts a copy in the place of a table, with the table's triggers and the foreign keys from and to it.
+//! Puts a copy in the place of a table, with the table's triggers and the foreign keys from and to
+//! it.
 //!
 //! RENAME takes these along with the old table, while grants stay with the name:
-//! <https://dev.mysql.com/doc/refman/8.4/en/rename-table.html>. So a swap notes them first, and creates them again.
+//! <https://dev.mysql.com/doc/refman/8.4/en/rename-table.html>. So a swap notes them first, and
+//! creates them again.
 
 use binlog_catalog::TableRef;
 use binlog_catalog::sql::tokens;
@@ -29,7 +31,8 @@ pub struct Swap {
 /// How a swap has ended.
 #[derive(Debug)]
 pub enum SwapOutcome {
-    /// The copy has the table's name. The errors are those of keys and triggers that it did not get.
+    /// The copy has the table's name. The errors are those of keys and triggers that it did not
+    /// get.
     Done(Vec<Error>),
     /// Nothing has changed, for example because a reader holds the table.
     Refused(Error),
@@ -40,7 +43,11 @@ impl Swap {
     ///
     /// # Errors
     /// If the destination cannot be read.
-    pub async fn plan(session: &mut Session, copy: &TableRef, table: &TableRef) -> Result<Self, Error> {
+    pub async fn plan(
+        session: &mut Session,
+        copy: &TableRef,
+        table: &TableRef,
+    ) -> Result<Self, Error> {
         let database = &*table.schema;
         let name = table.table.name.as_str();
         let [new, target, old] = [&copy.table.name, name, &format!("{}_old", copy.table.name)]
@@ -62,7 +69,13 @@ impl Swap {
                 session.text_literal(&sqlite_table_name(database, name))
             );
             swap.additions.extend(
-                session.fetch_texts(&sql).await?.into_iter().flatten().flatten().map(|sql| vec![sql]),
+                session
+                    .fetch_texts(&sql)
+                    .await?
+                    .into_iter()
+                    .flatten()
+                    .flatten()
+                    .map(|sql| vec![sql]),
             );
         } else if session.has_table(database, name).await? {
             swap.renames.push(format!("RENAME TABLE {target} TO {old}, {new} TO {target}"));
@@ -85,7 +98,8 @@ impl Swap {
         let own = vec![Some(self.database.clone()), Some(name.to_owned())];
         let children = session.fetch_texts(&sql).await?;
         let reference = format!("{} (", backtick(name)).to_lowercase();
-        for row in children.iter().filter(|child| **child != own).chain([&own]).collect::<Vec<_>>() {
+        for row in children.iter().filter(|child| **child != own).chain([&own]).collect::<Vec<_>>()
+        {
             let [Some(database), Some(table)] = row.as_slice() else { continue };
             let table = mysql_table(database, table);
             let shown = session.fetch_texts(&format!("SHOW CREATE TABLE {table}")).await?;
@@ -111,7 +125,8 @@ impl Swap {
         );
         for trigger in session.fetch_texts(&sql).await?.concat() {
             let trigger = mysql_table(&self.database, &trigger.unwrap_or_default());
-            let shown = session.fetch_texts(&format!("SHOW CREATE TRIGGER {trigger}")).await?.concat();
+            let shown =
+                session.fetch_texts(&format!("SHOW CREATE TRIGGER {trigger}")).await?.concat();
             if let [_, Some(mode), Some(create), ..] = shown.as_slice() {
                 self.removals.push(format!("DROP TRIGGER IF EXISTS {trigger}"));
                 let set_mode = format!("SET SESSION sql_mode = {}", literal::text(mode));
@@ -125,7 +140,8 @@ impl Swap {
         Ok(())
     }
 
-    /// Does what is left of the swap. Nobody may write the table meanwhile. This uses up the session's settings.
+    /// Does what is left of the swap. Nobody may write the table meanwhile. This uses up the
+    /// session's settings.
     ///
     /// # Errors
     /// If the swap may be half done.
@@ -159,8 +175,11 @@ impl Swap {
         }
         let mut lost = Vec::new();
         for statements in &self.additions {
-            if let Some(error) = run_all(&mut session, statements).await.err().map(lasting).transpose()? {
-                tracing::error!(%error, statements = statements.join("; "), "a copy lacks a key or a trigger of its table");
+            if let Some(error) =
+                run_all(&mut session, statements).await.err().map(lasting).transpose()?
+            {
+                tracing::error!(%error, statements = statements.join("; "), "a copy lacks a key or \
+                    a trigger of its table");
                 lost.push(error);
             }
         }

@@ -22,13 +22,17 @@ pub struct TextRows<'a> {
 
 impl<'a> TextRows<'a> {
     pub(crate) fn new(connection: &'a mut MySqlConnection, statement: String) -> Self {
-        TextRows { stream: sqlx::raw_sql(AssertSqlSafe(statement.clone())).fetch(connection), statement }
+        TextRows {
+            stream: sqlx::raw_sql(AssertSqlSafe(statement.clone())).fetch(connection),
+            statement,
+        }
     }
 
     /// `None`: there are no more.
     pub async fn next(&mut self) -> Result<Option<MySqlRow>, Error> {
         let row = tokio::time::timeout(MAX_SILENCE, self.stream.next()).await;
-        let row = row.map_or_else(|elapsed| Err(sqlx::Error::Io(elapsed.into())), Option::transpose);
+        let row =
+            row.map_or_else(|elapsed| Err(sqlx::Error::Io(elapsed.into())), Option::transpose);
         row.map_err(binlog_database::Error::in_statement(&self.statement)).map_err(Error::live)
     }
 }
@@ -61,9 +65,13 @@ pub(crate) fn parse_row(
     };
     let mut row: Row = vec![None; table.table.columns.len()];
     for (index, offset) in columns.iter().enumerate() {
-        if let (Some(column), Some(value)) = (table.table.columns.get(*offset), row.get_mut(*offset)) {
+        if let (Some(column), Some(value)) =
+            (table.table.columns.get(*offset), row.get_mut(*offset))
+        {
             *value = Some(
-                text(texts, index).map_or(Ok(Value::Null), |text| parse(text, column)).map_err(unreadable)?,
+                text(texts, index)
+                    .map_or(Ok(Value::Null), |text| parse(text, column))
+                    .map_err(unreadable)?,
             );
         }
     }

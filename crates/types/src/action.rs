@@ -1,4 +1,5 @@
-//! The entries of an action log, which records who changed a database or the cluster with reparo or binlogctl.
+//! The entries of an action log, which records who changed a database or the cluster with reparo or
+//! binlogctl.
 
 use std::fmt;
 
@@ -26,11 +27,13 @@ pub enum ActionResult {
     Interrupted,
 }
 
-/// One change, or attempted change. Its JSON form is both shown to users and stored in databases and registries.
+/// One change, or attempted change. Its JSON form is both shown to users and stored in databases
+/// and registries.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ActionEntry {
-    /// Identifies the action. The entry written when the action ends replaces the one written at its start.
+    /// Identifies the action. The entry written when the action ends replaces the one written at
+    /// its start.
     pub id: String,
     /// When it began.
     #[serde(serialize_with = "write_time", deserialize_with = "read_time")]
@@ -60,7 +63,8 @@ pub struct ActionEntry {
 impl ActionEntry {
     /// Sets the binlog range that the action covers. Zero and the maximum mean unbounded.
     pub fn set_range(&mut self, range: Range) {
-        let bound = |ts: CommitTs| Some(ts).filter(|ts| ![CommitTs::ZERO, CommitTs::MAX].contains(ts));
+        let bound =
+            |ts: CommitTs| Some(ts).filter(|ts| ![CommitTs::ZERO, CommitTs::MAX].contains(ts));
         self.after = bound(range.after);
         self.through = bound(range.through);
     }
@@ -70,21 +74,28 @@ impl ActionEntry {
         self.seconds = Some(now.physical().saturating_sub(self.time.physical()) / 1000);
         self.result = result;
         // The last line of a long error says what happened. The lines before it are a report.
-        self.detail = detail.lines().rfind(|line| !line.trim().is_empty()).unwrap_or_default().to_owned();
+        self.detail =
+            detail.lines().rfind(|line| !line.trim().is_empty()).unwrap_or_default().to_owned();
     }
 
-    /// Returns the entry as it is stored, with `command` and `detail` each truncated and put on one line.
+    /// Returns the entry as it is stored, with `command` and `detail` each truncated and put on one
+    /// line.
     #[must_use]
     pub fn shortened(&self) -> Self {
         let shorten = |text: &str| {
-            let mut line: String = text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
+            let mut line: String =
+                text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
             if line.len() > MAX_TEXT_BYTES {
                 line.truncate(line.floor_char_boundary(MAX_TEXT_BYTES));
                 line.push('…');
             }
             line
         };
-        ActionEntry { command: shorten(&self.command), detail: shorten(&self.detail), ..self.clone() }
+        ActionEntry {
+            command: shorten(&self.command),
+            detail: shorten(&self.detail),
+            ..self.clone()
+        }
     }
 }
 
@@ -134,7 +145,9 @@ fn write_commit_ts<S: Serializer>(ts: &Option<CommitTs>, serializer: S) -> Resul
     ts.map(|ts| ts.to_string()).serialize(serializer)
 }
 
-fn read_commit_ts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<CommitTs>, D::Error> {
+fn read_commit_ts<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<CommitTs>, D::Error> {
     let text: Option<String> = Option::deserialize(deserializer)?;
     text.map(|text| text.parse().map(CommitTs::new).map_err(D::Error::custom)).transpose()
 }
@@ -167,7 +180,8 @@ mod tests {
             "2 conflicts\nnothing was changed\n",
         );
         let text = entry.to_string();
-        let expected = "2026-11-18T11:06:40.000Z  anna on db1: FAILED, after 12 s\n  reparo undo -txn 5\n  3 row(s)\n  the transaction at 470000000000000001 (";
+        let expected = "2026-11-18T11:06:40.000Z  anna on db1: FAILED, after 12 s\n  reparo undo \
+                        -txn 5\n  3 row(s)\n  the transaction at 470000000000000001 (";
         assert!(text.starts_with(expected), "{text}");
         assert!(text.ends_with("\n  nothing was changed"), "{text}");
     }

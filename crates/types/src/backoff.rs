@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-/// Pauses that double up to a maximum, without an end. The caller waits, and decides when to give up.
+/// Pauses that double up to a maximum, without an end. The caller waits, and decides when to give
+/// up.
 ///
 /// ```
 /// use std::time::Duration;

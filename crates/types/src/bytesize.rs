@@ -7,14 +7,17 @@ use serde::{Deserialize, Deserializer};
 
 /// A number of bytes.
 ///
-/// As text, `42 MB` is decimal, `42 MiB` is binary, and a number without a unit is in bytes. Case and blanks
-/// do not matter. An empty text means 0. The Go version of TiDB Binlog uses the same rules.
+/// As text, `42 MB` is decimal, `42 MiB` is binary, and a number without a unit is in bytes. Case
+/// and blanks do not matter. An empty text means 0. The Go version of TiDB Binlog uses the same
+/// rules.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ByteSize(pub u64);
 
 /// The text is not a size.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("invalid size {0:?}: write a number and an optional unit, for example 10GiB, 512 MB or 4096")]
+#[error(
+    "invalid size {0:?}: write a number and an optional unit, for example 10GiB, 512 MB or 4096"
+)]
 pub struct ParseByteSizeError(String);
 
 impl ByteSize {
@@ -37,7 +40,8 @@ impl FromStr for ByteSize {
         if size.is_empty() {
             return Ok(ByteSize(0));
         }
-        let number_len = size.find(|c: char| !c.is_ascii_digit() && !".,".contains(c)).unwrap_or(size.len());
+        let number_len =
+            size.find(|c: char| !c.is_ascii_digit() && !".,".contains(c)).unwrap_or(size.len());
         let (number, unit) = size.split_at(number_len);
         let number: f64 = number.replace(',', "").parse().map_err(|_| invalid_size())?;
         let unit_bytes: u64 = match unit.trim() {

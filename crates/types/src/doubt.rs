@@ -1,4 +1,5 @@
-//! Doubts: a table may differ from the source, because something changed rows that no record carries.
+//! Doubts: a table may differ from the source, because something changed rows that no record
+//! carries.
 
 use std::fmt;
 
@@ -29,7 +30,8 @@ pub enum DoubtCause {
     MissingRows,
     /// A comparison has found a difference.
     Differs,
-    /// The destination has converted a column to a new type by its own rules, which may differ from TiDB's.
+    /// The destination has converted a column to a new type by its own rules, which may differ from
+    /// TiDB's.
     Conversion,
     /// An exchange has put rows into a partition where their values do not belong.
     MisplacedRows,

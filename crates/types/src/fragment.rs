@@ -15,7 +15,8 @@ pub struct Fragment {
     pub schema_version: SchemaVersion,
     /// Whether the transaction belongs to a DDL job.
     pub ddl: bool,
-    /// Whether this is a fake binlog, which has no transaction: start_ts = commit_ts, and no payload.
+    /// Whether this is a fake binlog, which has no transaction: start_ts = commit_ts, and no
+    /// payload.
     pub fake: bool,
     /// The number of this fragment, from 0.
     pub sequence: u32,

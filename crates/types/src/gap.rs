@@ -107,9 +107,13 @@ mod tests {
 
     #[test]
     fn reasons_survive_as_text() {
-        use GapReason::{LateCommit, LostOutcome, MissingPrewrite, NotCaptured, Other, OtherPump, Purged};
+        use GapReason::{
+            LateCommit, LostOutcome, MissingPrewrite, NotCaptured, Other, OtherPump, Purged,
+        };
         let other = Other("file number 3 is missing".to_owned());
-        for reason in [Purged, MissingPrewrite, LateCommit, LostOutcome, OtherPump, NotCaptured, other] {
+        for reason in
+            [Purged, MissingPrewrite, LateCommit, LostOutcome, OtherPump, NotCaptured, other]
+        {
             assert_eq!(GapReason::from(reason.to_string()), reason);
         }
     }

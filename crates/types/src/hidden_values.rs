@@ -12,8 +12,8 @@ const SERVER_MESSAGE: &str = "error returned from database: ";
 
 static HIDES_VALUES: AtomicBool = AtomicBool::new(false);
 
-/// Hides all values of rows in errors and logs from now on. The column that a value in an error belongs to is
-/// unknown, so the values of all columns are hidden.
+/// Hides all values of rows in errors and logs from now on. The column that a value in an error
+/// belongs to is unknown, so the values of all columns are hidden.
 pub fn hide_values() {
     HIDES_VALUES.store(true, Ordering::Relaxed);
 }
@@ -28,8 +28,8 @@ pub fn value_for_message(value: impl Debug) -> String {
     if hides_values() { HIDDEN_VALUE.to_owned() } else { format!("{value:?}") }
 }
 
-/// If values are hidden, redacts the quoted values in the database server's message within `text`. Text before
-/// that message is left unchanged.
+/// If values are hidden, redacts the quoted values in the database server's message within `text`.
+/// Text before that message is left unchanged.
 pub fn message_without_values(text: &str) -> Cow<'_, str> {
     if hides_values() { without_server_values(text) } else { Cow::Borrowed(text) }
 }
@@ -45,8 +45,8 @@ fn without_server_values(text: &str) -> Cow<'_, str> {
     Cow::Owned(format!("{earlier_text}{}", without_quoted_text(message)))
 }
 
-/// Replaces the quoted part of a message such as `Duplicate entry 'x' for key 'email'`. A value may contain
-/// quotes itself, so everything between the first and the last one is replaced.
+/// Replaces the quoted part of a message such as `Duplicate entry 'x' for key 'email'`. A value may
+/// contain quotes itself, so everything between the first and the last one is replaced.
 fn without_quoted_text(message: &str) -> Cow<'_, str> {
     let Some((before, quoted)) = message.split_once('\'') else { return Cow::Borrowed(message) };
     // A shortened message may lack the last quote.
@@ -62,10 +62,15 @@ mod tests {
     fn values_in_a_server_message_are_replaced() {
         for (text, expected) in [
             ("no table 'a'", "no table 'a'"),
-            ("x: error returned from database: gone away", "x: error returned from database: gone away"),
             (
-                "table 'a': error returned from database: 1062 (23000): Duplicate entry 'O'Brien' for key 'name'; statement: x",
-                "table 'a': error returned from database: 1062 (23000): Duplicate entry '******'; statement: x",
+                "x: error returned from database: gone away",
+                "x: error returned from database: gone away",
+            ),
+            (
+                "table 'a': error returned from database: 1062 (23000): Duplicate entry 'O'Brien' \
+                 for key 'name'; statement: x",
+                "table 'a': error returned from database: 1062 (23000): Duplicate entry '******'; \
+                 statement: x",
             ),
             ("error returned from database: cut 'abc", "error returned from database: cut '******"),
         ] {

@@ -36,7 +36,8 @@ numeric_id! {
     JobId(i64)
 }
 
-/// Identifies a pump's store. It is created with the store, so a copy of the store has the same uuid.
+/// Identifies a pump's store. It is created with the store, so a copy of the store has the same
+/// uuid.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StoreUuid(pub [u8; 16]);
 
@@ -49,8 +50,8 @@ impl fmt::Display for StoreUuid {
     }
 }
 
-/// The name of a pump or drainer in the registry. It has no `/` and no blanks, because it is part of etcd
-/// keys and URLs.
+/// The name of a pump or drainer in the registry. It has no `/` and no blanks, because it is part
+/// of etcd keys and URLs.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct NodeId(String);

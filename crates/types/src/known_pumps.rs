@@ -1,15 +1,16 @@
-//! Lists the other pumps that a pump has seen in the registry. Each pump keeps this list in its store, so
-//! that somebody who reads only some of the cluster's stores can tell which are missing.
+//! Lists the other pumps that a pump has seen in the registry. Each pump keeps this list in its
+//! store, so that somebody who reads only some of the cluster's stores can tell which are missing.
 
 use std::collections::BTreeMap;
 
 use crate::{NodeId, Ts};
 
-/// The store key that holds the time at which the pump last registered as a new node. The value is a big-endian
-/// TSO.
+/// The store key that holds the time at which the pump last registered as a new node. The value is
+/// a big-endian TSO.
 pub const REGISTRATION_TS_KEY: &str = "registration-ts";
 
-/// The other pumps of the cluster, and when each was last seen in the registry in a state other than offline.
+/// The other pumps of the cluster, and when each was last seen in the registry in a state other
+/// than offline.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KnownPumps {
     last_seen: BTreeMap<NodeId, Ts>,
@@ -36,7 +37,8 @@ impl KnownPumps {
         self.last_seen.iter().flat_map(line).collect()
     }
 
-    /// Parses the output of [`KnownPumps::to_bytes`]. Returns `None` if the bytes have another form.
+    /// Parses the output of [`KnownPumps::to_bytes`]. Returns `None` if the bytes have another
+    /// form.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let text = std::str::from_utf8(bytes).ok()?;
         let parse_line = |line: &str| {

@@ -1,5 +1,5 @@
-//! Types that all crates share: timestamps, ranges, gaps and fragments of the stream, ids, sizes, clocks and TLS
-//! settings. This crate does no I/O.
+//! Types that all crates share: timestamps, ranges, gaps and fragments of the stream, ids, sizes,
+//! clocks and TLS settings. This crate does no I/O.
 //!
 //! The glossary in CONTRIBUTING.md explains the terms.
 
@@ -35,8 +35,8 @@ pub use hidden_values::{
 pub use ids::{ClusterId, JobId, NodeId, ParseNodeIdError, SchemaVersion, StoreUuid, TableId};
 pub use known_pumps::{KnownPumps, REGISTRATION_TS_KEY};
 pub use time::{
-    Retention, TimeParseError, capped_seconds, is_plausible_ts, local_time, output_zone, parse_retention,
-    parse_ts, parse_zone, set_output_zone, time_in_zone, utc, with_date,
+    Retention, TimeParseError, capped_seconds, is_plausible_ts, local_time, output_zone,
+    parse_retention, parse_ts, parse_zone, set_output_zone, time_in_zone, utc, with_date,
 };
 pub use tls::TlsConfig;
 pub use ts::{CommitTs, Range, RecordId, StartTs, Ts};

@@ -29,17 +29,17 @@ pub struct TimeParseError {
     hint: String,
 }
 
-/// [`parse_ts`] treats a number with at most this many digits as seconds since 1970. That covers times up to
-/// the year 5138.
+/// [`parse_ts`] treats a number with at most this many digits as seconds since 1970. That covers
+/// times up to the year 5138.
 const MAX_SECONDS_DIGITS: usize = 11;
-/// [`parse_ts`] treats a number with exactly this many digits as milliseconds since 1970. That covers the years
-/// 2001 to 2286.
+/// [`parse_ts`] treats a number with exactly this many digits as milliseconds since 1970. That
+/// covers the years 2001 to 2286.
 const MILLIS_DIGITS: usize = 13;
 /// The start of the year 2000 in milliseconds since 1970. No TSO of a real cluster is older.
 const YEAR_2000_MILLIS: u64 = 946_684_800_000;
 
-/// Whether a number can be a TSO of a real cluster: its time is in the year 2000 or later. Use this to detect
-/// other numbers that a user wrote, such as seconds since 1970.
+/// Whether a number can be a TSO of a real cluster: its time is in the year 2000 or later. Use this
+/// to detect other numbers that a user wrote, such as seconds since 1970.
 pub fn is_plausible_ts(ts: Ts) -> bool {
     ts.physical() >= YEAR_2000_MILLIS
 }
@@ -59,20 +59,23 @@ pub fn parse_ts(text: &str, zone: &TimeZone) -> Result<Ts, TimeParseError> {
     let trimmed = text.trim();
     let invalid = |hint: String| TimeParseError { expected: "time", text: text.to_owned(), hint };
     let instant = if !trimmed.is_empty() && trimmed.bytes().all(|b| b.is_ascii_digit()) {
-        let number: i64 = trimmed.parse().map_err(|_| invalid("a TSO has at most 63 bits".to_owned()))?;
+        let number: i64 =
+            trimmed.parse().map_err(|_| invalid("a TSO has at most 63 bits".to_owned()))?;
         let instant = match trimmed.len() {
             ..=MAX_SECONDS_DIGITS => Timestamp::from_second(number),
             MILLIS_DIGITS => Timestamp::from_millisecond(number),
             _ => {
                 let ts = Ts::new(number.unsigned_abs());
-                let hint = "it is not a time: seconds since 1970 have 10 digits, milliseconds 13, and TSOs 18 or more";
+                let hint = "it is not a time: seconds since 1970 have 10 digits, milliseconds 13, \
+                            and TSOs 18 or more";
                 return is_plausible_ts(ts).then_some(ts).ok_or_else(|| invalid(hint.to_owned()));
             }
         };
         instant.map_err(|e| invalid(e.to_string()))?
     } else if let Some(seconds) = trimmed.strip_prefix('@') {
-        let seconds: i64 =
-            seconds.parse().map_err(|_| invalid("write seconds since 1970 after the @".to_owned()))?;
+        let seconds: i64 = seconds
+            .parse()
+            .map_err(|_| invalid("write seconds since 1970 after the @".to_owned()))?;
         Timestamp::from_second(seconds).map_err(|e| invalid(e.to_string()))?
     } else {
         parse_datetime(trimmed, zone).map_err(invalid)?
@@ -83,14 +86,18 @@ pub fn parse_ts(text: &str, zone: &TimeZone) -> Result<Ts, TimeParseError> {
     }
 }
 
-/// Adds a date to a time of day such as `12:30` or `12:30 Europe/Berlin`, choosing its latest occurrence at or
-/// before `now`. Returns any other text unchanged. `zone` applies if the text names no time zone.
+/// Adds a date to a time of day such as `12:30` or `12:30 Europe/Berlin`, choosing its latest
+/// occurrence at or before `now`. Returns any other text unchanged. `zone` applies if the text
+/// names no time zone.
 pub fn with_date(text: &str, zone: &TimeZone, now: Ts) -> String {
     let (time, zone_name) = text.trim().split_once(' ').unwrap_or((text.trim(), ""));
-    let zone = if zone_name.is_empty() { Some(zone.clone()) } else { parse_zone(zone_name.trim()).ok() };
-    let is_time = time.contains(':') && time.bytes().all(|b| b.is_ascii_digit() || b == b':' || b == b'.');
+    let zone =
+        if zone_name.is_empty() { Some(zone.clone()) } else { parse_zone(zone_name.trim()).ok() };
+    let is_time =
+        time.contains(':') && time.bytes().all(|b| b.is_ascii_digit() || b == b':' || b == b'.');
     let millis = i64::try_from(now.physical()).unwrap_or(i64::MAX);
-    let (true, Some(zone), Ok(now_instant)) = (is_time, zone, Timestamp::from_millisecond(millis)) else {
+    let (true, Some(zone), Ok(now_instant)) = (is_time, zone, Timestamp::from_millisecond(millis))
+    else {
         return text.to_owned();
     };
     let leading_zero = if time.find(':') == Some(1) { "0" } else { "" };
@@ -102,7 +109,9 @@ pub fn with_date(text: &str, zone: &TimeZone, now: Ts) -> String {
         };
         let moment = || zone.to_ambiguous_timestamp(local_time);
         match moment().offset() {
-            AmbiguousOffset::Unambiguous { .. } => vec![format!("{date} {leading_zero}{}", text.trim())],
+            AmbiguousOffset::Unambiguous { .. } => {
+                vec![format!("{date} {leading_zero}{}", text.trim())]
+            }
             // When clocks are set back, this time occurs twice.
             AmbiguousOffset::Fold { .. } => {
                 let instants = [moment().later(), moment().earlier()];
@@ -128,8 +137,8 @@ pub fn utc(ts: Ts) -> String {
 /// The time zone in which [`local_time`] writes times.
 static OUTPUT_ZONE: OnceLock<TimeZone> = OnceLock::new();
 
-/// Sets the time zone of [`local_time`]. A program calls this once, before it prints. Later calls have no
-/// effect.
+/// Sets the time zone of [`local_time`]. A program calls this once, before it prints. Later calls
+/// have no effect.
 pub fn set_output_zone(zone: TimeZone) {
     let _ = OUTPUT_ZONE.set(zone);
 }
@@ -147,9 +156,13 @@ pub fn local_time(ts: Ts) -> String {
 
 /// A timestamp as a time in `zone`, with its offset from UTC. [`parse_ts`] reads it.
 pub fn time_in_zone(ts: Ts, zone: &TimeZone) -> String {
-    let time = i64::try_from(ts.physical()).ok().and_then(|millis| Timestamp::from_millisecond(millis).ok());
+    let time = i64::try_from(ts.physical())
+        .ok()
+        .and_then(|millis| Timestamp::from_millisecond(millis).ok());
     match time.map(|time| time.to_zoned(zone.clone())) {
-        Some(time) if !time.offset().is_zero() => time.strftime("%Y-%m-%dT%H:%M:%S%.3f%:z").to_string(),
+        Some(time) if !time.offset().is_zero() => {
+            time.strftime("%Y-%m-%dT%H:%M:%S%.3f%:z").to_string()
+        }
         _ => utc(ts),
     }
 }
@@ -161,14 +174,18 @@ fn parse_datetime(text: &str, zone: &TimeZone) -> Result<Timestamp, String> {
     if let Ok(zoned) = text.parse::<Zoned>() {
         return Ok(zoned.timestamp());
     }
-    let hint = "write a TSO, 2026-11-22T12:57:55Z, \"2026-11-22 12:57:55 +08:00\", \"2026-11-22 12:57:55 Europe/Berlin\" or seconds since 1970";
+    let hint = "write a TSO, 2026-11-22T12:57:55Z, \"2026-11-22 12:57:55 +08:00\", \"2026-11-22 \
+                12:57:55 Europe/Berlin\" or seconds since 1970";
     // Logs have their times in brackets.
     let text = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
     let mut words: Vec<&str> = text.split_whitespace().collect();
-    let after_time = words.iter().position(|word| word.contains(':')).map_or(words.len(), |at| at + 1);
+    let after_time =
+        words.iter().position(|word| word.contains(':')).map_or(words.len(), |at| at + 1);
     let zone_words = words.split_off(after_time);
-    let datetime: DateTime = with_iso_date(&words.join(" "))?.parse().map_err(|_| hint.to_owned())?;
-    let in_zone = |zone: &TimeZone| zone.to_ambiguous_zoned(datetime).compatible().map_err(|e| e.to_string());
+    let datetime: DateTime =
+        with_iso_date(&words.join(" "))?.parse().map_err(|_| hint.to_owned())?;
+    let in_zone =
+        |zone: &TimeZone| zone.to_ambiguous_zoned(datetime).compatible().map_err(|e| e.to_string());
     let zoned = match zone_words[..] {
         [] => in_zone(zone)?,
         [name] => match with_abbreviation(datetime, zone, name) {
@@ -188,7 +205,8 @@ fn with_iso_date(text: &str) -> Result<String, String> {
     let numbers: Vec<&str> = first_word.split(['/', '.', '-']).collect();
     if matches!(numbers[..], [first, _, _] if first.len() <= 2) {
         return Err(
-            "it is ambiguous which number is the month. Begin with the year, as in 2026-02-01".to_owned()
+            "it is ambiguous which number is the month. Begin with the year, as in 2026-02-01"
+                .to_owned(),
         );
     }
     let words: Vec<&str> = text.splitn(4, ' ').collect();
@@ -204,12 +222,14 @@ fn with_iso_date(text: &str) -> Result<String, String> {
     Ok(format!("{date} {time}").trim_end().to_owned())
 }
 
-/// Returns the time in `zone`, if that zone calls itself `abbreviation` then, such as `CEST`. Abbreviations are not
-/// unique in the world, so those of other zones are not accepted.
+/// Returns the time in `zone`, if that zone calls itself `abbreviation` then, such as `CEST`.
+/// Abbreviations are not unique in the world, so those of other zones are not accepted.
 fn with_abbreviation(datetime: DateTime, zone: &TimeZone, abbreviation: &str) -> Option<Zoned> {
-    let readings = [zone.to_ambiguous_zoned(datetime).earlier(), zone.to_ambiguous_zoned(datetime).later()];
-    let fits =
-        |zoned: &Zoned| zoned.datetime() == datetime && zoned.strftime("%Z").to_string() == abbreviation;
+    let readings =
+        [zone.to_ambiguous_zoned(datetime).earlier(), zone.to_ambiguous_zoned(datetime).later()];
+    let fits = |zoned: &Zoned| {
+        zoned.datetime() == datetime && zoned.strftime("%Z").to_string() == abbreviation
+    };
     readings.into_iter().flatten().find(fits)
 }
 
@@ -221,9 +241,9 @@ pub fn parse_zone(name: &str) -> Result<TimeZone, String> {
     if name == "Z" || name.eq_ignore_ascii_case("utc") {
         return Ok(TimeZone::UTC);
     }
-    parse_offset(name)
-        .or_else(|| TimeZone::get(name).ok())
-        .ok_or_else(|| format!("unknown time zone {name:?}; write +08:00 or a name such as Asia/Shanghai"))
+    parse_offset(name).or_else(|| TimeZone::get(name).ok()).ok_or_else(|| {
+        format!("unknown time zone {name:?}; write +08:00 or a name such as Asia/Shanghai")
+    })
 }
 
 fn parse_offset(text: &str) -> Option<TimeZone> {
@@ -244,21 +264,30 @@ fn parse_offset(text: &str) -> Option<TimeZone> {
     jiff::tz::Offset::from_seconds(sign * (hours * 3600 + minutes * 60)).ok().map(TimeZone::fixed)
 }
 
-/// Parses how long to keep binlogs: a number of days, or a duration in Go's format (`8h`, `30m`, `1h30m`).
-/// The result is at most 100 years.
+/// Parses how long to keep binlogs: a number of days, or a duration in Go's format (`8h`, `30m`,
+/// `1h30m`). The result is at most 100 years.
 ///
 /// # Errors
 /// If the text has another form, or the duration is zero.
 pub fn parse_retention(text: &str) -> Result<Retention, TimeParseError> {
-    let invalid_retention =
-        |hint: &str| TimeParseError { expected: "gc time", text: text.to_owned(), hint: hint.to_owned() };
+    let invalid_retention = |hint: &str| TimeParseError {
+        expected: "gc time",
+        text: text.to_owned(),
+        hint: hint.to_owned(),
+    };
     let usage = "write 7 for 7 days, 7h for 7 hours, 30m for 30 minutes";
     let trimmed = text.trim();
     let retention = match trimmed.parse::<u64>() {
         Ok(days) => capped_seconds(days.saturating_mul(86_400)),
-        Err(_) => parse_go_duration(trimmed).ok_or_else(|| invalid_retention(usage))?.min(MAX_DURATION),
+        Err(_) => {
+            parse_go_duration(trimmed).ok_or_else(|| invalid_retention(usage))?.min(MAX_DURATION)
+        }
     };
-    if retention.is_zero() { Err(invalid_retention("it must be above zero")) } else { Ok(retention) }
+    if retention.is_zero() {
+        Err(invalid_retention("it must be above zero"))
+    } else {
+        Ok(retention)
+    }
 }
 
 fn parse_go_duration(text: &str) -> Option<Duration> {
@@ -372,7 +401,11 @@ mod tests {
         ] {
             assert_eq!(parse_ts(text, &TimeZone::UTC).unwrap(), expected, "{text}");
         }
-        assert_eq!(parse_ts("9999-01-01", &TimeZone::UTC).unwrap(), Ts::MAX, "beyond all timestamps");
+        assert_eq!(
+            parse_ts("9999-01-01", &TimeZone::UTC).unwrap(),
+            Ts::MAX,
+            "beyond all timestamps"
+        );
         let shanghai = TimeZone::get("Asia/Shanghai").unwrap();
         assert_eq!(parse_ts("2019-01-01 23:07:00", &shanghai).unwrap(), expected);
     }

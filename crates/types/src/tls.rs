@@ -2,8 +2,8 @@
 
 use serde::Deserialize;
 
-/// A `[security]` section: paths of PEM files. It is for connections between the programs, to PD, or to a
-/// database. TLS is on if `ssl_ca` is set.
+/// A `[security]` section: paths of PEM files. It is for connections between the programs, to PD,
+/// or to a database. TLS is on if `ssl_ca` is set.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case", default, deny_unknown_fields)]
 pub struct TlsConfig {
@@ -13,8 +13,8 @@ pub struct TlsConfig {
     pub ssl_cert: String,
     /// The private key of `ssl_cert`.
     pub ssl_key: String,
-    /// For servers: a client's certificate, or one of its authorities, must have one of these common names.
-    /// Empty: clients need no certificate.
+    /// For servers: a client's certificate, or one of its authorities, must have one of these
+    /// common names. Empty: clients need no certificate.
     pub cert_allowed_cn: Vec<String>,
 }
 

@@ -6,17 +6,19 @@ use serde::{Deserialize, Serialize};
 
 const LOGICAL_BITS: u32 = 18;
 
-/// A TSO: a timestamp from the cluster's oracle. The upper bits are milliseconds since 1970 UTC, the lower 18
-/// bits are a counter.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+/// A TSO: a timestamp from the cluster's oracle. The upper bits are milliseconds since 1970 UTC,
+/// the lower 18 bits are a counter.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 #[serde(transparent)]
 pub struct Ts(u64);
 
 impl Ts {
     /// Less than every timestamp of a transaction.
     pub const ZERO: Ts = Ts(0);
-    /// More than every timestamp of a transaction. It is the largest `i64`, because etcd, MySQL and Go
-    /// programs store a TSO as `i64`.
+    /// More than every timestamp of a transaction. It is the largest `i64`, because etcd, MySQL and
+    /// Go programs store a TSO as `i64`.
     pub const MAX: Ts = Ts(i64::MAX as u64);
 
     /// Makes a timestamp from its 64 bits.
@@ -24,8 +26,8 @@ impl Ts {
         Ts(raw)
     }
 
-    /// Makes a timestamp from milliseconds since 1970 UTC and the lower 18 bits of a counter. Returns at most
-    /// [`Ts::MAX`], which is in the year 3084.
+    /// Makes a timestamp from milliseconds since 1970 UTC and the lower 18 bits of a counter.
+    /// Returns at most [`Ts::MAX`], which is in the year 3084.
     pub const fn compose(physical_ms: u64, logical: u64) -> Self {
         if physical_ms > Self::MAX.physical() {
             return Self::MAX;
@@ -130,7 +132,8 @@ macro_rules! transaction_ts {
 }
 
 transaction_ts! {
-    /// A transaction's start_ts. It identifies the transaction, and matches its prewrite with its commit.
+    /// A transaction's start_ts. It identifies the transaction, and matches its prewrite with its
+    /// commit.
     StartTs
 }
 transaction_ts! {
@@ -140,12 +143,14 @@ transaction_ts! {
 
 /// Identifies a record, and gives the stream its order.
 ///
-/// A commit_ts alone does not identify a record: with async commit, several transactions can share it.
+/// A commit_ts alone does not identify a record: with async commit, several transactions can share
+/// it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RecordId {
     /// The transaction's commit_ts.
     pub commit_ts: CommitTs,
-    /// The transaction's start_ts. Below `commit_ts`; equal in a fake binlog, which has no transaction.
+    /// The transaction's start_ts. Below `commit_ts`; equal in a fake binlog, which has no
+    /// transaction.
     pub start_ts: StartTs,
 }
 
@@ -155,8 +160,9 @@ impl RecordId {
         RecordId { commit_ts, start_ts: StartTs(commit_ts.ts()) }
     }
 
-    /// Returns the position of a reader that has read up to and including this record. That is `commit_ts - 1`
-    /// if more records with the same commit_ts may follow, and `commit_ts` otherwise.
+    /// Returns the position of a reader that has read up to and including this record. That is
+    /// `commit_ts - 1` if more records with the same commit_ts may follow, and `commit_ts`
+    /// otherwise.
     pub fn complete_through(self) -> CommitTs {
         let is_last = self >= Self::last_at(self.commit_ts);
         if is_last { self.commit_ts } else { CommitTs(self.commit_ts.ts().prev()) }

@@ -1,5 +1,7 @@
-//! Numbers of seven bits a byte, with the lowest bits first. [Protobuf](https://protobuf.dev/programming-guides/encoding/#varints),
-//! Go's [`binary.Uvarint`](https://pkg.go.dev/encoding/binary#Uvarint), RocksDB and the store all write them alike.
+//! Numbers of seven bits a byte, with the lowest bits first.
+//! [Protobuf](https://protobuf.dev/programming-guides/encoding/#varints), Go's
+//! [`binary.Uvarint`](https://pkg.go.dev/encoding/binary#Uvarint), RocksDB and the store all write
+//! them alike.
 
 use bytes::BufMut;
 

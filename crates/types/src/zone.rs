@@ -12,8 +12,8 @@ pub struct Zone {
 }
 
 impl Zone {
-    /// Converts the time zone in a DDL job: an offset in seconds east of UTC, or a name if the offset is 0.
-    /// Returns `None` for UTC.
+    /// Converts the time zone in a DDL job: an offset in seconds east of UTC, or a name if the
+    /// offset is 0. Returns `None` for UTC.
     pub fn of_location(name: &str, offset: i32) -> Option<Self> {
         if offset != 0 {
             let sign = if offset < 0 { '-' } else { '+' };
@@ -38,25 +38,27 @@ impl Zone {
         self.rules.is_some()
     }
 
-    /// The offset in seconds east of UTC at the Unix time `unix_seconds`. `None` if the zone is unknown or the
-    /// time is out of range.
+    /// The offset in seconds east of UTC at the Unix time `unix_seconds`. `None` if the zone is
+    /// unknown or the time is out of range.
     pub fn offset_at_utc(&self, unix_seconds: i64) -> Option<i64> {
         let time = Timestamp::from_second(unix_seconds).ok()?;
         Some(self.rules.as_ref()?.to_offset(time).seconds().into())
     }
 
-    /// Like [`Zone::offset_at_utc`], for a local time: `local_seconds` is the time that a clock in the zone
-    /// shows, in seconds since the clock showed 1970-01-01 00:00.
+    /// Like [`Zone::offset_at_utc`], for a local time: `local_seconds` is the time that a clock in
+    /// the zone shows, in seconds since the clock showed 1970-01-01 00:00.
     ///
-    /// A local time can occur twice, or never. This chooses the offset that TiDB does, which uses Go's
-    /// [`time.Date`](https://github.com/golang/go/blob/go1.21.0/src/time/time.go#L1505).
+    /// A local time can occur twice, or never. This chooses the offset that TiDB does, which uses
+    /// Go's [`time.Date`](https://github.com/golang/go/blob/go1.21.0/src/time/time.go#L1505).
     pub fn offset_at_local(&self, local_seconds: i64) -> Option<i64> {
         self.offset_at_utc(local_seconds - self.offset_at_utc(local_seconds)?)
     }
 
-    /// The Unix times at which the offset changes, from 1970 to the end of the type TIMESTAMP in 2038.
+    /// The Unix times at which the offset changes, from 1970 to the end of the type TIMESTAMP
+    /// in 2038.
     pub fn transitions(&self) -> Vec<i64> {
-        let transitions = self.rules.iter().flat_map(|rules| rules.following(Timestamp::UNIX_EPOCH));
+        let transitions =
+            self.rules.iter().flat_map(|rules| rules.following(Timestamp::UNIX_EPOCH));
         transitions
             .map(|change| change.timestamp().as_second())
             .take_while(|at| *at <= i32::MAX.into())
@@ -84,7 +86,9 @@ mod tests {
         assert_eq!(berlin.offset_at_local(1_729_996_200), Some(3600));
         let unknown = Zone::of_location("Local", 0).unwrap();
         assert!(
-            !unknown.is_known() && unknown.offset_at_utc(0).is_none() && unknown.offset_at_local(0).is_none()
+            !unknown.is_known()
+                && unknown.offset_at_utc(0).is_none()
+                && unknown.offset_at_local(0).is_none()
         );
     }
 }

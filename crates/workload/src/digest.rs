@@ -1,10 +1,11 @@
 //! Computes digests of tables. The order of the rows does not matter.
 //!
-//! A row is hashed as text: its columns, separated by tabs. NULL is `\N`. Backslash, tab, newline, carriage
-//! return and NUL are escaped.
+//! A row is hashed as text: its columns, separated by tabs. NULL is `\N`. Backslash, tab, newline,
+//! carriage return and NUL are escaped.
 //!
-//! A table's digest is the sum of the SHA-256 hashes of its rows, modulo 2^256. Rows can be added and removed
-//! in any order, and duplicates count. With XOR, two equal rows would cancel each other.
+//! A table's digest is the sum of the SHA-256 hashes of its rows, modulo 2^256. Rows can be added
+//! and removed in any order, and duplicates count. With XOR, two equal rows would cancel each
+//! other.
 
 use std::fmt;
 

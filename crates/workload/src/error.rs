@@ -31,10 +31,11 @@ pub enum Error {
         /// The pump's error message.
         message: String,
     },
-    /// A pump has a transaction's prewrite, but refused its commit or rollback. The pump's watermark now
-    /// waits for the outcome of this transaction.
+    /// A pump has a transaction's prewrite, but refused its commit or rollback. The pump's
+    /// watermark now waits for the outcome of this transaction.
     #[error(
-        "pump {address} has the prewrite of transaction {start_ts}, but refused its commit or rollback: {message}"
+        "pump {address} has the prewrite of transaction {start_ts}, but refused its commit or \
+         rollback: {message}"
     )]
     OutcomeRefused {
         /// The transaction's start_ts.

@@ -39,8 +39,8 @@ impl Executor {
         self.model.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Sends a transaction. The caller must hold the locks of all changed rows, so that the model changes in
-    /// the order of commit_ts. Returns the commit_ts, which is 0 after a rollback.
+    /// Sends a transaction. The caller must hold the locks of all changed rows, so that the model
+    /// changes in the order of commit_ts. Returns the commit_ts, which is 0 after a rollback.
     pub(crate) async fn execute(
         &self,
         version: SchemaVersion,
@@ -63,8 +63,8 @@ impl Executor {
         pump.send_prewrite(&binlog).await?;
         binlog.prewrite_value = None;
         if outcome == Outcome::Commit {
-            // Fetch the commit_ts only now, after the pump has acknowledged the prewrite. The pump's
-            // watermark relies on this order.
+            // Fetch the commit_ts only now, after the pump has acknowledged the prewrite. The
+            // pump's watermark relies on this order.
             binlog.commit_ts = self.oracle.now().await?.as_i64();
             binlog.tp = BinlogType::Commit as i32;
             self.model().apply(changes);
@@ -75,7 +75,8 @@ impl Executor {
         Ok(CommitTs::new(binlog.commit_ts as u64))
     }
 
-    /// Sends the binlogs of a DDL. All pumps must have its schema objects already. Returns the commit_ts.
+    /// Sends the binlogs of a DDL. All pumps must have its schema objects already. Returns the
+    /// commit_ts.
     pub(crate) async fn execute_ddl(
         &self,
         start_ts: u64,
@@ -121,22 +122,31 @@ fn sortable_bytes(number: i64) -> [u8; 8] {
     (number ^ i64::MIN).to_be_bytes()
 }
 
-fn prewrite_value(model: &Model, version: SchemaVersion, changes: &[Change]) -> Result<Bytes, Error> {
+fn prewrite_value(
+    model: &Model,
+    version: SchemaVersion,
+    changes: &[Change],
+) -> Result<Bytes, Error> {
     let mut mutations: BTreeMap<usize, Vec<Mutation>> = BTreeMap::new();
     for change in changes {
         let Some(table) = model.tables.get(change.table_index) else {
-            return Err(Error::InvalidCall("the tables do not exist; call create_schema first".to_owned()));
+            return Err(Error::InvalidCall(
+                "the tables do not exist; call create_schema first".to_owned(),
+            ));
         };
         let table = &table.definition;
         let handle = change.handle;
         let mutation = match &change.kind {
             ChangeKind::Insert(row) => encode::insert_row(table, handle, row)?,
-            ChangeKind::Update { before, after } => encode::update_row(table, handle, before, after)?,
+            ChangeKind::Update { before, after } => {
+                encode::update_row(table, handle, before, after)?
+            }
             ChangeKind::Delete(row) => encode::delete_row(table, handle, row)?,
         };
         mutations.entry(change.table_index).or_default().push(mutation);
     }
-    let with_table_id = |(index, rows): (usize, _)| Some((model.tables.get(index)?.definition.id, rows));
+    let with_table_id =
+        |(index, rows): (usize, _)| Some((model.tables.get(index)?.definition.id, rows));
     Ok(encode::prewrite_value(version, mutations.into_iter().filter_map(with_table_id).collect()))
 }
 
@@ -148,6 +158,9 @@ mod tests {
     fn row_keys_sort_like_their_numbers() {
         let numbers = [i64::MIN, -2, -1, 0, 1, 255, 256, i64::MAX];
         assert!(numbers.windows(2).all(|w| sortable_bytes(w[0]) < sortable_bytes(w[1])));
-        assert_eq!(&primary_key(&Model::default(), &[])[..], b"t\x80\0\0\0\0\0\0\0_r\x80\0\0\0\0\0\0\0");
+        assert_eq!(
+            &primary_key(&Model::default(), &[])[..],
+            b"t\x80\0\0\0\0\0\0\0_r\x80\0\0\0\0\0\0\0"
+        );
     }
 }

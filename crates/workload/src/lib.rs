@@ -2,12 +2,14 @@
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! The bank has three tables: accounts (with an integer key), transfers (with an auto-increment key) and
-//! audit (keyless, with duplicate rows). Several sessions write to all pumps at once, in TiDB's order: the
-//! prewrite binlog, the commit timestamp, the commit binlog. Some transactions roll back.
+//! The bank has three tables: accounts (with an integer key), transfers (with an auto-increment
+//! key) and audit (keyless, with duplicate rows). Several sessions write to all pumps at once, in
+//! TiDB's order: the prewrite binlog, the commit timestamp, the commit binlog. Some transactions
+//! roll back.
 //!
-//! A model keeps the rows that a destination of the binlogs must have in the end, with a digest of each table
-//! ([`Snapshot`]). What a session writes depends only on the seed, not on the other sessions.
+//! A model keeps the rows that a destination of the binlogs must have in the end, with a digest of
+//! each table ([`Snapshot`]). What a session writes depends only on the seed, not on the other
+//! sessions.
 //!
 //! ```text
 //! Workload ── create_schema, run, delete_all, drop_database, snapshot

@@ -120,8 +120,11 @@ impl Model {
 
     /// The number of rows and the digest of each table.
     pub(crate) fn snapshot(&self, ts: Ts, database: &str) -> Snapshot {
-        let tables =
-            self.tables.iter().map(|t| (format!("{database}.{}", t.definition.name), t.digest)).collect();
+        let tables = self
+            .tables
+            .iter()
+            .map(|t| (format!("{database}.{}", t.definition.name), t.digest))
+            .collect();
         Snapshot { ts, tables }
     }
 }

@@ -16,7 +16,8 @@ use tonic::{Code, Status};
 
 use crate::Error;
 
-/// How long to retry a write if a pump does not respond. TiDB's `binlog.write-timeout` has the same default.
+/// How long to retry a write if a pump does not respond. TiDB's `binlog.write-timeout` has the same
+/// default.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(15);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
@@ -31,23 +32,32 @@ pub(crate) struct Pump {
 
 impl Pump {
     fn call_error(&self, call: &'static str, status: &Status) -> Error {
-        Error::CallFailed { address: self.address.clone(), call, message: status.message().to_owned() }
+        Error::CallFailed {
+            address: self.address.clone(),
+            call,
+            message: status.message().to_owned(),
+        }
     }
 
-    /// Writes a binlog. Retries if the response is lost, because pumps accept the same binlog twice.
+    /// Writes a binlog. Retries if the response is lost, because pumps accept the same binlog
+    /// twice.
     async fn write(&self, binlog: &Binlog) -> Result<(), Status> {
         let payload = bytes::Bytes::from(binlog.encode_to_vec());
         let deadline = Instant::now() + WRITE_TIMEOUT;
         loop {
-            let request = WriteBinlogReq { cluster_id: self.cluster_id.0, payload: payload.clone() };
-            let mut client = PumpClient::new(self.channel.clone()).max_encoding_message_size(usize::MAX);
+            let request =
+                WriteBinlogReq { cluster_id: self.cluster_id.0, payload: payload.clone() };
+            let mut client =
+                PumpClient::new(self.channel.clone()).max_encoding_message_size(usize::MAX);
             let status = match client.write_binlog(request).await.map(tonic::Response::into_inner) {
                 Ok(response) if response.errmsg.is_empty() => return Ok(()),
                 Ok(response) => return Err(Status::unknown(response.errmsg)),
                 Err(status) => status,
             };
-            let can_retry =
-                matches!(status.code(), Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled);
+            let can_retry = matches!(
+                status.code(),
+                Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled
+            );
             if !can_retry || Instant::now() >= deadline {
                 return Err(status);
             }
@@ -116,7 +126,8 @@ impl Pumps {
         Ok(newest)
     }
 
-    /// Sends schema objects to all pumps. A pump needs them before the first row that refers to them.
+    /// Sends schema objects to all pumps. A pump needs them before the first row that refers to
+    /// them.
     pub(crate) async fn put_schema(
         &self,
         objects: Vec<SchemaObject>,

@@ -40,7 +40,13 @@ pub(crate) struct ColumnDef {
     enum_values: &'static [&'static str],
 }
 
-const fn column(name: &'static str, column_type: u8, flags: u64, length: i64, decimals: i64) -> ColumnDef {
+const fn column(
+    name: &'static str,
+    column_type: u8,
+    flags: u64,
+    length: i64,
+    decimals: i64,
+) -> ColumnDef {
     ColumnDef { name, column_type, flags, length, decimals, enum_values: &[] }
 }
 
@@ -67,13 +73,18 @@ pub(crate) static TABLES: [TableDef; 3] = [
         columns: &[
             column("id", BIGINT, NOT_NULL | PRIMARY | NO_DEFAULT, 20, 0),
             column("owner", VARCHAR, NOT_NULL | NO_DEFAULT, 64, 0),
-            ColumnDef { enum_values: ACCOUNT_KINDS, ..column("kind", ENUM, NOT_NULL | NO_DEFAULT, 8, 0) },
+            ColumnDef {
+                enum_values: ACCOUNT_KINDS,
+                ..column("kind", ENUM, NOT_NULL | NO_DEFAULT, 8, 0)
+            },
             column("balance", DECIMAL, NOT_NULL | NO_DEFAULT, 14, 2),
             column("opened", DATETIME, NOT_NULL | BINARY | NO_DEFAULT, 19, 0),
             column("note", VARCHAR, 0, 200, 0),
         ],
         has_integer_key: true,
-        columns_sql: "`id` BIGINT NOT NULL PRIMARY KEY,`owner` VARCHAR(64) NOT NULL,`kind` ENUM('checking','savings','business') NOT NULL,`balance` DECIMAL(14,2) NOT NULL,`opened` DATETIME NOT NULL,`note` VARCHAR(200)",
+        columns_sql: "`id` BIGINT NOT NULL PRIMARY KEY,`owner` VARCHAR(64) NOT NULL,`kind` \
+                      ENUM('checking','savings','business') NOT NULL,`balance` DECIMAL(14,2) NOT \
+                      NULL,`opened` DATETIME NOT NULL,`note` VARCHAR(200)",
     },
     TableDef {
         name: "transfers",
@@ -86,7 +97,9 @@ pub(crate) static TABLES: [TableDef; 3] = [
             column("memo", TEXT, 0, 65535, 0),
         ],
         has_integer_key: true,
-        columns_sql: "`id` BIGINT NOT NULL AUTO_INCREMENT PRIMARY KEY,`src` BIGINT NOT NULL,`dst` BIGINT NOT NULL,`amount` DECIMAL(14,2) NOT NULL,`at` DATETIME(3) NOT NULL,`memo` TEXT",
+        columns_sql: "`id` BIGINT NOT NULL AUTO_INCREMENT PRIMARY KEY,`src` BIGINT NOT NULL,`dst` \
+                      BIGINT NOT NULL,`amount` DECIMAL(14,2) NOT NULL,`at` DATETIME(3) NOT \
+                      NULL,`memo` TEXT",
     },
     TableDef {
         name: "audit",
@@ -137,9 +150,19 @@ pub(crate) fn create_database_job(head: JobHead, database: &str) -> Job {
 }
 
 /// The job of CREATE TABLE.
-pub(crate) fn create_table_job(head: JobHead, database: &str, table_id: i64, def: &TableDef) -> Job {
+pub(crate) fn create_table_job(
+    head: JobHead,
+    database: &str,
+    table_id: i64,
+    def: &TableDef,
+) -> Job {
     let info = json!({"SchemaVersion": head.version, "DBInfo": null, "TableInfo": table_info(table_id, def, head.start_ts)});
-    let query = format!("CREATE TABLE {}.{} ({});", backtick(database), backtick(def.name), def.columns_sql);
+    let query = format!(
+        "CREATE TABLE {}.{} ({});",
+        backtick(database),
+        backtick(def.name),
+        def.columns_sql
+    );
     job(head, CREATE_TABLE, table_id, (database, def.name), Json::Null, STATE_PUBLIC, info, query)
 }
 
@@ -207,7 +230,8 @@ fn table_info(id: i64, def: &TableDef, start_ts: u64) -> Json {
 
 fn column_info(index: usize, def: &ColumnDef) -> Json {
     let is_text = matches!(def.column_type, VARCHAR | TEXT | ENUM);
-    let (charset, collate) = if is_text { ("utf8mb4", "utf8mb4_bin") } else { ("binary", "binary") };
+    let (charset, collate) =
+        if is_text { ("utf8mb4", "utf8mb4_bin") } else { ("binary", "binary") };
     let enum_values = if def.enum_values.is_empty() { Json::Null } else { json!(def.enum_values) };
     json!({
         "id": index + 1, "name": name_json(def.name), "offset": index, "origin_default": null, "origin_default_bit": null, "default": null,
@@ -238,7 +262,8 @@ mod tests {
             "{}",
             job.query
         );
-        let dropped: Json = serde_json::from_slice(&drop_database_job(head, "bank", &[1, 2]).json).unwrap();
+        let dropped: Json =
+            serde_json::from_slice(&drop_database_job(head, "bank", &[1, 2]).json).unwrap();
         assert_eq!(dropped["raw_args"], json!([[1, 2]]));
     }
 

@@ -1,5 +1,5 @@
-//! Chooses the transactions of a session. Each session has its own random generator, so that its transactions
-//! do not depend on other sessions.
+//! Chooses the transactions of a session. Each session has its own random generator, so that its
+//! transactions do not depend on other sessions.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,8 +16,8 @@ use crate::executor::{Executor, Outcome};
 use crate::model::Change;
 use crate::schema::{ACCOUNT_KINDS, ACCOUNTS, AUDIT, TRANSFERS};
 
-/// The maximum number of sessions. Session `s` uses the ids `n × MAX_SESSIONS + s`, so two sessions never use
-/// the same id.
+/// The maximum number of sessions. Session `s` uses the ids `n × MAX_SESSIONS + s`, so two sessions
+/// never use the same id.
 pub const MAX_SESSIONS: usize = 64;
 
 /// The initial balance of each account in cents.
@@ -29,10 +29,13 @@ const NOTE_COLUMN: usize = 5;
 /// All random times are in this year.
 const YEAR: u64 = 2026;
 
-const FIRST_NAMES: &[&str] =
-    &["Ada", "Björn", "Chen", "Dörte", "Emeka", "Fatima", "Giulia", "Håkon", "Ines", "Jun", "Kemal", "Łucja"];
-const LAST_NAMES: &[&str] =
-    &["Adeyemi", "Bianchi", "Curie", "Díaz", "Ekström", "Fischer", "Gödel", "Hopper", "Ito", "Joshi"];
+const FIRST_NAMES: &[&str] = &[
+    "Ada", "Björn", "Chen", "Dörte", "Emeka", "Fatima", "Giulia", "Håkon", "Ines", "Jun", "Kemal",
+    "Łucja",
+];
+const LAST_NAMES: &[&str] = &[
+    "Adeyemi", "Bianchi", "Curie", "Díaz", "Ekström", "Fischer", "Gödel", "Hopper", "Ito", "Joshi",
+];
 const MEMOS: &[&str] = &[
     "rent",
     "coffee",
@@ -56,7 +59,8 @@ impl AccountLocks {
         AccountLocks((0..256).map(|_| Mutex::new(())).collect())
     }
 
-    /// Locks all `accounts`. All sessions take the locks in the same order, which prevents deadlocks.
+    /// Locks all `accounts`. All sessions take the locks in the same order, which prevents
+    /// deadlocks.
     async fn lock(&self, accounts: &[i64]) -> Vec<MutexGuard<'_, ()>> {
         let lock_indexes: BTreeSet<usize> =
             accounts.iter().map(|a| a.unsigned_abs() as usize % self.0.len()).collect();
@@ -179,7 +183,8 @@ impl Session {
         Ok(TransactionResult { outcome: Outcome::Commit, rows: 1 })
     }
 
-    /// Deletes a transfer and an audit row of this session. Other audit rows may be equal; they must stay.
+    /// Deletes a transfer and an audit row of this session. Other audit rows may be equal; they
+    /// must stay.
     async fn delete_own_rows(
         &mut self,
         executor: &Arc<Executor>,
@@ -193,8 +198,10 @@ impl Session {
                 continue;
             }
             let handle = own_handles.swap_remove(self.rng.random_range(0..own_handles.len()));
-            let row =
-                executor.model().row(table_index, handle).ok_or_else(|| missing_row(table_index, handle))?;
+            let row = executor
+                .model()
+                .row(table_index, handle)
+                .ok_or_else(|| missing_row(table_index, handle))?;
             changes.push(Change::delete(table_index, handle, row));
         }
         if changes.is_empty() {
@@ -234,7 +241,14 @@ impl Session {
     fn transfer_row(&mut self, id: i64, from: i64, to: i64, cents: i64) -> Row {
         let millis = self.rng.random_range(0..365 * 86_400_000u64);
         let memo = self.memo();
-        row([Value::Int(id), Value::Int(from), Value::Int(to), decimal(cents), datetime(millis, 3), memo])
+        row([
+            Value::Int(id),
+            Value::Int(from),
+            Value::Int(to),
+            decimal(cents),
+            datetime(millis, 3),
+            memo,
+        ])
     }
 
     fn audit_row(&mut self, event: &str, account: Option<i64>) -> Row {
@@ -291,8 +305,9 @@ pub(crate) fn cents_of(row: &Row) -> Option<i64> {
 }
 
 fn add_cents(row: &Row, delta: i64) -> Result<Row, Error> {
-    let cents = cents_of(row)
-        .ok_or_else(|| Error::InvalidCall("the balance of an account is not a decimal".to_owned()))?;
+    let cents = cents_of(row).ok_or_else(|| {
+        Error::InvalidCall("the balance of an account is not a decimal".to_owned())
+    })?;
     let mut row = row.clone();
     if let Some(value) = row.get_mut(BALANCE_COLUMN) {
         *value = Some(decimal(cents + delta));
@@ -300,7 +315,8 @@ fn add_cents(row: &Row, delta: i64) -> Result<Row, Error> {
     Ok(row)
 }
 
-/// A DATETIME value: the time `millis` milliseconds after the start of [`YEAR`], which has 365 days.
+/// A DATETIME value: the time `millis` milliseconds after the start of [`YEAR`], which has 365
+/// days.
 fn datetime(millis: u64, fraction_digits: u8) -> Value {
     const DAYS: [u64; 12] = [31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
     let mut day = millis / 86_400_000 % 365;
@@ -318,7 +334,8 @@ fn datetime(millis: u64, fraction_digits: u8) -> Value {
     let minute = seconds / 60 % 60;
     let second = seconds % 60;
     let date = (YEAR * 13 + month) << 5 | (day + 1);
-    let packed = (date << 17 | hour << 12 | minute << 6 | second) << 24 | (millis_of_day % 1000 * 1000);
+    let packed =
+        (date << 17 | hour << 12 | minute << 6 | second) << 24 | (millis_of_day % 1000 * 1000);
     Value::Time { kind: TimeKind::DateTime, packed, fsp: fraction_digits }
 }
 
@@ -344,7 +361,9 @@ mod tests {
         let clock = packed >> 24 & 0x1ffff;
         assert_eq!((date >> 5, date & 31), (2026 * 13 + 3, 1));
         assert_eq!((clock >> 12, clock >> 6 & 63, clock & 63, packed & 0xff_ffff), (1, 2, 3, 4000));
-        let Value::Time { packed, .. } = datetime(365 * 86_400_000 - 1, 3) else { panic!("no time") };
+        let Value::Time { packed, .. } = datetime(365 * 86_400_000 - 1, 3) else {
+            panic!("no time")
+        };
         assert_eq!((packed >> 46) - 2026 * 13, 12);
         assert_eq!(packed >> 41 & 31, 31);
     }

@@ -45,7 +45,8 @@ impl Default for Options {
 pub enum Limit {
     /// After this duration.
     Time(Duration),
-    /// After this many transactions in each session. All runs with the same seed then write the same content.
+    /// After this many transactions in each session. All runs with the same seed then write the
+    /// same content.
     Transactions(u64),
 }
 
@@ -130,7 +131,8 @@ impl Workload {
             sessions: Vec::new(),
             counters: Arc::default(),
             schema_version,
-            // An earlier workload used at most three ids for each schema version. Start above these ids.
+            // An earlier workload used at most three ids for each schema version. Start above these
+            // ids.
             last_object_id: 100 + schema_version.0 * 4,
             database_id: 0,
         })
@@ -152,19 +154,20 @@ impl Workload {
         for def in &TABLES {
             let table_id = self.next_object_id();
             let history = self
-                .run_ddl(database_id, |head| schema::create_table_job(head, &database, table_id, def))
+                .run_ddl(database_id, |head| {
+                    schema::create_table_job(head, &database, table_id, def)
+                })
                 .await?;
             let table = history.table_at(TableId(table_id), self.schema_version);
-            tables.push(TableModel::new(
-                table.ok_or_else(|| {
-                    Error::InvalidCall(format!("the catalog cannot read table {}", def.name))
-                })?,
-            ));
+            tables.push(TableModel::new(table.ok_or_else(|| {
+                Error::InvalidCall(format!("the catalog cannot read table {}", def.name))
+            })?));
         }
         self.executor.model().tables = tables;
         let accounts = opening_accounts(self.options.seed, i64::from(self.options.accounts));
         for batch in accounts.chunks(ACCOUNTS_PER_TRANSACTION) {
-            let insert = |(handle, row): &(i64, Row)| Change::insert(ACCOUNTS, *handle, row.clone());
+            let insert =
+                |(handle, row): &(i64, Row)| Change::insert(ACCOUNTS, *handle, row.clone());
             let changes: Vec<Change> = batch.iter().map(insert).collect();
             self.counters.count(Outcome::Commit, changes.len());
             self.executor.execute(self.schema_version, changes, Outcome::Commit).await?;
@@ -172,7 +175,8 @@ impl Workload {
         Ok(())
     }
 
-    /// Runs `sessions` sessions in parallel until `limit`. Another call continues the same sessions.
+    /// Runs `sessions` sessions in parallel until `limit`. Another call continues the same
+    /// sessions.
     ///
     /// # Errors
     /// The first error of any session.
@@ -183,10 +187,16 @@ impl Workload {
         mut progress: impl FnMut(Progress),
     ) -> Result<Progress, Error> {
         if !(1..=MAX_SESSIONS).contains(&sessions) {
-            return Err(Error::InvalidCall(format!("set 1 to {MAX_SESSIONS} sessions, not {sessions}")));
+            return Err(Error::InvalidCall(format!(
+                "set 1 to {MAX_SESSIONS} sessions, not {sessions}"
+            )));
         }
         for number in self.sessions.len()..sessions {
-            self.sessions.push(Session::new(self.options.seed, number, i64::from(self.options.accounts)));
+            self.sessions.push(Session::new(
+                self.options.seed,
+                number,
+                i64::from(self.options.accounts),
+            ));
         }
         let started = Instant::now();
         let mut tasks = JoinSet::new();
@@ -231,17 +241,20 @@ impl Workload {
     pub async fn delete_all(&mut self, table: &str) -> Result<Deletion, Error> {
         let changes: Vec<Change> = {
             let model = self.executor.model();
-            let table_model = model.tables.iter().enumerate().find(|(_, t)| t.definition.name == table);
-            let (table_index, table_model) =
-                table_model.ok_or_else(|| Error::InvalidCall(format!("table {table} does not exist")))?;
-            let delete = |(handle, row): (&i64, &Row)| Change::delete(table_index, *handle, row.clone());
+            let table_model =
+                model.tables.iter().enumerate().find(|(_, t)| t.definition.name == table);
+            let (table_index, table_model) = table_model
+                .ok_or_else(|| Error::InvalidCall(format!("table {table} does not exist")))?;
+            let delete =
+                |(handle, row): (&i64, &Row)| Change::delete(table_index, *handle, row.clone());
             table_model.rows.iter().map(delete).collect()
         };
         let rows = changes.len();
         if rows == 0 {
             return Ok(Deletion { rows: 0, commit_ts: CommitTs::new(0) });
         }
-        let commit_ts = self.executor.execute(self.schema_version, changes, Outcome::Commit).await?;
+        let commit_ts =
+            self.executor.execute(self.schema_version, changes, Outcome::Commit).await?;
         self.counters.count(Outcome::Commit, rows);
         Ok(Deletion { rows: rows as u64, commit_ts })
     }
@@ -254,10 +267,12 @@ impl Workload {
         if self.database_id == 0 {
             return Err(Error::InvalidCall("the database does not exist".to_owned()));
         }
-        let tables: Vec<i64> = self.executor.model().tables.iter().map(|t| t.definition.id.0).collect();
+        let tables: Vec<i64> =
+            self.executor.model().tables.iter().map(|t| t.definition.id.0).collect();
         let database = self.options.database.clone();
         let database_id = self.database_id;
-        self.run_ddl(database_id, |head| schema::drop_database_job(head, &database, &tables)).await?;
+        self.run_ddl(database_id, |head| schema::drop_database_job(head, &database, &tables))
+            .await?;
         self.executor.model().tables.clear();
         self.database_id = 0;
         self.sessions.clear();
@@ -290,8 +305,8 @@ impl Workload {
         self.last_object_id
     }
 
-    /// Runs a DDL: sends its schema objects to all pumps, and then its binlogs. Returns a schema history with
-    /// only this DDL.
+    /// Runs a DDL: sends its schema objects to all pumps, and then its binlogs. Returns a schema
+    /// history with only this DDL.
     async fn run_ddl(
         &mut self,
         database_id: i64,
@@ -300,7 +315,12 @@ impl Workload {
         let start_ts = self.executor.oracle.now().await?;
         let schema_version = SchemaVersion(self.schema_version.0 + 1);
         let id = self.next_object_id();
-        let job = make_job(JobHead { id, version: schema_version.0, start_ts: start_ts.raw(), database_id });
+        let job = make_job(JobHead {
+            id,
+            version: schema_version.0,
+            start_ts: start_ts.raw(),
+            database_id,
+        });
         let objects = meta::objects_of_job(&job.json)?;
         let mut history = SchemaHistory::default();
         for object in objects.clone() {

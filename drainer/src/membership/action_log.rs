@@ -1,5 +1,5 @@
-//! Records in the cluster's action log which binlogs this drainer omits with an operator's approval: accepted gaps,
-//! binlogs of lost stores, and skipped transactions.
+//! Records in the cluster's action log which binlogs this drainer omits with an operator's
+//! approval: accepted gaps, binlogs of lost stores, and skipped transactions.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -13,7 +13,8 @@ use crate::context::Context;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Logs each omitted range once, until the drainer stops. Tries again if the registry cannot be reached.
+/// Logs each omitted range once, until the drainer stops. Tries again if the registry cannot be
+/// reached.
 pub(crate) async fn run(context: Arc<Context>) {
     // An earlier run has already logged the ranges at or below the checkpoint.
     let start = context.checkpoint();
@@ -26,33 +27,44 @@ pub(crate) async fn run(context: Arc<Context>) {
             match log(&context, &ranges).await {
                 Ok(()) => logged.extend(ranges),
                 Err(error) => {
-                    tracing::warn!(%error, "cannot write into the cluster's action log which binlogs this drainer leaves out; trying again");
+                    tracing::warn!(%error, "cannot write into the cluster's action log which \
+                        binlogs this drainer leaves out; trying again");
                 }
             }
         }
         if is_stopping {
             return;
         }
-        is_stopping = context.stop.run_until_cancelled(tokio::time::sleep(CHECK_INTERVAL)).await.is_none();
+        is_stopping =
+            context.stop.run_until_cancelled(tokio::time::sleep(CHECK_INTERVAL)).await.is_none();
     }
 }
 
 /// Returns the ranges in which this drainer omits binlogs, each with the reason.
 fn left_out(context: &Context) -> Vec<(Range, String)> {
     let id = context.node.id();
-    let transaction = |commit_ts: CommitTs| Range { after: commit_ts.ts().prev().into(), through: commit_ts };
+    let transaction =
+        |commit_ts: CommitTs| Range { after: commit_ts.ts().prev().into(), through: commit_ts };
     let gaps = context.reader_state.accepted_gaps().into_iter().map(|gap| {
-        let reason =
-            format!("drainer {id} continues without missing binlogs of {}: {}", gap.holder, gap.gap.reason);
+        let reason = format!(
+            "drainer {id} continues without missing binlogs of {}: {}",
+            gap.holder, gap.gap.reason
+        );
         (gap.gap.range, reason)
     });
-    let stores = context.reader_state.accepted_stores().into_iter().map(|(pump, last_watermark)| {
-        let reason =
-            format!("drainer {id} continues with the new store of {pump}, without what only the old one had");
-        (Range { after: last_watermark, through: CommitTs::MAX }, reason)
-    });
+    let stores =
+        context.reader_state.accepted_stores().into_iter().map(|(pump, last_watermark)| {
+            let reason = format!(
+                "drainer {id} continues with the new store of {pump}, without what only the old \
+                 one had"
+            );
+            (Range { after: last_watermark, through: CommitTs::MAX }, reason)
+        });
     let skips = context.reader_state.skips().into_iter().map(|skip| {
-        (transaction(skip.commit_ts()), format!("drainer {id} skips this transaction, as a request asked"))
+        (
+            transaction(skip.commit_ts()),
+            format!("drainer {id} skips this transaction, as a request asked"),
+        )
     });
     let ignored = context.settings.event_filter.ignored_commits.iter().map(|commit_ts| {
         (
@@ -82,8 +94,8 @@ async fn log(context: &Context, ranges: &[(Range, String)]) -> Result<(), Error>
     Ok(())
 }
 
-/// Whether `earlier` already records `action`. `earlier` may come from a previous run of this drainer, or from
-/// binlogctl, which logs the skips that it requests.
+/// Whether `earlier` already records `action`. `earlier` may come from a previous run of this
+/// drainer, or from binlogctl, which logs the skips that it requests.
 fn is_same(earlier: &ActionEntry, action: &ActionEntry, drainer: &str) -> bool {
     let is_requested_skip = || {
         earlier.result != ActionResult::Failed
@@ -109,7 +121,8 @@ mod tests {
         let own = entry("drainer -node-id d1", "d1 skips", ActionResult::Done);
         let other = entry("drainer -node-id d2", "d2 skips", ActionResult::Done);
         let requested = entry("binlogctl skip -node-id=d1 -commit-ts 5", "", ActionResult::Started);
-        let refused = entry("binlogctl skip -node-id=d1 -commit-ts 5", "no such node", ActionResult::Failed);
+        let refused =
+            entry("binlogctl skip -node-id=d1 -commit-ts 5", "no such node", ActionResult::Failed);
         assert!(is_same(&own, &own, "d1") && is_same(&requested, &own, "d1"));
         assert!(!is_same(&other, &own, "d1") && !is_same(&refused, &own, "d1"));
         assert!(!is_same(&requested, &other, "d2"));

@@ -1,4 +1,5 @@
-//! Reads the list of pumps from the registry, periodically and whenever a pump notifies this drainer.
+//! Reads the list of pumps from the registry, periodically and whenever a pump notifies this
+//! drainer.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,12 +16,12 @@ const UNREACHABLE_AFTER: Duration = Duration::from_secs(10);
 /// How often the warning about an unreachable pump is repeated.
 const WARN_INTERVAL: Duration = Duration::from_secs(30);
 
-/// How long the drainer reads on after it has asked for the list of pumps. A new pump that cannot notify this drainer
-/// waits 12 seconds before it takes binlogs. So the stream passes none of them.
+/// How long the drainer reads on after it has asked for the list of pumps. A new pump that cannot
+/// notify this drainer waits 12 seconds before it takes binlogs. So the stream passes none of them.
 const MEMBERS_VALID_FOR: Duration = Duration::from_secs(10);
 
-/// Runs until the drainer stops. Sends every new list of pumps to the fetching task, and waits until that
-/// task uses it.
+/// Runs until the drainer stops. Sends every new list of pumps to the fetching task, and waits
+/// until that task uses it.
 pub(crate) async fn run(
     context: Arc<Context>,
     mut requests: mpsc::Receiver<ReplySender>,
@@ -38,14 +39,19 @@ pub(crate) async fn run(
             request = requests.recv() => request,
         };
         let asked_at = Instant::now();
-        let result = update_members(&context, &mut known_entries, &mut known_members, &new_members).await;
+        let result =
+            update_members(&context, &mut known_entries, &mut known_members, &new_members).await;
         match &result {
-            Ok(()) => context.members_valid_until.send_modify(|until| *until = asked_at + MEMBERS_VALID_FOR),
+            Ok(()) => context
+                .members_valid_until
+                .send_modify(|until| *until = asked_at + MEMBERS_VALID_FOR),
             Err(why) if context.knows_all_pumps() => {
-                tracing::warn!(%why, "cannot update the list of pumps from the registry; trying again")
+                tracing::warn!(%why, "cannot update the list of pumps from the registry; trying \
+                    again")
             }
             Err(why) => {
-                tracing::warn!(%why, "cannot update the list of pumps from the registry; replication waits, because there may be a new pump")
+                tracing::warn!(%why, "cannot update the list of pumps from the registry; \
+                    replication waits, because there may be a new pump")
             }
         }
         if let Some(reply) = reply {
@@ -65,11 +71,13 @@ async fn update_members(
     // A pump that vanishes from the registry without going offline may have unread binlogs.
     let listing = context.cluster.registry.listing_with(NodeKind::Pump, known_entries).await;
     let listing = listing.map_err(|e| e.to_string())?;
-    // An invalid entry may belong to a pump with unread binlogs, so fail instead of ignoring the entry.
+    // An invalid entry may belong to a pump with unread binlogs, so fail instead of ignoring the
+    // entry.
     if let Some((key, why)) = listing.invalid_entries.first() {
         return Err(format!("the registry entry {key} is invalid: {why}; correct or delete it"));
     }
-    // Leave out only offline pumps: drainers have read all their binlogs. A paused pump still counts.
+    // Leave out only offline pumps: drainers have read all their binlogs. A paused pump still
+    // counts.
     let (offline, active): (Vec<_>, Vec<_>) =
         listing.nodes.into_iter().partition(|node| node.state == NodeState::Offline);
     for node in &offline {
@@ -109,7 +117,9 @@ fn warn_unreachable_pump(context: &Context, warned_at: &mut Option<Instant>) {
     }
     *warned_at = Some(Instant::now());
     if slowest.is_replica {
-        tracing::warn!(pump = %slowest.id, host = slowest.host, why = slowest.activity, "a pump that captures does not answer; replication waits for it only where the other pumps lack binlogs");
+        tracing::warn!(pump = %slowest.id, host = slowest.host, why = slowest.activity, "a pump \
+            that captures does not answer; replication waits for it only where the other pumps \
+            lack binlogs");
         return;
     }
     tracing::warn!(
@@ -118,6 +128,8 @@ fn warn_unreachable_pump(context: &Context, warned_at: &mut Option<Instant>) {
         unreachable_s = slowest.unreachable_for.unwrap_or_default().as_secs(),
         complete_through = %slowest.complete_through,
         why = slowest.activity,
-        "a pump does not answer, so replication waits for it. Start it again. If its data is lost, set its state to offline (binlogctl -cmd update-pump -state offline); the binlogs that only it had are then missing"
+        "a pump does not answer, so replication waits for it. Start it again. If its data is lost, \
+         set its state to offline (binlogctl -cmd update-pump -state offline); the binlogs that \
+         only it had are then missing"
     );
 }

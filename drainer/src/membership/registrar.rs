@@ -16,10 +16,16 @@ use crate::settings::checked::Settings;
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Creates this drainer's node, but does not register it.
-pub(crate) fn node(id: NodeId, settings: &Settings, cluster: &Cluster, clock: &ClockHandle) -> RunningNode {
-    // The lease owner is identified by host and data directory. This process holds the directory's lock, so any earlier
-    // process with the same owner has exited.
-    let data_dir = std::fs::canonicalize(&settings.data_dir).unwrap_or_else(|_| settings.data_dir.clone());
+pub(crate) fn node(
+    id: NodeId,
+    settings: &Settings,
+    cluster: &Cluster,
+    clock: &ClockHandle,
+) -> RunningNode {
+    // The lease owner is identified by host and data directory. This process holds the directory's
+    // lock, so any earlier process with the same owner has exited.
+    let data_dir =
+        std::fs::canonicalize(&settings.data_dir).unwrap_or_else(|_| settings.data_dir.clone());
     let holder = LeaseHolder {
         node_id: id,
         host: settings.advertise_addr.to_string(),
@@ -37,23 +43,29 @@ pub(crate) async fn claim_name(context: &Context) -> Result<NameLease, binlog_cl
     context.node.claim_name(HEARTBEAT_INTERVAL, context.cluster_now().await?).await
 }
 
-/// Checks that this drainer has not replicated before. Otherwise its checkpoint is lost, and a start at the present
-/// would skip binlogs.
+/// Checks that this drainer has not replicated before. Otherwise its checkpoint is lost, and a
+/// start at the present would skip binlogs.
 pub(crate) async fn check_first_start(context: &Context) -> Result<(), Error> {
     let entry = context.cluster.registry.get(NodeKind::Drainer, context.node.id()).await;
     match entry.map_err(Error::cluster("read this drainer's entry in the registry"))? {
         Some(entry) if entry.state != NodeState::Offline && entry.max_commit_ts > 0 => {
-            Err(Error::CheckpointLost { position: CommitTs::new(entry.max_commit_ts.unsigned_abs()) })
+            Err(Error::CheckpointLost {
+                position: CommitTs::new(entry.max_commit_ts.unsigned_abs()),
+            })
         }
         _ => Ok(()),
     }
 }
 
-/// Holds the name until `release` is cancelled. The drainer must not write to the destination after that.
+/// Holds the name until `release` is cancelled. The drainer must not write to the destination after
+/// that.
 ///
 /// # Errors
 /// [`Error::NameTaken`] if the lease has expired and another process has taken the name.
-pub(crate) async fn hold_name(release: CancellationToken, mut lease: NameLease) -> Result<(), Error> {
+pub(crate) async fn hold_name(
+    release: CancellationToken,
+    mut lease: NameLease,
+) -> Result<(), Error> {
     lease.hold(release.cancelled()).await.map_err(Error::NameTaken)
 }
 
@@ -62,12 +74,13 @@ pub(crate) async fn publish(context: &Context) -> Result<(), binlog_cluster::Err
     context.node.publish(context.kept_position(), context.approximate_now()).await.map(|_| ())
 }
 
-/// Publishes the entry every second until the drainer stops. An outage of the registry is no reason to stop: pumps keep
-/// all binlogs after the last position that they have seen.
+/// Publishes the entry every second until the drainer stops. An outage of the registry is no reason
+/// to stop: pumps keep all binlogs after the last position that they have seen.
 pub(crate) async fn heartbeat(context: Arc<Context>) -> Result<(), Error> {
     while context.stop.run_until_cancelled(tokio::time::sleep(HEARTBEAT_INTERVAL)).await.is_some() {
         if let Err(error) = publish(&context).await {
-            tracing::warn!(%error, "cannot update this drainer's entry in the registry; trying again");
+            tracing::warn!(%error, "cannot update this drainer's entry in the registry; trying \
+                again");
         }
     }
     Ok(())

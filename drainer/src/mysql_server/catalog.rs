@@ -1,4 +1,5 @@
-//! The databases and tables of one moment, as clients see them: after the filter and the routes, in MySQL's dialect.
+//! The databases and tables of one moment, as clients see them: after the filter and the routes, in
+//! MySQL's dialect.
 
 use std::collections::BTreeMap;
 
@@ -41,16 +42,22 @@ impl Catalog {
             .iter()
             .map(|database| (routes.target(&Name::new(&database.name, "")).database, &**database));
         // `mysqldump --all-databases` dumps nothing unless it finds the database `mysql`.
-        for (name, database) in
-            routes.databases_of_tables().chain(["mysql"]).map(|name| (name.to_owned(), &usual)).chain(routed)
+        for (name, database) in routes
+            .databases_of_tables()
+            .chain(["mysql"])
+            .map(|name| (name.to_owned(), &usual))
+            .chain(routed)
         {
             let (charset, collation) =
                 definitions.charset(if database.collate.is_empty() { &usual } else { database });
             databases.insert(name.to_lowercase(), [name, charset, collation]);
         }
+        let tables = schema
+            .objects
+            .values()
+            .filter(|object| object.table.kind == binlog_catalog::TableKind::Table);
         let tables =
-            schema.objects.values().filter(|object| object.table.kind == binlog_catalog::TableKind::Table);
-        let tables = tables.map(|table| routes.pair(table).map(|pair| (Name::of(&pair.target).key(), pair)));
+            tables.map(|table| routes.pair(table).map(|pair| (Name::of(&pair.target).key(), pair)));
         Ok(Catalog { definitions, databases, tables: tables.collect::<Result<_, _>>()? })
     }
 
@@ -92,7 +99,8 @@ impl Catalog {
                 if column.ty.is_not_null() { "NO" } else { "YES" },
                 if key.contains(&column.offset) { "PRI" } else { "" },
             ];
-            let default = column.default.as_ref().map(|text| String::from_utf8_lossy(text).into_owned());
+            let default =
+                column.default.as_ref().map(|text| String::from_utf8_lossy(text).into_owned());
             first
                 .map(|text| Some(text.to_owned()))
                 .into_iter()
@@ -105,11 +113,16 @@ impl Catalog {
     /// Answers a SHOW, up to its LIKE or WHERE.
     pub(super) fn show(&self, words: &mut Cursor<'_>, database: &str) -> Result<Relation, Refusal> {
         let database_in = |words: &mut Cursor<'_>, usual: &str| {
-            words.take_any(&["from", "in"]).then(|| take_value(words)).flatten().unwrap_or(usual.to_owned())
+            words
+                .take_any(&["from", "in"])
+                .then(|| take_value(words))
+                .flatten()
+                .unwrap_or(usual.to_owned())
         };
         let table_in = |words: &mut Cursor<'_>| {
             let name = take_table(words, database).unwrap_or_default();
-            self.table(&Name::new(&database_in(words, &name.database), &name.table)).map(|pair| &pair.target)
+            self.table(&Name::new(&database_in(words, &name.database), &name.table))
+                .map(|pair| &pair.target)
         };
         let names_in = |database: String| {
             self.targets()
@@ -121,13 +134,16 @@ impl Catalog {
             Relation::new("Database", self.databases.values())
         } else if words.take("tables") {
             let [name, ..] = self.database(&database_in(words, database))?;
-            let columns =
-                format!("Tables_in_{}{}", name.replace(',', "_"), if is_full { ",Table_type" } else { "" });
+            let columns = format!(
+                "Tables_in_{}{}",
+                name.replace(',', "_"),
+                if is_full { ",Table_type" } else { "" }
+            );
             Relation::new(&columns, names_in(name.clone()).map(|table| [table, "BASE TABLE"]))
         } else if words.take("table status") {
-            const COLUMNS: &str = "Name,Engine,Version,Row_format,Rows,Avg_row_length,Data_length,Max_data_length,Index_length,\
-                Data_free,Auto_increment,Create_time,Update_time,Check_time,Collation,Checksum,Create_options,Comment";
-            // Debezium reads a table into memory if it has few rows. So an unknown number must be a large one.
+            const COLUMNS: &str = "Name,Engine,Version,Row_format,Rows,Avg_row_length,Data_length,Max_data_length,Index_length,Data_free,Auto_increment,Create_time,Update_time,Check_time,Collation,Checksum,Create_options,Comment";
+            // Debezium reads a table into memory if it has few rows. So an unknown number must be a
+            // large one.
             Relation::new(
                 COLUMNS,
                 names_in(database_in(words, database))
@@ -135,15 +151,20 @@ impl Catalog {
             )
         } else if words.take_any(&["create database", "create schema"]) {
             words.take("if not exists");
-            let [name, charset, collation] = self.database(&take_value(words).unwrap_or_default())?;
+            let [name, charset, collation] =
+                self.database(&take_value(words).unwrap_or_default())?;
             let sql = format!(
-                "CREATE DATABASE IF NOT EXISTS {} DEFAULT CHARACTER SET {charset} COLLATE {collation}",
+                "CREATE DATABASE IF NOT EXISTS {} DEFAULT CHARACTER SET {charset} COLLATE \
+                 {collation}",
                 backtick(name)
             );
             Relation::new("Database,Create Database", [[name, &sql]])
         } else if words.take("create table") {
             let table = table_in(words)?;
-            Relation::new("Table,Create Table", [[table.table.name.clone(), self.definitions.table(table)]])
+            Relation::new(
+                "Table,Create Table",
+                [[table.table.name.clone(), self.definitions.table(table)]],
+            )
         } else if words.take_any(&["columns from", "columns in", "fields from", "fields in"]) {
             let columns = format!(
                 "Field,Type,Null,Key,Default,Extra{}",
@@ -164,24 +185,34 @@ impl Catalog {
             ),
             "tables" => Relation::new(
                 "TABLE_SCHEMA,TABLE_NAME,TABLE_TYPE,ENGINE,TABLE_ROWS",
-                self.targets()
-                    .map(|table| [&table.schema, table.table.name.as_str(), "BASE TABLE", "InnoDB"]),
+                self.targets().map(|table| {
+                    [&table.schema, table.table.name.as_str(), "BASE TABLE", "InnoDB"]
+                }),
             ),
             "columns" => {
-                const COLUMNS: &str = "TABLE_SCHEMA,TABLE_NAME,ORDINAL_POSITION,DATA_TYPE,CHARACTER_SET_NAME,COLUMN_NAME,COLUMN_TYPE,\
-                    IS_NULLABLE,COLUMN_KEY,COLUMN_DEFAULT,EXTRA,COLLATION_NAME,COLUMN_COMMENT,GENERATION_EXPRESSION";
-                let first_word =
-                    |text: &Option<String>| Some(text.as_ref()?.split(['(', ' ', '_']).next()?.to_owned());
+                const COLUMNS: &str = "TABLE_SCHEMA,TABLE_NAME,ORDINAL_POSITION,DATA_TYPE,CHARACTER_SET_NAME,COLUMN_NAME,COLUMN_TYPE,IS_NULLABLE,COLUMN_KEY,COLUMN_DEFAULT,EXTRA,COLLATION_NAME,COLUMN_COMMENT,GENERATION_EXPRESSION";
+                let first_word = |text: &Option<String>| {
+                    Some(text.as_ref()?.split(['(', ' ', '_']).next()?.to_owned())
+                };
                 let rows = self.targets().flat_map(|table| {
                     (1..).zip(self.columns(table)).map(move |(number, row): (u32, _)| {
-                        let place = [table.schema.to_string(), table.table.name.clone(), number.to_string()]
-                            .map(Some);
+                        let place = [
+                            table.schema.to_string(),
+                            table.table.name.clone(),
+                            number.to_string(),
+                        ]
+                        .map(Some);
                         [&place[..], &[first_word(&row[1]), first_word(&row[6])], &row].concat()
                     })
                 });
                 Relation::with_nulls(COLUMNS, rows.collect())
             }
-            _ => return Err(Refusal::Error(1109, format!("Unknown table '{name}' in information_schema"))),
+            _ => {
+                return Err(Refusal::Error(
+                    1109,
+                    format!("Unknown table '{name}' in information_schema"),
+                ));
+            }
         })
     }
 }

@@ -62,14 +62,15 @@ impl Request {
         let oldest = files.first().copied().unwrap_or(end.file);
         let Some(gtids) = self.gtids.as_ref().filter(|_| self.file.is_empty()) else {
             let name = if self.file.is_empty() { file_name(oldest) } else { self.file.clone() };
-            return Position::new(&name, self.offset).filter(|start| files.contains(&start.file)).ok_or_else(
-                || {
+            return Position::new(&name, self.offset)
+                .filter(|start| files.contains(&start.file))
+                .ok_or_else(|| {
                     io::Error::other(format!(
-                        "Could not find first log file name in binary log index file: the oldest is {}",
+                        "Could not find first log file name in binary log index file: the oldest \
+                         is {}",
                         file_name(oldest)
                     ))
-                },
-            );
+                });
         };
         let mut purged = GtidSet::default();
         for file in files.into_iter().rev() {
@@ -79,7 +80,8 @@ impl Request {
             }
         }
         Err(io::Error::other(format!(
-            "Cannot replicate because the source purged required binary logs: {purged}. Take a new snapshot"
+            "Cannot replicate because the source purged required binary logs: {purged}. Take a new \
+             snapshot"
         )))
     }
 }
@@ -102,8 +104,12 @@ fn add_event(out: &mut Packets, write: impl FnOnce(&mut Vec<u8>)) {
 }
 
 fn add_heartbeat(out: &mut Packets, server_id: u32, position: Position) {
-    let header =
-        Header { kind: kind::HEARTBEAT, server_id, end: position.offset as u32, ..Header::default() };
+    let header = Header {
+        kind: kind::HEARTBEAT,
+        server_id,
+        end: position.offset as u32,
+        ..Header::default()
+    };
     add_event(out, |packet| header.put(packet, file_name(position.file).as_bytes(), true));
 }
 
@@ -112,10 +118,18 @@ impl Dump {
     fn open(&mut self, out: &mut Packets, start: Position, tail: &Tail) -> io::Result<FileReader> {
         const ARTIFICIAL: u16 = 0x20;
         let reader = FileReader::open(&self.dir, start, tail.end.position)?;
-        let header =
-            Header { kind: kind::ROTATE, server_id: tail.server_id, flags: ARTIFICIAL, ..Header::default() };
+        let header = Header {
+            kind: kind::ROTATE,
+            server_id: tail.server_id,
+            flags: ARTIFICIAL,
+            ..Header::default()
+        };
         add_event(out, |packet| {
-            header.put(packet, &event::rotate(&file_name(start.file), start.offset), self.has_checksum)
+            header.put(
+                packet,
+                &event::rotate(&file_name(start.file), start.offset),
+                self.has_checksum,
+            )
         });
         if start != Position::start_of(start.file) {
             let header = Header { kind: kind::FORMAT_DESCRIPTION, flags: 0, ..header };
@@ -134,8 +148,10 @@ impl Dump {
                 .as_ref()
                 .is_some_and(|gtids| gtids.next(*uuid).number > tail.end.gtids.next(*uuid).number)
         };
-        // A client may be ahead in the present UUID, because another drainer is faster. An earlier UUID has ended.
-        if let Some(uuid) = tail.end.gtids.uuids().filter(|uuid| *uuid != tail.uuid).find(is_ahead) {
+        // A client may be ahead in the present UUID, because another drainer is faster. An earlier
+        // UUID has ended.
+        if let Some(uuid) = tail.end.gtids.uuids().filter(|uuid| *uuid != tail.uuid).find(is_ahead)
+        {
             return Err(io::Error::other(format!(
                 "the client has more GTIDs of {uuid} than this drainer, which has left out changes"
             )));
@@ -155,7 +171,8 @@ impl Dump {
                 let rotate_len = (event::HEADER_LEN
                     + event::rotate(&file_name(position.file + 1), 0).len()
                     + event::CHECKSUM_LEN) as u64;
-                let last = Position { offset: position.offset.saturating_sub(rotate_len), ..position };
+                let last =
+                    Position { offset: position.offset.saturating_sub(rotate_len), ..position };
                 if FileReader::open(&self.dir, last, tail.end.position)?
                     .next_event()?
                     .is_none_or(|last| last.header.kind != kind::ROTATE)
@@ -197,8 +214,13 @@ pub(super) async fn run(
     request: Request,
     wishes: Wishes,
 ) -> Result<(), Refusal> {
-    let mut dump =
-        Dump { dir: dir.to_owned(), request, reader: None, skips: false, has_checksum: wishes.has_checksum };
+    let mut dump = Dump {
+        dir: dir.to_owned(),
+        request,
+        reader: None,
+        skips: false,
+        has_checksum: wishes.has_checksum,
+    };
     let mut heartbeat_at = Instant::now() + wishes.heartbeat.unwrap_or_default();
     loop {
         let (tail, mut out) = (tails.borrow().clone(), std::mem::take(&mut wire.out));
@@ -208,8 +230,9 @@ pub(super) async fn run(
         let step = tokio::task::spawn_blocking(move || (dump.step(&mut out, &tail), dump, out));
         (result, dump, wire.out) = step.await.map_err(io::Error::other)?;
         let position = result.map_err(|error| Refusal::Error(1236, error.to_string()))?;
-        if let Some(period) =
-            wishes.heartbeat.filter(|_| Instant::now() >= heartbeat_at && (position == end || dump.skips))
+        if let Some(period) = wishes
+            .heartbeat
+            .filter(|_| Instant::now() >= heartbeat_at && (position == end || dump.skips))
         {
             add_heartbeat(&mut wire.out, server_id, position);
             heartbeat_at = Instant::now() + period;

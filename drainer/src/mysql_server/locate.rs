@@ -8,12 +8,15 @@ use crate::settings::destination::Output;
 
 /// Describes the end of the last group at or before `place`. This reads up to one whole file.
 pub(crate) fn locate(context: &Context, place: &str) -> Result<serde_json::Value, String> {
-    let (Output::Files(files), Some(_)) = (&context.settings.destination, &context.settings.binlog) else {
+    let (Output::Files(files), Some(_)) = (&context.settings.destination, &context.settings.binlog)
+    else {
         return Err("this needs a drainer with -dest-db-type mysql-binlog".to_owned());
     };
     let tail = context.binlog_tail.borrow().clone();
     let find = |is_there: bool, is_reached: &dyn Fn(&Point) -> bool| match is_there {
-        true => find_last(&files.dir, tail.end.position, is_reached).map_err(|error| error.to_string()),
+        true => {
+            find_last(&files.dir, tail.end.position, is_reached).map_err(|error| error.to_string())
+        }
         false => Err(format!(
             "the files have not reached {place}; they end at {}, after {}",
             tail.end.position, tail.end.gtids
@@ -32,9 +35,12 @@ pub(crate) fn locate(context: &Context, place: &str) -> Result<serde_json::Value
     {
         find(position <= tail.end.position, &|point| point.position <= position)?
     } else {
-        return Err(format!("{place:?} is neither a commit_ts, a time, UUID:NUMBER nor FILE:POSITION"));
+        return Err(format!(
+            "{place:?} is neither a commit_ts, a time, UUID:NUMBER nor FILE:POSITION"
+        ));
     };
-    let point = found.ok_or_else(|| format!("the files have no transaction at or before {place}"))?;
+    let point =
+        found.ok_or_else(|| format!("the files have no transaction at or before {place}"))?;
     Ok(serde_json::json!({
         "commit_ts": point.commit_ts,
         "gtid": point.last_gtid().unwrap_or_default().to_string(),

@@ -1,7 +1,8 @@
 //! Greets a client, and checks its password:
 //! <https://dev.mysql.com/doc/dev/mysql-server/latest/page_protocol_connection_phase.html>.
 //!
-//! The drainer knows the password. So `caching_sha2_password` always takes its short way, and no client sends it.
+//! The drainer knows the password. So `caching_sha2_password` always takes its short way, and no
+//! client sends it.
 
 use std::io;
 
@@ -22,7 +23,8 @@ const WITH_DATABASE: u32 = 0x8;
 const PROTOCOL_41: u32 = 0x200;
 const TLS: u32 = 0x800;
 const PLUGINS: u32 = 0x8_0000;
-/// Long passwords, found rows, long flags, transactions, scrambles of 20 bytes, and several results.
+/// Long passwords, found rows, long flags, transactions, scrambles of 20 bytes, and several
+/// results.
 const BASICS: u32 = 0x2_a007;
 
 /// The client's answer to the greeting.
@@ -46,7 +48,8 @@ impl Response {
         let user = take_text(&mut packet);
         let len = packet.try_get_u8().ok()?;
         let proof = packet.split_off(..usize::from(len))?.to_vec();
-        let database = if flags & WITH_DATABASE == 0 { String::new() } else { take_text(&mut packet) };
+        let database =
+            if flags & WITH_DATABASE == 0 { String::new() } else { take_text(&mut packet) };
         let plugin = if flags & PLUGINS == 0 { NATIVE.to_owned() } else { take_text(&mut packet) };
         Some(Response { user, proof, database, plugin })
     }
@@ -54,7 +57,9 @@ impl Response {
 
 fn proof(plugin: &str, password: &str, salt: &[u8]) -> Vec<u8> {
     let hash = |bytes: &[u8]| {
-        digest(if plugin == SHA2 { &SHA256 } else { &SHA1_FOR_LEGACY_USE_ONLY }, bytes).as_ref().to_vec()
+        digest(if plugin == SHA2 { &SHA256 } else { &SHA1_FOR_LEGACY_USE_ONLY }, bytes)
+            .as_ref()
+            .to_vec()
     };
     let once = hash(password.as_bytes());
     let twice = hash(&once);
@@ -62,7 +67,8 @@ fn proof(plugin: &str, password: &str, salt: &[u8]) -> Vec<u8> {
     once.iter().zip(mask).map(|(a, b)| a ^ b).collect()
 }
 
-/// Returns the connection, and the database that the client has chosen. The caller sends the last answer.
+/// Returns the connection, and the database that the client has chosen. The caller sends the last
+/// answer.
 pub(super) async fn login(
     mut wire: Wire,
     id: u32,
@@ -75,9 +81,12 @@ pub(super) async fn login(
         .map_err(|_| io::Error::other("the system gives no random numbers"))?;
     // Some clients take the salt for a text.
     let salt = salt.map(|byte| b'0' + byte % 64);
-    let flags = BASICS | WITH_DATABASE | PROTOCOL_41 | PLUGINS | if account.tls.is_on() { TLS } else { 0 };
+    let flags =
+        BASICS | WITH_DATABASE | PROTOCOL_41 | PLUGINS | if account.tls.is_on() { TLS } else { 0 };
     wire.out.add(|out| {
-        out.extend([&[10], SERVER_VERSION.as_bytes(), &[0], &id.to_le_bytes(), &salt[..8], &[0]].concat());
+        out.extend(
+            [&[10], SERVER_VERSION.as_bytes(), &[0], &id.to_le_bytes(), &salt[..8], &[0]].concat(),
+        );
         out.put_u16_le(flags as u16);
         out.push(UTF8MB4);
         out.put_u16_le(AUTOCOMMIT);
@@ -92,7 +101,11 @@ pub(super) async fn login(
             {
                 tls.accept(stream).await.map_err(io::Error::other)?
             }
-            _ => return Err(wire.end_with(3159, "this drainer takes only connections with TLS").await),
+            _ => {
+                return Err(wire
+                    .end_with(3159, "this drainer takes only connections with TLS")
+                    .await);
+            }
         };
         packet = wire.exchange(MAX_PACKET_BYTES).await?;
     }
@@ -105,10 +118,12 @@ pub(super) async fn login(
         response.proof = wire.exchange(MAX_PACKET_BYTES).await?;
     }
     // Hashes take the same time to compare, however much of a guess is right.
-    let [given, wanted] =
-        [response.proof, proof(plugin, &account.password, &salt)].map(|proof| digest(&SHA256, &proof));
+    let [given, wanted] = [response.proof, proof(plugin, &account.password, &salt)]
+        .map(|proof| digest(&SHA256, &proof));
     if given.as_ref() != wanted.as_ref() || response.user != account.user {
-        return Err(wire.end_with(1045, "Access denied: use the user and the password of [syncer.to]").await);
+        return Err(wire
+            .end_with(1045, "Access denied: use the user and the password of [syncer.to]")
+            .await);
     }
     if plugin == SHA2 {
         const SHORT_WAY_HAS_WORKED: [u8; 2] = [1, 3];

@@ -73,8 +73,10 @@ pub(crate) async fn run(server: Arc<Server>, listener: TcpListener) {
     let sessions = Arc::new(Semaphore::new(MAX_SESSIONS));
     tasks.spawn(Arc::clone(&server).release_holds());
     loop {
-        let Ok((stream, client)) =
-            listener.accept().await.inspect_err(|error| tracing::warn!(%error, "cannot accept a client"))
+        let Ok((stream, client)) = listener
+            .accept()
+            .await
+            .inspect_err(|error| tracing::warn!(%error, "cannot accept a client"))
         else {
             sleep(Duration::from_secs(1)).await;
             continue;
@@ -123,8 +125,9 @@ mod tests {
     fn packet(data: &[u8]) {
         let _ = (login::Response::parse(data), dump::Request::parse(data));
         let text = String::from_utf8_lossy(data);
-        let _ = statement::split(&text)
-            .map(|words| variables::Variables::new().set(binlog_catalog::internals::Cursor::new(&words)));
+        let _ = statement::split(&text).map(|words| {
+            variables::Variables::new().set(binlog_catalog::internals::Cursor::new(&words))
+        });
         if let Some(sql) = statement::tests::passed_on(&text) {
             let words = statement::split(&sql).unwrap();
             assert_eq!(
@@ -141,7 +144,9 @@ mod tests {
         let seeds = [
             [&[8, 2, 8, 0][..], &[0; 28], b"repl\0\x02abshop\0caching_sha2_password\0"].concat(),
             [&[dump::BY_GTID][..], &[0; 22], &one, &[7; 16], &one, &one, &one].concat(),
-            b"SELECT /*!40001 a, */ `b``` FROM d.t WHERE c IN ('x\\' FROM', \"e\", 1e-3) -- select\n/* from */".to_vec(),
+            b"SELECT /*!40001 a, */ `b``` FROM d.t WHERE c IN ('x\\' FROM', \"e\", 1e-3) -- \
+             select\n/* from */"
+                .to_vec(),
             b"@a = @@global.binlog_checksum, time_zone = 'UTC', NAMES utf8".to_vec(),
         ];
         crate::fuzz::drive::drive(&[("mysql_packet", packet)], &seeds);

@@ -5,8 +5,8 @@ use binlog_catalog::sql::backtick;
 use binlog_database::literal::sqlite_text;
 use regex::RegexBuilder;
 use sqlx::{
-    AssertSqlSafe, Column as _, Connection as _, Executor as _, Row as _, SqlSafeStr as _, SqliteConnection,
-    Statement as _,
+    AssertSqlSafe, Column as _, Connection as _, Executor as _, Row as _, SqlSafeStr as _,
+    SqliteConnection, Statement as _,
 };
 
 use super::statement::rewrite_expressions;
@@ -49,9 +49,12 @@ impl Relation {
         let column = |(index, name): (usize, &String)| {
             let is_number =
                 |text: &String| text.parse::<i64>().is_ok_and(|number| number.to_string() == *text);
-            let has_numbers =
-                name != "Value" && self.rows.iter().all(|row| row[index].as_ref().is_some_and(is_number));
-            (name.clone(), if has_numbers && !self.rows.is_empty() { "BIGINT" } else { "VARCHAR" }.to_owned())
+            let has_numbers = name != "Value"
+                && self.rows.iter().all(|row| row[index].as_ref().is_some_and(is_number));
+            (
+                name.clone(),
+                if has_numbers && !self.rows.is_empty() { "BIGINT" } else { "VARCHAR" }.to_owned(),
+            )
         };
         out.columns(&Vec::from_iter(self.columns.iter().enumerate().map(column)), |_| None);
         for row in &self.rows {
@@ -101,7 +104,11 @@ impl Relation {
         // A variable becomes a column, so that the result has its name.
         let mut variables = String::from("0");
         let mut column = |name: &str, text: &str| {
-            variables.push_str(&format!(", {} AS {}", literal(value_of(name)?.as_deref()), backtick(text)));
+            variables.push_str(&format!(
+                ", {} AS {}",
+                literal(value_of(name)?.as_deref()),
+                backtick(text)
+            ));
             Ok(backtick(text))
         };
         let list = rewrite_expressions(list, sqlite_text, &mut column)?;
@@ -112,24 +119,30 @@ impl Relation {
         );
         let run = async {
             let mut database = SqliteConnection::connect("sqlite::memory:").await?;
-            let affinity =
-                |name: &str| if name.ends_with("_POSITION") { "INTEGER" } else { "TEXT COLLATE NOCASE" };
+            let affinity = |name: &str| {
+                if name.ends_with("_POSITION") { "INTEGER" } else { "TEXT COLLATE NOCASE" }
+            };
             let columns = Vec::from_iter(
                 self.columns.iter().map(|name| format!("{} {}", backtick(name), affinity(name))),
             );
             let mut script = format!("CREATE TABLE t ({});", columns.join(","));
             for rows in self.rows.chunks(500) {
-                let values = rows
-                    .iter()
-                    .map(|row| Vec::from_iter(row.iter().map(|value| literal(value.as_deref()))).join(","));
-                script.push_str(&format!("INSERT INTO t VALUES ({});", Vec::from_iter(values).join("),(")));
+                let values = rows.iter().map(|row| {
+                    Vec::from_iter(row.iter().map(|value| literal(value.as_deref()))).join(",")
+                });
+                script.push_str(&format!(
+                    "INSERT INTO t VALUES ({});",
+                    Vec::from_iter(values).join("),(")
+                ));
             }
             sqlx::raw_sql(AssertSqlSafe(script)).execute(&mut database).await?;
             let prepared = database.prepare(AssertSqlSafe(query).into_sql_str()).await?;
-            let columns = prepared.columns().iter().map(|column| column.name().to_owned()).collect();
+            let columns =
+                prepared.columns().iter().map(|column| column.name().to_owned()).collect();
             let rows = prepared.query().fetch_all(&mut database).await?;
-            let rows =
-                rows.iter().map(|row| (0..row.len()).map(|index| row.try_get_unchecked(index)).collect());
+            let rows = rows
+                .iter()
+                .map(|row| (0..row.len()).map(|index| row.try_get_unchecked(index)).collect());
             Ok(Relation { columns, rows: rows.collect::<sqlx::Result<_>>()? })
         };
         run.await.map_err(|error: sqlx::Error| Refusal::Error(1064, error.to_string()))

@@ -1,7 +1,8 @@
 //! Answers the commands of one client.
 //!
-//! A session gets its moment with its first lock, transaction, read or question for the position. Within a lock or a
-//! transaction, the moment stays. Outside, reads are at the position that the session was told last.
+//! A session gets its moment with its first lock, transaction, read or question for the position.
+//! Within a lock or a transaction, the moment stays. Outside, reads are at the position that the
+//! session was told last.
 
 use std::io;
 use std::time::Duration;
@@ -58,7 +59,9 @@ impl<'a> Session<'a> {
             let result = match packet.first().copied().unwrap_or(QUIT) {
                 QUIT => return Ok(()),
                 QUERY => self.query(wire, &text).await,
-                INIT_DB => self.query(wire, &format!("USE {}", binlog_catalog::sql::backtick(&text))).await,
+                INIT_DB => {
+                    self.query(wire, &format!("USE {}", binlog_catalog::sql::backtick(&text))).await
+                }
                 PING | REGISTER_REPLICA => self.query(wire, "").await,
                 dump::BY_POSITION | dump::BY_GTID => self.dump(wire, &packet).await,
                 _ => Err(Refusal::Error(1047, "Unknown command".to_owned())),
@@ -85,7 +88,8 @@ impl<'a> Session<'a> {
     }
 
     fn ok(&self, wire: &mut Wire) {
-        wire.out.status = AUTOCOMMIT * u16::from(self.autocommits()) + u16::from(self.is_in_transaction);
+        wire.out.status =
+            AUTOCOMMIT * u16::from(self.autocommits()) + u16::from(self.is_in_transaction);
         wire.out.ok();
     }
 
@@ -94,19 +98,35 @@ impl<'a> Session<'a> {
         let request = dump::Request::parse(packet)
             .ok_or_else(|| refuse("the request is malformed, or has tagged GTIDs"))?;
         let wish = |name: &str| {
-            ["source", "master"].iter().find_map(|word| self.variables.0.get(&format!("@{word}_{name}")))
+            ["source", "master"]
+                .iter()
+                .find_map(|word| self.variables.0.get(&format!("@{word}_{name}")))
         };
         let checksum = wish("binlog_checksum")
             .ok_or_else(|| refuse("events have checksums: set @source_binlog_checksum"))?;
-        let nanos = wish("heartbeat_period").and_then(|text| text.parse().ok()).filter(|nanos| *nanos > 0);
+        let nanos =
+            wish("heartbeat_period").and_then(|text| text.parse().ok()).filter(|nanos| *nanos > 0);
         let heartbeat = nanos.map(|nanos| Duration::from_nanos(nanos).max(MIN_HEARTBEAT));
-        let wishes = dump::Wishes { has_checksum: checksum.eq_ignore_ascii_case("CRC32"), heartbeat };
+        let wishes =
+            dump::Wishes { has_checksum: checksum.eq_ignore_ascii_case("CRC32"), heartbeat };
         self.snapshot = None;
-        dump::run(wire, &self.server.dir, self.server.context.binlog_tail.subscribe(), request, wishes).await
+        dump::run(
+            wire,
+            &self.server.dir,
+            self.server.context.binlog_tail.subscribe(),
+            request,
+            wishes,
+        )
+        .await
     }
 
-    /// Returns the session's moment. `is_new`: take a later one, unless a lock or a transaction keeps it.
-    async fn snapshot(&mut self, is_new: bool, for_reading: bool) -> Result<&mut Snapshot, Refusal> {
+    /// Returns the session's moment. `is_new`: take a later one, unless a lock or a transaction
+    /// keeps it.
+    async fn snapshot(
+        &mut self,
+        is_new: bool,
+        for_reading: bool,
+    ) -> Result<&mut Snapshot, Refusal> {
         let stays = !is_new || self.is_locked || self.is_in_transaction;
         let snapshot = match self.snapshot.take().filter(|_| stays) {
             Some(snapshot) => snapshot,
@@ -183,7 +203,8 @@ impl<'a> Session<'a> {
     /// Brings the variables up to date that a statement may ask for.
     async fn refresh(&mut self, words: Cursor<'_>) -> Result<(), Refusal> {
         let context = &self.server.context;
-        let mentions = |name| words.rest().iter().any(|word| word.text.to_lowercase().contains(name));
+        let mentions =
+            |name| words.rest().iter().any(|word| word.text.to_lowercase().contains(name));
         let tail = context.binlog_tail.borrow().clone();
         self.variables.put("server_uuid", tail.uuid);
         self.variables.put("server_id", tail.server_id);
@@ -210,7 +231,8 @@ impl<'a> Session<'a> {
             None => Relation::new("dual", [[0]]),
             Some((name, key)) if key.database != "information_schema" => {
                 let time_zone = self.variables.text("time_zone").to_owned();
-                return Box::pin(self.tables().await?.select(wire, name, &select, &time_zone)).await;
+                return Box::pin(self.tables().await?.select(wire, name, &select, &time_zone))
+                    .await;
             }
             Some((_, key)) if WITHOUT_ROWS.contains(&key.table.as_str()) => {
                 Relation::empty("NAME").send(&mut wire.out);
@@ -252,7 +274,8 @@ impl<'a> Session<'a> {
         } else if words.take("grants") {
             let user = binlog_catalog::sql::backtick(&self.server.settings.user);
             let grant = format!(
-                "GRANT SELECT, RELOAD, SHOW DATABASES, LOCK TABLES, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO {user}@`%`"
+                "GRANT SELECT, RELOAD, SHOW DATABASES, LOCK TABLES, REPLICATION SLAVE, REPLICATION \
+                 CLIENT ON *.* TO {user}@`%`"
             );
             return Ok(Relation::new("Grants", [[grant]]));
         } else if words.take_any(&[
@@ -273,7 +296,9 @@ impl<'a> Session<'a> {
         };
         match words.peek() {
             None => Ok(relation),
-            Some(_) if words.take("like") => relation.like(&take_value(&mut words).unwrap_or_default()),
+            Some(_) if words.take("like") => {
+                relation.like(&take_value(&mut words).unwrap_or_default())
+            }
             Some(word) if word.is_word("where") => {
                 relation.select(Cursor::new(&[]), words, |name| self.variables.value(name)).await
             }
@@ -285,10 +310,16 @@ impl<'a> Session<'a> {
         let dir = &self.server.dir;
         let end = self.server.context.binlog_tail.borrow().end.position;
         let row = |file: u64| {
-            let size =
-                if file == end.file { end.offset } else { dir.join(file_name(file)).metadata().ok()?.len() };
+            let size = if file == end.file {
+                end.offset
+            } else {
+                dir.join(file_name(file)).metadata().ok()?.len()
+            };
             (file <= end.file).then(|| [file_name(file), size.to_string(), "No".to_owned()])
         };
-        Ok(Relation::new("Log_name,File_size,Encrypted", file_numbers(dir)?.into_iter().filter_map(row)))
+        Ok(Relation::new(
+            "Log_name,File_size,Encrypted",
+            file_numbers(dir)?.into_iter().filter_map(row),
+        ))
     }
 }

@@ -17,7 +17,8 @@ use crate::selection::table_name::Name;
 use crate::source::expect_no_ddl;
 use crate::source::failure::Failure;
 
-/// How long a session waits for the files to reach the present. After that, it takes an earlier moment.
+/// How long a session waits for the files to reach the present. After that, it takes an earlier
+/// moment.
 const FRESH_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long it waits for a moment without a running DDL.
 const DDL_TIMEOUT: Duration = Duration::from_secs(20);
@@ -64,7 +65,9 @@ impl Snapshot {
         drop(
             timeout(
                 FRESH_TIMEOUT,
-                tails.wait_for(|tail| tail.moment.as_ref().is_some_and(|moment| moment.commit_ts >= wanted)),
+                tails.wait_for(|tail| {
+                    tail.moment.as_ref().is_some_and(|moment| moment.commit_ts >= wanted)
+                }),
             )
             .await,
         );
@@ -75,7 +78,8 @@ impl Snapshot {
                 server.context.waits_for()
             ))
         })?;
-        let hold = timeout(FRESH_TIMEOUT, server.hold(point.commit_ts)).await.ok().and_then(Result::ok);
+        let hold =
+            timeout(FRESH_TIMEOUT, server.hold(point.commit_ts)).await.ok().and_then(Result::ok);
         Ok(Snapshot { point, is_reported: false, unused_since: None, tables: None, hold })
     }
 
@@ -127,7 +131,8 @@ impl Tables {
             mysql_table(&table.schema, &table.table.name),
             backtick(&name.table)
         ))?;
-        let (columns, mut rows) = self.reader.select(sql, time_zone).await.map_err(Failure::from)?;
+        let (columns, mut rows) =
+            self.reader.select(sql, time_zone).await.map_err(Failure::from)?;
         wire.out.columns(&columns, |name| table.table.column(name)?.ty.flen.try_into().ok());
         while let Some(row) = rows.next().await.map_err(Failure::from)? {
             wire.out.row((0..columns.len()).map(|index| text(&row, index)));

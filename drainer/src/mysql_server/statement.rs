@@ -1,7 +1,7 @@
 //! Parses the statements of a client.
 //!
-//! **Invariant:** no text of a client reaches a database. A query is written anew from its tokens, and only from those
-//! that can neither write, nor lock, nor name a second table.
+//! **Invariant:** no text of a client reaches a database. A query is written anew from its tokens,
+//! and only from those that can neither write, nor lock, nor name a second table.
 
 use binlog_catalog::internals::{Cursor, string_value};
 use binlog_catalog::sql::{Token, TokenKind, backtick, tokens};
@@ -95,7 +95,8 @@ pub(super) fn take_table(cursor: &mut Cursor<'_>, database: &str) -> Option<Name
     Some(Name::new(&first, &take_value(cursor)?))
 }
 
-/// Takes a variable, or a function without arguments. Returns `name`, `@name` or `name()`, in lower case.
+/// Takes a variable, or a function without arguments. Returns `name`, `@name` or `name()`, in lower
+/// case.
 pub(super) fn take_variable(cursor: &mut Cursor<'_>) -> Option<String> {
     let mut ahead = *cursor;
     let name = if ahead.take("@ @") {
@@ -114,7 +115,8 @@ pub(super) fn take_variable(cursor: &mut Cursor<'_>) -> Option<String> {
     Some(name.to_lowercase())
 }
 
-/// Writes expressions anew. `variable` gets the name and the text of each variable, and returns what stands for it.
+/// Writes expressions anew. `variable` gets the name and the text of each variable, and returns
+/// what stands for it.
 pub(super) fn rewrite_expressions(
     mut cursor: Cursor<'_>,
     quote: fn(&str) -> String,
@@ -140,7 +142,9 @@ pub(super) fn rewrite_expressions(
         };
         let text = match word.kind {
             TokenKind::Word
-                if is_plain(word.text) && !is_any(word, &FORBIDDEN) && (!is_call || is_any(word, &CALLS)) =>
+                if is_plain(word.text)
+                    && !is_any(word, &FORBIDDEN)
+                    && (!is_call || is_any(word, &CALLS)) =>
             {
                 word.text.to_owned()
             }
@@ -149,8 +153,8 @@ pub(super) fn rewrite_expressions(
             TokenKind::Symbol(symbol) if "(),.*+-/%<>=!".contains(symbol) => symbol.to_string(),
             _ => return Err(Refusal::unsupported(&format!("{} in a query", word.text))),
         };
-        // Neighbours stay together, as in `>=` and `1.5`, unless they would begin a comment, become one text, or
-        // hide a keyword behind an exponent.
+        // Neighbours stay together, as in `>=` and `1.5`, unless they would begin a comment, become
+        // one text, or hide a keyword behind an exponent.
         let joins = last.is_some_and(|last| {
             last.end() == word.start
                 && !matches!(last.kind, TokenKind::Text | TokenKind::Symbol('/'))

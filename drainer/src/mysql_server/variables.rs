@@ -1,4 +1,5 @@
-//! The variables of a session. The names of user variables begin with `@`, and those of functions end with `()`.
+//! The variables of a session. The names of user variables begin with `@`, and those of functions
+//! end with `()`.
 
 use std::collections::BTreeMap;
 
@@ -9,14 +10,16 @@ use super::statement::{take_value, take_variable};
 use super::wire::Refusal;
 
 /// What clients ask of a MySQL before they read its binlog. No session can change these.
-const FIXED: &str = "log_bin=ON log_replica_updates=ON log_slave_updates=ON binlog_format=ROW binlog_row_image=FULL \
-    binlog_row_metadata=FULL binlog_row_value_options= binlog_checksum=CRC32 binlog_transaction_compression=OFF gtid_mode=ON \
-    enforce_gtid_consistency=ON read_only=ON lower_case_table_names=0 system_time_zone=UTC performance_schema=OFF \
-    character_set_server=utf8mb4 character_set_database=utf8mb4 character_set_client=utf8mb4 character_set_connection=utf8mb4 \
-    character_set_results=utf8mb4 collation_server=utf8mb4_bin collation_database=utf8mb4_bin collation_connection=utf8mb4_bin \
-    auto_increment_increment=1 init_connect= license=Apache-2.0 max_allowed_packet=1073741824 interactive_timeout=3600 \
-    wait_timeout=3600 net_write_timeout=600 transaction_isolation=REPEATABLE-READ transaction_read_only=OFF sql_mode= \
-    version_comment=drainer";
+const FIXED: &str = "log_bin=ON log_replica_updates=ON log_slave_updates=ON binlog_format=ROW \
+    binlog_row_image=FULL binlog_row_metadata=FULL binlog_row_value_options= binlog_checksum=CRC32 \
+    binlog_transaction_compression=OFF gtid_mode=ON enforce_gtid_consistency=ON read_only=ON \
+    lower_case_table_names=0 system_time_zone=UTC performance_schema=OFF \
+    character_set_server=utf8mb4 character_set_database=utf8mb4 character_set_client=utf8mb4 \
+    character_set_connection=utf8mb4 character_set_results=utf8mb4 collation_server=utf8mb4_bin \
+    collation_database=utf8mb4_bin collation_connection=utf8mb4_bin auto_increment_increment=1 \
+    init_connect= license=Apache-2.0 max_allowed_packet=1073741824 interactive_timeout=3600 \
+    wait_timeout=3600 net_write_timeout=600 transaction_isolation=REPEATABLE-READ \
+    transaction_read_only=OFF sql_mode= version_comment=drainer";
 const MAX_VARIABLES: usize = 200;
 const MAX_BYTES: usize = 1024;
 
@@ -107,8 +110,12 @@ impl Variables {
             {
                 return Err(Refusal::unsupported("other character sets than utf8mb4"));
             }
-            "autocommit" => self.put(name, if is_any(&["0", "off", "false"]) { "OFF" } else { "ON" }),
-            "time_zone" => self.put(name, if is_any(&["system", "default"]) { "+00:00" } else { value }),
+            "autocommit" => {
+                self.put(name, if is_any(&["0", "off", "false"]) { "OFF" } else { "ON" })
+            }
+            "time_zone" => {
+                self.put(name, if is_any(&["system", "default"]) { "+00:00" } else { value })
+            }
             _ if name.starts_with('@') => self.put(name, value),
             _ => {}
         }

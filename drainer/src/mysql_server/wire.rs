@@ -1,4 +1,5 @@
-//! The packets of MySQL's protocol: <https://dev.mysql.com/doc/dev/mysql-server/latest/page_protocol_basic_packets.html>.
+//! The packets of MySQL's protocol:
+//! <https://dev.mysql.com/doc/dev/mysql-server/latest/page_protocol_basic_packets.html>.
 
 use std::io;
 use std::time::Duration;
@@ -80,8 +81,9 @@ impl Packets {
         self.bytes[start..][..4].copy_from_slice(&header);
         if len == MAX_PAYLOAD {
             let rest = self.bytes.split_off(start + 4 + len);
-            for part in
-                (0..=rest.len()).step_by(MAX_PAYLOAD).map(|at| &rest[at..rest.len().min(at + MAX_PAYLOAD)])
+            for part in (0..=rest.len())
+                .step_by(MAX_PAYLOAD)
+                .map(|at| &rest[at..rest.len().min(at + MAX_PAYLOAD)])
             {
                 let header = self.header(part.len());
                 self.bytes.extend(header);
@@ -102,12 +104,19 @@ impl Packets {
 
     pub(super) fn error(&mut self, code: u16, message: &str) {
         let state: &[u8] = if code == 1045 { b"#28000" } else { b"#HY000" };
-        self.add(|out| out.extend([&[0xff], &code.to_le_bytes()[..], state, message.as_bytes()].concat()));
+        self.add(|out| {
+            out.extend([&[0xff], &code.to_le_bytes()[..], state, message.as_bytes()].concat())
+        });
     }
 
-    /// Begins a result. Each column has its name, and the name of its type.
-    /// `length_of` gets a column's name. Connector/J reads BIT(1) right only with its length, and without the binary flag.
-    pub(super) fn columns(&mut self, columns: &[(String, String)], length_of: impl Fn(&str) -> Option<u32>) {
+    /// Begins a result. Each column has its name, and the name of its type. `length_of` gets a
+    /// column's name. Connector/J reads BIT(1) right only with its length, and without the binary
+    /// flag.
+    pub(super) fn columns(
+        &mut self,
+        columns: &[(String, String)],
+        length_of: impl Fn(&str) -> Option<u32>,
+    ) {
         const BINARY: u8 = 63;
         const BINARY_FLAG: u16 = 128;
         const UNSIGNED_FLAG: u16 = 32;
@@ -123,7 +132,9 @@ impl Packets {
                 code => code,
             };
             self.add(|out| {
-                ["def", "", "", "", name, name].iter().for_each(|text| put_counted(out, text.as_bytes()));
+                ["def", "", "", "", name, name]
+                    .iter()
+                    .for_each(|text| put_counted(out, text.as_bytes()));
                 out.extend([12, if is_text { UTF8MB4 } else { BINARY }, 0]);
                 out.put_u32_le(length_of(name).filter(|_| !is_text).unwrap_or(u16::MAX.into()));
                 out.push(code);

@@ -12,7 +12,8 @@ pub(crate) async fn run_blocking<R: Send + 'static>(
     Ok(spawn_blocking(work).await.map_err(|_| Error::TaskPanicked("relay log"))??)
 }
 
-/// A value that is used only on threads that may block. After an error it is gone, because it may be in any state.
+/// A value that is used only on threads that may block. After an error it is gone, because it may
+/// be in any state.
 #[derive(Debug)]
 pub(crate) struct Blocking<T>(Option<T>);
 
@@ -22,7 +23,8 @@ impl<T: Send + 'static> Blocking<T> {
         work: impl FnOnce(&mut T) -> Result<R, RelayError> + Send + 'static,
     ) -> Result<R, Error> {
         let mut value = self.0.take().ok_or(Error::TaskPanicked("relay log"))?;
-        let (value, result) = run_blocking(move || work(&mut value).map(|result| (value, result))).await?;
+        let (value, result) =
+            run_blocking(move || work(&mut value).map(|result| (value, result))).await?;
         self.0 = Some(value);
         Ok(result)
     }

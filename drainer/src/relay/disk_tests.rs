@@ -23,14 +23,15 @@ fn events(after: u64, through: u64) -> Vec<Event> {
     (after + 1..=through).map(txn).collect()
 }
 
-/// A drainer that prints what it passes to the sink, and which checkpoints it saves. Does nothing unless the next test has
-/// started it.
+/// A drainer that prints what it passes to the sink, and which checkpoints it saves. Does nothing
+/// unless the next test has started it.
 #[test]
 #[ignore = "runs only as the child process of another test"]
 fn child() {
     let (Ok(dir), Ok(saved)) = (std::env::var(DIR), std::env::var(CHECKPOINT)) else { return };
     let mut saved: u64 = saved.parse().unwrap();
-    let mut log = try_open(Path::new(&dir), FILE_BYTES, checkpoint(saved, saved == FIRST), 1).unwrap();
+    let mut log =
+        try_open(Path::new(&dir), FILE_BYTES, checkpoint(saved, saved == FIRST), 1).unwrap();
     for after in (saved..).step_by(6).take(100) {
         write(&mut log, &events(after, after + 6), after + 6);
         println!("\napplied {}", after + 6);
@@ -54,7 +55,8 @@ fn after_a_power_failure_the_log_has_all_that_the_sink_has_got() {
             command
                 .args(["relay::disk_tests::child", "--exact", "--ignored", "--nocapture"])
                 .envs(disk.env());
-            let output = command.env(DIR, disk.path()).env(CHECKPOINT, saved.to_string()).output().unwrap();
+            let output =
+                command.env(DIR, disk.path()).env(CHECKPOINT, saved.to_string()).output().unwrap();
             assert_eq!(output.status.code(), None, "{output:?}");
             for line in String::from_utf8(output.stdout).unwrap().lines() {
                 match line.split_once(' ') {
@@ -73,12 +75,24 @@ fn after_a_power_failure_the_log_has_all_that_the_sink_has_got() {
                     );
                 }
                 Err(RelayError::NoLog { .. }) => assert_eq!(applied, FIRST),
-                // The disk has written a later sector, but not an earlier one. The error tells where to cut the file.
+                // The disk has written a later sector, but not an earlier one. The error tells
+                // where to cut the file.
                 Err(RelayError::Log(LogError::Damaged { path, offset, through })) => {
-                    assert!(through >= ts(applied), "complete through {through}, applied {applied}");
-                    std::fs::File::options().write(true).open(path).unwrap().set_len(offset).unwrap();
+                    assert!(
+                        through >= ts(applied),
+                        "complete through {through}, applied {applied}"
+                    );
+                    std::fs::File::options()
+                        .write(true)
+                        .open(path)
+                        .unwrap()
+                        .set_len(offset)
+                        .unwrap();
                     disk.sync_everything();
-                    assert_eq!(recovered(disk.path(), saved).unwrap(), events(saved, through.raw()));
+                    assert_eq!(
+                        recovered(disk.path(), saved).unwrap(),
+                        events(saved, through.raw())
+                    );
                     refused += 1;
                 }
                 Err(other) => panic!("{other}"),
@@ -100,12 +114,17 @@ fn a_flipped_bit_never_changes_what_a_recovery_applies() {
     let last_record = bits(&file);
     write(&mut log, &events(7, 8), 8);
 
-    let anywhere = (0..rounds(100)).map(|_| random.random_range(0..bits(&file))).collect::<Vec<_>>();
+    let anywhere =
+        (0..rounds(100)).map(|_| random.random_range(0..bits(&file))).collect::<Vec<_>>();
     // The header of the last record, and its end.
-    for bit in (last_record..last_record + 96).chain(bits(&file) - 40..bits(&file)).chain(anywhere) {
+    for bit in (last_record..last_record + 96).chain(bits(&file) - 40..bits(&file)).chain(anywhere)
+    {
         flip_bit(&file, bit);
         let found = recovered(dir.path(), FIRST);
-        assert!(matches!(found, Err(RelayError::Log(LogError::Damaged { .. }))), "bit {bit}: {found:?}");
+        assert!(
+            matches!(found, Err(RelayError::Log(LogError::Damaged { .. }))),
+            "bit {bit}: {found:?}"
+        );
         flip_bit(&file, bit);
     }
     let load = || Coverage::load(dir.path());

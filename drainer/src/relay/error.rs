@@ -17,7 +17,8 @@ pub enum RelayError {
     #[error(transparent)]
     Files(#[from] binlog_formats::files::Error),
     /// The directory has files that may not be a relay log. The drainer must not delete them.
-    #[error("log-dir {} has binlog files that may be no relay log ({why}); move them away, or set another log-dir", dir.display())]
+    #[error("log-dir {} has binlog files that may be no relay log ({why}); move them away, or set \
+             another log-dir", dir.display())]
     ForeignFiles {
         /// The directory.
         dir: PathBuf,
@@ -25,7 +26,8 @@ pub enum RelayError {
         why: String,
     },
     /// The directory has the relay log of another source.
-    #[error("the relay log in {} belongs to cluster {found}, not to cluster {expected}; delete it if you no longer need it, or set another log-dir", dir.display())]
+    #[error("the relay log in {} belongs to cluster {found}, not to cluster {expected}; delete it \
+             if you no longer need it, or set another log-dir", dir.display())]
     OtherCluster {
         /// The directory.
         dir: PathBuf,
@@ -42,7 +44,8 @@ pub enum RelayError {
     },
     /// Somebody has moved the checkpoint without this log.
     #[error(
-        "the checkpoint is {checkpoint}, but the relay log covers only {covered}. The checkpoint was set back, or a drainer ran without this relay log"
+        "the checkpoint is {checkpoint}, but the relay log covers only {covered}. The checkpoint \
+         was set back, or a drainer ran without this relay log"
     )]
     NotCovered {
         /// The checkpoint in the destination.
@@ -52,7 +55,8 @@ pub enum RelayError {
     },
     /// The log is too new.
     #[error(
-        "the relay log ends at commit_ts {end}, but a drainer that was killed before this log began may have applied changes up to {needed}"
+        "the relay log ends at commit_ts {end}, but a drainer that was killed before this log \
+         began may have applied changes up to {needed}"
     )]
     EndsEarly {
         /// The end of the log.
@@ -62,7 +66,8 @@ pub enum RelayError {
     },
     /// A drainer without the log has changed the destination since the log ended.
     #[error(
-        "the relay log ends with a clean stop at {checkpoint}, but a drainer without this log has run since, and was killed. Only the source can repair the destination"
+        "the relay log ends with a clean stop at {checkpoint}, but a drainer without this log has \
+         run since, and was killed. Only the source can repair the destination"
     )]
     Bypassed {
         /// The destination's checkpoint.
@@ -73,7 +78,8 @@ pub enum RelayError {
     NoCheckpoint(String),
     /// An event does not fit into a record.
     #[error(
-        "the transaction at commit_ts {commit_ts} is too large for a record of the relay log; set worker-count above 1, so that the drainer divides it"
+        "the transaction at commit_ts {commit_ts} is too large for a record of the relay log; set \
+         worker-count above 1, so that the drainer divides it"
     )]
     TooLarge {
         /// The transaction's commit_ts.

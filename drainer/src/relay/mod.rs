@@ -1,12 +1,13 @@
 //! The relay log: a local copy of the events that the sink gets.
 //!
-//! The sink applies transactions in parts, over several connections. So after a crash, the destination has a state that
-//! the source never had. Normally the next start repairs that. If the source is gone, [`recover`] repairs it from the
-//! relay log.
+//! The sink applies transactions in parts, over several connections. So after a crash, the
+//! destination has a state that the source never had. Normally the next start repairs that. If the
+//! source is gone, [`recover`] repairs it from the relay log.
 //!
 //! `binlog_formats::relay` reads the files.
 //!
-//! **Invariant:** the sink gets an event only when the log has all events of its commit_ts, and they are durable.
+//! **Invariant:** the sink gets an event only when the log has all events of its commit_ts, and
+//! they are durable.
 //!
 //! **Invariant:** the log has each event after the checkpoint once, in order.
 

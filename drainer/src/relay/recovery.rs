@@ -20,8 +20,8 @@ use crate::Error;
 use crate::reader_state::ReaderStateFile;
 use crate::settings::checked::Settings;
 
-/// Applies the events after the checkpoint. Returns the commit_ts at which the destination then equals the source.
-/// Changes no table if the log is incomplete. After a crash, it can run again.
+/// Applies the events after the checkpoint. Returns the commit_ts at which the destination then
+/// equals the source. Changes no table if the log is incomplete. After a crash, it can run again.
 pub(crate) async fn recover(
     settings: &Settings,
     destination: &Destination,
@@ -58,7 +58,8 @@ pub(crate) async fn recover(
     {
         return Err(RelayError::Bypassed { checkpoint: position }.into());
     }
-    let saved_skips = ReaderStateFile::open(&settings.data_dir, cluster, settings.accepted.clone())?.skips();
+    let saved_skips =
+        ReaderStateFile::open(&settings.data_dir, cluster, settings.accepted.clone())?.skips();
     let saved_skips = saved_skips.into_iter().map(|skip| skip.commit_ts());
     let mut recovery = Recovery {
         skipped: saved_skips.chain(settings.event_filter.ignored_commits.iter().copied()).collect(),
@@ -101,7 +102,8 @@ pub(super) fn open_reader(
 async fn only_cluster(settings: &Settings, destination: &Destination) -> Result<ClusterId, Error> {
     let unavailable = |error: binlog_database::Error| Error::DestinationUnavailable(error.into());
     let server = settings.checkpoint_destination.clone().map(Destination::MySql);
-    let mut session = Session::open(server.as_ref().unwrap_or(destination)).await.map_err(unavailable)?;
+    let mut session =
+        Session::open(server.as_ref().unwrap_or(destination)).await.map_err(unavailable)?;
     let table = session.quoted_table_name(&settings.checkpoint_schema, &settings.checkpoint_table);
     let rows = session.fetch_texts(&format!("SELECT CAST(clusterID AS CHAR) FROM {table}")).await;
     session.close().await;
@@ -109,15 +111,17 @@ async fn only_cluster(settings: &Settings, destination: &Destination) -> Result<
     match ids.filter_map(|id| id.parse().ok()).collect::<Vec<u64>>()[..] {
         [id] => Ok(ClusterId(id)),
         ref ids => {
-            let why =
-                format!("{table} must have the checkpoint of exactly one cluster, but has those of {ids:?}");
+            let why = format!(
+                "{table} must have the checkpoint of exactly one cluster, but has those of {ids:?}"
+            );
             Err(RelayError::NoCheckpoint(why).into())
         }
     }
 }
 
 struct Recovery<'a> {
-    /// The commit_ts values that an operator has told the drainer to skip, maybe after they were logged.
+    /// The commit_ts values that an operator has told the drainer to skip, maybe after they were
+    /// logged.
     skipped: HashSet<CommitTs>,
     sync_ddl: bool,
     destination: &'a Destination,
@@ -164,24 +168,30 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    /// Adds an event of the Go version. Its rows get the destination's table definitions, and its DDL runs as text.
+    /// Adds an event of the Go version. Its rows get the destination's table definitions, and its
+    /// DDL runs as text.
     async fn add_partial(&mut self, event: Event) -> Result<(), Error> {
         let mut mapper = match self.mapper.take() {
             Some(mapper) => mapper,
             None => {
                 self.apply_events().await?;
-                TableMapper::open(self.destination, self.compares_bytes).await.map_err(RelayError::from)?
+                TableMapper::open(self.destination, self.compares_bytes)
+                    .await
+                    .map_err(RelayError::from)?
             }
         };
         match event {
             Event::Transaction(txn) => {
                 let txn = mapper.map_transaction(txn).await.map_err(RelayError::from)?;
-                for change in txn.changes.iter().filter(|change| change.table.table.key_columns().is_none()) {
+                for change in
+                    txn.changes.iter().filter(|change| change.table.table.key_columns().is_none())
+                {
                     let table = format!("{}.{}", change.table.schema, change.table.table.name);
                     if self.keyless_tables.insert(table.clone()) {
                         tracing::warn!(
                             table,
-                            "the Go version wrote this relay log, and did not note which changes it had applied: this keyless table may get rows twice"
+                            "the Go version wrote this relay log, and did not note which changes \
+                             it had applied: this keyless table may get rows twice"
                         );
                     }
                 }
@@ -193,7 +203,9 @@ impl Recovery<'_> {
                 self.apply_events().await?;
                 let commit_ts = ddl.commit_ts;
                 let unsure = !mem::replace(&mut self.has_run_ddl, true);
-                Box::pin(mapper.apply_ddl(&mut self.sink, ddl, unsure)).await.map_err(RelayError::from)?;
+                Box::pin(mapper.apply_ddl(&mut self.sink, ddl, unsure))
+                    .await
+                    .map_err(RelayError::from)?;
                 self.position = commit_ts;
             }
         }
@@ -206,9 +218,13 @@ impl Recovery<'_> {
         applied.map_err(|source| Error::ApplyFailed { after: self.position, source })
     }
 
-    async fn save_checkpoint(&mut self, commit_ts: CommitTs, consistent: bool) -> Result<(), Error> {
-        // The log lacks the DDLs that the filter has removed, so the schema version is not known. With 0, the next start
-        // looks it up by the commit_ts.
+    async fn save_checkpoint(
+        &mut self,
+        commit_ts: CommitTs,
+        consistent: bool,
+    ) -> Result<(), Error> {
+        // The log lacks the DDLs that the filter has removed, so the schema version is not known.
+        // With 0, the next start looks it up by the commit_ts.
         let checkpoint = Checkpoint { commit_ts, schema_version: SchemaVersion(0), consistent };
         let saved = self.sink.save_checkpoint(checkpoint).await;
         saved.map_err(|source| Error::ApplyFailed { after: self.position, source })?;

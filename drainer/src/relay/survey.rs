@@ -13,7 +13,8 @@ use super::error::RelayError;
 pub(super) struct Survey {
     /// Where to begin reading.
     pub(super) start: Bookmark,
-    /// The end of the last complete commit_ts, which is not below the checkpoint. What follows is left by a crash.
+    /// The end of the last complete commit_ts, which is not below the checkpoint. What follows is
+    /// left by a crash.
     pub(super) end: Bookmark,
     /// `None`: the Go version has written the log last. Then the checks rely on the records alone.
     pub(super) coverage: Option<Coverage>,
@@ -27,12 +28,14 @@ impl Survey {
         checkpoint: CommitTs,
     ) -> Result<Self, RelayError> {
         let first_file = coverage.map_or(0, |coverage| coverage.first_file);
-        let file = list_files(dir)?.iter().map(|file| file.name.index).find(|index| *index >= first_file);
+        let file =
+            list_files(dir)?.iter().map(|file| file.name.index).find(|index| *index >= first_file);
         let file = file.ok_or_else(|| RelayError::NoLog { dir: dir.to_owned() })?;
         let start = Bookmark { commit_ts: checkpoint, file, offset: 0 };
         // If the checkpoint is above the coverage, the records between them show who has moved it.
         let commit_ts = coverage.map_or(checkpoint, |coverage| coverage.through.min(checkpoint));
-        let mut reader = Reader::open(dir, Bookmark { commit_ts, ..start }, CommitTs::MAX, TimeZone::UTC)?;
+        let mut reader =
+            Reader::open(dir, Bookmark { commit_ts, ..start }, CommitTs::MAX, TimeZone::UTC)?;
         if coverage.is_some() {
             reader.skip_earlier_files();
         }
@@ -43,8 +46,11 @@ impl Survey {
         let end = reader.complete();
         if let Some(Coverage { after, through, .. }) = coverage {
             if file != first_file {
-                let missing =
-                    LogError::MissingFile { dir: dir.to_owned(), index: first_file, through: after };
+                let missing = LogError::MissingFile {
+                    dir: dir.to_owned(),
+                    index: first_file,
+                    through: after,
+                };
                 return Err(missing.into());
             }
             if !(after..=end.commit_ts).contains(&checkpoint) {
@@ -54,6 +60,10 @@ impl Survey {
                 });
             }
         }
-        Ok(Survey { start, end: Bookmark { commit_ts: end.commit_ts.max(checkpoint), ..end }, coverage })
+        Ok(Survey {
+            start,
+            end: Bookmark { commit_ts: end.commit_ts.max(checkpoint), ..end },
+            coverage,
+        })
     }
 }

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use binlog_catalog::meta::{parse_table, table_json};
 use binlog_catalog::{
-    ChangeKind, Chunk, ColumnType, Ddl, Event, RowChange, SchemaChange, TableBuilder, TableRef, Transaction,
-    Value,
+    ChangeKind, Chunk, ColumnType, Ddl, Event, RowChange, SchemaChange, TableBuilder, TableRef,
+    Transaction, Value,
 };
 use binlog_formats::files::WriterOptions;
 use binlog_formats::files::framing::list_files;
@@ -16,7 +16,9 @@ use binlog_formats::messages::Decoded;
 use binlog_formats::relay::{Coverage, Error as LogError, OpenLog};
 use binlog_sink::Checkpoint;
 use binlog_testkit::fixtures;
-use binlog_types::{ClusterId, CommitTs, JobId, Range, SchemaVersion, StartTs, SystemClock, TableId};
+use binlog_types::{
+    ClusterId, CommitTs, JobId, Range, SchemaVersion, StartTs, SystemClock, TableId,
+};
 use jiff::tz::TimeZone;
 use tempfile::tempdir;
 
@@ -33,7 +35,8 @@ pub(super) fn ts(raw: u64) -> CommitTs {
 }
 
 fn table() -> TableRef {
-    let table = TableBuilder::new(TableId(1), "t", SchemaVersion(1)).column("a", ColumnType::int()).build();
+    let table =
+        TableBuilder::new(TableId(1), "t", SchemaVersion(1)).column("a", ColumnType::int()).build();
     let table = parse_table(&table_json(&table).into(), table.version).unwrap();
     TableRef { schema: "d".into(), table: Arc::new(table) }
 }
@@ -44,7 +47,10 @@ fn chunk(commit_ts: u64, before: u64, through: Option<u64>) -> Event {
         commit_ts: ts(commit_ts),
         schema_version: SchemaVersion(1),
         chunk: Chunk { before, through },
-        changes: vec![RowChange { table: table(), kind: ChangeKind::Insert(vec![Some(Value::Int(7))]) }],
+        changes: vec![RowChange {
+            table: table(),
+            kind: ChangeKind::Insert(vec![Some(Value::Int(7))]),
+        }],
     })
 }
 
@@ -115,8 +121,8 @@ pub(super) fn open(dir: &Path, max_file_bytes: u64) -> Writer {
 }
 
 fn read_all(mut reader: Reader) -> Vec<Event> {
-    let batches =
-        std::iter::repeat_with(|| reader.next_events().unwrap()).take_while(|batch| !batch.is_empty());
+    let batches = std::iter::repeat_with(|| reader.next_events().unwrap())
+        .take_while(|batch| !batch.is_empty());
     batches.flatten().map(Decoded::into_event).collect()
 }
 
@@ -140,7 +146,8 @@ pub(super) fn paths(dir: &Path) -> Vec<PathBuf> {
 #[test]
 fn the_sink_gets_an_event_only_when_the_log_has_its_whole_commit_ts() {
     let large = [ddl(20, true), chunk(20, 0, Some(1)), chunk(20, 1, Some(2)), chunk(20, 2, None)];
-    let events = [&[txn(10)], &large[..], &[ddl(30, false), ddl(30, false), txn(30), txn(40)]].concat();
+    let events =
+        [&[txn(10)], &large[..], &[ddl(30, false), ddl(30, false), txn(30), txn(40)]].concat();
     for (max_file_bytes, at_once) in
         [ONE_FILE, A_FILE_A_RECORD].into_iter().flat_map(|size| (1..5).map(move |n| (size, n)))
     {
@@ -152,7 +159,8 @@ fn the_sink_gets_an_event_only_when_the_log_has_its_whole_commit_ts() {
             rest = &rest[batch.len()..];
             let complete_through = rest.first().map_or(50, |next| next.commit_ts().raw() - 1);
             applied.extend(write(&mut log, batch, complete_through));
-            let complete = events.partition_point(|event| event.commit_ts() <= ts(complete_through));
+            let complete =
+                events.partition_point(|event| event.commit_ts() <= ts(complete_through));
             assert_eq!(applied, events[..complete]);
             assert_eq!(recovered(dir.path(), 5).unwrap(), applied);
         }
@@ -189,7 +197,10 @@ fn files_are_deleted_when_the_saved_checkpoint_has_passed_them() {
     assert_eq!(recovered(dir.path(), 40).unwrap(), []);
     // Somebody has set the checkpoint back, or has replicated without this log.
     for position in [19, 41] {
-        assert!(matches!(recovered(dir.path(), position), Err(RelayError::NotCovered { .. })), "{position}");
+        assert!(
+            matches!(recovered(dir.path(), position), Err(RelayError::NotCovered { .. })),
+            "{position}"
+        );
     }
 }
 
@@ -216,7 +227,8 @@ fn damage_is_an_error_unless_it_is_before_the_checkpoint() {
         assert!(error.contains(text), "{error}");
         assert_eq!(recovered(dir.path(), 30).unwrap(), [txn(40)]);
 
-        // With the source, the drainer continues. The new log helps once it has passed what the old one may have had.
+        // With the source, the drainer continues. The new log helps once it has passed what the old
+        // one may have had.
         let mut log = try_open(dir.path(), max_file_bytes, checkpoint(5, false), 1).unwrap();
         write(&mut log, &[txn(10)], 10);
         assert!(matches!(recovered(dir.path(), 5), Err(RelayError::EndsEarly { .. })));
@@ -242,7 +254,8 @@ fn records_that_the_original_has_repeated_are_read_once() {
     let path = paths(dir.path()).remove(0);
     let bytes = fs::read(&path).unwrap();
     // The original was killed in a write, and has begun again.
-    fs::write(&path, [&bytes[..bytes.len() - 9], &bytes, &bytes[..bytes.len() / 2]].concat()).unwrap();
+    fs::write(&path, [&bytes[..bytes.len() - 9], &bytes, &bytes[..bytes.len() / 2]].concat())
+        .unwrap();
     assert_eq!(recovered(dir.path(), 0).unwrap(), events);
     open(dir.path(), ONE_FILE);
     assert!(!path.exists(), "our drainer replaces the original's log");
@@ -268,13 +281,16 @@ fn a_transaction_that_has_vanished_from_the_log_is_an_error() {
     let mut log = open(dir.path(), ONE_FILE);
     write(&mut log, &[chunk(10, 0, Some(1))], 9);
     fs::remove_file(&list_files(dir.path()).unwrap()[0].path).unwrap();
-    let Ready::InLog(mut reader) = log.write(vec![chunk(10, 1, None)], ts(10)).unwrap() else { panic!() };
+    let Ready::InLog(mut reader) = log.write(vec![chunk(10, 1, None)], ts(10)).unwrap() else {
+        panic!()
+    };
     assert!(matches!(reader.next_events(), Err(LogError::Damaged { .. })));
 }
 
 #[test]
 fn changes_that_the_log_lacks_keep_the_checkpoint_inconsistent() {
-    // After a clean stop at 10, a drainer without the log is killed, or somebody sets the checkpoint back.
+    // After a clean stop at 10, a drainer without the log is killed, or somebody sets the
+    // checkpoint back.
     for found in [checkpoint(10, false), checkpoint(3, true)] {
         let dir = tempdir().unwrap();
         let mut log = open(dir.path(), ONE_FILE);
@@ -292,7 +308,8 @@ fn the_log_of_a_killed_drainer_is_kept_when_it_is_replaced() {
     write(&mut open(dir.path(), ONE_FILE), &[txn(10)], 10);
     fs::remove_file(dir.path().join("relay.checkpoint")).unwrap();
     try_open(dir.path(), ONE_FILE, checkpoint(5, false), 1).unwrap();
-    let (reader, _) = open_reader(&dir.path().join(format!("replaced-{NOW}")), None, ts(5)).unwrap();
+    let (reader, _) =
+        open_reader(&dir.path().join(format!("replaced-{NOW}")), None, ts(5)).unwrap();
     assert_eq!(read_all(reader), [txn(10)]);
 }
 
@@ -328,7 +345,13 @@ fn applied_files_stay_for_the_retention_also_after_a_restart() {
     let dir = tempdir().unwrap();
     let second = |number: u64| binlog_types::Ts::compose(1000 * number, 0).raw();
     let open = |at| {
-        open_with_retention(dir.path(), A_FILE_A_RECORD, checkpoint(at, true), 1, Duration::from_secs(60))
+        open_with_retention(
+            dir.path(),
+            A_FILE_A_RECORD,
+            checkpoint(at, true),
+            1,
+            Duration::from_secs(60),
+        )
     };
     let mut log = open(5).unwrap();
     write(&mut log, &[txn(second(10)), txn(second(20)), txn(second(60))], second(60));

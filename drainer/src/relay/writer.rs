@@ -78,14 +78,17 @@ struct Unfinished {
 }
 
 impl Writer {
-    /// Continues the log if it is complete after the checkpoint. Otherwise replaces it with a new one.
+    /// Continues the log if it is complete after the checkpoint. Otherwise replaces it with a new
+    /// one.
     pub(crate) fn open(options: WriterOptions, start: Start) -> Result<Self, RelayError> {
         let dir = &options.dir;
         let old = Coverage::load(dir)?;
         let files = list_files(dir)?;
         check_owner(dir, old, &files, start.cluster)?;
-        let position = start.checkpoint.map(|checkpoint| checkpoint.commit_ts).or(start.initial_commit_ts);
-        let survey = position.filter(|_| old.is_some()).map(|position| Survey::take(dir, old, position));
+        let position =
+            start.checkpoint.map(|checkpoint| checkpoint.commit_ts).or(start.initial_commit_ts);
+        let survey =
+            position.filter(|_| old.is_some()).map(|position| Survey::take(dir, old, position));
         let (coverage, end) = match survey {
             Some(Ok(Survey { coverage: Some(coverage), end, .. })) => {
                 let was_bypassed = start
@@ -105,7 +108,8 @@ impl Writer {
                     keep_copy(dir, &files, start.now)?;
                 }
                 // Somebody may have set the checkpoint back.
-                let applied_through = old.map_or(CommitTs::ZERO, |old| old.through.max(old.needed_through));
+                let applied_through =
+                    old.map_or(CommitTs::ZERO, |old| old.through.max(old.needed_through));
                 let coverage = Coverage {
                     cluster: start.cluster,
                     compares_bytes: start.compares_bytes,
@@ -126,10 +130,15 @@ impl Writer {
             if file.name.index < coverage.first_file {
                 delete(&file.path)?;
             } else if file.name.index < end.file {
-                let next_begins = files.get(position + 1).and_then(|next| first_commit_ts(&next.path));
-                let through =
-                    next_begins.map_or(end.commit_ts, |next| end.commit_ts.min(next.ts().prev().into()));
-                closed_files.push_back(ClosedFile { index: file.name.index, path: file.path, through });
+                let next_begins =
+                    files.get(position + 1).and_then(|next| first_commit_ts(&next.path));
+                let through = next_begins
+                    .map_or(end.commit_ts, |next| end.commit_ts.min(next.ts().prev().into()));
+                closed_files.push_back(ClosedFile {
+                    index: file.name.index,
+                    path: file.path,
+                    through,
+                });
             } else {
                 cut_off(&file.path, end.offset)?;
                 path = file.path;
@@ -149,8 +158,8 @@ impl Writer {
         })
     }
 
-    /// Makes the next events of the stream durable. No later event has a commit_ts at or below `complete_through`.
-    /// Holds back the events above it.
+    /// Makes the next events of the stream durable. No later event has a commit_ts at or below
+    /// `complete_through`. Holds back the events above it.
     pub(crate) fn write(
         &mut self,
         mut events: Vec<Event>,
@@ -170,16 +179,21 @@ impl Writer {
         }
         self.file.sync().map_err(RelayError::file("write", &self.path))?;
         if let Some(from) = held_from.filter(|from| *from != self.complete) {
-            let reader =
-                Reader::open(&self.options.dir, from, self.complete.commit_ts, self.options.zone.clone())?;
+            let reader = Reader::open(
+                &self.options.dir,
+                from,
+                self.complete.commit_ts,
+                self.options.zone.clone(),
+            )?;
             return Ok(Ready::InLog(Box::new(reader)));
         }
         events.retain(|event| event.commit_ts() <= self.complete.commit_ts.max(complete_through));
         Ok(Ready::Events(events))
     }
 
-    /// Call this before saving the checkpoint `next`. Deletes the files that are a retention older than `saved`, the current checkpoint. Returns
-    /// `next`, which is not `consistent` if an earlier run may have applied more.
+    /// Call this before saving the checkpoint `next`. Deletes the files that are a retention older
+    /// than `saved`, the current checkpoint. Returns `next`, which is not `consistent` if an
+    /// earlier run may have applied more.
     pub(crate) fn prepare_checkpoint(
         &mut self,
         saved: CommitTs,
@@ -187,8 +201,10 @@ impl Writer {
     ) -> Result<Checkpoint, RelayError> {
         let coverage = &mut self.coverage;
         coverage.after = coverage.after.min(next.commit_ts);
-        let next =
-            Checkpoint { consistent: next.consistent && next.commit_ts >= self.earlier_runs_through, ..next };
+        let next = Checkpoint {
+            consistent: next.consistent && next.commit_ts >= self.earlier_runs_through,
+            ..next
+        };
         coverage.through = next.commit_ts;
         coverage.is_consistent = next.consistent;
         let mut obsolete = Vec::new();
@@ -206,12 +222,14 @@ impl Writer {
         Ok(next)
     }
 
-    /// Removes the events that are held back. The Go version cannot continue after an incomplete record.
+    /// Removes the events that are held back. The Go version cannot continue after an incomplete
+    /// record.
     pub(crate) fn remove_held_events(&mut self) -> Result<(), RelayError> {
         cut_off(&self.path, self.complete.offset)
     }
 
-    /// The transactions of one commit_ts share a record. So the Go version, too, applies all of them or none.
+    /// The transactions of one commit_ts share a record. So the Go version, too, applies all of
+    /// them or none.
     fn append(&mut self, commit_ts: CommitTs, message: &Binlog) -> Result<(), RelayError> {
         let bytes = message.encode_to_vec();
         let is_ddl = message.ddl_data.is_some();
@@ -242,14 +260,19 @@ impl Writer {
             let (file, path) = new_path(&self.options, self.complete.file + 1);
             self.file = open_file(&self.options.dir, &path)?;
             let path = mem::replace(&mut self.path, path);
-            self.closed_files.push_back(ClosedFile { index: self.complete.file, path, through: commit_ts });
+            self.closed_files.push_back(ClosedFile {
+                index: self.complete.file,
+                path,
+                through: commit_ts,
+            });
             self.complete = Bookmark { commit_ts, file, offset: 0 };
         }
         Ok(())
     }
 }
 
-/// The writer deletes files. So it refuses a directory that may have more than this drainer's relay log.
+/// The writer deletes files. So it refuses a directory that may have more than this drainer's relay
+/// log.
 fn check_owner(
     dir: &Path,
     coverage: Option<Coverage>,
@@ -286,7 +309,8 @@ fn keep_copy(dir: &Path, files: &[FileInfo], now: CommitTs) -> Result<(), RelayE
             .map_err(RelayError::file("create", &copy.join(name)))?;
     }
     binlog_disk::sync_dir(&copy).map_err(RelayError::file("write", &copy))?;
-    tracing::warn!(dir = %copy.display(), "keeping the old relay log; delete it when the drainer has caught up");
+    tracing::warn!(dir = %copy.display(), "keeping the old relay log; delete it when the drainer \
+        has caught up");
     Ok(())
 }
 

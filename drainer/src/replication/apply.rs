@@ -23,12 +23,13 @@ use crate::settings::destination::Output;
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum number of batches in one submission. The sink combines their changes.
 const MAX_SUBMITTED_BATCHES: usize = 16;
-/// No more batches are added once a submission has this many row changes. Small submissions are faster: the sink
-/// applies one while it prepares the next.
+/// No more batches are added once a submission has this many row changes. Small submissions are
+/// faster: the sink applies one while it prepares the next.
 const MAX_SUBMITTED_ROWS: usize = 20_000;
 /// No more batches are added once a submission uses `memory_budget / BUDGET_DIVISOR` bytes.
 const BUDGET_DIVISOR: usize = 8;
-/// The most unfinished submissions while events come from the relay log. The memory budget does not count these.
+/// The most unfinished submissions while events come from the relay log. The memory budget does not
+/// count these.
 const MAX_SUBMISSIONS_FROM_LOG: usize = 3;
 
 /// Events that the sink has received and not applied yet.
@@ -77,15 +78,16 @@ impl Applier {
         }
     }
 
-    /// Runs until there are no more batches, then saves the checkpoint. After a stop request, keeps submitting batches
-    /// for up to `rest_timeout`. The next start applies the rest.
+    /// Runs until there are no more batches, then saves the checkpoint. After a stop request, keeps
+    /// submitting batches for up to `rest_timeout`. The next start applies the rest.
     pub(crate) async fn run(
         mut self,
         mut batches: mpsc::Receiver<EventBatch>,
         mut pauses: mpsc::Receiver<PauseRequest>,
         rest_timeout: Duration,
     ) -> Result<(), Error> {
-        // The destination is about to change. After a crash, the checkpoint must not say that it is consistent.
+        // The destination is about to change. After a crash, the checkpoint must not say that it is
+        // consistent.
         let saved = self.queue.sink.checkpoint().await.map_err(Error::DestinationUnavailable)?;
         if saved.is_some_and(|checkpoint| checkpoint.consistent) {
             self.save_checkpoint(false).await?;
@@ -104,8 +106,8 @@ impl Applier {
             );
             tokio::select! {
                 biased;
-                // Save the first position before applying anything. Otherwise, after a failure, the next
-                // start would begin at a later position and skip events.
+                // Save the first position before applying anything. Otherwise, after a failure, the
+                // next start would begin at a later position and skip events.
                 Some(start) = self.start_position.recv() => {
                     self.queue.pass(Checkpoint { commit_ts: start, ..Checkpoint::default() });
                     self.save_checkpoint(false).await?;
@@ -153,12 +155,15 @@ impl Applier {
     }
 
     fn can_submit(&self) -> bool {
-        // A sink for TiDB sometimes waits for a checkpoint at its last event. That needs the rest of the transaction.
+        // A sink for TiDB sometimes waits for a checkpoint at its last event. That needs the rest
+        // of the transaction.
         let is_database = matches!(self.context.settings.destination, Output::Database(_));
-        self.queue.sink.has_room() || is_database && self.is_mid_transaction && self.queue.unfinished() == 0
+        self.queue.sink.has_room()
+            || is_database && self.is_mid_transaction && self.queue.unfinished() == 0
     }
 
-    /// Submits the events of several batches together. Their memory stays reserved until they are durable.
+    /// Submits the events of several batches together. Their memory stays reserved until they are
+    /// durable.
     async fn submit(&mut self, mut batches: Vec<EventBatch>) -> Result<(), Error> {
         self.context.set_destination_busy(true);
         let mut events = Vec::new();
@@ -167,7 +172,10 @@ impl Applier {
             events.append(&mut batch.events);
             doubts.extend_from_slice(&batch.remarks.doubts);
             self.queue.sink.add_remarks(
-                self.context.settings.routes.apply_to_remarks(std::mem::take(&mut batch.remarks))?,
+                self.context
+                    .settings
+                    .routes
+                    .apply_to_remarks(std::mem::take(&mut batch.remarks))?,
             );
             self.context.metrics.skipped_events.inc_by(batch.skipped_count);
         }
@@ -188,8 +196,10 @@ impl Applier {
             self.submit_events(events, CommitTs::ZERO, SchemaVersion(0), batches).await?;
             return Err(Error::InDoubt(doubt));
         }
-        // The relay log drops a DDL that is not applied. But the operator may have made that change by hand.
-        let is_skipped_ddl = |event: &Event| matches!(event, Event::Ddl(ddl) if ddl.changes.is_empty());
+        // The relay log drops a DDL that is not applied. But the operator may have made that change
+        // by hand.
+        let is_skipped_ddl =
+            |event: &Event| matches!(event, Event::Ddl(ddl) if ddl.changes.is_empty());
         if self.relay.is_some() && events.iter().any(is_skipped_ddl) {
             self.wait_for_sink(0).await?;
             self.queue.sink.reread_tables();
@@ -220,14 +230,17 @@ impl Applier {
         let after = self.saved.commit_ts;
         let reached = events.last().map_or(through, Event::commit_ts).max(through);
         doubts.extend(self.doubt_missing_binlogs(after));
-        doubts.extend(self.context.imports.lock().iter().filter(|import| import.since <= reached).cloned());
+        doubts.extend(
+            self.context.imports.lock().iter().filter(|import| import.since <= reached).cloned(),
+        );
         let checked =
-            crate::replication::doubt_guard::check(&mut self.queue.sink, doubts, events, accepted).await;
+            crate::replication::doubt_guard::check(&mut self.queue.sink, doubts, events, accepted)
+                .await;
         checked.map_err(|source| Error::ApplyFailed { after, source })
     }
 
-    /// Submits the events that the relay log has held back, such as those of a large transaction. Does not move the
-    /// position.
+    /// Submits the events that the relay log has held back, such as those of a large transaction.
+    /// Does not move the position.
     async fn submit_from_log(&mut self, mut reader: Blocking<relay::Reader>) -> Result<(), Error> {
         loop {
             let events = reader.run(|reader| Ok(reader.next_events()?)).await?;
@@ -265,7 +278,8 @@ impl Applier {
         while self.queue.unfinished() > max_unfinished {
             let after = self.queue.durable().commit_ts;
             let finished = self.queue.wait_for_progress().await;
-            self.finish_events(finished.map_err(|source| Error::ApplyFailed { after, source })?).await?;
+            self.finish_events(finished.map_err(|source| Error::ApplyFailed { after, source })?)
+                .await?;
         }
         Ok(())
     }
@@ -281,7 +295,8 @@ impl Applier {
             }
             self.context.set_applied_through(self.queue.durable().commit_ts);
         }
-        // The sink sometimes finishes all its work before it accepts more. Use that idle moment to save the checkpoint.
+        // The sink sometimes finishes all its work before it accepts more. Use that idle moment to
+        // save the checkpoint.
         let sink_is_idle = self.queue.unfinished() == 0 && !self.queue.sink.has_room();
         let is_due = self.saved_at.elapsed() >= CHECKPOINT_INTERVAL;
         if has_ddl || (self.queue.durable() != self.saved && (is_due || sink_is_idle)) {
@@ -290,17 +305,19 @@ impl Applier {
         Ok(())
     }
 
-    /// Puts all tables in doubt if the drainer passes missing binlogs above `saved`, because an operator has accepted that.
-    /// Returns these doubts.
+    /// Puts all tables in doubt if the drainer passes missing binlogs above `saved`, because an
+    /// operator has accepted that. Returns these doubts.
     fn doubt_missing_binlogs(&mut self, saved: CommitTs) -> Vec<Doubt> {
         let state = &self.context.reader_state;
         let gaps = state.accepted_gaps().into_iter().filter(|gap| gap.gap.range.through > saved);
-        let gaps = gaps.map(|gap| (gap.gap.range.after, format!("an operator has accepted the gap {gap}")));
+        let gaps = gaps
+            .map(|gap| (gap.gap.range.after, format!("an operator has accepted the gap {gap}")));
         let stores = state.accepted_stores().into_iter().map(|(pump, watermark)| {
             (watermark, format!("an operator has accepted that pump {pump} has lost its store"))
         });
         let doubts = Vec::from_iter(
-            gaps.chain(stores).map(|(since, reason)| Doubt::about_all(since, DoubtCause::Gap, reason)),
+            gaps.chain(stores)
+                .map(|(since, reason)| Doubt::about_all(since, DoubtCause::Gap, reason)),
         );
         for doubt in doubts.iter().filter(|doubt| self.doubted.insert(doubt.reason.clone())) {
             self.queue.sink.doubts().add(doubt.clone());
@@ -323,8 +340,12 @@ impl Applier {
             .map_err(|source| Error::ApplyFailed { after, source })?;
         self.saved_at = Instant::now();
         // With a bucket, the checkpoint stays behind until the events are uploaded.
-        let saved =
-            self.queue.sink.checkpoint().await.map_err(|source| Error::ApplyFailed { after, source })?;
+        let saved = self
+            .queue
+            .sink
+            .checkpoint()
+            .await
+            .map_err(|source| Error::ApplyFailed { after, source })?;
         if let Some(saved) = saved {
             self.saved = Checkpoint { consistent: false, ..saved };
             self.context.set_checkpoint(saved.commit_ts);

@@ -4,8 +4,8 @@ use binlog_catalog::Event;
 use binlog_sink::{Doubts, Sink};
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 
-/// Returns the first doubt before which the stream must stop. A skip or a gap is an operator's order, and only starts a
-/// new UUID. `found` has the doubts that came with `events`.
+/// Returns the first doubt before which the stream must stop. A skip or a gap is an operator's
+/// order, and only starts a new UUID. `found` has the doubts that came with `events`.
 pub(crate) async fn check(
     sink: &mut Sink,
     mut found: Vec<Doubt>,
@@ -22,7 +22,9 @@ pub(crate) async fn check(
     for doubt in &found {
         match doubt.cause {
             DoubtCause::Skip => sink.add_break(doubt.since, "skip".to_owned()).await?,
-            DoubtCause::Gap => sink.add_break(doubt.since.ts().next().into(), doubt.reason.clone()).await?,
+            DoubtCause::Gap => {
+                sink.add_break(doubt.since.ts().next().into(), doubt.reason.clone()).await?
+            }
             _ => {}
         }
     }

@@ -18,8 +18,8 @@ use crate::context::{Context, NewMembers};
 use crate::reader_state::ReaderStateFile;
 use crate::settings::destination::Output;
 
-/// Runs until the drainer stops, or until the stream fails. Dropping the sender tells the applying task that
-/// there are no more batches.
+/// Runs until the drainer stops, or until the stream fails. Dropping the sender tells the applying
+/// task that there are no more batches.
 pub(crate) async fn run(
     context: Arc<Context>,
     checkpoint: Option<Checkpoint>,
@@ -29,7 +29,8 @@ pub(crate) async fn run(
 ) -> Result<(), Error> {
     let stop = context.stop.clone();
     tokio::select! {
-        // Check `stop` first. It also ends the pump discovery task, and `fetch` would report that as a failure.
+        // Check `stop` first. It also ends the pump discovery task, and `fetch` would report that
+        // as a failure.
         biased;
         () = stop.cancelled() => Ok(()),
         result = fetch(&context, checkpoint, &mut new_members, start_sender, &batches) => match result {
@@ -60,7 +61,8 @@ async fn fetch(
         }
     };
     crate::replication::imports::watch(Arc::clone(context), after).await;
-    // A start at the present enters the registry only as a saved checkpoint. See `registrar::check_first_start`.
+    // A start at the present enters the registry only as a saved checkpoint. See
+    // `registrar::check_first_start`.
     if context.settings.initial_commit_ts.is_some() {
         context.set_start_position(after);
     }
@@ -88,7 +90,8 @@ async fn fetch(
         virtual_values: matches!(settings.destination, Output::Topic(_)),
         observer: Some(context.metrics.receive_observer()),
         skipped_commits: context.skipped_commits.clone(),
-        // With one worker, a transaction is applied as a whole, so it has to be in memory as a whole.
+        // With one worker, a transaction is applied as a whole, so it has to be in memory as a
+        // whole.
         spool_dir: (settings.workers > 1 || !matches!(settings.destination, Output::Database(_)))
             .then(|| settings.data_dir.clone()),
         ..StreamOptions::default()
@@ -100,7 +103,8 @@ async fn fetch(
     context.set_stream_status(stream.status());
     let mut ready_batch: Option<EventBatch> = None;
     loop {
-        // A batch that waits for the sink must not delay new pumps. All three branches are cancel-safe.
+        // A batch that waits for the sink must not delay new pumps. All three branches are
+        // cancel-safe.
         tokio::select! {
             biased;
             update = new_members.recv() => {
@@ -119,14 +123,20 @@ async fn fetch(
     }
 }
 
-/// Returns the next batch. Waits while the list of pumps is too old: the stream would pass the binlogs of a new pump.
-async fn next_batch(context: &Context, stream: &mut EventStream) -> Result<EventBatch, binlog_pull::Error> {
+/// Returns the next batch. Waits while the list of pumps is too old: the stream would pass the
+/// binlogs of a new pump.
+async fn next_batch(
+    context: &Context,
+    stream: &mut EventStream,
+) -> Result<EventBatch, binlog_pull::Error> {
     let mut renewals = context.members_valid_until.subscribe();
     let mut next = pin!(stream.next());
     loop {
         // Check at each poll. A timer would be too late in a process that was suspended.
         let batch =
-            poll_fn(|cx| if context.knows_all_pumps() { next.as_mut().poll(cx) } else { Poll::Pending });
+            poll_fn(
+                |cx| if context.knows_all_pumps() { next.as_mut().poll(cx) } else { Poll::Pending },
+            );
         tokio::select! {
             batch = batch => return batch,
             _ = renewals.changed() => {}
@@ -141,15 +151,16 @@ fn accept_members(update: Option<NewMembers>) -> Result<Vec<Member>, Error> {
     Ok(update.members)
 }
 
-/// Returns where the stream starts: at the checkpoint, at the configured position, after the first copy, or now. In the
-/// last two cases, also sends the position to `start_sender`.
+/// Returns where the stream starts: at the checkpoint, at the configured position, after the first
+/// copy, or now. In the last two cases, also sends the position to `start_sender`.
 async fn start_position(
     context: &Context,
     checkpoint: Option<Checkpoint>,
     start_sender: mpsc::Sender<CommitTs>,
 ) -> Result<(CommitTs, Start), Error> {
     if let Some(checkpoint) = checkpoint.filter(|c| c.commit_ts > CommitTs::ZERO) {
-        // Version 0 means that no DDL has been applied yet. In that case, look up the schema by timestamp.
+        // Version 0 means that no DDL has been applied yet. In that case, look up the schema by
+        // timestamp.
         let start = match checkpoint.schema_version {
             SchemaVersion(0) => Start::At(checkpoint.commit_ts),
             version => Start::Version(version),

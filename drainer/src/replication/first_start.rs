@@ -13,15 +13,16 @@ use crate::settings::checked::Settings;
 /// The schema in which reparo keeps its state. docs/design/restoring.md describes its tables.
 const SCHEMA: &str = "tidb_binlog_reparo";
 
-/// If the last restore into the destination has made a copy of these tables, saves its end as the checkpoint, with its
-/// doubts. A start at the present would lose the changes since then.
+/// If the last restore into the destination has made a copy of these tables, saves its end as the
+/// checkpoint, with its doubts. A start at the present would lose the changes since then.
 pub(crate) async fn continue_restore(
     sink: &mut Sink,
     destination: &Destination,
     cluster: ClusterId,
     settings: &Settings,
 ) -> Result<Option<Checkpoint>, Error> {
-    let restored = read_restore(destination, cluster).await.map_err(Error::DestinationUnavailable)?;
+    let restored =
+        read_restore(destination, cluster).await.map_err(Error::DestinationUnavailable)?;
     let Some((identity, checkpoint)) = restored else { return Ok(None) };
     let renames = settings.routes.pairs().iter().map(|(from, to)| format!("{from}:{to}")).collect();
     let end = match checkpoint {
@@ -34,10 +35,17 @@ pub(crate) async fn continue_restore(
         Some(checkpoint) => Ok(checkpoint.commit_ts),
     };
     let Ok(through) = end.inspect_err(|why| {
-    tracing::warn!(restore = identity, "starting at the present, and not where the restore into the destination has ended: {why}. The changes in between will be missing");
-}) else { return Ok(None) };
+        tracing::warn!(
+            restore = identity,
+            "starting at the present, and not where the restore into the destination has ended: \
+             {why}. The changes in between will be missing"
+        );
+    }) else {
+        return Ok(None);
+    };
     tracing::info!(%through, "starting where the restore into the destination has ended");
-    let checkpoint = Checkpoint { commit_ts: through, schema_version: SchemaVersion(0), consistent: true };
+    let checkpoint =
+        Checkpoint { commit_ts: through, schema_version: SchemaVersion(0), consistent: true };
     let take_over = async {
         let doubts = Doubts::of_checkpoint(destination, SCHEMA, "checkpoint", cluster).await?;
         doubts.list().into_iter().for_each(|doubt| sink.doubts().add(doubt));
@@ -53,26 +61,30 @@ async fn read_restore(
     cluster: ClusterId,
 ) -> Result<Option<(String, Option<Checkpoint>)>, binlog_sink::Error> {
     let mut session = Session::open(destination).await?;
-    let identity =
-        OwnTable::new(SCHEMA, "restore", "").select_column(&mut session, "identity", "").await?.pop();
+    let identity = OwnTable::new(SCHEMA, "restore", "")
+        .select_column(&mut session, "identity", "")
+        .await?
+        .pop();
     let of_cluster = format!("WHERE clusterID = '{cluster}'");
     let text = OwnTable::new(SCHEMA, "checkpoint", "")
         .select_column(&mut session, "checkPoint", &of_cluster)
         .await?
         .pop();
     session.close().await;
-    let checkpoint = text.map(|text| binlog_sink::checkpoint_of_row(cluster.0, &text)).transpose()?.flatten();
+    let checkpoint =
+        text.map(|text| binlog_sink::checkpoint_of_row(cluster.0, &text)).transpose()?.flatten();
     Ok(identity.map(|identity| (identity, checkpoint)))
 }
 
-/// Whether the restore that `identity` describes has all tables of a filter, under the same names. This compares the
-/// patterns as texts, so it may say no to a restore that has them.
+/// Whether the restore that `identity` describes has all tables of a filter, under the same names.
+/// This compares the patterns as texts, so it may say no to a restore that has them.
 fn has_tables(identity: &str, filter: &FilterLists, renames: Vec<String>) -> bool {
     let set = |names: Vec<String>| -> BTreeSet<String> {
         names.iter().map(|name| name.to_lowercase().replace('\\', "/")).collect()
     };
     let listed = |label: &str| {
-        let list = identity.split(", ").find_map(|part| part.strip_prefix(label)).unwrap_or_default();
+        let list =
+            identity.split(", ").find_map(|part| part.strip_prefix(label)).unwrap_or_default();
         set(list.split_whitespace().map(str::to_owned).collect())
     };
     let joined = |tables: &[(String, String)]| {
@@ -101,8 +113,10 @@ mod tests {
     fn a_restore_must_have_all_tables_of_the_drainer() {
         let all = FilterLists::default();
         let shop = FilterLists { do_dbs: vec!["Shop".into()], ..FilterLists::default() };
-        let orders =
-            FilterLists { do_tables: vec![("shop".into(), "orders".into())], ..FilterLists::default() };
+        let orders = FilterLists {
+            do_tables: vec![("shop".into(), "orders".into())],
+            ..FilterLists::default()
+        };
         for (restored, expected) in [
             (", change by change", [true, true, true]),
             (", databases crm shop", [false, true, true]),

@@ -7,7 +7,8 @@ use binlog_types::{CommitTs, Range};
 
 use crate::context::Context;
 
-/// Looks once, and then in the background until the drainer stops. The destination has everything through `after`.
+/// Looks once, and then in the background until the drainer stops. The destination has everything
+/// through `after`.
 pub(crate) async fn watch(context: Arc<Context>, after: CommitTs) {
     // An operator may end a doubt, so each import counts only once.
     let mut doubted = HashSet::new();

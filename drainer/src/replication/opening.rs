@@ -24,15 +24,18 @@ pub(crate) struct OpenSink {
     pub(crate) upkeep: Option<Upkeep>,
 }
 
-/// Opens the destination, reads the checkpoint, and writes the drainer's entry with this position to the
-/// registry.
+/// Opens the destination, reads the checkpoint, and writes the drainer's entry with this position
+/// to the registry.
 pub(crate) async fn open_sink(context: &Arc<Context>) -> Result<OpenSink, Error> {
     let Context { settings, cluster, metrics, .. } = &**context;
     let observer = Some(metrics.statement_observer());
-    let options = SinkOptions { observer, ..settings.sink_options(cluster.id, cluster.compares_bytes) };
+    let options =
+        SinkOptions { observer, ..settings.sink_options(cluster.id, cluster.compares_bytes) };
     let sink = match &settings.destination {
         Output::Database(database) => Sink::open(database, options).await,
-        Output::Files(files) => Sink::open_files_as(files.clone(), binlog_options(context).await?).await,
+        Output::Files(files) => {
+            Sink::open_files_as(files.clone(), binlog_options(context).await?).await
+        }
         Output::Topic(topic) => {
             Sink::open_topic(kafka::of_cluster(topic.as_ref().clone(), cluster.id), &options).await
         }
@@ -47,25 +50,30 @@ pub(crate) async fn open_sink(context: &Arc<Context>) -> Result<OpenSink, Error>
     };
     context.doubts.get_or_init(|| sink.doubts().clone());
     let mut checkpoint = sink.checkpoint().await.map_err(Error::DestinationUnavailable)?;
-    if let (Some(Checkpoint { commit_ts, .. }), Some(initial)) = (checkpoint, settings.initial_commit_ts)
+    if let (Some(Checkpoint { commit_ts, .. }), Some(initial)) =
+        (checkpoint, settings.initial_commit_ts)
         && commit_ts != initial.max(CommitTs::new(1))
     {
-        tracing::info!(checkpoint = %commit_ts, %initial, "initial-commit-ts is ignored, because there is a checkpoint");
+        tracing::info!(checkpoint = %commit_ts, %initial, "initial-commit-ts is ignored, because \
+            there is a checkpoint");
     }
     let mut upkeep = None;
     if let Output::Database(database) = &settings.destination {
-        upkeep = Box::pin(Upkeep::open(context, database, checkpoint.map(|saved| saved.commit_ts))).await?;
-        if checkpoint.is_none() && settings.initial_commit_ts.is_none() && !settings.copies_first() {
+        upkeep = Box::pin(Upkeep::open(context, database, checkpoint.map(|saved| saved.commit_ts)))
+            .await?;
+        if checkpoint.is_none() && settings.initial_commit_ts.is_none() && !settings.copies_first()
+        {
             registrar::check_first_start(context).await?;
             checkpoint =
-                Box::pin(first_start::continue_restore(&mut sink, database, cluster.id, settings)).await?;
+                Box::pin(first_start::continue_restore(&mut sink, database, cluster.id, settings))
+                    .await?;
         }
     }
     checkpoint.inspect(|checkpoint| context.set_checkpoint(checkpoint.commit_ts));
     context.take_ordered_skips().await?;
     let relay = open_relay(context, checkpoint).await?;
-    // Register before looking for pumps. Then a pump that starts in between finds this drainer and notifies
-    // it.
+    // Register before looking for pumps. Then a pump that starts in between finds this drainer and
+    // notifies it.
     registrar::publish(context).await.map_err(Error::cluster("write to the registry"))?;
     Ok(OpenSink { sink, checkpoint, relay, upkeep })
 }
@@ -73,9 +81,13 @@ pub(crate) async fn open_sink(context: &Arc<Context>) -> Result<OpenSink, Error>
 async fn binlog_options(context: &Context) -> Result<Option<Options>, Error> {
     let Context { settings, cluster, .. } = context;
     let Some(binlog) = &settings.binlog else { return Ok(None) };
-    let pumps =
-        cluster.registry.list_readable(NodeKind::Pump).await.map_err(Error::cluster("list the pumps"))?;
-    let captures = pumps.iter().find(|pump| pump.state != NodeState::Offline).map(|pump| pump.captures());
+    let pumps = cluster
+        .registry
+        .list_readable(NodeKind::Pump)
+        .await
+        .map_err(Error::cluster("list the pumps"))?;
+    let captures =
+        pumps.iter().find(|pump| pump.state != NodeState::Offline).map(|pump| pump.captures());
     let now = context.cluster_now().await.map_err(Error::cluster("get a timestamp"))?;
     // A checkpoint of 0 would count as none.
     let start = settings.initial_commit_ts.unwrap_or(now.into()).max(CommitTs::new(1));

@@ -1,8 +1,8 @@
-//! Decides which events are applied: by commit_ts, by loopback mark (a row that shows which drainer wrote the
-//! transaction), by the table filter, and by the event rules, in this order.
+//! Decides which events are applied: by commit_ts, by loopback mark (a row that shows which drainer
+//! wrote the transaction), by the table filter, and by the event rules, in this order.
 //!
-//! A skipped DDL still goes to the sink, but without its changes. The sink then reads the table definitions
-//! again from the destination, because somebody may run the DDL there by hand.
+//! A skipped DDL still goes to the sink, but without its changes. The sink then reads the table
+//! definitions again from the destination, because somebody may run the DDL there by hand.
 
 use std::collections::HashSet;
 
@@ -53,8 +53,9 @@ impl EventFilterSettings {
         if let Event::Ddl(ddl) = &event
             && ddl.early_index_drop
         {
-            // An early index drop arrives before its DDL. Apply the drop only if the DDL will be applied. The drop
-            // borrows another event's commit_ts, so do not check it against `ignored_commits`.
+            // An early index drop arrives before its DDL. Apply the drop only if the DDL will be
+            // applied. The drop borrows another event's commit_ts, so do not check it against
+            // `ignored_commits`.
             return filter_event(event, &self.table_filter)
                 .filter(|_| self.sync_ddl)
                 .and_then(|e| self.event_rules.filter(e));
@@ -62,7 +63,8 @@ impl EventFilterSettings {
         let commit_ts = event.commit_ts();
         let is_ignored = self.ignored_commits.contains(&commit_ts);
         if is_ignored {
-            tracing::warn!(%commit_ts, "skipped a transaction or DDL, because ignore-txn-commit-ts contains it");
+            tracing::warn!(%commit_ts, "skipped a transaction or DDL, because ignore-txn-commit-ts \
+                contains it");
         }
         // Check the loopback mark first, because the table filter may remove the marked row.
         if let Event::Transaction(txn) = &event
@@ -84,7 +86,8 @@ impl EventFilterSettings {
 }
 
 fn is_mark_table(schema: &str, table: &str) -> bool {
-    schema.eq_ignore_ascii_case(LOOPBACK_MARK_SCHEMA) && table.eq_ignore_ascii_case(LOOPBACK_MARK_TABLE)
+    schema.eq_ignore_ascii_case(LOOPBACK_MARK_SCHEMA)
+        && table.eq_ignore_ascii_case(LOOPBACK_MARK_TABLE)
 }
 
 fn is_marked(txn: &Transaction, channel: i64) -> bool {
@@ -93,9 +96,12 @@ fn is_marked(txn: &Transaction, channel: i64) -> bool {
         if !is_mark_table(&table.schema, &table.table.name) {
             return false;
         }
-        let column = table.table.columns.iter().position(|c| c.name.eq_ignore_ascii_case("channel_id"));
+        let column =
+            table.table.columns.iter().position(|c| c.name.eq_ignore_ascii_case("channel_id"));
         let row = match &change.kind {
-            ChangeKind::Insert(row) | ChangeKind::Delete(row) | ChangeKind::Update { after: row, .. } => row,
+            ChangeKind::Insert(row)
+            | ChangeKind::Delete(row)
+            | ChangeKind::Update { after: row, .. } => row,
         };
         let value = column.and_then(|column| row.get(column)).and_then(Option::as_ref);
         matches!(value, Some(Value::Int(id)) if *id == channel)
@@ -142,7 +148,8 @@ mod tests {
             event_rules: EventRules::default(),
             sync_ddl: true,
         };
-        let marked = |channel| vec![change("RETL", "_Drainer_Repl_Mark", channel), change("d", "t", 0)];
+        let marked =
+            |channel| vec![change("RETL", "_Drainer_Repl_Mark", channel), change("d", "t", 0)];
         assert!(selection.filter(transaction(9, marked(7))).is_none());
         assert!(selection.filter(transaction(9, marked(8))).is_some(), "another channel's");
         assert!(selection.filter(transaction(9, vec![change("d", "t", 7)])).is_some());
@@ -178,7 +185,9 @@ mod tests {
             event_rules: EventRules::default(),
             sync_ddl: true,
         };
-        assert!(matches!(selection.filter(early_drop.clone()), Some(Event::Ddl(d)) if d.changes.len() == 1));
+        assert!(
+            matches!(selection.filter(early_drop.clone()), Some(Event::Ddl(d)) if d.changes.len() == 1)
+        );
         selection.sync_ddl = false;
         assert!(selection.filter(early_drop.clone()).is_none());
         selection.sync_ddl = true;
@@ -190,7 +199,11 @@ mod tests {
             (&[], &["drop +primary"], false),
         ] {
             selection.event_rules = EventRules::of("d", "t", events, sql);
-            assert_eq!(selection.filter(early_drop.clone()).is_some(), passes, "{events:?} {sql:?}");
+            assert_eq!(
+                selection.filter(early_drop.clone()).is_some(),
+                passes,
+                "{events:?} {sql:?}"
+            );
         }
         selection.event_rules = EventRules::default();
         selection.table_filter = TableFilter::new(&[], &[], &["d".to_owned()], &[]).unwrap();

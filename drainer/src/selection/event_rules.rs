@@ -14,7 +14,8 @@ use crate::settings::config::{FilterRule, MigrateRule};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct EventRules {
     rules: Vec<Rule>,
-    /// Whether the last table of a batch of CREATE TABLE decides for all. The GTID numbering 1 depends on that.
+    /// Whether the last table of a batch of CREATE TABLE decides for all. The GTID numbering 1
+    /// depends on that.
     pub(crate) judges_whole_batches: bool,
 }
 
@@ -60,7 +61,9 @@ const KNOWN_EVENTS: [&str; 29] = [
 
 impl ChangeFilter for EventRules {
     fn leaves_out_changes(&self, database: &str, table: &str) -> bool {
-        ["insert", "update", "delete"].iter().any(|kind| self.ignores(database, table, kind, false, ""))
+        ["insert", "update", "delete"]
+            .iter()
+            .any(|kind| self.ignores(database, table, kind, false, ""))
     }
 }
 
@@ -80,9 +83,9 @@ impl EventRules {
                 return Err("table-migrate-rule: source.schema must not be empty".to_owned());
             }
             for name in &rule.binlog_filter_rule {
-                let filter_rule = filter_rules
-                    .get(name)
-                    .ok_or_else(|| format!("table-migrate-rule: there is no binlog-filter-rule {name:?}"))?;
+                let filter_rule = filter_rules.get(name).ok_or_else(|| {
+                    format!("table-migrate-rule: there is no binlog-filter-rule {name:?}")
+                })?;
                 let events: Vec<String> =
                     filter_rule.ignore_event.iter().map(|e| e.trim().to_lowercase()).collect();
                 if let Some(unknown) = events.iter().find(|e| !KNOWN_EVENTS.contains(&e.as_str())) {
@@ -90,13 +93,19 @@ impl EventRules {
                 }
                 let sql = filter_rule.ignore_sql.iter().map(|pattern| {
                     RegexBuilder::new(pattern).case_insensitive(true).build().map_err(|e| {
-                        format!("binlog-filter-rule {name}: {pattern:?} is no regular expression: {e}")
+                        format!(
+                            "binlog-filter-rule {name}: {pattern:?} is no regular expression: {e}"
+                        )
                     })
                 });
                 let table = &rule.source.table;
                 rules.push(Rule {
                     schema: glob_to_regex(&rule.source.schema, case_sensitive)?,
-                    table: if table.is_empty() { None } else { Some(glob_to_regex(table, case_sensitive)?) },
+                    table: if table.is_empty() {
+                        None
+                    } else {
+                        Some(glob_to_regex(table, case_sensitive)?)
+                    },
                     ignored_events: events,
                     ignored_sql: sql.collect::<Result<_, _>>()?,
                 });
@@ -105,12 +114,14 @@ impl EventRules {
         Ok(EventRules { rules, judges_whole_batches: false })
     }
 
-    /// Whether there are no rules. Rules may skip DDLs, so the destination's tables may differ from the source's.
+    /// Whether there are no rules. Rules may skip DDLs, so the destination's tables may differ from
+    /// the source's.
     pub(crate) fn is_empty(&self) -> bool {
         self.rules.is_empty()
     }
 
-    /// Removes the changes that the rules skip. A skipped DDL is still returned, but without its changes.
+    /// Removes the changes that the rules skip. A skipped DDL is still returned, but without its
+    /// changes.
     pub(crate) fn filter(&self, event: Event) -> Option<Event> {
         if self.rules.is_empty() {
             return Some(event);
@@ -150,13 +161,14 @@ impl EventRules {
         let text = if ddl.user_query.is_empty() { &ddl.query } else { &ddl.user_query };
         let is_ignored = self.ignores(&schema, &table, kind, true, text);
         if is_ignored {
-            tracing::info!(commit_ts = %ddl.commit_ts, query = ddl.query, "skipped a DDL, because a binlog-filter-rule matches");
+            tracing::info!(commit_ts = %ddl.commit_ts, query = ddl.query, "skipped a DDL, because \
+                a binlog-filter-rule matches");
         }
         is_ignored
     }
 
-    /// Predicts whether the rules will skip the DDL that follows this early index drop. The DDL's text is not known
-    /// yet, so this tests both statements that can drop an index.
+    /// Predicts whether the rules will skip the DDL that follows this early index drop. The DDL's
+    /// text is not known yet, so this tests both statements that can drop an index.
     fn ignores_early_index_drop(&self, change: &SchemaChange) -> bool {
         let SchemaChange::AlterTable { before, after } = change else { return false };
         let schema = &after.schema;
@@ -166,9 +178,21 @@ impl EventRules {
             dropped_indexes.filter(|old| !after.table.indexes.iter().any(|new| new.id == old.id));
         dropped_indexes.any(|index| {
             let name = &index.name;
-            let dropped = if index.primary { "PRIMARY KEY".to_owned() } else { format!("INDEX {name}") };
-            self.ignores(schema, table, "alter table", true, &format!("ALTER TABLE {table} DROP {dropped}"))
-                || self.ignores(schema, table, "drop index", true, &format!("DROP INDEX {name} ON {table}"))
+            let dropped =
+                if index.primary { "PRIMARY KEY".to_owned() } else { format!("INDEX {name}") };
+            self.ignores(
+                schema,
+                table,
+                "alter table",
+                true,
+                &format!("ALTER TABLE {table} DROP {dropped}"),
+            ) || self.ignores(
+                schema,
+                table,
+                "drop index",
+                true,
+                &format!("DROP INDEX {name} ON {table}"),
+            )
         })
     }
 
@@ -184,7 +208,14 @@ impl EventRules {
             .any(|rule| !rule.ignored_events.is_empty() || !rule.ignored_sql.is_empty())
     }
 
-    fn ignores(&self, schema: &str, table: &str, event_kind: &str, is_ddl: bool, query: &str) -> bool {
+    fn ignores(
+        &self,
+        schema: &str,
+        table: &str,
+        event_kind: &str,
+        is_ddl: bool,
+        query: &str,
+    ) -> bool {
         let matching_rules = || self.rules_of(schema, table);
         let all_of_kind = if is_ddl { "all ddl" } else { "all dml" };
         let none_of_kind = if is_ddl { "none ddl" } else { "none dml" };
@@ -201,7 +232,9 @@ impl EventRules {
                 entry if entry == none_of_kind => return false,
                 "all" => return true,
                 entry if entry == all_of_kind => return true,
-                entry if !event_kind.is_empty() && (entry == event_kind || entry == synonym) => return true,
+                entry if !event_kind.is_empty() && (entry == event_kind || entry == synonym) => {
+                    return true;
+                }
                 _ => {}
             }
         }
@@ -243,10 +276,12 @@ fn glob_to_regex(pattern: &str, case_sensitive: bool) -> Result<Regex, String> {
         .map_err(|e| format!("invalid pattern {pattern:?}: {e}"))
 }
 
-/// Returns the kind of a statement by its first words, or an empty string if rules cannot refer to that kind.
+/// Returns the kind of a statement by its first words, or an empty string if rules cannot refer to
+/// that kind.
 fn statement_kind(query: &str) -> &'static str {
     // Rules skip fewer modifiers than `DdlKind` does. For example, ALTER IGNORE TABLE has no kind.
-    const MODIFIERS: [&str; 7] = ["or", "replace", "unique", "fulltext", "spatial", "temporary", "global"];
+    const MODIFIERS: [&str; 7] =
+        ["or", "replace", "unique", "fulltext", "spatial", "temporary", "global"];
     let mut words: Vec<Token<'_>> =
         tokens(query).filter(|token| token.kind == TokenKind::Word).take(16).collect();
     words.retain(|word| !MODIFIERS.iter().any(|modifier| word.is_word(modifier)));
@@ -271,7 +306,8 @@ fn statement_kind(query: &str) -> &'static str {
     }
 }
 
-/// Returns the database and table names to match against the rules. These are the names after the DDL.
+/// Returns the database and table names to match against the rules. These are the names after the
+/// DDL.
 fn changed_table(ddl: &Ddl) -> (String, String) {
     let names = |t: &TableRef| (t.schema.to_string(), t.table.name.clone());
     match ddl.changes.last() {
@@ -313,7 +349,12 @@ mod tests {
         }
     }
 
-    fn rules(schema: &str, table: &str, events: &[&str], sql: &[&str]) -> Result<EventRules, String> {
+    fn rules(
+        schema: &str,
+        table: &str,
+        events: &[&str],
+        sql: &[&str],
+    ) -> Result<EventRules, String> {
         let texts = |list: &[&str]| list.iter().map(|s| (*s).to_owned()).collect::<Vec<_>>();
         let rule = MigrateRule {
             binlog_filter_rule: vec!["r".to_owned()],
@@ -329,8 +370,13 @@ mod tests {
 
     #[test]
     fn events_are_ignored_by_kind_and_text() {
-        let r =
-            rules("shop?", "o*", &["truncate table", "Delete", "drop database"], &["^drop\\s+view"]).unwrap();
+        let r = rules(
+            "shop?",
+            "o*",
+            &["truncate table", "Delete", "drop database"],
+            &["^drop\\s+view"],
+        )
+        .unwrap();
         for (schema, table, event, ddl, query, ignored) in [
             ("shop1", "orders", "delete", false, "", true),
             ("SHOP1", "ORDERS", "delete", false, "", true),
@@ -340,11 +386,16 @@ mod tests {
             ("shop1", "orders", "truncate table", true, "TRUNCATE TABLE `orders`", true),
             ("shop1", "o", "drop view", true, "DROP VIEW `o`", true),
         ] {
-            assert_eq!(r.ignores(schema, table, event, ddl, query), ignored, "{schema}.{table} {event}");
+            assert_eq!(
+                r.ignores(schema, table, event, ddl, query),
+                ignored,
+                "{schema}.{table} {event}"
+            );
         }
         let first = rules("s", "", &["none ddl", "all"], &[]).unwrap();
         assert!(
-            first.ignores("s", "t", "insert", false, "") && !first.ignores("s", "t", "drop table", true, "")
+            first.ignores("s", "t", "insert", false, "")
+                && !first.ignores("s", "t", "drop table", true, "")
         );
     }
 
@@ -389,7 +440,8 @@ mod tests {
             ("CREATE DATABASE `d`", "create database"),
             ("create unique index `i` on `t`(`a`)", "create index"),
             (
-                "CREATE ALGORITHM = UNDEFINED DEFINER = `r`@`%` SQL SECURITY DEFINER VIEW `v` AS SELECT 1",
+                "CREATE ALGORITHM = UNDEFINED DEFINER = `r`@`%` SQL SECURITY DEFINER VIEW `v` AS \
+                 SELECT 1",
                 "create view",
             ),
             ("ALTER TABLE `t` ADD INDEX `i`(`a`)", "alter table"),
@@ -404,15 +456,20 @@ mod tests {
     fn invalid_rules_are_refused() {
         assert!(rules("", "t", &[], &[]).is_err());
         assert!(rules("a*b", "t", &[], &[]).is_err());
-        assert!(rules("s", "t", &["drop everything"], &[]).unwrap_err().contains("drop everything"));
+        assert!(
+            rules("s", "t", &["drop everything"], &[]).unwrap_err().contains("drop everything")
+        );
         assert!(rules("s", "t", &[], &["("]).unwrap_err().contains("no regular expression"));
-        assert!(rules("s[!x-z]", "t", &["all"], &[]).unwrap().ignores("sa", "t", "insert", false, ""));
+        assert!(
+            rules("s[!x-z]", "t", &["all"], &[]).unwrap().ignores("sa", "t", "insert", false, "")
+        );
     }
 
     #[test]
     fn a_rule_decides_about_each_table_of_a_batch() {
         let create = |name: &str| {
-            let table = Arc::new(binlog_catalog::Table { name: name.to_owned(), ..Default::default() });
+            let table =
+                Arc::new(binlog_catalog::Table { name: name.to_owned(), ..Default::default() });
             SchemaChange::CreateTable(TableRef { schema: "shop".into(), table })
         };
         let batch = Ddl {

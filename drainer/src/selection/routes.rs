@@ -1,6 +1,7 @@
 //! Gives databases and tables other names in the destination.
 //!
-//! The filters come before the routes, and see the source's names. The relay log, the sink and the doubts come after.
+//! The filters come before the routes, and see the source's names. The relay log, the sink and the
+//! doubts come after.
 //!
 //! **Invariant:** no two tables reach the destination under one name.
 
@@ -38,14 +39,18 @@ impl Routes {
                     source.schema
                 ));
             } else if let Some(name) = names.iter().find(|name| {
-                name.contains(['*', '?']) || name.starts_with('~') || name.chars().count() > MAX_NAME_CHARS
+                name.contains(['*', '?'])
+                    || name.starts_with('~')
+                    || name.chars().count() > MAX_NAME_CHARS
             }) {
                 return refuse(format!(
-                    "[[syncer.route]] has {name:?}. Write a name of at most {MAX_NAME_CHARS} characters, not a pattern"
+                    "[[syncer.route]] has {name:?}. Write a name of at most {MAX_NAME_CHARS} \
+                     characters, not a pattern"
                 ));
             }
             let table = if target.table.is_empty() { &source.table } else { &target.table };
-            pairs.push((Name::new(&source.schema, &source.table), Name::new(&target.schema, table)));
+            pairs
+                .push((Name::new(&source.schema, &source.table), Name::new(&target.schema, table)));
         }
         Routes::new(pairs)
     }
@@ -79,7 +84,11 @@ impl Routes {
     fn own_target(&self, source: &Name) -> Result<Name, Error> {
         let target = self.target(source);
         let owner = self.source(&target);
-        if owner.key() == source.key() { Ok(target) } else { Err(one_target(source, &owner, &target)) }
+        if owner.key() == source.key() {
+            Ok(target)
+        } else {
+            Err(one_target(source, &owner, &target))
+        }
     }
 
     pub(crate) fn pair(&self, table: &TableRef) -> Result<TablePair, Error> {
@@ -102,11 +111,17 @@ impl Routes {
             };
             for table in changes.iter_mut().map(|change| &mut change.table) {
                 let is_current = |pair: &&TablePair| {
-                    Arc::ptr_eq(&pair.source.table, &table.table) && pair.source.schema == table.schema
+                    Arc::ptr_eq(&pair.source.table, &table.table)
+                        && pair.source.schema == table.schema
                 };
                 *table = match known.get(&table.table.id).filter(is_current) {
                     Some(pair) => pair.target.clone(),
-                    None => known.entry(table.table.id).insert_entry(self.pair(table)?).get().target.clone(),
+                    None => known
+                        .entry(table.table.id)
+                        .insert_entry(self.pair(table)?)
+                        .get()
+                        .target
+                        .clone(),
                 };
             }
         }
@@ -129,10 +144,9 @@ impl Routes {
 
     fn apply_to_ddl(&self, ddl: &mut Ddl) -> Result<(), Error> {
         use SchemaChange::{AlterDatabase, CreateDatabase, DropDatabase};
-        let is_of_database = ddl
-            .changes
-            .iter()
-            .any(|change| matches!(change, CreateDatabase(_) | AlterDatabase { .. } | DropDatabase { .. }));
+        let is_of_database = ddl.changes.iter().any(|change| {
+            matches!(change, CreateDatabase(_) | AlterDatabase { .. } | DropDatabase { .. })
+        });
         ddl.query = match is_of_database {
             true => rename_databases(&ddl.query, |name| {
                 Some(self.targets.get(&Name::new(name, "").key())?.database.clone())
@@ -151,10 +165,11 @@ impl Routes {
 
     fn changes_of(&self, mut change: SchemaChange) -> Result<Vec<SchemaChange>, Error> {
         let (database, tables) = match &mut change {
-            SchemaChange::CreateDatabase(database) | SchemaChange::AlterDatabase { after: database, .. } => {
-                (Some(database), Vec::new())
+            SchemaChange::CreateDatabase(database)
+            | SchemaChange::AlterDatabase { after: database, .. } => (Some(database), Vec::new()),
+            SchemaChange::DropDatabase { database, tables } => {
+                (Some(database), tables.iter_mut().collect())
             }
-            SchemaChange::DropDatabase { database, tables } => (Some(database), tables.iter_mut().collect()),
             SchemaChange::CreateTable(table)
             | SchemaChange::DropTable(table)
             | SchemaChange::RecoverTable(table) => (None, vec![table]),
@@ -173,10 +188,13 @@ impl Routes {
             let name = self.own_target(&Name::new(&database.name, ""))?.database;
             *database = Arc::new(Database { name, ..Database::clone(database) });
         }
-        let SchemaChange::DropDatabase { database, tables } = change else { return Ok(vec![change]) };
+        let SchemaChange::DropDatabase { database, tables } = change else {
+            return Ok(vec![change]);
+        };
         // The database stays if routes put single tables into it.
-        let stays =
-            self.databases_of_tables().any(|name| name.to_lowercase() == database.name.to_lowercase());
+        let stays = self
+            .databases_of_tables()
+            .any(|name| name.to_lowercase() == database.name.to_lowercase());
         let (single, tables): (Vec<_>, Vec<_>) =
             tables.into_iter().partition(|table| stays || *table.schema != database.name);
         let drop_database = (!stays).then_some(SchemaChange::DropDatabase { database, tables });
@@ -201,7 +219,8 @@ fn look_up(map: &BTreeMap<Name, Name>, name: &Name) -> Name {
 
 fn one_target(a: &Name, b: &Name, target: &Name) -> Error {
     Error::Config(format!(
-        "{a} and {b} have one target, {target}. Give {a} another one in [[syncer.route]], or filter it out"
+        "{a} and {b} have one target, {target}. Give {a} another one in [[syncer.route]], or \
+         filter it out"
     ))
 }
 
@@ -226,8 +245,10 @@ mod tests {
         let mut accepted = 0;
         for chosen in pairs.iter().flat_map(|a| pairs.iter().map(|b| vec![a.clone(), b.clone()])) {
             let Ok(routes) = Routes::new(chosen) else { continue };
-            let mut targets: Vec<Name> =
-                tables.iter().filter_map(|table| Some(routes.own_target(table).ok()?.key())).collect();
+            let mut targets: Vec<Name> = tables
+                .iter()
+                .filter_map(|table| Some(routes.own_target(table).ok()?.key()))
+                .collect();
             targets.sort();
             assert!(targets.windows(2).all(|pair| pair[0] != pair[1]), "{routes:?}");
             accepted += usize::from(targets.len() == tables.len());
@@ -244,8 +265,9 @@ mod tests {
                 table: Arc::new(Table { name: "x".into(), ..Table::default() }),
             };
             let database = Arc::new(Database { name: database.into(), ..Database::default() });
-            let changes =
-                routes.changes_of(SchemaChange::DropDatabase { database, tables: vec![table] }).unwrap();
+            let changes = routes
+                .changes_of(SchemaChange::DropDatabase { database, tables: vec![table] })
+                .unwrap();
             let dropped = changes.iter().map(|change| match change {
                 SchemaChange::DropDatabase { database, .. } => database.name.clone(),
                 change => Name::of(change.tables()[0]).to_string(),

@@ -29,8 +29,9 @@ impl Name {
 
     /// Whether a doubt is about this table, by its name or among others.
     pub(crate) fn is_in(&self, doubt: &Doubt) -> bool {
-        let fits =
-            |doubted: &str, own: &str| doubted == Doubt::ANY || doubted.to_lowercase() == own.to_lowercase();
+        let fits = |doubted: &str, own: &str| {
+            doubted == Doubt::ANY || doubted.to_lowercase() == own.to_lowercase()
+        };
         fits(&doubt.table, &self.table) && fits(&doubt.database, &self.database)
     }
 }

@@ -1,4 +1,5 @@
-//! The HTTP endpoints, compatible with the Go version of TiDB Binlog ("the original"). They share a port with gRPC.
+//! The HTTP endpoints, compatible with the Go version of TiDB Binlog ("the original"). They share a
+//! port with gRPC.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -50,7 +51,8 @@ pub(crate) fn router(context: ArcContext) -> Router {
         .with_state(context)
 }
 
-/// `GET /ready`: 200 if the drainer is online and reads from its pumps, otherwise 503 with the reason.
+/// `GET /ready`: 200 if the drainer is online and reads from its pumps, otherwise 503 with the
+/// reason.
 async fn ready(State(context): State<ArcContext>) -> (StatusCode, String) {
     let reason = match (context.node.state(), context.stream_status()) {
         (binlog_cluster::NodeState::Online, Some(_)) => return (StatusCode::OK, "ok\n".to_owned()),
@@ -79,10 +81,11 @@ struct Status {
     state: &'static str,
     /// What the drainer writes to.
     destination: String,
-    /// What the drainer is waiting for, for example the destination, or the pump that is furthest behind.
+    /// What the drainer is waiting for, for example the destination, or the pump that is furthest
+    /// behind.
     waits_for: String,
-    /// For each unreachable pump, the seconds that it has been unreachable. Replication cannot advance past the
-    /// position of any of these pumps.
+    /// For each unreachable pump, the seconds that it has been unreachable. Replication cannot
+    /// advance past the position of any of these pumps.
     unreachable: BTreeMap<String, u64>,
     /// Missing binlogs that the drainer has skipped, because `accept-gap` allows it.
     accepted_gaps: Vec<SourceGap>,
@@ -108,11 +111,17 @@ async fn status(State(context): State<ArcContext>) -> Response {
     let unreachable = members
         .iter()
         .filter_map(|m| {
-            Some((m.id.to_string(), m.unreachable_for.filter(|duration| duration.as_secs() > 0)?.as_secs()))
+            Some((
+                m.id.to_string(),
+                m.unreachable_for.filter(|duration| duration.as_secs() > 0)?.as_secs(),
+            ))
         })
         .collect();
     let status = Status {
-        pump_pos: members.into_iter().map(|m| (m.id.to_string(), m.complete_through.raw())).collect(),
+        pump_pos: members
+            .into_iter()
+            .map(|m| (m.id.to_string(), m.complete_through.raw()))
+            .collect(),
         synced: context.is_synced(),
         last_ts: context.position().raw(),
         ts_map: "",
@@ -152,11 +161,18 @@ struct CommitTsReply {
 
 async fn commit_ts(State(context): State<ArcContext>) -> Response {
     let message = "get drainer's latest ts success!".to_owned();
-    let reply = Reply { message, code: SUCCESS, data: Some(CommitTsReply { ts: context.position().raw() }) };
+    let reply = Reply {
+        message,
+        code: SUCCESS,
+        data: Some(CommitTsReply { ts: context.position().raw() }),
+    };
     json_response(serde_json::to_string_pretty(&reply))
 }
 
-async fn state(State(context): State<ArcContext>, Path((node, action)): Path<(String, String)>) -> Response {
+async fn state(
+    State(context): State<ArcContext>,
+    Path((node, action)): Path<(String, String)>,
+) -> Response {
     let (message, code) = match request_action(&context, &node, &action) {
         Ok(()) => (format!("apply action {action} success!"), SUCCESS),
         Err(message) => {
@@ -176,7 +192,8 @@ async fn skip(State(context): State<ArcContext>, Path(commit_ts): Path<String>) 
         Ok(()) => {
             tracing::warn!(commit_ts, "an operator skips the transaction or DDL at this commit_ts");
             let message = format!(
-                "the drainer will skip the transaction or DDL at {commit_ts}. If the drainer is already applying it, it skips it only after the next start"
+                "the drainer will skip the transaction or DDL at {commit_ts}. If the drainer is \
+                 already applying it, it skips it only after the next start"
             );
             (message, SUCCESS)
         }
@@ -201,8 +218,11 @@ async fn trust(State(context): State<ArcContext>, Path(table): Path<String>) -> 
 
 /// `GET /tables`: `Tables` of the status, with the keys that differ.
 async fn tables(State(context): State<ArcContext>) -> Response {
-    let reply =
-        Reply { message: context.waits_for(), code: SUCCESS, data: Some(context.tables.reports(true)) };
+    let reply = Reply {
+        message: context.waits_for(),
+        code: SUCCESS,
+        data: Some(context.tables.reports(true)),
+    };
     json_response(serde_json::to_string(&reply))
 }
 
@@ -211,11 +231,15 @@ async fn copy(State(context): State<ArcContext>, Path(table): Path<String>) -> R
 }
 
 async fn compare(State(context): State<ArcContext>, table: Option<Path<String>>) -> Response {
-    order_response("comparison", orders::compare(&context, table.as_ref().map(|table| table.as_str())).await)
+    order_response(
+        "comparison",
+        orders::compare(&context, table.as_ref().map(|table| table.as_str())).await,
+    )
 }
 
 async fn locate(State(context): State<ArcContext>, Path(place): Path<String>) -> Response {
-    let found = tokio::task::spawn_blocking(move || crate::mysql_server::locate(&context, &place)).await;
+    let found =
+        tokio::task::spawn_blocking(move || crate::mysql_server::locate(&context, &place)).await;
     let reply = match found.unwrap_or_else(|panic| Err(panic.to_string())) {
         Ok(data) => Reply { message: "found".to_owned(), code: SUCCESS, data: Some(data) },
         Err(message) => Reply { message, code: FAILURE, data: None },
@@ -241,7 +265,9 @@ fn request_action(context: &Context, node: &str, action: &str) -> Result<(), Str
     if node != own_id.as_str() {
         return Err(format!("invalide nodeID {node}, this drainer's nodeID is {own_id}"));
     }
-    let Some(parsed_action) = Action::parse(action) else { return Err(format!("invalide action {action}")) };
+    let Some(parsed_action) = Action::parse(action) else {
+        return Err(format!("invalide action {action}"));
+    };
     context
         .node
         .request(parsed_action)
@@ -251,24 +277,28 @@ fn request_action(context: &Context, node: &str, action: &str) -> Result<(), Str
 }
 
 async fn metrics(State(context): State<ArcContext>) -> Response {
-    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], report::metrics_text(&context))
+    (
+        [(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")],
+        report::metrics_text(&context),
+    )
         .into_response()
 }
 
-/// Answers unknown paths. A gRPC client gets `Unimplemented`, any other client gets the original's text.
+/// Answers unknown paths. A gRPC client gets `Unimplemented`, any other client gets the original's
+/// text.
 async fn not_found(headers: HeaderMap) -> Response {
     let content_type = headers.get(header::CONTENT_TYPE);
     if content_type.is_some_and(|value| value.as_bytes().starts_with(b"application/grpc")) {
-        return tonic::Status::unimplemented("unknown service or method").into_http::<axum::body::Body>();
+        return tonic::Status::unimplemented("unknown service or method")
+            .into_http::<axum::body::Body>();
     }
     (StatusCode::NOT_FOUND, "404 page not found\n").into_response()
 }
 
 fn json_response(encoded: serde_json::Result<String>) -> Response {
     match encoded {
-        Ok(text) => {
-            ([(header::CONTENT_TYPE, "application/json; charset=UTF-8")], text + "\n").into_response()
-        }
+        Ok(text) => ([(header::CONTENT_TYPE, "application/json; charset=UTF-8")], text + "\n")
+            .into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
     }
 }

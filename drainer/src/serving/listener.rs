@@ -31,8 +31,10 @@ pub(crate) async fn run(
     stop: CancellationToken,
 ) -> Result<(), Error> {
     let routes = Routes::from(http::router(Arc::clone(&context)));
-    let notify = CisternServer::new(NotifyService { context }).max_decoding_message_size(MAX_MESSAGE_BYTES);
-    serve_http(listener, handshake, routes.add_service(notify).prepare().into_axum_router(), stop).await;
+    let notify =
+        CisternServer::new(NotifyService { context }).max_decoding_message_size(MAX_MESSAGE_BYTES);
+    serve_http(listener, handshake, routes.add_service(notify).prepare().into_axum_router(), stop)
+        .await;
     Ok(())
 }
 
@@ -42,8 +44,8 @@ struct NotifyService {
 
 #[tonic::async_trait]
 impl Cistern for NotifyService {
-    /// Replies once the drainer has reread the registry and adopted its list of pumps. The calling pump may then go
-    /// online.
+    /// Replies once the drainer has reread the registry and adopted its list of pumps. The calling
+    /// pump may then go online.
     async fn notify(&self, _: Request<NotifyReq>) -> Result<Response<NotifyResp>, Status> {
         let stopping_error = || Status::unavailable("drainer is stopping");
         let (reply_sender, reply) = oneshot::channel();

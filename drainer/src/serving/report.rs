@@ -24,7 +24,9 @@ pub(crate) async fn run(context: Arc<Context>) {
         Ok(space) => Ok(Disk { path: path.clone(), space, reserve: 0 }),
         Err(error) => Err(format!("{}: {error}", path.display())),
     };
-    let disks = context.disks.keep_reading_blocking("the disk", move || paths.iter().map(measure).collect());
+    let disks = context
+        .disks
+        .keep_reading_blocking("the disk", move || paths.iter().map(measure).collect());
     context.stop.run_until_cancelled(disks).await;
 }
 
@@ -105,7 +107,10 @@ pub(crate) fn without_credentials(destination: &Output, cluster: ClusterId) -> S
             None => format!("binlog files in {}", files.dir.display()),
         },
         Output::Topic(topic) => {
-            format!("Kafka topic {}", kafka::of_cluster(topic.as_ref().clone(), cluster).producer.topic)
+            format!(
+                "Kafka topic {}",
+                kafka::of_cluster(topic.as_ref().clone(), cluster).producer.topic
+            )
         }
     }
 }

@@ -8,7 +8,9 @@ use binlog_cli::{HostPort, HttpGuard, default_ip_address, normalize_pd_urls};
 use binlog_database::MySqlDestination;
 use binlog_formats::files::WriterOptions;
 use binlog_sink::{ChangeFilter, LoopbackMarks, RecycleBin, SinkOptions};
-use binlog_types::{ClusterId, CommitTs, NodeId, SystemClock, TlsConfig, capped_seconds, parse_retention};
+use binlog_types::{
+    ClusterId, CommitTs, NodeId, SystemClock, TlsConfig, capped_seconds, parse_retention,
+};
 use jiff::tz::TimeZone;
 
 use crate::error::refuse;
@@ -71,7 +73,11 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
-    pub(crate) fn sink_options(&self, cluster_id: ClusterId, source_compares_bytes: bool) -> SinkOptions {
+    pub(crate) fn sink_options(
+        &self,
+        cluster_id: ClusterId,
+        source_compares_bytes: bool,
+    ) -> SinkOptions {
         SinkOptions {
             cluster_id,
             workers: self.workers,
@@ -123,8 +129,8 @@ impl Config {
         Ok(binlog_cli::tls::check(&settings.security)?)
     }
 
-    /// Checks every setting, and fills in defaults. `env` reads the environment, which has defaults for the
-    /// destination.
+    /// Checks every setting, and fills in defaults. `env` reads the environment, which has defaults
+    /// for the destination.
     ///
     /// # Errors
     /// The first invalid setting.
@@ -134,15 +140,18 @@ impl Config {
             "" => format!("{}:{DEFAULT_PORT}", default_ip_address()),
             addr => addr.to_owned(),
         };
-        let advertise_text = if self.advertise_addr.is_empty() { &addr_text } else { &self.advertise_addr };
+        let advertise_text =
+            if self.advertise_addr.is_empty() { &addr_text } else { &self.advertise_addr };
         let parse = |name: &str, text: &str| {
             HostPort::parse(text).ok_or_else(|| {
                 Error::Config(format!("bad {name} {text:?}: write host:port, without a scheme"))
             })
         };
-        let (addr, advertise_addr) = (parse("addr", &addr_text)?, parse("advertise-addr", advertise_text)?);
+        let (addr, advertise_addr) =
+            (parse("addr", &addr_text)?, parse("advertise-addr", advertise_text)?);
         if advertise_addr.host.is_empty() || advertise_addr.host == "0.0.0.0" {
-            tracing::warn!(%advertise_addr, "pumps cannot reach this drainer at this address; set advertise-addr");
+            tracing::warn!(%advertise_addr, "pumps cannot reach this drainer at this address; set \
+                advertise-addr");
         }
         let node_id = match self.node_id.trim() {
             "" => None,
@@ -154,12 +163,17 @@ impl Config {
             Some(ts) => Some(CommitTs::new(non_negative("initial-commit-ts", ts)?)),
         };
         let syncer = &self.syncer;
-        let is_parallel = syncer.disable_dispatch.map(|d| !d).or(syncer.enable_dispatch).unwrap_or(true);
+        let is_parallel =
+            syncer.disable_dispatch.map(|d| !d).or(syncer.enable_dispatch).unwrap_or(true);
         let workers = positive("worker-count", syncer.worker_count)?;
-        let event_rules =
-            EventRules::new(&syncer.table_migrate_rule, &syncer.binlog_filter_rule, syncer.case_sensitive)
-                .map_err(Error::Config)?;
-        let data_dir = PathBuf::from(if self.data_dir.is_empty() { "data.drainer" } else { &self.data_dir });
+        let event_rules = EventRules::new(
+            &syncer.table_migrate_rule,
+            &syncer.binlog_filter_rule,
+            syncer.case_sensitive,
+        )
+        .map_err(Error::Config)?;
+        let data_dir =
+            PathBuf::from(if self.data_dir.is_empty() { "data.drainer" } else { &self.data_dir });
         Ok(Settings {
             node_id,
             addr,
@@ -192,15 +206,21 @@ impl Config {
             },
             checkpoint_table: match syncer.to.checkpoint.table.as_str() {
                 // As in the Go version, `table` is ignored unless a checkpoint `type` is set.
-                table if !table.is_empty() && !syncer.to.checkpoint.kind.is_empty() => table.to_owned(),
+                table if !table.is_empty() && !syncer.to.checkpoint.kind.is_empty() => {
+                    table.to_owned()
+                }
                 _ => "checkpoint".to_owned(),
             },
             checkpoint_destination: destination::parse_checkpoint(syncer, &env)?,
             relay: parse_relay(&syncer.relay),
             relay_retention: parse_relay_retention(&syncer.relay.retention)?,
-            loopback_marks: syncer.loopback_control.then_some(LoopbackMarks { channel: syncer.channel_id }),
+            loopback_marks: syncer
+                .loopback_control
+                .then_some(LoopbackMarks { channel: syncer.channel_id }),
             // If DDLs are skipped, the destination's columns may differ from the source's.
-            skip_missing_columns: syncer.to.sync_mode == 2 || !syncer.sync_ddl || !event_rules.is_empty(),
+            skip_missing_columns: syncer.to.sync_mode == 2
+                || !syncer.sync_ddl
+                || !event_rules.is_empty(),
             event_filter: EventFilterSettings {
                 ignored_commits: syncer
                     .ignore_txn_commit_ts
@@ -245,7 +265,10 @@ impl Config {
                     && !is_mysql
                     && !matches!(syncer.db_type.as_str(), "sqlite" | "mysql-binlog"),
             ),
-            ("syncer.relay.log-dir with this db-type", !syncer.relay.log_dir.is_empty() && !is_mysql),
+            (
+                "syncer.relay.log-dir with this db-type",
+                !syncer.relay.log_dir.is_empty() && !is_mysql,
+            ),
             ("syncer.loopback-control with this db-type", syncer.loopback_control && !is_mysql),
             ("syncer.to.sync-mode = 2 with this db-type", to.sync_mode == 2 && !is_mysql),
             (
@@ -254,7 +277,10 @@ impl Config {
             ),
         ];
         if !matches!(to.sync_mode, 0..=2) {
-            return refuse(format!("sync-mode is {}; use 1 (all columns) or 2 (partial)", to.sync_mode));
+            return refuse(format!(
+                "sync-mode is {}; use 1 (all columns) or 2 (partial)",
+                to.sync_mode
+            ));
         }
         match unsupported.iter().find(|(_, is_set)| *is_set) {
             Some((setting, _)) => {
@@ -284,12 +310,18 @@ fn table_filter(syncer: &Syncer) -> Result<TableFilter, Error> {
     }
     let do_tables = names(&syncer.replicate_do_table)?;
     let ignore_tables = names(&syncer.ignore_table)?;
-    TableFilter::user_tables(&syncer.replicate_do_db, &do_tables, &syncer.ignore_schemas, &ignore_tables)
-        .map_err(|e| Error::Config(format!("a pattern in [syncer] is no regular expression: {e}")))
+    TableFilter::user_tables(
+        &syncer.replicate_do_db,
+        &do_tables,
+        &syncer.ignore_schemas,
+        &ignore_tables,
+    )
+    .map_err(|e| Error::Config(format!("a pattern in [syncer] is no regular expression: {e}")))
 }
 
 fn non_negative(name: &str, value: i64) -> Result<u64, Error> {
-    u64::try_from(value).map_err(|_| Error::Config(format!("{name} is {value}; it must not be negative")))
+    u64::try_from(value)
+        .map_err(|_| Error::Config(format!("{name} is {value}; it must not be negative")))
 }
 
 fn positive(name: &str, value: i64) -> Result<usize, Error> {
@@ -320,7 +352,8 @@ fn parse_recycle_bin(text: &str) -> Result<RecycleBin, Error> {
     if text.is_empty() {
         return Ok(RecycleBin::Off);
     }
-    let retention = parse_retention(text).map_err(|e| Error::Config(format!("syncer.recycle-bin: {e}")))?;
+    let retention =
+        parse_retention(text).map_err(|e| Error::Config(format!("syncer.recycle-bin: {e}")))?;
     Ok(RecycleBin::For(retention))
 }
 
@@ -335,15 +368,22 @@ mod tests {
     }
 
     fn mysql_of(settings: &Settings) -> MySqlDestination {
-        let Output::Database(database) = &settings.destination else { panic!("mysql is the default") };
-        let binlog_database::Destination::MySql(mysql) = &**database else { panic!("mysql is the default") };
+        let Output::Database(database) = &settings.destination else {
+            panic!("mysql is the default")
+        };
+        let binlog_database::Destination::MySql(mysql) = &**database else {
+            panic!("mysql is the default")
+        };
         mysql.clone()
     }
 
     #[test]
     fn the_environment_fills_in_a_missing_destination() {
         let mysql = mysql_of(&config(|c| c.syncer.to.user = "me".to_owned()).unwrap());
-        assert_eq!((mysql.host.as_str(), mysql.port, mysql.user.as_str()), ("localhost", 4000, "me"));
+        assert_eq!(
+            (mysql.host.as_str(), mysql.port, mysql.user.as_str()),
+            ("localhost", 4000, "me")
+        );
     }
 
     #[test]
@@ -353,8 +393,10 @@ mod tests {
             assert!(!default.allows(schema, "t"), "{schema}");
         }
         assert!(default.allows("shop", "t"));
-        let named =
-            config(|c| c.syncer.replicate_do_db = vec!["sys".to_owned()]).unwrap().event_filter.table_filter;
+        let named = config(|c| c.syncer.replicate_do_db = vec!["sys".to_owned()])
+            .unwrap()
+            .event_filter
+            .table_filter;
         assert!(named.allows("sys", "t") && !named.allows("shop", "t"));
     }
 
@@ -371,11 +413,14 @@ mod tests {
         });
         assert!(text(oracle).contains("oracle is not supported yet"));
         assert!(text(config(|c| c.syncer.db_type = "sqlite".to_owned())).contains("-dest-path"));
-        let relay =
-            config(|c| (c.syncer.db_type, c.syncer.relay.log_dir) = ("file".to_owned(), "r".to_owned()));
+        let relay = config(|c| {
+            (c.syncer.db_type, c.syncer.relay.log_dir) = ("file".to_owned(), "r".to_owned())
+        });
         assert!(text(relay).contains("relay.log-dir"));
         assert!(text(config(|c| c.syncer.to.sync_mode = 3)).contains("sync-mode"));
-        assert!(text(config(|c| c.syncer.sql_mode = Some("NONSENSE".to_owned()))).contains("NONSENSE"));
+        assert!(
+            text(config(|c| c.syncer.sql_mode = Some("NONSENSE".to_owned()))).contains("NONSENSE")
+        );
         assert!(text(config(|c| c.syncer.worker_count = 0)).contains("worker-count"));
         assert!(
             text(config(|c| c.pd_urls = vec!["a:1".to_owned()]))
@@ -407,7 +452,10 @@ mod tests {
         assert_eq!(mysql.read_timeout, Some(Duration::from_secs(60)));
         let checkpoint = settings.checkpoint_destination.as_ref().unwrap();
         assert_eq!((checkpoint.host.as_str(), checkpoint.port), ("127.0.0.1", 3306));
-        assert_eq!((checkpoint.password.as_str(), settings.checkpoint_table.as_str()), ("other", "cp"));
+        assert_eq!(
+            (checkpoint.password.as_str(), settings.checkpoint_table.as_str()),
+            ("other", "cp")
+        );
         let shown = format!("{settings:?}");
         assert!(!shown.contains("s3cret") && !shown.contains("other"), "{shown}");
         let bad = config(|c| {
@@ -422,7 +470,10 @@ mod tests {
         assert!(modes(|_| {}).is_empty());
         assert_eq!(modes(|c| c.syncer.sync_ddl = false), ["STRICT_TRANS_TABLES"]);
         assert!(modes(|c| (c.syncer.sync_ddl, c.syncer.to.sync_mode) = (false, 2)).is_empty());
-        assert!(modes(|c| (c.syncer.sync_ddl, c.syncer.sql_mode) = (false, Some(String::new()))).is_empty());
+        assert!(
+            modes(|c| (c.syncer.sync_ddl, c.syncer.sql_mode) = (false, Some(String::new())))
+                .is_empty()
+        );
     }
 
     #[test]

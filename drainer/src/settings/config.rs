@@ -11,12 +11,13 @@ use binlog_types::TlsConfig;
 use serde::Deserialize;
 
 use crate::settings::help_groups::{
-    CHECKPOINT, COMPATIBILITY, COPY, DESTINATION, FILTER, HTTP, KAFKA, LOOPBACK, MYSQL_BINLOG, NODE,
-    NOT_SUPPORTED, RELAY, ROUTES, SOURCE,
+    CHECKPOINT, COMPATIBILITY, COPY, DESTINATION, FILTER, HTTP, KAFKA, LOOPBACK, MYSQL_BINLOG,
+    NODE, NOT_SUPPORTED, RELAY, ROUTES, SOURCE,
 };
 
 binlog_cli::settings! {
-    /// All settings, merged from the defaults, the configuration file, the environment and the command line.
+    /// All settings, merged from the defaults, the configuration file, the environment and the
+    /// command line.
     #[derive(Clone, Debug)]
     pub struct Config {
         SOURCE => {
@@ -24,12 +25,14 @@ binlog_cli::settings! {
             pd_urls: Vec<String> = list("URL,…").default("http://127.0.0.1:2379"),
             /// Run without PD: the directory that all nodes of this machine share.
             cluster_dir: String = text("DIR"),
-            /// Without a checkpoint, replicate the transactions that committed after this TSO. -1: from now
-            /// on, even after a restore into the destination.
+            /// Without a checkpoint, replicate the transactions that committed after this TSO. -1:
+            /// from now on, even after a restore into the destination.
             initial_commit_ts: Option<i64> = integer("TSO").absent_means("-1"),
-            /// Continue without binlogs that a pump has lost. Copy PUMP:AFTER-THROUGH from the error message.
+            /// Continue without binlogs that a pump has lost. Copy PUMP:AFTER-THROUGH from the
+            /// error message.
             accept_gap: Vec<String> = list("GAP,…"),
-            /// Read a pump although it has another store than before. Copy PUMP:UUID from the error message.
+            /// Read a pump although it has another store than before. Copy PUMP:UUID from the error
+            /// message.
             accept_store: Vec<String> = list("STORE,…"),
             /// How often to look for new pumps in the registry. More than 5 counts as 5.
             detect_interval: i64 = integer("SECONDS").default("5"),
@@ -59,12 +62,13 @@ binlog_cli::settings! {
             repairs_per_day: u32 = integer("N").default("3"),
         }
         MYSQL_BINLOG => {
-            /// Serve the binlog here. Clients log in with the user, password and TLS of `[syncer.to]`.
+            /// Serve the binlog here. Clients log in with the user, password and TLS of
+            /// `[syncer.to]`.
             mysql_addr: String = text("HOST:PORT"),
             /// The next file begins when one has this size.
             mysql_file_size: binlog_types::ByteSize = text("SIZE").default("512MiB"),
-            /// The version of the GTID numbering. Give a second drainer that of the first, from its log. 0: that of the
-            /// directory, or the newest in a new one.
+            /// The version of the GTID numbering. Give a second drainer that of the first, from its
+            /// log. 0: that of the directory, or the newest in a new one.
             mysql_numbering: u32 = integer("VERSION").default("0"),
             /// Pass the tables in doubt up to this commit_ts. Copy it from the error message.
             accept_doubts_through: u64 = integer("TSO").default("0"),
@@ -88,8 +92,8 @@ binlog_cli::settings! {
             metrics_interval as "metricsinterval": i64 = shared(METRICS_INTERVAL),
             /// A file with the token for protected HTTP endpoints. Empty: no token is accepted.
             http_token_file: String = shared(HTTP_TOKEN_FILE),
-            /// Whether to also protect the HTTP endpoints inherited from the Go version of TiDB Binlog ("the
-            /// original").
+            /// Whether to also protect the HTTP endpoints inherited from the Go version of TiDB
+            /// Binlog ("the original").
             http_guard_all: bool = shared(HTTP_GUARD_ALL),
         }
         LOG => {
@@ -118,7 +122,8 @@ binlog_cli::settings! {
             worker_count: i64 = integer("N").name("c").default("16"),
             /// Rows in one statement at the destination.
             txn_batch: i64 = integer("ROWS").default("20"),
-            /// Write in parallel, as by default. If false, one connection writes everything in order.
+            /// Write in parallel, as by default. If false, one connection writes everything in
+            /// order.
             enable_dispatch: Option<bool> = switch().default(""),
             /// Deprecated: the opposite of -enable-dispatch.
             disable_dispatch: Option<bool> = switch().default(""),
@@ -148,11 +153,11 @@ binlog_cli::settings! {
             table_migrate_rule: Vec<MigrateRule> = listed(),
             /// Distinguish upper and lower case in the patterns of `source`.
             case_sensitive: bool = in_file("BOOL").default("false"),
-            /// What to do with a kind of DDL that this version does not know: change the tables as the DDL
-            /// job describes (store), skip it, or stop.
+            /// What to do with a kind of DDL that this version does not know: change the tables as
+            /// the DDL job describes (store), skip it, or stop.
             unknown_ddl: String = in_file("store|skip|stop").default("store"),
-            /// Keep dropped and truncated tables for this long, for example 24h, so that RECOVER TABLE and
-            /// FLASHBACK can be replicated. Default: do not keep them.
+            /// Keep dropped and truncated tables for this long, for example 24h, so that RECOVER
+            /// TABLE and FLASHBACK can be replicated. Default: do not keep them.
             recycle_bin: String = in_file("DURATION"),
         }
         ROUTES => {
@@ -182,8 +187,8 @@ binlog_cli::settings! {
     #[serde(deny_unknown_fields)]
     pub struct SourceConfig {
         COPY => {
-            /// A TiDB of the cluster, as mysql://USER@HOST:PORT. The drainer only reads it, to compare tables and
-            /// to copy those in doubt.
+            /// A TiDB of the cluster, as mysql://USER@HOST:PORT. The drainer only reads it, to
+            /// compare tables and to copy those in doubt.
             url: String = text("URL").name("source"),
             /// The user's password.
             password: String = in_file("TEXT"),
@@ -199,13 +204,13 @@ binlog_cli::settings! {
     #[serde(deny_unknown_fields)]
     pub struct Relay {
         RELAY => {
-            /// Write all changes to this directory first. If PD is gone at a start, the drainer applies them,
-            /// so that the destination is consistent, and exits with code 3.
+            /// Write all changes to this directory first. If PD is gone at a start, the drainer
+            /// applies them, so that the destination is consistent, and exits with code 3.
             log_dir: String = text("DIR").name("relay-log-dir"),
             /// A new file of the relay log begins after this size.
             max_file_size: i64 = integer("BYTES").name("relay-max-file-size").default("10485760"),
-            /// Keep the files that are applied for this long, such as 24h, so that reparo can read them. Empty: delete
-            /// them at once.
+            /// Keep the files that are applied for this long, such as 24h, so that reparo can read
+            /// them. Empty: delete them at once.
             retention: String = text("DURATION").name("relay-retention"),
         }
     }
@@ -217,15 +222,15 @@ binlog_cli::settings! {
         DESTINATION => {
             /// The SQLite file, for -dest-db-type sqlite.
             path: String = text("FILE").name("dest-path"),
-            /// The directory of the binlog files, or s3://BUCKET/PREFIX, for -dest-db-type file. Also the
-            /// directory for mysql-binlog. Default: the data directory.
+            /// The directory of the binlog files, or s3://BUCKET/PREFIX, for -dest-db-type file.
+            /// Also the directory for mysql-binlog. Default: the data directory.
             dir: String = text("PATH").name("dest-dir"),
             /// Delete binlog files this long after their last write. Default: never.
             retention_time: i64 = in_file("DAYS"),
             /// Upload a binlog file to the bucket when it has this size.
             object_size: Option<binlog_types::ByteSize> = in_file("SIZE").empty_means("64MiB"),
-            /// Upload a binlog file to the bucket when its first record is this old. The checkpoint follows
-            /// the uploads.
+            /// Upload a binlog file to the bucket when its first record is this old. The checkpoint
+            /// follows the uploads.
             object_age: String = in_file("DURATION").empty_means("1m"),
             /// The destination's host. Default: $MYSQL_HOST, or localhost.
             host: String = in_file("HOST"),
@@ -255,7 +260,8 @@ binlog_cli::settings! {
             topic_name: String = in_file("NAME"),
             /// The name by which the brokers know the drainer.
             kafka_client_id: String = in_file("NAME").empty_means("tidb_binlog"),
-            /// A transaction with a larger message stops the drainer. Default and maximum: just under 1 GB.
+            /// A transaction with a larger message stops the drainer. Default and maximum: just
+            /// under 1 GB.
             kafka_max_message_size: i64 = in_file("BYTES"),
             /// The most messages in one request.
             kafka_max_messages: i64 = in_file("N").empty_means("1024"),
@@ -287,8 +293,8 @@ binlog_cli::settings! {
     #[serde(deny_unknown_fields)]
     pub struct CheckpointConfig {
         CHECKPOINT => {
-            /// Save the checkpoint on another server, which the following keys name. Default: in the
-            /// destination; for Kafka, in the data directory.
+            /// Save the checkpoint on another server, which the following keys name. Default: in
+            /// the destination; for Kafka, in the data directory.
             kind as "type": String = in_file("mysql|tidb"),
             /// The checkpoint's database.
             schema: String = in_file("NAME").empty_means("tidb_binlog"),

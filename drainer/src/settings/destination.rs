@@ -57,7 +57,8 @@ pub(crate) enum Output {
     Topic(Box<TopicDestination>),
 }
 
-/// Parses the destination's settings. `has_event_rules` is true if event rules are configured, which may skip DDLs.
+/// Parses the destination's settings. `has_event_rules` is true if event rules are configured,
+/// which may skip DDLs.
 pub(crate) fn parse(
     syncer: &Syncer,
     data_dir: &Path,
@@ -66,9 +67,13 @@ pub(crate) fn parse(
 ) -> Result<Output, Error> {
     let to = &syncer.to;
     let database = match syncer.db_type.as_str() {
-        "mysql" | "tidb" => binlog_database::Destination::MySql(parse_mysql(syncer, has_event_rules, env)?),
+        "mysql" | "tidb" => {
+            binlog_database::Destination::MySql(parse_mysql(syncer, has_event_rules, env)?)
+        }
         "sqlite" if to.path.is_empty() => {
-            return refuse("db-type is sqlite, but no file is named: set -dest-path, or path in [syncer.to]");
+            return refuse(
+                "db-type is sqlite, but no file is named: set -dest-path, or path in [syncer.to]",
+            );
         }
         "sqlite" => binlog_database::Destination::Sqlite(PathBuf::from(&to.path)),
         "file" | "pb" | "mysql-binlog" => return parse_files(to, data_dir).map(Output::Files),
@@ -82,10 +87,13 @@ fn refuse_type<T>(db_type: &str) -> Result<T, Error> {
     refuse(match db_type {
         "oracle" | "flash" => {
             format!(
-                "db-type {db_type} is not supported yet; use mysql, tidb, sqlite, file, kafka or mysql-binlog"
+                "db-type {db_type} is not supported yet; use mysql, tidb, sqlite, file, kafka or \
+                 mysql-binlog"
             )
         }
-        other => format!("unknown db-type {other:?}; use mysql, tidb, sqlite, file, kafka or mysql-binlog"),
+        other => format!(
+            "unknown db-type {other:?}; use mysql, tidb, sqlite, file, kafka or mysql-binlog"
+        ),
     })
 }
 
@@ -101,7 +109,9 @@ pub(crate) fn check_type(db_type: &str) -> Result<(), Error> {
 fn parse_files(to: &Destination, data_dir: &Path) -> Result<FileDestination, Error> {
     let (dir, upload) = match to.dir.as_str() {
         "" => (data_dir.to_owned(), None),
-        url if binlog_bucket::is_url(url) => (data_dir.join("uploads"), Some(parse_upload(to, data_dir)?)),
+        url if binlog_bucket::is_url(url) => {
+            (data_dir.join("uploads"), Some(parse_upload(to, data_dir)?))
+        }
         dir => (PathBuf::from(dir), None),
     };
     let days = u64::try_from(to.retention_time).ok().filter(|days| *days > 0);
@@ -114,19 +124,25 @@ fn parse_files(to: &Destination, data_dir: &Path) -> Result<FileDestination, Err
 }
 
 fn parse_upload(to: &Destination, data_dir: &Path) -> Result<UploadOptions, Error> {
-    let url = to.dir.parse().map_err(|error| Error::Config(format!("dir in [syncer.to]: {error}")))?;
+    let url =
+        to.dir.parse().map_err(|error| Error::Config(format!("dir in [syncer.to]: {error}")))?;
     let object_age = match to.object_age.trim() {
         "" => DEFAULT_OBJECT_AGE,
         // Without a unit, the number would be days.
-        text => parse_retention(text).ok().filter(|_| text.parse::<u64>().is_err()).ok_or_else(|| {
-            Error::Config(format!("invalid object-age {text:?}: write a duration such as \"30s\" or \"5m\""))
-        })?,
+        text => parse_retention(text).ok().filter(|_| text.parse::<u64>().is_err()).ok_or_else(
+            || {
+                Error::Config(format!(
+                    "invalid object-age {text:?}: write a duration such as \"30s\" or \"5m\""
+                ))
+            },
+        )?,
     };
     let object_bytes = to.object_size.unwrap_or(DEFAULT_OBJECT_SIZE).0;
     if object_bytes == 0 {
         return refuse("object-size is 0; write a size such as \"64MiB\"");
     }
-    let host = hostname().map_err(|e| Error::Config(format!("cannot read this machine's name: {e}")))?;
+    let host =
+        hostname().map_err(|e| Error::Config(format!("cannot read this machine's name: {e}")))?;
     let data_dir = std::path::absolute(data_dir).map_err(Error::file("find", data_dir))?;
     let owner = format!("the drainer in {host}:{}", data_dir.components().as_path().display());
     Ok(UploadOptions { url, owner, object_bytes, object_age })
@@ -160,9 +176,9 @@ fn parse_mysql(
         tls: to.security.clone(),
         extra_sql_modes: match &syncer.sql_mode {
             Some(text) => sql_modes(text)?,
-            // If DDLs are skipped, the destination's tables may differ. Strict mode then makes the server refuse values
-            // that do not fit. With sync-mode 2, the destination may have extra NOT NULL columns, so strict mode is
-            // off, as in the original.
+            // If DDLs are skipped, the destination's tables may differ. Strict mode then makes the
+            // server refuse values that do not fit. With sync-mode 2, the destination may have
+            // extra NOT NULL columns, so strict mode is off, as in the original.
             None if (!syncer.sync_ddl || has_event_rules) && to.sync_mode != 2 => {
                 sql_modes("STRICT_TRANS_TABLES")?
             }
@@ -174,7 +190,8 @@ fn parse_mysql(
     })
 }
 
-/// Parses the settings of a separate checkpoint server. Returns `None` if the destination holds the checkpoint.
+/// Parses the settings of a separate checkpoint server. Returns `None` if the destination holds the
+/// checkpoint.
 pub(crate) fn parse_checkpoint(
     syncer: &Syncer,
     env: &impl Fn(&str) -> Option<String>,
@@ -185,20 +202,23 @@ pub(crate) fn parse_checkpoint(
         "mysql" | "tidb" => {}
         other => {
             return refuse(format!(
-                "unknown checkpoint type {other:?}; use mysql or tidb, or remove it to save the checkpoint in the destination"
+                "unknown checkpoint type {other:?}; use mysql or tidb, or remove it to save the \
+                 checkpoint in the destination"
             ));
         }
     }
     let Ok(port) = u16::try_from(if config.port == 0 { 3306 } else { config.port }) else {
         return refuse(format!("invalid port {} in [syncer.to.checkpoint]", config.port));
     };
-    let value_or = |value: &str, default: &str| if value.is_empty() { default } else { value }.to_owned();
+    let value_or =
+        |value: &str, default: &str| if value.is_empty() { default } else { value }.to_owned();
     let key = "syncer.to.checkpoint.encrypted_password";
     Ok(Some(MySqlDestination {
         host: value_or(&config.host, "127.0.0.1"),
         port,
         user: value_or(&config.user, "root"),
-        password: decrypt(key, &config.encrypted_password, env)?.unwrap_or_else(|| config.password.clone()),
+        password: decrypt(key, &config.encrypted_password, env)?
+            .unwrap_or_else(|| config.password.clone()),
         tls: config.security.clone(),
         read_timeout: Some(DEFAULT_READ_TIMEOUT),
         ..MySqlDestination::default()
@@ -217,7 +237,8 @@ pub(crate) fn decrypt(
     secret_key.decrypt(text).map(Some).map_err(|e| Error::Config(format!("{key}: {e}")))
 }
 
-/// Parses `sql-mode`. Drops NO_BACKSLASH_ESCAPES, because the drainer's literals rely on backslash escapes.
+/// Parses `sql-mode`. Drops NO_BACKSLASH_ESCAPES, because the drainer's literals rely on backslash
+/// escapes.
 fn sql_modes(text: &str) -> Result<Vec<String>, Error> {
     let mut modes = Vec::new();
     for mode in text.split(',').map(|m| m.trim().to_uppercase()).filter(|m| !m.is_empty()) {
@@ -226,7 +247,8 @@ fn sql_modes(text: &str) -> Result<Vec<String>, Error> {
         }
         if mode == "NO_BACKSLASH_ESCAPES" {
             tracing::warn!(
-                "ignoring NO_BACKSLASH_ESCAPES in sql-mode, because it would change the meaning of the drainer's own statements"
+                "ignoring NO_BACKSLASH_ESCAPES in sql-mode, because it would change the meaning of \
+                 the drainer's own statements"
             );
             continue;
         }
@@ -235,14 +257,16 @@ fn sql_modes(text: &str) -> Result<Vec<String>, Error> {
     Ok(modes)
 }
 
-/// Reads `time_zone` from `params`. The zone applies only to the original DDL text, which is sent only to TiDB
-/// destinations. The drainer always writes TIMESTAMPs in UTC.
+/// Reads `time_zone` from `params`. The zone applies only to the original DDL text, which is sent
+/// only to TiDB destinations. The drainer always writes TIMESTAMPs in UTC.
 fn ddl_time_zone(to: &Destination) -> Result<Option<String>, Error> {
     let time_zone = to.params.iter().find(|(name, _)| name.eq_ignore_ascii_case("time_zone"));
     let Some((_, value)) = time_zone else { return Ok(None) };
-    if value.trim().is_empty() || matches!(value.to_ascii_lowercase().as_str(), "system" | "local") {
+    if value.trim().is_empty() || matches!(value.to_ascii_lowercase().as_str(), "system" | "local")
+    {
         return refuse(format!(
-            "time_zone is {value:?} in [syncer.to.params]: write a zone such as +08:00 or Asia/Shanghai"
+            "time_zone is {value:?} in [syncer.to.params]: write a zone such as +08:00 or \
+             Asia/Shanghai"
         ));
     }
     Ok(Some(value.clone()))
@@ -253,7 +277,9 @@ fn session_variables(to: &Destination) -> Result<Vec<(String, String)>, Error> {
     let mut variables = Vec::new();
     for (name, value) in &to.params {
         if name.is_empty() || !name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') {
-            return refuse(format!("invalid name of a session variable in [syncer.to.params]: {name:?}"));
+            return refuse(format!(
+                "invalid name of a session variable in [syncer.to.params]: {name:?}"
+            ));
         }
         match name.to_ascii_lowercase().as_str() {
             "time_zone" => {}
@@ -274,8 +300,9 @@ fn parse_read_timeout(value: &serde_json::Value) -> Result<Duration, Error> {
     if text.is_empty() {
         return Ok(DEFAULT_READ_TIMEOUT);
     }
-    parse_retention(&text)
-        .map_err(|_| Error::Config(format!("invalid read-timeout {value}: write a duration such as \"1m\"")))
+    parse_retention(&text).map_err(|_| {
+        Error::Config(format!("invalid read-timeout {value}: write a duration such as \"1m\""))
+    })
 }
 
 #[cfg(test)]

@@ -6,15 +6,16 @@ use binlog_cli::shared_flags::{LOG, TLS};
 
 use crate::settings::config::Config;
 use crate::settings::help_groups::{
-    CHECKPOINT, COMPATIBILITY, COPY, DESTINATION, FILTER, HTTP, KAFKA, LOOPBACK, MYSQL_BINLOG, NODE,
-    NOT_SUPPORTED, RELAY, ROUTES, SOURCE,
+    CHECKPOINT, COMPATIBILITY, COPY, DESTINATION, FILTER, HTTP, KAFKA, LOOPBACK, MYSQL_BINLOG,
+    NODE, NOT_SUPPORTED, RELAY, ROUTES, SOURCE,
 };
 
 /// All settings of `drainer`, for the command line, the environment and the configuration file.
 pub const PROGRAM: Program = Program {
     name: "drainer",
     usage: "drainer [FLAGS]",
-    about: "Replicates the binlogs of a TiDB cluster from its pumps to another database, to files or to Kafka.",
+    about: "Replicates the binlogs of a TiDB cluster from its pumps to another database, to files \
+            or to Kafka.",
     examples: &[
         (
             "Replicate to the MySQL, MariaDB or TiDB that [syncer.to] in drainer.toml names:",
@@ -22,11 +23,13 @@ pub const PROGRAM: Program = Program {
         ),
         (
             "First copy the existing tables, and compare them every day:",
-            "drainer -pd-urls http://pd:2379 -source mysql://reader@tidb:4000 -copy \\\n  -compare-every 24h -config drainer.toml",
+            "drainer -pd-urls http://pd:2379 -source mysql://reader@tidb:4000 -copy \\\n  \
+             -compare-every 24h -config drainer.toml",
         ),
         (
             "Replicate to an SQLite file, and start after a full backup:",
-            "drainer -pd-urls http://pd:2379 -dest-db-type sqlite -dest-path copy.db \\\n  -initial-commit-ts 443852055297916932",
+            "drainer -pd-urls http://pd:2379 -dest-db-type sqlite -dest-path copy.db \\\n  \
+             -initial-commit-ts 443852055297916932",
         ),
     ],
     commands: &[],
@@ -80,7 +83,8 @@ mod tests {
 
     #[test]
     fn the_command_line_reaches_the_settings() {
-        let config = load(&["-c", "4", "-dest-db-type=SQLite", "--dest-path=/x.db", "-L", "debug"]).unwrap();
+        let config =
+            load(&["-c", "4", "-dest-db-type=SQLite", "--dest-path=/x.db", "-L", "debug"]).unwrap();
         assert_eq!((config.syncer.worker_count, config.syncer.db_type.as_str()), (4, "sqlite"));
         assert_eq!((config.syncer.to.path.as_str(), config.log_level.as_str()), ("/x.db", "debug"));
         assert_eq!(config.syncer.ignore_schemas.len(), 3);
@@ -138,7 +142,8 @@ mod tests {
             let path = path.to_str().unwrap();
             std::fs::write(path, format!("{header}\nstrange = 1")).unwrap();
             let expected = format!(
-                "component drainer's config file {path} contained unknown configuration options: {prefix}strange"
+                "component drainer's config file {path} contained unknown configuration options: \
+                 {prefix}strange"
             );
             let EarlyExit::Fatal { error, .. } = load(&["-config", path]).unwrap_err() else {
                 panic!("{table}")
@@ -185,10 +190,14 @@ mod tests {
         "#;
         std::fs::write(&path, text).unwrap();
         let config = load(&["-config", path.to_str().unwrap()]).unwrap();
-        let Syncer { to, ignore_table, ignore_schemas, table_migrate_rule, binlog_filter_rule, .. } =
-            config.syncer;
+        let Syncer {
+            to, ignore_table, ignore_schemas, table_migrate_rule, binlog_filter_rule, ..
+        } = config.syncer;
         assert_eq!((to.host.as_str(), to.security.ssl_cert.as_str()), ("127.0.0.1", "c"));
-        assert_eq!((to.checkpoint.kind.as_str(), to.checkpoint.security.ssl_key.as_str()), ("mysql", "k"));
+        assert_eq!(
+            (to.checkpoint.kind.as_str(), to.checkpoint.security.ssl_key.as_str()),
+            ("mysql", "k")
+        );
         assert_eq!(to.params.get("Time_Zone").map(String::as_str), Some("UTC"));
         assert_eq!((ignore_table[0].db_name.as_str(), ignore_schemas.len()), ("test", 2));
         assert_eq!(table_migrate_rule[0].source.table, "b");

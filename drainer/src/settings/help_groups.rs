@@ -8,7 +8,11 @@ pub(crate) const SOURCE: Group = Group::new("Source", &[]);
 pub(crate) const DESTINATION: Group = Group::new(
     "Destination",
     &[
-        Flag::in_file("syncer.to.security.ssl-ca", "FILE", "The CA certificate (PEM). It turns TLS on."),
+        Flag::in_file(
+            "syncer.to.security.ssl-ca",
+            "FILE",
+            "The CA certificate (PEM). It turns TLS on.",
+        ),
         Flag::in_file("syncer.to.security.ssl-cert", "FILE", "The client certificate (PEM)."),
         Flag::in_file("syncer.to.security.ssl-key", "FILE", "The key of this certificate (PEM)."),
         Flag::in_file("syncer.to.security.cert-allowed-cn", "NAMES", "Ignored."),
@@ -23,7 +27,11 @@ pub(crate) const DESTINATION: Group = Group::new(
 pub(crate) const COPY: Group = Group::new(
     "Copy, compare, repair",
     &[
-        Flag::in_file("source.security.ssl-ca", "FILE", "The CA certificate (PEM). It turns TLS on."),
+        Flag::in_file(
+            "source.security.ssl-ca",
+            "FILE",
+            "The CA certificate (PEM). It turns TLS on.",
+        ),
         Flag::in_file("source.security.ssl-cert", "FILE", "The client certificate (PEM)."),
         Flag::in_file("source.security.ssl-key", "FILE", "The key of this certificate (PEM)."),
         Flag::in_file("source.security.cert-allowed-cn", "NAMES", "Ignored."),
@@ -42,7 +50,11 @@ pub(crate) const ROUTES: Group = Group::new(
         ),
         Flag::in_file("syncer.route.source.table", "NAME", "Only this table of it. Default: all."),
         Flag::in_file("syncer.route.target.schema", "NAME", "The database in the destination."),
-        Flag::in_file("syncer.route.target.table", "NAME", "The table there. Default: the same name."),
+        Flag::in_file(
+            "syncer.route.target.table",
+            "NAME",
+            "The table there. Default: the same name.",
+        ),
     ],
 );
 
@@ -63,8 +75,16 @@ pub(crate) const CHECKPOINT: Group = Group::new(
             "FILE",
             "The CA certificate (PEM). It turns TLS on.",
         ),
-        Flag::in_file("syncer.to.checkpoint.security.ssl-cert", "FILE", "The client certificate (PEM)."),
-        Flag::in_file("syncer.to.checkpoint.security.ssl-key", "FILE", "The key of this certificate (PEM)."),
+        Flag::in_file(
+            "syncer.to.checkpoint.security.ssl-cert",
+            "FILE",
+            "The client certificate (PEM).",
+        ),
+        Flag::in_file(
+            "syncer.to.checkpoint.security.ssl-key",
+            "FILE",
+            "The key of this certificate (PEM).",
+        ),
         Flag::in_file("syncer.to.checkpoint.security.cert-allowed-cn", "NAMES", "Ignored."),
     ],
 );
@@ -114,7 +134,11 @@ pub(crate) const FILTER: Group = Group::new(
             "PATTERN",
             "The databases. `*` at the end, `?` and `[a-z]` are wildcards.",
         ),
-        Flag::in_file("syncer.table-migrate-rule.source.table", "PATTERN", "The tables. Default: all."),
+        Flag::in_file(
+            "syncer.table-migrate-rule.source.table",
+            "PATTERN",
+            "The tables. Default: all.",
+        ),
         Flag::in_file("syncer.table-migrate-rule.target.schema", "NAME", "Ignored."),
         Flag::in_file("syncer.table-migrate-rule.target.table", "NAME", "Ignored."),
     ],

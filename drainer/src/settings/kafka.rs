@@ -20,14 +20,16 @@ pub(crate) fn parse(
     // The original then ignores kafka-addrs, so those may name other brokers.
     if !to.zookeeper_addrs.is_empty() {
         return refuse(
-            "the drainer does not ask ZooKeeper for the brokers: remove zookeeper-addrs, and name the brokers in kafka-addrs",
+            "the drainer does not ask ZooKeeper for the brokers: remove zookeeper-addrs, and name \
+             the brokers in kafka-addrs",
         );
     }
     let topic = &to.topic_name;
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
     if topic.len() > MAX_TOPIC_CHARS || !topic.chars().all(is_allowed) {
         return refuse(format!(
-            "invalid topic-name {topic:?}: use up to {MAX_TOPIC_CHARS} letters, digits, dots, underscores and hyphens"
+            "invalid topic-name {topic:?}: use up to {MAX_TOPIC_CHARS} letters, digits, dots, \
+             underscores and hyphens"
         ));
     }
     let text = |value: &str| Some(value.to_owned()).filter(|value| !value.is_empty());
@@ -49,7 +51,10 @@ pub(crate) fn parse(
 }
 
 /// Fills in the default name of the topic.
-pub(crate) fn of_cluster(mut destination: TopicDestination, cluster: ClusterId) -> TopicDestination {
+pub(crate) fn of_cluster(
+    mut destination: TopicDestination,
+    cluster: ClusterId,
+) -> TopicDestination {
     if destination.producer.topic.is_empty() {
         destination.producer.topic = format!("{cluster}_obinlog");
     }

@@ -43,7 +43,11 @@ impl BinlogSettings {
         let to = &config.syncer.to;
         let listens = !config.mysql_addr.is_empty();
         if config.syncer.db_type != DB_TYPE {
-            return if listens { refuse("-mysql-addr needs -dest-db-type mysql-binlog") } else { Ok(None) };
+            return if listens {
+                refuse("-mysql-addr needs -dest-db-type mysql-binlog")
+            } else {
+                Ok(None)
+            };
         }
         let password = decrypt("syncer.to.encrypted_password", &to.encrypted_password, env)?
             .unwrap_or_else(|| to.password.clone());
@@ -52,10 +56,14 @@ impl BinlogSettings {
             (listens && addr.is_none(), "bad mysql-addr: write host:port"),
             (
                 listens && (to.user.is_empty() || password.is_empty()),
-                "-mysql-addr needs the account of its clients: set user and password in [syncer.to]",
+                "-mysql-addr needs the account of its clients: set user and password in \
+                 [syncer.to]",
             ),
             (binlog_bucket::is_url(&to.dir), "MySQL's binlog needs a directory, not a bucket"),
-            (!FILE_SIZES.contains(&config.mysql_file_size.0), "-mysql-file-size must be from 4KiB to 1GiB"),
+            (
+                !FILE_SIZES.contains(&config.mysql_file_size.0),
+                "-mysql-file-size must be from 4KiB to 1GiB",
+            ),
             (
                 config.copy || config.repair || !config.compare_every.is_empty(),
                 "-copy, -compare-every and -repair need a database as the destination",
@@ -97,7 +105,8 @@ fn selection(syncer: &Syncer) -> String {
         )
     });
     let rules = syncer.table_migrate_rule.iter().flat_map(|tables| {
-        let rules = tables.binlog_filter_rule.iter().filter_map(|name| syncer.binlog_filter_rule.get(name));
+        let rules =
+            tables.binlog_filter_rule.iter().filter_map(|name| syncer.binlog_filter_rule.get(name));
         rules.map(|rule| {
             serde_json::json!([
                 tables.source.schema,
@@ -133,7 +142,8 @@ mod tests {
 
     #[test]
     fn the_text_of_the_default_selection_is_frozen() {
-        let frozen = ", without databases INFORMATION_SCHEMA PERFORMANCE_SCHEMA mysql, sync-ddl true, unknown-ddl store";
+        let frozen = ", without databases INFORMATION_SCHEMA PERFORMANCE_SCHEMA mysql, sync-ddl \
+                      true, unknown-ddl store";
         assert_eq!(selection(&Syncer::default()), frozen);
     }
 }

@@ -42,9 +42,9 @@ impl SourceSettings {
                 ("repair", config.repair),
             ];
             return match flags.iter().find(|(_, is_set)| *is_set) {
-                Some((flag, _)) => {
-                    refuse(format!("-{flag} reads the tables of TiDB: add -source mysql://USER@HOST:PORT"))
-                }
+                Some((flag, _)) => refuse(format!(
+                    "-{flag} reads the tables of TiDB: add -source mysql://USER@HOST:PORT"
+                )),
                 None => Ok(None),
             };
         }
@@ -57,7 +57,10 @@ impl SourceSettings {
                 !config.cluster_dir.is_empty(),
                 "-source needs a cluster with PD: give -pd-urls, not -cluster-dir",
             ),
-            (syncer.loopback_control, "-source does not work with -loopback-control: a copy would flow back"),
+            (
+                syncer.loopback_control,
+                "-source does not work with -loopback-control: a copy would flow back",
+            ),
             (
                 config.copy && config.initial_commit_ts > Some(-1),
                 "-copy chooses the start itself: remove -initial-commit-ts",
@@ -70,21 +73,27 @@ impl SourceSettings {
             Ok(url) if !url.user.is_empty() => (url.user, url.address),
             Err(ServerUrlError::Password) => {
                 return refuse(
-                    "-source must not contain a password, because others can see it. Set password in [source]",
+                    "-source must not contain a password, because others can see it. Set password \
+                     in [source]",
                 );
             }
             _ => {
-                return refuse("-source names an account and a server of TiDB: write mysql://USER@HOST:PORT");
+                return refuse(
+                    "-source names an account and a server of TiDB: write mysql://USER@HOST:PORT",
+                );
             }
         };
         let password = decrypt("source.encrypted_password", &source.encrypted_password, env)?
             .unwrap_or_else(|| source.password.clone());
         let every = config.compare_every.trim();
         // Without a unit, the number would be days.
-        let compare_every =
-            parse_retention(every).ok().filter(|time| !time.is_zero() && every.parse::<u64>().is_err());
+        let compare_every = parse_retention(every)
+            .ok()
+            .filter(|time| !time.is_zero() && every.parse::<u64>().is_err());
         if compare_every.is_none() && !every.is_empty() {
-            return refuse(format!("invalid compare-every {every:?}: write a duration such as 24h"));
+            return refuse(format!(
+                "invalid compare-every {every:?}: write a duration such as 24h"
+            ));
         }
         Ok(Some(SourceSettings {
             server: MySqlDestination {
@@ -122,8 +131,9 @@ mod tests {
             ("-source mysql://u@h -dest-db-type file", "needs a database"),
             ("-source mysql://u@h -loopback-control", "flow back"),
         ] {
-            let config: Config =
-                crate::PROGRAM.load(flags.split(' ').map(Into::into).collect::<Vec<_>>(), |_| None).unwrap();
+            let config: Config = crate::PROGRAM
+                .load(flags.split(' ').map(Into::into).collect::<Vec<_>>(), |_| None)
+                .unwrap();
             let error = SourceSettings::parse(&config, &|_| None).unwrap_err().to_string();
             assert!(error.contains(advice), "{flags}: {error}");
             assert!(!format!("{error} {config:?}").contains("secret"));

@@ -22,7 +22,11 @@ pub(crate) enum Failure {
 
 impl Failure {
     fn of(may_pass: bool, error: &impl ToString) -> Self {
-        if may_pass { Failure::Passing(error.to_string()) } else { Failure::Lasting(error.to_string()) }
+        if may_pass {
+            Failure::Passing(error.to_string())
+        } else {
+            Failure::Lasting(error.to_string())
+        }
     }
 
     pub(crate) fn ddl() -> Self {
@@ -42,7 +46,10 @@ impl From<binlog_snapshot::Error> for Failure {
                 Failure::Outdated(error.to_string())
             }
             Some(cause) if is_full(cause) => Failure::Full(error.to_string()),
-            cause => Failure::of(cause.is_some_and(|cause| classify(cause) != ErrorClass::Permanent), &error),
+            cause => Failure::of(
+                cause.is_some_and(|cause| classify(cause) != ErrorClass::Permanent),
+                &error,
+            ),
         }
     }
 }

@@ -65,7 +65,11 @@ impl Source {
             }
         };
         is_ours.then_some(reader).ok_or_else(|| {
-            Failure::Lasting(format!("-source {server} is no TiDB of cluster {}, whose binlogs the pumps have. Check -source and -pd-urls", cluster.id))
+            Failure::Lasting(format!(
+                "-source {server} is no TiDB of cluster {}, whose binlogs the pumps have. Check \
+                 -source and -pd-urls",
+                cluster.id
+            ))
         })
     }
 
@@ -89,16 +93,21 @@ impl Source {
     /// Lets TiKV's GC go on, also if an earlier run has held it.
     pub(crate) async fn release(&self) {
         *self.hold.lock() = None;
-        if let Err(error) = self.pd.update_service_safe_point(&self.service(), Duration::ZERO, Ts::ZERO).await
+        if let Err(error) =
+            self.pd.update_service_safe_point(&self.service(), Duration::ZERO, Ts::ZERO).await
         {
-            tracing::warn!(%error, "cannot release TiKV's GC; the hold ends by itself within an hour");
+            tracing::warn!(%error, "cannot release TiKV's GC; the hold ends by itself within an \
+                hour");
         }
     }
 }
 
-/// Fails if a DDL was running on one of the tables at the reader's moment. TiDB then shows a change that has no
-/// commit_ts yet. A job keeps its row in `mysql.tidb_ddl_job` until after that commit.
-pub(crate) async fn expect_no_ddl(reader: &mut SnapshotReader, tables: &[&TableRef]) -> Result<(), Failure> {
+/// Fails if a DDL was running on one of the tables at the reader's moment. TiDB then shows a change
+/// that has no commit_ts yet. A job keeps its row in `mysql.tidb_ddl_job` until after that commit.
+pub(crate) async fn expect_no_ddl(
+    reader: &mut SnapshotReader,
+    tables: &[&TableRef],
+) -> Result<(), Failure> {
     for json in reader.running_ddl_jobs().await? {
         let job = JobStep::parse(json.into()).ok();
         if let Some(table) =

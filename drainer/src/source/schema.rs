@@ -25,17 +25,24 @@ pub(crate) fn has_rows(object: &&TableRef) -> bool {
 }
 
 impl Schema {
-    pub(crate) async fn read(pd: &PdClient, settings: &Settings, at: CommitTs) -> Result<Self, Failure> {
+    pub(crate) async fn read(
+        pd: &PdClient,
+        settings: &Settings,
+        at: CommitTs,
+    ) -> Result<Self, Failure> {
         let snapshot = SchemaSnapshot::read(&TikvClient::new(pd.clone()), at.ts()).await;
-        let snapshot = snapshot
-            .map_err(|error| Failure::Passing(format!("cannot read the schema from TiKV: {error}")))?;
-        let unreadable = |error| Failure::Lasting(format!("cannot read the schema from TiKV: {error}"));
+        let snapshot = snapshot.map_err(|error| {
+            Failure::Passing(format!("cannot read the schema from TiKV: {error}"))
+        })?;
+        let unreadable =
+            |error| Failure::Lasting(format!("cannot read the schema from TiKV: {error}"));
         let filter = &settings.event_filter.table_filter;
         let mut schema = Schema { at, ..Schema::default() };
         let mut database = None::<Arc<str>>;
         for object in &snapshot.objects {
             if object.kind() == ObjectKind::Database {
-                let found = meta::parse_database(&object.json, snapshot.version).map_err(unreadable)?;
+                let found =
+                    meta::parse_database(&object.json, snapshot.version).map_err(unreadable)?;
                 // A source that is itself a replica has a checkpoint. It must not replace ours.
                 let is_wanted = filter.needs_database(&found.name)
                     && !found.name.eq_ignore_ascii_case(&settings.checkpoint_schema);
@@ -43,7 +50,8 @@ impl Schema {
                 schema.databases.extend(is_wanted.then(|| Arc::new(found)));
             } else if let Some(database) = &database {
                 let json = binlog_catalog::packed::unpack_json(&object.json);
-                let table = Arc::new(meta::parse_table(&json, snapshot.version).map_err(unreadable)?);
+                let table =
+                    Arc::new(meta::parse_table(&json, snapshot.version).map_err(unreadable)?);
                 if filter.allows(database, &table.name) {
                     let table = TableRef { schema: Arc::clone(database), table };
                     schema.objects.insert(Name::of(&table).key(), table);
@@ -67,5 +75,7 @@ impl Schema {
 }
 
 pub(crate) fn unknown_table(name: impl std::fmt::Display) -> Failure {
-    Failure::Lasting(format!("the source has no table {name}, or the drainer's filter leaves it out"))
+    Failure::Lasting(format!(
+        "the source has no table {name}, or the drainer's filter leaves it out"
+    ))
 }

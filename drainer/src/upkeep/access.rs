@@ -99,8 +99,8 @@ impl Access {
         Ok(())
     }
 
-    /// Holds the replication. The caller must first [reach](Access::reach) a timestamp that it has taken in this run,
-    /// because a killed run may have applied changes above its checkpoint.
+    /// Holds the replication. The caller must first [reach](Access::reach) a timestamp that it has
+    /// taken in this run, because a killed run may have applied changes above its checkpoint.
     pub(super) async fn pause(&self) -> Pause {
         let (request, pause) = oneshot::channel();
         drop(self.context.pauses.send(request).await);
@@ -116,11 +116,20 @@ impl Access {
         let target = self.context.settings.routes.target(name);
         if self.settings.has_own_definitions {
             Some("sync-ddl or sync-mode leaves its definition to you")
-        } else if self.context.settings.event_filter.event_rules.concern(&name.database, &name.table) {
+        } else if self
+            .context
+            .settings
+            .event_filter
+            .event_rules
+            .concern(&name.database, &name.table)
+        {
             Some("an event rule leaves out some of its changes")
         } else {
-            let is_skipped =
-                self.doubts.list().iter().any(|doubt| doubt.cause == DoubtCause::Skip && target.is_in(doubt));
+            let is_skipped = self
+                .doubts
+                .list()
+                .iter()
+                .any(|doubt| doubt.cause == DoubtCause::Skip && target.is_in(doubt));
             is_skipped.then_some("an operator has skipped a change")
         }
     }

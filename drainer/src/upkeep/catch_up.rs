@@ -25,21 +25,25 @@ pub(super) struct CatchUp<'a> {
 
 impl<'a> CatchUp<'a> {
     pub(super) async fn open(access: &'a Access, copy: &TableCopy) -> Result<Self, Failure> {
-        let sink =
-            Sink::open(&access.destination, SinkOptions { expects_repairs: false, ..access.sink_options() })
-                .await?;
+        let sink = Sink::open(
+            &access.destination,
+            SinkOptions { expects_repairs: false, ..access.sink_options() },
+        )
+        .await?;
         let route = Routes::new(vec![(copy.table.clone(), copy.temporary_name())])?;
         Ok(CatchUp { access, table: copy.table.clone(), route, sink, position: copy.snapshot })
     }
 
-    /// Brings the copy to a position that the replication has reached. So the list of pumps is complete for it.
+    /// Brings the copy to a position that the replication has reached. So the list of pumps is
+    /// complete for it.
     pub(super) async fn advance(&mut self, through: CommitTs) -> Result<(), Failure> {
         if through <= self.position {
             return Ok(());
         }
         let mut stream = self.stream(through);
         while self.position < through {
-            let mut batch = stream.next().await.map_err(|error| Failure::Outdated(error.to_string()))?;
+            let mut batch =
+                stream.next().await.map_err(|error| Failure::Outdated(error.to_string()))?;
             if let Some(doubt) = batch.remarks.doubts.iter().find(|doubt| self.table.is_in(doubt)) {
                 return Err(Failure::Outdated(doubt.reason.clone()));
             }
@@ -61,8 +65,10 @@ impl<'a> CatchUp<'a> {
         let context = &self.access.context;
         let settings = &self.access.context.settings;
         let exactly = |name: &str| format!("~^{}$", regex::escape(name));
-        let table =
-            TablePattern { database: exactly(&self.table.database), table: exactly(&self.table.table) };
+        let table = TablePattern {
+            database: exactly(&self.table.database),
+            table: exactly(&self.table.table),
+        };
         let tables = Some(TableSelection { do_tables: vec![table], ..TableSelection::default() });
         let options = StreamOptions {
             connect: ConnectOptions { tls: settings.security.clone(), gzip: settings.gzip },
@@ -88,9 +94,14 @@ impl<'a> CatchUp<'a> {
                 .flat_map(|change| change.tables())
                 .any(|table| is_ours(&table.schema, &table.table.name)),
         };
-        let filter =
-            EventFilter::new(move |event| Some(event).filter(&concerns)).with_table_filter(wants_table);
-        EventStream::open_with(options, context.members.lock().clone(), Start::At(self.position), filter)
+        let filter = EventFilter::new(move |event| Some(event).filter(&concerns))
+            .with_table_filter(wants_table);
+        EventStream::open_with(
+            options,
+            context.members.lock().clone(),
+            Start::At(self.position),
+            filter,
+        )
     }
 
     /// The doubts about the copy.

@@ -45,7 +45,8 @@ pub(super) async fn run(
     let target = access.context.settings.routes.target(name);
     if differences.is_empty() {
         tracing::info!(table = %name, %position, "the table is equal");
-        let is_lossy = tables.with(name, |state| std::mem::take(&mut state.is_lossy)).unwrap_or(false);
+        let is_lossy =
+            tables.with(name, |state| std::mem::take(&mut state.is_lossy)).unwrap_or(false);
         let is_importing = repairs::is_importing(access, position).await?;
         let ends = |doubt: &Doubt| {
             let may_get_rows = is_importing && doubt.cause == DoubtCause::Import;
@@ -115,7 +116,8 @@ async fn attempt(
     }
     let table = context.settings.routes.pair(schema.table(name)?)?;
     expect_no_ddl(&mut reader, &[&table.source]).await?;
-    let expected_rows = reader.table_size(&table.source.schema, &table.source.table.name).await?.rows;
+    let expected_rows =
+        reader.table_size(&table.source.schema, &table.source.table.name).await?.rows;
     let mut source = Side::Server(reader);
     let rows = AtomicU64::new(0);
     let mut unblocked_at = Instant::now();
@@ -131,7 +133,8 @@ async fn attempt(
     };
     let comparison = Comparison { table: &table, rate: access.settings.compare_rate, rows: &rows };
     let progress = Progress { title: format!("comparing {name}"), rows: &rows, expected_rows };
-    let differences = progress.watch(Box::pin(comparison.run(&mut source, &mut replica)), &mut show).await;
+    let differences =
+        progress.watch(Box::pin(comparison.run(&mut source, &mut replica)), &mut show).await;
     // A snapshot of MySQL does not hide a DDL that came before the first read.
     show("compared".to_owned())?;
     let differences = differences?;

@@ -1,4 +1,5 @@
-//! Creates empty tables, views and sequences in the destination. A sink does it, as for a DDL of the source.
+//! Creates empty tables, views and sequences in the destination. A sink does it, as for a DDL of
+//! the source.
 
 use binlog_catalog::ddl::{creation_order, rename_tables};
 use binlog_catalog::{Ddl, Event, SchemaChange, Table, TableKind, TableRef};
@@ -29,7 +30,9 @@ pub(super) async fn create_all(
         // A new TiDB has the empty database `test`, for which few accounts have privileges.
         let ddl = ddl_of(schema.at, vec![SchemaChange::CreateDatabase(database.clone())]);
         match creator.apply(routes, ddl).await {
-            Err(Failure::Lasting(why)) if objects.iter().all(|object| *object.schema != database.name) => {
+            Err(Failure::Lasting(why))
+                if objects.iter().all(|object| *object.schema != database.name) =>
+            {
                 tracing::warn!(
                     database = database.name,
                     why,
@@ -43,7 +46,8 @@ pub(super) async fn create_all(
     for object in creation_order(objects) {
         match definition(reader, schema, object).await {
             Err(Failure::Lasting(why)) if object.table.kind == TableKind::View => {
-                tracing::warn!(view = %Name::of(object), why, "left out a view that does not work in the source")
+                tracing::warn!(view = %Name::of(object), why, "left out a view that does not work \
+                    in the source")
             }
             text => creator.create(reader, routes, object, text?).await?,
         }
@@ -70,8 +74,9 @@ pub(super) async fn definition(
     }))
 }
 
-/// Creates the table `copy`, without foreign keys. If the replica has the right columns and keys, the copy gets its
-/// definition, so that its own indexes and options stay. Returns the columns that only the replica has.
+/// Creates the table `copy`, without foreign keys. If the replica has the right columns and keys,
+/// the copy gets its definition, so that its own indexes and options stay. Returns the columns that
+/// only the replica has.
 pub(super) async fn create_copy(
     access: &Access,
     reader: &mut SnapshotReader,
@@ -94,8 +99,10 @@ pub(super) async fn create_copy(
     let session = &mut creator.session;
     let mut columns = Vec::new();
     if session.is_sqlite() {
-        let name =
-            session.text_literal(&binlog_database::names::sqlite_table_name(&target.database, &target.table));
+        let name = session.text_literal(&binlog_database::names::sqlite_table_name(
+            &target.database,
+            &target.table,
+        ));
         columns.extend(
             session
                 .fetch_texts(&format!("SELECT name FROM pragma_table_info({name})"))
@@ -134,7 +141,11 @@ fn has_all_of(replica: &Table, wanted: &Table) -> bool {
 }
 
 /// Lets AUTO_INCREMENT continue above the ids that the source has used, also for deleted rows.
-async fn raise_counter(session: &mut Session, table: &str, create_table: &str) -> Result<(), Failure> {
+async fn raise_counter(
+    session: &mut Session,
+    table: &str,
+    create_table: &str,
+) -> Result<(), Failure> {
     if let Some(next) = next_auto_increment(create_table).filter(|_| !session.is_sqlite()) {
         session.execute(&format!("ALTER TABLE {table} AUTO_INCREMENT = {next}")).await?;
     }
@@ -171,15 +182,20 @@ impl Creator {
         text: String,
     ) -> Result<(), Failure> {
         let ddl = ddl_of(self.at, vec![SchemaChange::CreateTable(object.clone())]);
-        self.apply(routes, Ddl { schema: object.schema.to_string(), query: text.clone(), ..ddl }).await?;
+        self.apply(routes, Ddl { schema: object.schema.to_string(), query: text.clone(), ..ddl })
+            .await?;
         let target = routes.target(&Name::of(object));
         let quoted = mysql_table(&target.database, &target.table);
         match object.table.kind {
             TableKind::Table if !self.session.is_tidb() => {
                 raise_counter(&mut self.session, &quoted, &text).await?
             }
-            TableKind::Sequence if self.session.has_table(&target.database, &target.table).await? => {
-                if let Some(next) = reader.next_of_sequence(&object.schema, &object.table.name).await? {
+            TableKind::Sequence
+                if self.session.has_table(&target.database, &target.table).await? =>
+            {
+                if let Some(next) =
+                    reader.next_of_sequence(&object.schema, &object.table.name).await?
+                {
                     self.session.fetch_texts(&format!("SELECT SETVAL({quoted}, {next})")).await?;
                 }
             }

@@ -1,6 +1,7 @@
 //! Copies all tables at one snapshot, before the replication begins there.
 //!
-//! Nobody reads these tables yet, so they get their names at once. DDLs after the snapshot come with the binlogs.
+//! Nobody reads these tables yet, so they get their names at once. DDLs after the snapshot come
+//! with the binlogs.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -91,8 +92,11 @@ async fn attempt(access: &Access, journal: &mut Journal) -> Result<CommitTs, Fai
     tables.sort_by_key(|(rows, _)| *rows);
     let (sizes, tables): (Vec<u64>, Vec<_>) = tables.into_iter().unzip();
     let fill = access.fill(schema.at);
-    let progress =
-        Progress { title: "the first copy".to_owned(), rows: &fill.rows, expected_rows: sizes.iter().sum() };
+    let progress = Progress {
+        title: "the first copy".to_owned(),
+        rows: &fill.rows,
+        expected_rows: sizes.iter().sum(),
+    };
     let show = |text| {
         context.set_startup_wait(text);
         Ok(())
@@ -129,7 +133,8 @@ async fn begin(access: &Access, journal: &mut Journal) -> Result<Schema, Failure
     Ok(schema)
 }
 
-/// Returns the objects that the destination lacks, and the statements that would take the copy back.
+/// Returns the objects that the destination lacks, and the statements that would take the copy
+/// back.
 async fn survey<'a>(
     access: &Access,
     schema: &'a Schema,
@@ -154,14 +159,17 @@ async fn survey<'a>(
                 "{} {quoted}",
                 if session.is_sqlite() { "DELETE FROM" } else { "TRUNCATE TABLE" }
             ));
-            filled.extend(session.has_rows(&name.database, &name.table).await?.then(|| name.to_string()));
+            filled.extend(
+                session.has_rows(&name.database, &name.table).await?.then(|| name.to_string()),
+            );
         }
     }
     session.close().await;
     if !filled.is_empty() {
         let names = filled.join(", ");
         return Err(Failure::Lasting(format!(
-            "these tables already have rows in the destination: {names}. Empty them or filter them out, or start without -copy"
+            "these tables already have rows in the destination: {names}. Empty them or filter them \
+             out, or start without -copy"
         )));
     }
     Ok((missing, undo))

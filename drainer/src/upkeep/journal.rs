@@ -1,6 +1,7 @@
 //! Notes the running copy in the destination, beside the checkpoint.
 //!
-//! **Invariant:** the journal names a table before a copy creates or fills it, and a swap before it begins.
+//! **Invariant:** the journal names a table before a copy creates or fills it, and a swap before it
+//! begins.
 
 use binlog_catalog::{FilterLists, TableFilter};
 use binlog_database::{Destination, OwnTable, Session};
@@ -39,8 +40,12 @@ impl Selection {
     }
 
     pub(super) fn parse(&self) -> Option<(TableFilter, Routes)> {
-        let filter =
-            TableFilter::new(&self.databases, &self.tables, &self.ignored_databases, &self.ignored_tables);
+        let filter = TableFilter::new(
+            &self.databases,
+            &self.tables,
+            &self.ignored_databases,
+            &self.ignored_tables,
+        );
         filter.ok().zip(Routes::new(self.routes.clone()).ok())
     }
 }
@@ -117,28 +122,41 @@ pub(super) struct Journal {
 }
 
 fn own_table(name: &Name) -> OwnTable<'_> {
-    OwnTable::new(&name.database, &name.table, "clusterID VARCHAR(20) PRIMARY KEY, journal LONGTEXT NOT NULL")
+    OwnTable::new(
+        &name.database,
+        &name.table,
+        "clusterID VARCHAR(20) PRIMARY KEY, journal LONGTEXT NOT NULL",
+    )
 }
 
 impl Journal {
-    pub(super) async fn open(context: &Context, destination: &Destination) -> Result<Self, Failure> {
+    pub(super) async fn open(
+        context: &Context,
+        destination: &Destination,
+    ) -> Result<Self, Failure> {
         let table = Name::new(
             &context.settings.checkpoint_schema,
             &format!("{}_copy", context.settings.checkpoint_table),
         );
         let mut session = Session::open(destination).await?;
         let of_cluster = format!("WHERE clusterID = '{}'", context.cluster.id);
-        let text = own_table(&table).select_column(&mut session, "journal", &of_cluster).await?.pop();
+        let text =
+            own_table(&table).select_column(&mut session, "journal", &of_cluster).await?.pop();
         let saved = text.map_or(Ok(Saved::default()), |text| parse_versioned(&text));
-        let Saved { selection, work, .. } =
-            saved.map_err(|why| Failure::Lasting(format!("cannot read the table {table}: {why}")))?;
+        let Saved { selection, work, .. } = saved
+            .map_err(|why| Failure::Lasting(format!("cannot read the table {table}: {why}")))?;
         context.keep_binlogs_after(work.as_ref().map(Work::snapshot));
         Ok(Journal { selection, work, session, table })
     }
 
-    pub(super) async fn save(&mut self, context: &Context, work: Option<Work>) -> Result<(), Failure> {
+    pub(super) async fn save(
+        &mut self,
+        context: &Context,
+        work: Option<Work>,
+    ) -> Result<(), Failure> {
         let saved = Saved { version: VERSION, selection: self.selection.clone(), work };
-        let text = serde_json::to_string(&saved).map_err(|error| Failure::Lasting(error.to_string()))?;
+        let text =
+            serde_json::to_string(&saved).map_err(|error| Failure::Lasting(error.to_string()))?;
         let values = format!("'{}', {}", context.cluster.id, self.session.text_literal(&text));
         own_table(&self.table).create(&mut self.session).await?;
         own_table(&self.table).replace(&mut self.session, &values).await?;
@@ -158,8 +176,11 @@ impl Journal {
         match self.work.clone() {
             None => return Ok(()),
             Some(Work::First { snapshot, undo, .. }) => {
-                self.save(context, Some(Work::First { snapshot, undo: undo.clone(), has_tables: false }))
-                    .await?;
+                self.save(
+                    context,
+                    Some(Work::First { snapshot, undo: undo.clone(), has_tables: false }),
+                )
+                .await?;
                 self.forget_progress().await?;
                 for sql in undo {
                     self.session.execute_ddl(None, &sql, true).await?;
@@ -187,7 +208,10 @@ mod tests {
     fn version_1_opens_whole() {
         let file = binlog_testkit::fixtures::testdata_dir().join("formats/copy-journal-1.jsonl");
         for line in std::fs::read_to_string(file).unwrap().lines() {
-            assert_eq!(serde_json::to_string(&parse_versioned::<Saved>(line).unwrap()).unwrap(), line);
+            assert_eq!(
+                serde_json::to_string(&parse_versioned::<Saved>(line).unwrap()).unwrap(),
+                line
+            );
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Copies, compares and repairs the tables of a replica. docs/design/upkeep.md explains the method.
 //!
-//! One task does all of it, for one table at a time. It takes its orders from [`crate::table_states`].
+//! One task does all of it, for one table at a time. It takes its orders from
+//! [`crate::table_states`].
 
 mod access;
 mod catch_up;
@@ -57,7 +58,8 @@ pub(crate) async fn explain(context: &Arc<Context>) -> Option<Error> {
 }
 
 impl Upkeep {
-    /// Prepares the destination for the replication. Call this before the sink gets events. `None`: there is no `-source`.
+    /// Prepares the destination for the replication. Call this before the sink gets events. `None`:
+    /// there is no `-source`.
     pub(crate) async fn open(
         context: &Arc<Context>,
         destination: &Destination,
@@ -106,10 +108,11 @@ impl Upkeep {
         let mut has_worked = true;
         loop {
             if Instant::now() >= plan_at {
-                let planned = Box::pin(self.plan())
-                    .await
-                    .inspect_err(|error| tracing::warn!(%error, "cannot plan comparisons and repairs"));
-                plan_at = Instant::now() + if planned.is_ok() { PLAN_INTERVAL } else { PLAN_RETRY_INTERVAL };
+                let planned = Box::pin(self.plan()).await.inspect_err(
+                    |error| tracing::warn!(%error, "cannot plan comparisons and repairs"),
+                );
+                plan_at = Instant::now()
+                    + if planned.is_ok() { PLAN_INTERVAL } else { PLAN_RETRY_INTERVAL };
             }
             if let Some((name, comparison)) = self.next_order() {
                 Box::pin(self.carry_out(&mut schema, &name, comparison)).await;
@@ -143,7 +146,8 @@ impl Upkeep {
         context.tables.save().and(planned.map_err(Error::from))
     }
 
-    /// The next table, with its comparison, or else for a copy. Copies go first, and of them the unfinished one.
+    /// The next table, with its comparison, or else for a copy. Copies go first, and of them the
+    /// unfinished one.
     fn next_order(&self) -> Option<(Name, Option<CompareOrder>)> {
         let states = self.access.context.tables.lock();
         let unfinished = match &self.journal.work {
@@ -156,12 +160,20 @@ impl Upkeep {
             return Some((state.name.clone(), None));
         }
         // Somebody may be waiting for the newest order.
-        let state =
-            states.tables.values().rev().max_by_key(|state| state.comparison.map(|order| order.at))?;
+        let state = states
+            .tables
+            .values()
+            .rev()
+            .max_by_key(|state| state.comparison.map(|order| order.at))?;
         state.comparison.map(|order| (state.name.clone(), Some(order)))
     }
 
-    async fn carry_out(&mut self, schema: &mut Schema, name: &Name, comparison: Option<CompareOrder>) {
+    async fn carry_out(
+        &mut self,
+        schema: &mut Schema,
+        name: &Name,
+        comparison: Option<CompareOrder>,
+    ) {
         let problem = match comparison {
             Some(order) => {
                 let order = CompareOrder { at: order.at.max(self.started_at), ..order };
@@ -211,7 +223,8 @@ async fn finish_earlier_run(
     match &journal.work {
         Some(Work::First { .. }) if checkpoint.is_some() => end_first_copy(context, journal).await,
         Some(Work::First { .. }) => Err(Failure::Lasting(
-            "the first copy into this destination is not complete. Continue it with -source and -copy"
+            "the first copy into this destination is not complete. Continue it with -source and \
+             -copy"
                 .to_owned(),
         )),
         Some(Work::Again(copy)) if matches!(copy.stage, Stage::Swapping { position, .. } if Some(position) == checkpoint) =>
@@ -219,7 +232,9 @@ async fn finish_earlier_run(
             tracing::info!(table = %copy.table, "finishing the swap of a copy");
             // A RENAME of the killed run waits for its lock for at most a second.
             sleep(Duration::from_secs(2)).await;
-            table_copy::finish_swap(context, journal, Session::open(destination).await?).await.map(drop)
+            table_copy::finish_swap(context, journal, Session::open(destination).await?)
+                .await
+                .map(drop)
         }
         _ => Ok(()),
     }
@@ -231,8 +246,13 @@ async fn end_first_copy(context: &Context, journal: &mut Journal) -> Result<(), 
     journal.save(context, None).await
 }
 
-async fn create_routed_databases(context: &Context, destination: &Destination) -> Result<(), Failure> {
-    for database in context.settings.routes.databases_of_tables().collect::<std::collections::BTreeSet<_>>() {
+async fn create_routed_databases(
+    context: &Context,
+    destination: &Destination,
+) -> Result<(), Failure> {
+    for database in
+        context.settings.routes.databases_of_tables().collect::<std::collections::BTreeSet<_>>()
+    {
         let mut session = Session::open(destination).await?;
         session.create_database(database).await?;
         session.close().await;

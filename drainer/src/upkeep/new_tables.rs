@@ -1,6 +1,7 @@
 //! Finds the tables that a wider filter or another route adds to a replica.
 //!
-//! The destination gets them empty and in doubt. So their changes apply, and a repair brings their earlier rows.
+//! The destination gets them empty and in doubt. So their changes apply, and a repair brings their
+//! earlier rows.
 
 use binlog_catalog::doubt_about;
 use binlog_types::{CommitTs, DoubtCause};
@@ -32,8 +33,8 @@ pub(super) async fn add(
         // A killed run may have renamed or dropped any other table after its checkpoint.
         let is_lasting = schema.at == checkpoint
             && present.objects.get(key).is_some_and(|now| now.table.id == object.table.id);
-        let is_missing =
-            (is_new || is_lasting) && !session.has_table(&target.schema, &target.table.name).await?;
+        let is_missing = (is_new || is_lasting)
+            && !session.has_table(&target.schema, &target.table.name).await?;
         missing.extend((is_missing && !access.settings.has_own_definitions).then_some(object));
         if (is_new || is_missing) && has_rows(&object) {
             access.doubts.add(doubt_about(

@@ -52,20 +52,28 @@ pub(crate) async fn copy(context: &Arc<Context>, table: &str) -> Result<Vec<Name
     let object = find(&objects(context, &schema), table)?;
     let name = Name::of(object);
     match &mut state_of(&mut context.tables.lock(), object).copy {
-        Some(_) => return refuse(format!("{name} is being copied already; GET /status shows how far")),
+        Some(_) => {
+            return refuse(format!("{name} is being copied already; GET /status shows how far"));
+        }
         order => *order = Some(CopyOrder::Operator),
     }
     context.tables.save().map(|()| vec![name])
 }
 
-/// Orders a comparison of one table or view, or of all that get all their rows. Returns their names.
-pub(crate) async fn compare(context: &Arc<Context>, table: Option<&str>) -> Result<Vec<Name>, Error> {
+/// Orders a comparison of one table or view, or of all that get all their rows. Returns their
+/// names.
+pub(crate) async fn compare(
+    context: &Arc<Context>,
+    table: Option<&str>,
+) -> Result<Vec<Name>, Error> {
     let schema = present(context).await?;
     let rules = &context.settings.event_filter.event_rules;
     let mut objects = objects(context, &schema);
     match table {
         Some(table) => objects = vec![find(&objects, table)?],
-        None => objects.retain(|object| !rules.leaves_out_changes(&object.schema, &object.table.name)),
+        None => {
+            objects.retain(|object| !rules.leaves_out_changes(&object.schema, &object.table.name))
+        }
     }
     for object in &objects {
         state_of(&mut context.tables.lock(), object).order_comparison(schema.at, false);

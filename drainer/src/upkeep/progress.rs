@@ -62,7 +62,12 @@ impl Progress<'_> {
 }
 
 /// Shows the activity of a table. Fails if the replication has met a DDL of it above `after`.
-pub(super) fn show(context: &Context, name: &Name, after: CommitTs, activity: String) -> Result<(), Failure> {
+pub(super) fn show(
+    context: &Context,
+    name: &Name,
+    after: CommitTs,
+    activity: String,
+) -> Result<(), Failure> {
     let changed_at = context.tables.with(name, |state| {
         state.activity = Some(activity);
         state.changed_at

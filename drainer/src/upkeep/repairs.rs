@@ -11,7 +11,8 @@ use crate::source::failure::Failure;
 use crate::table_states::{CopyOrder, TableState};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
-/// Nothing tells when an older BR has written its last file. So an import counts as running for this long.
+/// Nothing tells when an older BR has written its last file. So an import counts as running for
+/// this long.
 const IMPORT_TIME: Duration = Duration::from_secs(600);
 /// Pumps note a running import every two seconds.
 const IMPORT_SILENCE: Duration = Duration::from_secs(30);
@@ -52,17 +53,30 @@ fn has_turn(state: &mut TableState, now: CommitTs, per_day: u32) -> bool {
 }
 
 /// Orders what a doubt needs, if that is due. `repairs_differences` is `-repair`.
-fn plan(state: &mut TableState, doubt: &Doubt, now: CommitTs, repairs_differences: bool, per_day: u32) {
+fn plan(
+    state: &mut TableState,
+    doubt: &Doubt,
+    now: CommitTs,
+    repairs_differences: bool,
+    per_day: u32,
+) {
     let needs_copy = match doubt.cause {
         DoubtCause::Value | DoubtCause::Differs if state.is_lossy => return,
         DoubtCause::Differs if repairs_differences => true,
-        DoubtCause::Value | DoubtCause::Definition | DoubtCause::RenamedIntoFilter | DoubtCause::View => true,
-        DoubtCause::Import | DoubtCause::DdlUnderWrites | DoubtCause::Gap | DoubtCause::MissingRows => false,
+        DoubtCause::Value
+        | DoubtCause::Definition
+        | DoubtCause::RenamedIntoFilter
+        | DoubtCause::View => true,
+        DoubtCause::Import
+        | DoubtCause::DdlUnderWrites
+        | DoubtCause::Gap
+        | DoubtCause::MissingRows => false,
         DoubtCause::Conversion | DoubtCause::MisplacedRows => false,
         _ => return,
     };
     // The pause between two attempts is as long as the doubt was old, so it doubles.
-    let tried_at = state.repairs.last().map_or(state.tried_at, |copied_at| state.tried_at.max(*copied_at));
+    let tried_at =
+        state.repairs.last().map_or(state.tried_at, |copied_at| state.tried_at.max(*copied_at));
     let pause = time_between(doubt.since, tried_at).clamp(IMPORT_TIME, DAY);
     let is_due = tried_at < doubt.since || time_between(tried_at, now) >= pause;
     if !is_due || state.copy.is_some() || !has_turn(state, now, per_day) {
@@ -114,9 +128,9 @@ pub(super) async fn plan_all(access: &Access) -> Result<(), Failure> {
             }
         }
         let mut planned = state.clone();
-        doubts
-            .iter()
-            .for_each(|doubt| plan(&mut planned, doubt, now, settings.repair, settings.repairs_per_day));
+        doubts.iter().for_each(|doubt| {
+            plan(&mut planned, doubt, now, settings.repair, settings.repairs_per_day)
+        });
         if planned != *state {
             state.tried_at = planned.tried_at;
             if access.purpose(&name).is_none() {
@@ -133,21 +147,29 @@ pub(super) async fn is_importing(access: &Access, position: CommitTs) -> Result<
     Ok(last_seen.is_some_and(|last_seen| time_between(last_seen, position) < IMPORT_SILENCE))
 }
 
-/// Orders a comparison of each table that was created a while ago. Tools that import files create their tables first,
-/// and some leave no other trace. A difference may as well be the destination's own rows, so a copy needs `-repair`.
+/// Orders a comparison of each table that was created a while ago. Tools that import files create
+/// their tables first, and some leave no other trace. A difference may as well be the destination's
+/// own rows, so a copy needs `-repair`.
 pub(super) fn compare_new_tables(access: &Access) {
     let now = access.context.applied_through();
-    let due =
-        access.context.tables.lock().take_created(|created_at| time_between(created_at, now) >= IMPORT_TIME);
+    let due = access
+        .context
+        .tables
+        .lock()
+        .take_created(|created_at| time_between(created_at, now) >= IMPORT_TIME);
     if access.settings.repairs_per_day == 0 {
         return;
     }
     for name in due.iter().filter(|name| access.purpose(name).is_none()) {
-        access.context.tables.with(name, |state| state.order_comparison(now, access.settings.repair));
+        access
+            .context
+            .tables
+            .with(name, |state| state.order_comparison(now, access.settings.repair));
     }
 }
 
-/// Orders a comparison of each table in which a DELETE has found no row. Changes up to `started_at` may be repeated ones.
+/// Orders a comparison of each table in which a DELETE has found no row. Changes up to `started_at`
+/// may be repeated ones.
 pub(super) fn compare_suspects(access: &Access, started_at: CommitTs) {
     let context = &access.context;
     let now = access.context.applied_through();
@@ -174,7 +196,8 @@ async fn name_tables(access: &Access, doubt: &Doubt) -> Result<(), Failure> {
     let context = &access.context;
     let position = access.context.applied_through();
     let schema = access.schema(position).await?;
-    let names = schema.tables().into_iter().map(|table| context.settings.routes.target(&Name::of(table)));
+    let names =
+        schema.tables().into_iter().map(|table| context.settings.routes.target(&Name::of(table)));
     let names: Vec<Name> = names.filter(|name| name.is_in(doubt)).collect();
     if names.len() > MAX_NAMED_TABLES {
         return Err(Failure::Lasting(format!(
@@ -211,7 +234,13 @@ mod tests {
     /// The minutes of two days in which the drainer begins something, if the doubt never ends.
     fn attempts(cause: DoubtCause, mut state: TableState, since: impl Fn(u64) -> u64) -> Vec<u64> {
         let begins = |now: &u64| {
-            plan(&mut state, &Doubt::new(("d", "t"), minute(since(*now)), cause, ""), minute(*now), false, 3);
+            plan(
+                &mut state,
+                &Doubt::new(("d", "t"), minute(since(*now)), cause, ""),
+                minute(*now),
+                false,
+                3,
+            );
             state.copy.take().is_some() || state.comparison.take().is_some()
         };
         (0..2880).filter(begins).collect()
@@ -226,7 +255,9 @@ mod tests {
             attempts(DoubtCause::Import, new(), |_| 0),
             [0, 10, 20, 40, 80, 160, 320, 640, 1280, 2560]
         );
-        assert!(attempts(DoubtCause::Value, TableState { is_lossy: true, ..new() }, |_| 0).is_empty());
+        assert!(
+            attempts(DoubtCause::Value, TableState { is_lossy: true, ..new() }, |_| 0).is_empty()
+        );
         for cause in [DoubtCause::Skip, DoubtCause::Differs, DoubtCause::Other] {
             assert!(attempts(cause, new(), |_| 0).is_empty(), "{cause:?}");
         }

@@ -1,4 +1,5 @@
-//! Copies one table again while the replication goes on: fills a copy, lets it catch up, and swaps it in.
+//! Copies one table again while the replication goes on: fills a copy, lets it catch up, and swaps
+//! it in.
 
 use std::time::Duration;
 
@@ -34,14 +35,21 @@ const SWAP_INTERVAL: Duration = Duration::from_secs(10);
 const MAX_SWAP_ATTEMPTS: u32 = 360;
 
 /// Carries out the order of a table. After a failure, the destination has the old table.
-pub(super) async fn run(access: &Access, journal: &mut Journal, name: &Name) -> Result<(), Failure> {
+pub(super) async fn run(
+    access: &Access,
+    journal: &mut Journal,
+    name: &Name,
+) -> Result<(), Failure> {
     let context = &access.context;
     let mut attempts = 0;
     let mut snapshots = 0;
     let mut backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(15));
     while let Some(order) = context.tables.with(name, |state| state.copy).flatten() {
-        let Err(failure) = Box::pin(attempt(access, journal, name, order)).await else { return Ok(()) };
-        let is_filling = matches!(&journal.work, Some(Work::Again(copy)) if copy.stage == Stage::Filling);
+        let Err(failure) = Box::pin(attempt(access, journal, name, order)).await else {
+            return Ok(());
+        };
+        let is_filling =
+            matches!(&journal.work, Some(Work::Again(copy)) if copy.stage == Stage::Filling);
         if journal.work.is_some() && !(is_filling && matches!(failure, Failure::Passing(_))) {
             snapshots += 1;
             journal.discard(context).await?;
@@ -55,7 +63,9 @@ pub(super) async fn run(access: &Access, journal: &mut Journal, name: &Name) -> 
             return journal.discard(context).await.and(Err(failure));
         }
         tracing::warn!(table = %name, %failure, "trying the copy again");
-        context.tables.with(name, |state| state.activity = Some(format!("trying the copy again: {failure}")));
+        context
+            .tables
+            .with(name, |state| state.activity = Some(format!("trying the copy again: {failure}")));
         sleep(backoff.next_pause()).await;
     }
     journal.discard(context).await
@@ -99,7 +109,8 @@ async fn attempt(
             return Err(Failure::Passing("an import is filling the table".to_owned()));
         }
         journal.save(context, Some(copy.at(Stage::Creating))).await?;
-        let own_columns = Box::pin(definitions::create_copy(access, &mut reader, &table, &temporary)).await?;
+        let own_columns =
+            Box::pin(definitions::create_copy(access, &mut reader, &table, &temporary)).await?;
         show(context, name, snapshot, "preparing its copy".to_owned())?;
         expect_order(
             order,
@@ -114,9 +125,11 @@ async fn attempt(
     tracing::info!(table = %name, %snapshot, resumed = resumed.is_some(), "copying a table");
     let filled = [TablePair::new(&table.source, &temporary.database, &temporary.table)];
     let fill = Fill { writers: SIDE_WRITERS, shares_destination: true, ..access.fill(snapshot) };
-    let progress = Progress { title: format!("copying {name}"), rows: &fill.rows, expected_rows: size.rows };
-    let doubts =
-        progress.watch(Box::pin(fill.run(&filled)), |text| show(context, name, snapshot, text)).await?;
+    let progress =
+        Progress { title: format!("copying {name}"), rows: &fill.rows, expected_rows: size.rows };
+    let doubts = progress
+        .watch(Box::pin(fill.run(&filled)), |text| show(context, name, snapshot, text))
+        .await?;
     journal.save(context, Some(copy.at(Stage::CatchingUp))).await?;
     journal.forget_progress().await?;
     access.release().await;
@@ -132,7 +145,11 @@ async fn attempt(
 }
 
 /// Returns the snapshot of a copy that can go on. Discards any other copy.
-async fn resumable(access: &Access, journal: &mut Journal, name: &Name) -> Result<Option<CommitTs>, Failure> {
+async fn resumable(
+    access: &Access,
+    journal: &mut Journal,
+    name: &Name,
+) -> Result<Option<CommitTs>, Failure> {
     if let Some(Work::Again(copy)) = &journal.work
         && copy.stage == Stage::Filling
         && copy.table.key() == name.key()
@@ -190,7 +207,8 @@ async fn catch_up_and_swap(
         expect_order(copy.order, access.purpose(&copy.table))?;
         let last_round = timeout(MAX_LAST_ROUND, catch_up.advance(pause.position)).await;
         last_round.map_err(|_| Failure::Outdated("the copy does not catch up".to_owned()))??;
-        // Planning can take long in a server with many tables, so it is in the pause only if it must be.
+        // Planning can take long in a server with many tables, so it is in the pause only if it
+        // must be.
         if !is_fresh || context.tables.lock().last_ddl > planned_at {
             swap = Swap::plan(&mut session, &tables.source, &tables.target).await?;
         }
@@ -204,10 +222,9 @@ async fn catch_up_and_swap(
             journal.save(context, Some(swapping)).await?;
             finish_swap(context, journal, session).await
         };
-        let Ok(refusal) = Box::pin(swapped)
-            .await
-            .inspect_err(|failure| tracing::error!(table = %copy.table, %failure, "cannot finish a swap"))
-        else {
+        let Ok(refusal) = Box::pin(swapped).await.inspect_err(
+            |failure| tracing::error!(table = %copy.table, %failure, "cannot finish a swap"),
+        ) else {
             // This stops the drainer. Its next start needs the journal as it is.
             drop(pause);
             return std::future::pending().await;
@@ -230,15 +247,17 @@ async fn catch_up_and_swap(
     Err(Failure::Lasting("a reader of the destination has held the table for an hour".to_owned()))
 }
 
-/// Does the swap that the journal has, while the replication stands at its position. If the destination refuses it, and
-/// nothing has changed, returns why.
+/// Does the swap that the journal has, while the replication stands at its position. If the
+/// destination refuses it, and nothing has changed, returns why.
 pub(super) async fn finish_swap(
     context: &Context,
     journal: &mut Journal,
     session: Session,
 ) -> Result<Option<Failure>, Failure> {
     let Some(Work::Again(copy)) = journal.work.clone() else { return Ok(None) };
-    let Stage::Swapping { position, swap, doubts: new_doubts } = &copy.stage else { return Ok(None) };
+    let Stage::Swapping { position, swap, doubts: new_doubts } = &copy.stage else {
+        return Ok(None);
+    };
     let lost = match swap.run(session).await? {
         SwapOutcome::Done(lost) => lost,
         SwapOutcome::Refused(error) => {
@@ -251,13 +270,22 @@ pub(super) async fn finish_swap(
     let doubts = context.doubts.get().cloned().unwrap_or_default();
     // An import may still be running. Only a later comparison ends its doubt.
     let ends = |doubt: &Doubt| {
-        copy.order == CopyOrder::Operator || !matches!(doubt.cause, DoubtCause::Import | DoubtCause::Other)
+        copy.order == CopyOrder::Operator
+            || !matches!(doubt.cause, DoubtCause::Import | DoubtCause::Other)
     };
     doubts.settle(&copy.target.to_string(), *position, ends);
-    let lost =
-        lost.iter().map(|error| (DoubtCause::Other, format!("its copy lacks a key or a trigger: {error}")));
-    for (cause, reason) in new_doubts.iter().map(|doubt| (doubt.cause, doubt.reason.clone())).chain(lost) {
-        doubts.add(Doubt::new((&copy.target.database, &copy.target.table), *position, cause, reason));
+    let lost = lost
+        .iter()
+        .map(|error| (DoubtCause::Other, format!("its copy lacks a key or a trigger: {error}")));
+    for (cause, reason) in
+        new_doubts.iter().map(|doubt| (doubt.cause, doubt.reason.clone())).chain(lost)
+    {
+        doubts.add(Doubt::new(
+            (&copy.target.database, &copy.target.table),
+            *position,
+            cause,
+            reason,
+        ));
     }
     doubts.save().await?;
     journal.save(context, None).await?;

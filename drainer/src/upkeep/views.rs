@@ -1,5 +1,5 @@
-//! Checks that the destination has a view, and creates it again. A view has no rows, so this is all that a comparison
-//! and a copy do with one.
+//! Checks that the destination has a view, and creates it again. A view has no rows, so this is all
+//! that a comparison and a copy do with one.
 
 use std::time::Duration;
 
@@ -21,11 +21,13 @@ const MAX_ATTEMPTS: u32 = 30;
 const ATTEMPT_INTERVAL: Duration = Duration::from_secs(1);
 
 fn find<'a>(schema: &'a Schema, name: &Name) -> Result<&'a TableRef, Failure> {
-    let view = schema.objects.get(&name.key()).filter(|object| object.table.kind == TableKind::View);
+    let view =
+        schema.objects.get(&name.key()).filter(|object| object.table.kind == TableKind::View);
     view.ok_or_else(|| unknown_table(name))
 }
 
-/// Says what is wrong with a view in the destination. Empty: it works there, or does not work in the source either.
+/// Says what is wrong with a view in the destination. Empty: it works there, or does not work in
+/// the source either.
 pub(super) async fn differences(
     access: &Access,
     reader: &mut SnapshotReader,
@@ -45,16 +47,26 @@ pub(super) async fn differences(
     }
 }
 
-async fn problem(session: &mut Session, view: &TableRef, target: &Name) -> Result<Option<String>, Failure> {
+async fn problem(
+    session: &mut Session,
+    view: &TableRef,
+    target: &Name,
+) -> Result<Option<String>, Failure> {
     if !session.has_table(&target.database, &target.table).await? {
         return Ok(Some("missing: the view".to_owned()));
     }
-    let columns: Vec<String> = view.table.columns.iter().map(|column| backtick(&column.name)).collect();
+    let columns: Vec<String> =
+        view.table.columns.iter().map(|column| backtick(&column.name)).collect();
     // A server makes up its own name for a column that is an expression.
-    let has_plain_names =
-        view.table.columns.iter().all(|column| column.name.chars().all(|c| c.is_alphanumeric() || c == '_'));
-    let list = if has_plain_names && !columns.is_empty() { columns.join(", ") } else { "*".to_owned() };
-    let select = format!("SELECT {list} FROM {} LIMIT 0", mysql_table(&target.database, &target.table));
+    let has_plain_names = view
+        .table
+        .columns
+        .iter()
+        .all(|column| column.name.chars().all(|c| c.is_alphanumeric() || c == '_'));
+    let list =
+        if has_plain_names && !columns.is_empty() { columns.join(", ") } else { "*".to_owned() };
+    let select =
+        format!("SELECT {list} FROM {} LIMIT 0", mysql_table(&target.database, &target.table));
     match session.fetch_texts(&select).await.map_err(Failure::from) {
         Err(Failure::Lasting(why)) => Ok(Some(format!("the view does not work: {why}"))),
         answer => answer.map(|_| None),
@@ -93,7 +105,9 @@ async fn attempt(access: &Access, name: &Name) -> Result<(), Failure> {
     };
     let is_wanted = |view: &TableRef| view.table.id == wanted.table.id;
     let mut views = schema.views();
-    views.retain(|view| is_wanted(view) || was_refused(view) && access.purpose(&Name::of(view)).is_none());
+    views.retain(|view| {
+        is_wanted(view) || was_refused(view) && access.purpose(&Name::of(view)).is_none()
+    });
     let mut statements = Vec::new();
     for view in creation_order(&views) {
         match definition(&mut reader, &schema, view).await {
@@ -129,7 +143,11 @@ async fn attempt(access: &Access, name: &Name) -> Result<(), Failure> {
 fn note_creation(access: &Access, view: &TableRef, position: CommitTs) {
     let name = Name::of(view);
     tracing::info!(view = %name, %position, "created the view again");
-    access.doubts.settle(&access.context.settings.routes.target(&name).to_string(), position, |_| true);
+    access.doubts.settle(
+        &access.context.settings.routes.target(&name).to_string(),
+        position,
+        |_| true,
+    );
     access.context.tables.with(&name, |state| {
         state.copy = None;
         state.copied_as_of = Some(position);

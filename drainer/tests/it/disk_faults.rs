@@ -42,8 +42,12 @@ impl Source {
             ("data-dir", disk.join("data")),
             ("dest-dir", files(disk)),
         ];
-        let flags =
-            ["-addr=127.0.0.1:0", "-dest-db-type=file", "-initial-commit-ts=0", &format!("-node-id={name}")];
+        let flags = [
+            "-addr=127.0.0.1:0",
+            "-dest-db-type=file",
+            "-initial-commit-ts=0",
+            &format!("-node-id={name}"),
+        ];
         let args = paths
             .iter()
             .map(|(flag, path)| format!("-{flag}={}", path.display()))
@@ -88,16 +92,23 @@ fn files(disk: &Path) -> PathBuf {
 
 fn savepoint(disk: &Path) -> CommitTs {
     let text = fs::read_to_string(disk.join("data/savepoint")).unwrap_or_default();
-    CommitTs::new(text.lines().find_map(|line| line.strip_prefix("commitTS = ")?.parse().ok()).unwrap_or(0))
+    CommitTs::new(
+        text.lines().find_map(|line| line.strip_prefix("commitTS = ")?.parse().ok()).unwrap_or(0),
+    )
 }
 
 /// The commit_ts of each record, and its rows.
 fn transactions(disk: &Path, through: CommitTs) -> Vec<String> {
-    let mut records = Archive::open(&files(disk)).unwrap().records(Range { after: CommitTs::ZERO, through });
+    let mut records =
+        Archive::open(&files(disk)).unwrap().records(Range { after: CommitTs::ZERO, through });
     let parts = std::iter::from_fn(|| records.next().unwrap());
     parts
         .map(|part| {
-            format!("{} {:?}", part.commit_ts(), part.binlog.dml_data.as_ref().map(|data| &data.events))
+            format!(
+                "{} {:?}",
+                part.commit_ts(),
+                part.binlog.dml_data.as_ref().map(|data| &data.events)
+            )
         })
         .collect()
 }
@@ -190,7 +201,10 @@ async fn a_failed_sync_stops_the_drainer_and_leaves_no_bytes_that_only_seem_writ
     assert_eq!(drainer.wait(PATIENCE).unwrap().code(), Some(2));
     assert!(drainer.output().contains("Input/output error"));
     let file = list_files(&files(disk.path())).unwrap().remove(0).path;
-    assert!(fs::read(&file).unwrap() == disk.synced_bytes(&file), "the next start would trust the rest");
+    assert!(
+        fs::read(&file).unwrap() == disk.synced_bytes(&file),
+        "the next start would trust the rest"
+    );
     disk.repair();
     let drainer = source.drainer("drainer", disk.path(), &disk.env());
     source.assert_complete(drainer, disk.path()).await;

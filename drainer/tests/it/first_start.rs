@@ -1,4 +1,5 @@
-//! Without a checkpoint, a drainer starts at the present. It keeps this position, even if it fails at once.
+//! Without a checkpoint, a drainer starts at the present. It keeps this position, even if it fails
+//! at once.
 
 use binlog_drainer::Config;
 use binlog_workload::{Limit, Options, Workload};

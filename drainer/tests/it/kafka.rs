@@ -23,7 +23,11 @@ const ROW_BYTES: usize = 1000;
 async fn commit(client: &mut Client, transactions: &[i64]) -> u64 {
     let table = table(10, "t", 2, false);
     let insert = |id| insert_row(&table, id + 1, &row(id, &"x".repeat(ROW_BYTES))).unwrap();
-    commit_changes(client, transactions.iter().map(|rows| (0..*rows).map(insert).collect()).collect()).await
+    commit_changes(
+        client,
+        transactions.iter().map(|rows| (0..*rows).map(insert).collect()).collect(),
+    )
+    .await
 }
 
 async fn commit_changes(client: &mut Client, transactions: Vec<Vec<Mutation>>) -> u64 {
@@ -50,8 +54,10 @@ async fn commit_changes(client: &mut Client, transactions: Vec<Vec<Mutation>>) -
 /// Starts the program. `to` continues the section `[syncer.to]`.
 fn start(site: &Site, broker: &KafkaBroker, to: &str) -> Process {
     let path = |name: &str| site.path(name).display().to_string();
-    let file =
-        format!("[syncer]\ndb-type = 'kafka'\n[syncer.to]\nkafka-addrs = '{}'\n{to}", broker.address());
+    let file = format!(
+        "[syncer]\ndb-type = 'kafka'\n[syncer.to]\nkafka-addrs = '{}'\n{to}",
+        broker.address()
+    );
     std::fs::write(path("drainer.toml"), file).unwrap();
     let args = [
         "-addr=127.0.0.1:0 -node-id=drainer-1 -initial-commit-ts=1 -memory-budget=1MiB".to_owned(),
@@ -96,7 +102,8 @@ async fn a_transaction_is_one_message_or_stops_the_drainer() {
     let shared = commit(&mut client, &[700; 8]).await;
     let last = commit(&mut client, &[3]).await;
     std::fs::create_dir(site.path("data")).unwrap();
-    let of_the_original = format!("consistent = true\ncommitTS = {already_sent}\nschema-version = 2\n");
+    let of_the_original =
+        format!("consistent = true\ncommitTS = {already_sent}\nschema-version = 2\n");
     std::fs::write(site.path("data/savepoint"), of_the_original).unwrap();
 
     block_in_place(|| {
@@ -109,7 +116,8 @@ async fn a_transaction_is_one_message_or_stops_the_drainer() {
             let log = drainer.output();
             assert_eq!(status.code(), Some(2), "{log}");
             assert_eq!(log.contains("the topic refuses large messages"), to.is_empty(), "{log}");
-            let error = format!("commit_ts {large} is too large for the topic {topic}: its message has 12");
+            let error =
+                format!("commit_ts {large} is too large for the topic {topic}: its message has 12");
             assert!(log.contains(&error) && log.contains(&format!("Raise {setting}")), "{log}");
             assert!(savepoint(&site) < large);
         }
@@ -118,7 +126,10 @@ async fn a_transaction_is_one_message_or_stops_the_drainer() {
         assert!(drainer.stop(LIMIT).unwrap().success());
         let text = std::fs::read_to_string(site.path("data/savepoint")).unwrap();
         let (keys, _checksum) = text.split_once('#').unwrap();
-        assert_eq!(keys, format!("consistent = true\ncommitTS = {}\nschema-version = 2\n", savepoint(&site)));
+        assert_eq!(
+            keys,
+            format!("consistent = true\ncommitTS = {}\nschema-version = 2\n", savepoint(&site))
+        );
         // After a failure, the drainer may repeat a message.
         let mut found = messages(&broker, &topic);
         found.dedup_by(|a, b| a == b && a.0 == small);
@@ -137,21 +148,27 @@ async fn the_checkpoint_of_the_original_may_be_in_a_database() {
     client.put_schema(schema(&[&table(10, "t", 2, false)]), 2).await;
     let already_sent = commit(&mut client, &[1]).await;
     let new = commit(&mut client, &[2]).await;
-    let json = |ts: u64| format!(r#"{{"consistent":true,"commitTS":{ts},"ts-map":{{}},"schema-version":2}}"#);
+    let json = |ts: u64| {
+        format!(r#"{{"consistent":true,"commitTS":{ts},"ts-map":{{}},"schema-version":2}}"#)
+    };
     block_in_place(|| {
         let of_the_original = format!(
-            "create schema tidb_binlog; \
-             create table tidb_binlog.checkpoint(clusterID bigint unsigned primary key, checkPoint MEDIUMTEXT); \
-             replace into tidb_binlog.checkpoint values({}, '{}')",
+            "create schema tidb_binlog; create table tidb_binlog.checkpoint(clusterID bigint \
+             unsigned primary key, checkPoint MEDIUMTEXT); replace into tidb_binlog.checkpoint \
+             values({}, '{}')",
             client.hello.cluster_id,
             json(already_sent)
         );
         server.sql(&of_the_original).unwrap();
-        let to =
-            format!("topic-name = 'named'\n[syncer.to.checkpoint]\ntype = 'mysql'\nport = {}", server.port());
+        let to = format!(
+            "topic-name = 'named'\n[syncer.to.checkpoint]\ntype = 'mysql'\nport = {}",
+            server.port()
+        );
         let mut drainer = start(&site, &broker, &to);
-        let select = |what: &str| server.sql(&format!("select {what} from tidb_binlog.checkpoint")).unwrap();
-        let saved = || select("json_value(checkPoint, '$.commitTS')").trim().parse::<u64>().unwrap();
+        let select =
+            |what: &str| server.sql(&format!("select {what} from tidb_binlog.checkpoint")).unwrap();
+        let saved =
+            || select("json_value(checkPoint, '$.commitTS')").trim().parse::<u64>().unwrap();
         assert!(wait_until(LIMIT, || saved() >= new));
         assert!(drainer.stop(LIMIT).unwrap().success());
         assert_eq!(select("checkPoint").trim(), json(saved()));
@@ -185,7 +202,9 @@ async fn a_deleted_row_has_the_values_of_its_virtual_columns() {
 async fn a_topic_that_compresses_with_zstd_gets_a_warning() {
     let site = Site::new();
     let broker = KafkaBroker::start(&[("compression.type", "zstd")]).unwrap();
-    block_in_place(|| start(&site, &broker, "").wait_for_output("compresses with zstd", LIMIT).unwrap());
+    block_in_place(|| {
+        start(&site, &broker, "").wait_for_output("compresses with zstd", LIMIT).unwrap()
+    });
 }
 
 #[test]

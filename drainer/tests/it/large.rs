@@ -1,5 +1,5 @@
-//! Replicates a transaction that is many times as large as the memory budget, with the program, which is
-//! killed in the middle.
+//! Replicates a transaction that is many times as large as the memory budget, with the program,
+//! which is killed in the middle.
 //!
 //! Set `BINLOG_LARGE_MB=1024` for a transaction of one gigabyte.
 
@@ -8,7 +8,9 @@ use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
 use binlog_catalog::encode::{Mutation, delete_row, insert_row, prewrite_value, update_row};
-use binlog_catalog::meta::{JobSpec, database_json, database_object, job_json, job_type, objects_of_job};
+use binlog_catalog::meta::{
+    JobSpec, database_json, database_object, job_json, job_type, objects_of_job,
+};
 use binlog_catalog::{ColumnType, Database, Row, Table, TableBuilder, Value};
 use binlog_proto::PrewriteBody;
 use binlog_proto::store::SchemaObject;
@@ -19,8 +21,8 @@ use bytes::Bytes;
 use crate::site::Site;
 
 const BUDGET_MIB: u64 = 16;
-/// Memory that the program needs in addition to its budget: code, connections, buffers of statements, and
-/// reserves of the allocator.
+/// Memory that the program needs in addition to its budget: code, connections, buffers of
+/// statements, and reserves of the allocator.
 const BESIDE_MIB: u64 = 72;
 pub(crate) fn table(id: i64, name: &str, version: i64, keyed: bool) -> Table {
     let table = TableBuilder::new(TableId(id), name, SchemaVersion(version))
@@ -31,7 +33,8 @@ pub(crate) fn table(id: i64, name: &str, version: i64, keyed: bool) -> Table {
 
 /// A database, and a job for each of these tables.
 pub(crate) fn schema(tables: &[&Table]) -> Vec<SchemaObject> {
-    let database = Database { id: 2, name: "d".into(), version: SchemaVersion(1), ..Database::default() };
+    let database =
+        Database { id: 2, name: "d".into(), version: SchemaVersion(1), ..Database::default() };
     let mut objects = vec![database_object(&database_json(&database), SchemaVersion(1)).unwrap()];
     for table in tables {
         let spec = JobSpec {
@@ -55,9 +58,14 @@ pub(crate) fn row(id: i64, text: &str) -> Row {
     vec![Some(Value::Int(id)), Some(Value::Text(Bytes::copy_from_slice(text.as_bytes())))]
 }
 
-/// Rows of `table` with about `bytes` bytes. Some of them are changed or deleted much later. Also returns how
-/// many rows are left, how many of them were changed, and the sum of their ids.
-fn changes(table: &Table, bytes: usize, width: usize, rarely: i64) -> (Vec<Mutation>, u64, u64, i64) {
+/// Rows of `table` with about `bytes` bytes. Some of them are changed or deleted much later. Also
+/// returns how many rows are left, how many of them were changed, and the sum of their ids.
+fn changes(
+    table: &Table,
+    bytes: usize,
+    width: usize,
+    rarely: i64,
+) -> (Vec<Mutation>, u64, u64, i64) {
     let text = "x".repeat(width);
     let rows = (bytes / (width + 20)) as i64;
     let mut changes = Vec::new();
@@ -71,7 +79,8 @@ fn changes(table: &Table, bytes: usize, width: usize, rarely: i64) -> (Vec<Mutat
         // These rows are mostly in an earlier chunk.
         let old = id - 3000;
         if old >= 0 && old % rarely == 0 {
-            changes.push(update_row(table, old + 1, &row(old, &text), &row(old, "changed")).unwrap());
+            changes
+                .push(update_row(table, old + 1, &row(old, &text), &row(old, "changed")).unwrap());
             changed += 1;
         }
         if old >= 0 && old % rarely == 25 {
@@ -141,15 +150,17 @@ async fn is_applied_once_within_the_budget(server: &SqlServer) {
     assert!(size >= mib * 9 / 10, "{size} MiB");
     let mut client = Client::connect(&pump.addr().to_string()).await;
     client.put_schema(schema, 3).await;
-    let commit_ts =
-        client.commit(PrewriteBody { prewrite_value: Some(value), ..PrewriteBody::default() }).await;
+    let commit_ts = client
+        .commit(PrewriteBody { prewrite_value: Some(value), ..PrewriteBody::default() })
+        .await;
     let checkpoint = async || site.checkpoint().await.raw();
     let log = || std::fs::read_to_string(site.path("drainer.log")).unwrap_or_default();
 
     let begun = Instant::now();
     let limit = Duration::from_secs(120 + mib as u64);
     let mut child = drainer(&site.path(""), server.port());
-    // Kill the program among the rows without a key. Only the saved progress shows which of them are applied.
+    // Kill the program among the rows without a key. Only the saved progress shows which of them
+    // are applied.
     while count(server, "SELECT COUNT(*) FROM d.b") < b_left / 3 {
         assert!(child.try_wait().unwrap().is_none() && begun.elapsed() < limit, "{}", log());
         assert!(checkpoint().await < commit_ts, "acknowledged before its end");
@@ -169,10 +180,16 @@ async fn is_applied_once_within_the_budget(server: &SqlServer) {
     child.kill().unwrap();
     child.wait().unwrap();
     let rows = |sql: &str| count(server, sql);
-    for (name, left, changed, sum) in [("k", k_left, k_changed, k_sum), ("b", b_left, b_changed, b_sum)] {
+    for (name, left, changed, sum) in
+        [("k", k_left, k_changed, k_sum), ("b", b_left, b_changed, b_sum)]
+    {
         assert_eq!(rows(&format!("SELECT COUNT(*) FROM d.{name}")), left, "{name}");
         assert_eq!(rows(&format!("SELECT COUNT(DISTINCT id) FROM d.{name}")), left, "{name}");
-        assert_eq!(rows(&format!("SELECT COUNT(*) FROM d.{name} WHERE v = 'changed'")), changed, "{name}");
+        assert_eq!(
+            rows(&format!("SELECT COUNT(*) FROM d.{name} WHERE v = 'changed'")),
+            changed,
+            "{name}"
+        );
         assert_eq!(rows(&format!("SELECT SUM(id) FROM d.{name}")), sum as u64, "{name}");
     }
     assert!(

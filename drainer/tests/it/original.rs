@@ -1,4 +1,5 @@
-//! The drainer replaces an original one, in a cluster with PD, etcd, TiKV, original pumps and MariaDB.
+//! The drainer replaces an original one, in a cluster with PD, etcd, TiKV, original pumps and
+//! MariaDB.
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +11,8 @@ use binlog_types::{NodeId, TlsConfig, Ts};
 use prost::Message as _;
 use tokio::sync::oneshot;
 
-/// The original has no name lease. Only its entry, which it writes every second, shows that it runs.
+/// The original has no name lease. Only its entry, which it writes every second, shows that it
+/// runs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_original_that_runs_keeps_its_name() {
     let cluster = FakeCluster::start().unwrap();
@@ -39,15 +41,23 @@ async fn an_original_that_runs_keeps_its_name() {
         let before = write(NodeState::Online, 0).await.unwrap();
         assert_eq!(before.host, "127.0.0.1:1", "both run");
     }
-    assert!(!dir.path().join("down.db").exists(), "the checkpoint was read while the original still applied");
+    assert!(
+        !dir.path().join("down.db").exists(),
+        "the checkpoint was read while the original still applied"
+    );
     // The entry as it looks some time after the original has stopped.
     write(NodeState::Paused, 20_000).await;
-    let drainer = tokio::time::timeout(Duration::from_secs(10), starting).await.unwrap().unwrap().unwrap();
-    assert_eq!(registry.get(NodeKind::Drainer, &id).await.unwrap().unwrap().host, drainer.addr().to_string());
+    let drainer =
+        tokio::time::timeout(Duration::from_secs(10), starting).await.unwrap().unwrap().unwrap();
+    assert_eq!(
+        registry.get(NodeKind::Drainer, &id).await.unwrap().unwrap().host,
+        drainer.addr().to_string()
+    );
     drainer.run_until(std::future::ready(())).await.unwrap();
 }
 
-/// A drainer that was cut off from etcd for too long must not write beside the one that has its name now.
+/// A drainer that was cut off from etcd for too long must not write beside the one that has its
+/// name now.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_drainer_stops_when_another_process_has_its_name() {
     let mut cluster = FakeCluster::start().unwrap();
@@ -69,8 +79,10 @@ async fn a_drainer_stops_when_another_process_has_its_name() {
     let holder = registry.live_nodes(NodeKind::Drainer).await.unwrap().remove(0);
     cluster.etcd().unwrap().expire_leases().await.unwrap();
     let other = LeaseHolder { owner: "other".to_owned(), host: "127.0.0.1:2".to_owned(), ..holder };
-    let _lease =
-        registry.acquire_name(NodeKind::Drainer, other.clone(), Duration::from_secs(60)).await.unwrap();
+    let _lease = registry
+        .acquire_name(NodeKind::Drainer, other.clone(), Duration::from_secs(60))
+        .await
+        .unwrap();
     let ended = tokio::time::timeout(Duration::from_secs(10), running).await.unwrap().unwrap();
     assert!(matches!(ended, Err(Error::NameTaken(_))), "{ended:?}");
     assert_eq!(registry.live_nodes(NodeKind::Drainer).await.unwrap(), [other]);
@@ -91,10 +103,14 @@ async fn pumps_of_the_original_are_replicated_with_the_schema_from_tikv() {
             }
         }
         for number in 0..3 {
-            let pump = OriginalPump::captured("txn", number).unwrap().with_fake_binlogs(last).gzip_only();
+            let pump =
+                OriginalPump::captured("txn", number).unwrap().with_fake_binlogs(last).gzip_only();
             let host = pump.serve().await.unwrap();
             let id = NodeId::new(&format!("original-{number}")).unwrap();
-            registry.put(NodeKind::Pump, &NodeStatus::new(id, host, NodeState::Online)).await.unwrap();
+            registry
+                .put(NodeKind::Pump, &NodeStatus::new(id, host, NodeState::Online))
+                .await
+                .unwrap();
         }
         server.sql("CREATE USER drainer@'127.0.0.1' IDENTIFIED BY 'secret'").unwrap();
         server.sql("GRANT ALL ON *.* TO drainer@'127.0.0.1'").unwrap();
@@ -113,7 +129,8 @@ async fn pumps_of_the_original_are_replicated_with_the_schema_from_tikv() {
         config.syncer.to.host = "127.0.0.1".to_owned();
         config.syncer.to.port = i64::from(server.port());
         config.syncer.to.user = "drainer".to_owned();
-        config.syncer.to.encrypted_password = binlog_cli::secret_key(|_| None).unwrap().encrypt("secret");
+        config.syncer.to.encrypted_password =
+            binlog_cli::secret_key(|_| None).unwrap().encrypt("secret");
         let drainer = Drainer::start(config).await.unwrap();
         let (stop, stopped) = oneshot::channel::<()>();
         let addr = drainer.addr().to_string();
@@ -134,7 +151,10 @@ async fn pumps_of_the_original_are_replicated_with_the_schema_from_tikv() {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
         let status = crate::replicate::http(&addr, "GET /status").await;
-        assert!(status.contains("original-0") && status.contains("\"AcceptedGaps\":[]"), "{status}");
+        assert!(
+            status.contains("original-0") && status.contains("\"AcceptedGaps\":[]"),
+            "{status}"
+        );
         let marks = server
             .sql("SELECT COUNT(*) FROM retl._drainer_repl_mark WHERE channel_id = 7 AND val > 1")
             .unwrap();

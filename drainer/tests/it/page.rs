@@ -36,7 +36,9 @@ async fn the_page_says_whether_the_destination_or_a_pump_stops_the_drainer() {
 
     let options = SqliteConnectOptions::new().filename(site.path("down.db"));
     let mut other_writer =
-        SqliteConnection::connect_with(&options.busy_timeout(Duration::from_secs(60))).await.unwrap();
+        SqliteConnection::connect_with(&options.busy_timeout(Duration::from_secs(60)))
+            .await
+            .unwrap();
     other_writer.execute("BEGIN IMMEDIATE").await.unwrap();
     page_with(&drainer.addr, "the destination: it has had work for").await;
     other_writer.close().await.unwrap();

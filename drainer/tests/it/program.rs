@@ -9,7 +9,11 @@ fn drainer(args: &[&str]) -> Output {
 }
 
 fn text(output: &Output) -> String {
-    format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
+    format!(
+        "{}{}",
+        String::from_utf8_lossy(&output.stdout),
+        String::from_utf8_lossy(&output.stderr)
+    )
 }
 
 #[test]
@@ -33,21 +37,26 @@ fn exit_codes_tell_syntax_from_settings_and_failures() {
         (&["-dest-db-type", "oracle"][..], "oracle is not supported yet"),
         (&["-dest-db-type", "sqlite"], "-dest-path"),
         (&["-c", "0", "-dest-db-type", "sqlite", "-dest-path", "x"], "worker-count"),
-        (&["-dest-db-type", "sqlite", "-dest-path", "/no/such/folder/x.db"], "cannot open the destination"),
+        (
+            &["-dest-db-type", "sqlite", "-dest-path", "/no/such/folder/x.db"],
+            "cannot open the destination",
+        ),
     ] {
         let output = drainer(&[&base[..], args].concat());
         assert_eq!(output.status.code(), Some(1), "{args:?}: {}", text(&output));
         assert!(text(&output).contains(expected), "{args:?}: {}", text(&output));
     }
     // A check finds all errors that need no other program.
-    let base = [&base[..], &["-config-check", "-dest-db-type", "sqlite", "-dest-path", "x"]].concat();
+    let base =
+        [&base[..], &["-config-check", "-dest-db-type", "sqlite", "-dest-path", "x"]].concat();
     assert_eq!(drainer(&base).status.code(), Some(0));
     for (args, expected) in [(["-c", "0"], "worker-count"), (["-addr", "nowhere"], "bad addr")] {
         let output = drainer(&[&base[..], &args].concat());
         assert_eq!(output.status.code(), Some(1), "{args:?}: {}", text(&output));
         let said = text(&output);
         assert!(
-            said.contains("[FATAL]") && said.contains("verifying flags failed. See 'drainer --help'."),
+            said.contains("[FATAL]")
+                && said.contains("verifying flags failed. See 'drainer --help'."),
             "{said}"
         );
         assert!(said.contains(expected), "{said}");
@@ -66,11 +75,13 @@ async fn a_name_is_marked_as_long_as_its_drainer_lives() {
     assert_eq!(lives.len(), 1);
     assert_eq!((lives[0].node_id.as_str(), &lives[0].host), ("drainer-1", &running.addr));
     let other = LeaseHolder { owner: "other".to_owned(), ..lives[0].clone() };
-    let taken = registry.acquire_name(NodeKind::Drainer, other, std::time::Duration::from_secs(10)).await;
+    let taken =
+        registry.acquire_name(NodeKind::Drainer, other, std::time::Duration::from_secs(10)).await;
     assert!(matches!(taken, Err(ClusterError::NameInUse { .. })), "{taken:?}");
     // The lease is not where the original's programs would list it.
     assert_eq!(registry.list_readable(NodeKind::Drainer).await.unwrap().len(), 1);
-    // The stopping drainer waits for the registry. It has its name until it has written its last entry.
+    // The stopping drainer waits for the registry. It has its name until it has written its last
+    // entry.
     let registry_lock = std::fs::File::open(site.path("cluster/lock")).unwrap();
     registry_lock.lock().unwrap();
     let stopping = tokio::spawn(running.stop());

@@ -13,8 +13,9 @@ use crate::site::Site;
 
 pub(crate) async fn http(addr: &str, request: &str) -> String {
     let mut stream = TcpStream::connect(addr).await.unwrap();
-    let text =
-        format!("{request} HTTP/1.1\r\nHost: {addr}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
+    let text = format!(
+        "{request} HTTP/1.1\r\nHost: {addr}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
+    );
     stream.write_all(text.as_bytes()).await.unwrap();
     let mut answer = String::new();
     stream.read_to_string(&mut answer).await.unwrap();
@@ -33,7 +34,9 @@ async fn a_workload_arrives_through_crashes_and_restarts() {
     let cluster = site.cluster();
     let seed = 42;
     let mut workload =
-        Workload::connect(&cluster, Options { seed, accounts: 50, ..Options::default() }).await.unwrap();
+        Workload::connect(&cluster, Options { seed, accounts: 50, ..Options::default() })
+            .await
+            .unwrap();
     let drainer = site.drainer().await;
     workload.create_schema().await.unwrap();
     workload.run(4, Limit::Transactions(50), |_| ()).await.unwrap();
@@ -52,7 +55,10 @@ async fn a_workload_arrives_through_crashes_and_restarts() {
         let mut open = fs::read_dir("/proc/self/fd").unwrap().flatten();
         !open.any(|fd| fs::read_link(fd.path()).is_ok_and(|path| path == file))
     };
-    assert!(tokio::task::block_in_place(|| binlog_testkit::wait_until(Duration::from_secs(40), is_closed)));
+    assert!(tokio::task::block_in_place(|| binlog_testkit::wait_until(
+        Duration::from_secs(40),
+        is_closed
+    )));
     let drainer = site.drainer().await;
     site.expect(&second).await;
 
@@ -91,7 +97,10 @@ async fn a_drainer_waits_for_its_first_pump_and_takes_a_new_one_before_it_is_onl
         tokio::time::sleep(Duration::from_millis(20)).await;
         status = http(&drainer.addr, "GET /status").await;
     }
-    assert!(status.contains("\"PumpPos\":{}") && status.contains("no pump is registered"), "{status}");
+    assert!(
+        status.contains("\"PumpPos\":{}") && status.contains("no pump is registered"),
+        "{status}"
+    );
     assert!(http(&drainer.addr, "GET /health").await.starts_with("HTTP/1.1 200"));
     assert!(http(&drainer.addr, "GET /ready").await.starts_with("HTTP/1.1 503"));
     let a = site.pump("pump-a").await;

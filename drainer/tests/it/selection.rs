@@ -43,21 +43,23 @@ fn assert_rows(server: &SqlServer, snapshot: &Snapshot, tables: &[&str]) {
     }
 }
 
-/// The destination's tables are maintained by somebody else. One lacks a column, one has more, and one gets a
-/// column later.
+/// The destination's tables are maintained by somebody else. One lacks a column, one has more, and
+/// one gets a column later.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_ddl_rows_go_into_the_tables_that_are_there() {
     for server in SqlServer::both().unwrap() {
         let site = Site::new();
         let pump = site.pump("pump-a").await;
         server
-        .sql(
-            "CREATE DATABASE bank;
-             CREATE TABLE bank.accounts(id bigint primary key, owner varchar(64), balance decimal(14,2), mine int default 5);
-             CREATE TABLE bank.transfers(id bigint primary key, src bigint, dst bigint, amount decimal(14,2), `at` datetime(3), memo text);
+            .sql(
+                "CREATE DATABASE bank;
+             CREATE TABLE bank.accounts(id bigint primary key, owner varchar(64), balance \
+             decimal(14,2), mine int default 5);
+             CREATE TABLE bank.transfers(id bigint primary key, src bigint, dst bigint, amount \
+             decimal(14,2), `at` datetime(3), memo text);
              CREATE TABLE bank.audit(event varchar(40), account bigint)",
-        )
-        .unwrap();
+            )
+            .unwrap();
         let mut config = into(&site, &server);
         config.syncer.sync_ddl = false;
         let drainer = site.run(config).await;
@@ -78,20 +80,22 @@ async fn without_ddl_rows_go_into_the_tables_that_are_there() {
             "updates leave other columns alone"
         );
 
-        // The source drops its table, which does not concern the destination. The drainer then reads the
-        // definition of the new one.
+        // The source drops its table, which does not concern the destination. The drainer then
+        // reads the definition of the new one.
         workload.drop_database().await.unwrap();
         let dropped = workload.snapshot().await.unwrap();
         reaches(&site, dropped.ts).await;
         assert_rows(&server, &first, &["accounts", "transfers", "audit"]);
         server
             .sql(
-                "TRUNCATE TABLE bank.accounts; ALTER TABLE bank.accounts ADD note varchar(200) DEFAULT 'old'",
+                "TRUNCATE TABLE bank.accounts; ALTER TABLE bank.accounts ADD note varchar(200) \
+                 DEFAULT 'old'",
             )
             .unwrap();
         workload.create_schema().await.unwrap();
         reaches(&site, workload.snapshot().await.unwrap().ts).await;
-        let untouched = server.sql("SELECT COUNT(*) FROM bank.accounts WHERE note = 'old'").unwrap();
+        let untouched =
+            server.sql("SELECT COUNT(*) FROM bank.accounts WHERE note = 'old'").unwrap();
         assert_eq!(untouched.trim(), "0", "the new column gets the source's values");
         drainer.stop().await;
         pump.run_until(async {}).await.unwrap();
@@ -113,7 +117,8 @@ async fn event_rules_leave_out_kinds_of_changes_of_some_tables() {
             source: SourceName { schema: "bank".to_owned(), table: table.to_owned() },
             ..MigrateRule::default()
         };
-        config.syncer.table_migrate_rule = vec![migrate("no-deletes", "aud*"), migrate("no-drops", "")];
+        config.syncer.table_migrate_rule =
+            vec![migrate("no-deletes", "aud*"), migrate("no-drops", "")];
         config.syncer.binlog_filter_rule = [
             ("no-deletes".to_owned(), rule(&["delete"], &[])),
             ("no-drops".to_owned(), rule(&[], &["^drop\\s+database"])),
@@ -141,7 +146,8 @@ async fn event_rules_leave_out_kinds_of_changes_of_some_tables() {
     }
 }
 
-/// A reader of the destination never sees a part of a transaction, also while a killed drainer catches up.
+/// A reader of the destination never sees a part of a transaction, also while a killed drainer
+/// catches up.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_dispatch_no_part_of_a_transaction_shows() {
     for server in SqlServer::both().unwrap() {
@@ -164,7 +170,9 @@ async fn without_dispatch_no_part_of_a_transaction_shows() {
             drainer.crash().await;
             drainer = site.run(config()).await;
             while site.checkpoint().await.ts() < target.ts {
-                let sum = server.sql("SELECT CAST(SUM(balance) * 100 AS SIGNED) FROM bank.accounts").unwrap();
+                let sum = server
+                    .sql("SELECT CAST(SUM(balance) * 100 AS SIGNED) FROM bank.accounts")
+                    .unwrap();
                 assert_eq!(sum.trim(), expected, "half a transfer shows");
             }
             assert_rows(&server, &target, &["accounts", "transfers", "audit"]);

@@ -97,12 +97,14 @@ impl Site {
     }
 
     pub(crate) async fn run(&self, config: Config) -> Stopper {
-        // After a crash within this process, a task of the last drainer holds its name for a moment.
+        // After a crash within this process, a task of the last drainer holds its name for a
+        // moment.
         let start = Instant::now();
         let drainer = loop {
             match Box::pin(Drainer::start(config.clone())).await {
                 Err(Error::ClusterUnavailable {
-                    source: binlog_cluster::Error::NameInUse { .. }, ..
+                    source: binlog_cluster::Error::NameInUse { .. },
+                    ..
                 }) if start.elapsed() < Duration::from_secs(20) => {
                     tokio::time::sleep(Duration::from_millis(20)).await;
                 }
@@ -119,8 +121,12 @@ impl Site {
 
     /// The checkpoint in the registry.
     pub(crate) async fn checkpoint(&self) -> CommitTs {
-        let drainers =
-            self.cluster().registry().list_readable(binlog_cluster::NodeKind::Drainer).await.unwrap();
+        let drainers = self
+            .cluster()
+            .registry()
+            .list_readable(binlog_cluster::NodeKind::Drainer)
+            .await
+            .unwrap();
         CommitTs::new(drainers.first().map_or(0, |d| d.max_commit_ts as u64))
     }
 
@@ -128,7 +134,11 @@ impl Site {
     pub(crate) async fn expect(&self, snapshot: &Snapshot) {
         let start = Instant::now();
         while self.checkpoint().await.ts() < snapshot.ts {
-            assert!(start.elapsed() < Duration::from_secs(40), "the drainer does not reach {}", snapshot.ts);
+            assert!(
+                start.elapsed() < Duration::from_secs(40),
+                "the drainer does not reach {}",
+                snapshot.ts
+            );
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
         for (name, expected) in &snapshot.tables {
@@ -141,10 +151,13 @@ impl Site {
         let options = SqliteConnectOptions::new().filename(self.path("down.db")).read_only(true);
         let mut connection = SqliteConnection::connect_with(&options).await.unwrap();
         let sql = format!("SELECT name FROM pragma_table_info('{name}') ORDER BY cid");
-        let columns = sqlx::query(sqlx::AssertSqlSafe(sql)).fetch_all(&mut connection).await.unwrap();
+        let columns =
+            sqlx::query(sqlx::AssertSqlSafe(sql)).fetch_all(&mut connection).await.unwrap();
         assert!(!columns.is_empty(), "no table {name}");
-        let list: Vec<String> =
-            columns.iter().map(|c| format!("CAST(\"{}\" AS TEXT)", c.get::<String, _>(0))).collect();
+        let list: Vec<String> = columns
+            .iter()
+            .map(|c| format!("CAST(\"{}\" AS TEXT)", c.get::<String, _>(0)))
+            .collect();
         let sql = format!("SELECT {} FROM \"{name}\"", list.join(","));
         let mut digest = TableDigest::default();
         for row in sqlx::query(sqlx::AssertSqlSafe(sql)).fetch_all(&mut connection).await.unwrap() {

@@ -57,7 +57,10 @@ async fn what_is_waited_for_is_named_and_what_is_not_wanted_is_left_out() {
     eventually("it does not go on", async || site.checkpoint().await.raw() >= last).await;
     assert_eq!((site.digest("d.k").await.rows, site.digest("d.b").await.rows), (2, 0));
     let refused = http(&addr, &format!("PUT /skip/{unwanted}")).await;
-    assert!(refused.contains("\"code\": 3") && refused.contains("it is already applied"), "{refused}");
+    assert!(
+        refused.contains("\"code\": 3") && refused.contains("it is already applied"),
+        "{refused}"
+    );
     drainer.stop().await;
     let registry = site.cluster().registry();
     let logged = registry.actions().await.unwrap();
@@ -94,7 +97,10 @@ async fn an_order_for_a_stopped_drainer_leaves_the_table_in_doubt_until_it_is_tr
 
     let drainer = site.drainer().await;
     let listed = format!(r#""TablesInDoubt":[{{"table":"d.k","since":{unwanted},"cause":"skip""#);
-    eventually("it has no doubt", async || http(&drainer.addr, "GET /status").await.contains(&listed)).await;
+    eventually("it has no doubt", async || {
+        http(&drainer.addr, "GET /status").await.contains(&listed)
+    })
+    .await;
     let metrics = http(&drainer.addr, "GET /metrics").await;
     assert!(
         metrics

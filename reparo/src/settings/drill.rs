@@ -15,16 +15,22 @@ pub(super) fn settings(invocation: &Invocation, env: Env, now: Ts) -> Result<Dri
     let Invocation { flags, bounds, output, .. } = invocation;
     let server = output.database(env)?;
     if bounds.has_start() && !flags.last.is_empty() {
-        return invalid("-last and -start, -after-tso or -full-backup all set the start: give one of them");
+        return invalid(
+            "-last and -start, -after-tso or -full-backup all set the start: give one of them",
+        );
     }
     let last = if flags.last.is_empty() { DEFAULT_LENGTH } else { &flags.last };
     let length = parse_retention(last).map_err(|error| Error::Config(format!("-last: {error}")))?;
     let backup = invocation.backup_to_load(false);
     if matches!(server, Some(Destination::Sqlite(_))) {
-        return invalid("drill makes a temporary SQLite file by itself: leave out -into, or name a server");
+        return invalid(
+            "drill makes a temporary SQLite file by itself: leave out -into, or name a server",
+        );
     }
     if backup.is_some() && server.is_none() {
-        return invalid("drill loads a full backup only into a server: add -into mysql://USER@HOST:PORT");
+        return invalid(
+            "drill loads a full backup only into a server: add -into mysql://USER@HOST:PORT",
+        );
     }
     Ok(DrillSettings {
         range: invocation.range_with_keys("drill")?,

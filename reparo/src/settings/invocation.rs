@@ -1,4 +1,5 @@
-//! What all commands take from the flags: the source, the range, the tables, the output and the limits.
+//! What all commands take from the flags: the source, the range, the tables, the output and the
+//! limits.
 
 use std::path::PathBuf;
 
@@ -15,7 +16,8 @@ use super::output::{Kind, Output};
 use super::values::{has_path, has_text, invalid, refuse_both, time_zone};
 use crate::flags::Flags;
 
-/// The flags of one run. Here it no longer matters whether the user wrote a flag's present name or its older one.
+/// The flags of one run. Here it no longer matters whether the user wrote a flag's present name or
+/// its older one.
 #[derive(Debug)]
 pub(super) struct Invocation {
     pub(super) flags: Flags,
@@ -65,7 +67,11 @@ impl Invocation {
 
     /// Like [`Invocation::range`], but a missing source becomes an empty list of stores.
     pub(super) fn range_with_optional_source(&self) -> Result<RangeSettings, Error> {
-        if self.origin.is_empty() { self.range_of(Source::stores(Vec::new())) } else { self.range() }
+        if self.origin.is_empty() {
+            self.range_of(Source::stores(Vec::new()))
+        } else {
+            self.range()
+        }
     }
 
     /// Like [`Invocation::range`], for a `command` that needs the keys of tables.
@@ -95,11 +101,14 @@ impl Invocation {
 
     fn file_decoding(&self) -> Result<FileDecoding, Error> {
         let time_zone = match self.flags.archive_timezone.as_str() {
-            // The original prints TIMESTAMPs as the files have them. Other outputs get them in the form that pumps send.
+            // The original prints TIMESTAMPs as the files have them. Other outputs get them in the
+            // form that pumps send.
             _ if self.output.kind == Kind::Text => None,
             "" => Some(TimeZone::system()),
             name => Some(TimeZone::get(name).map_err(|error| {
-                Error::Config(format!("-archive-timezone: {error}; give a name such as UTC or Asia/Shanghai"))
+                Error::Config(format!(
+                    "-archive-timezone: {error}; give a name such as UTC or Asia/Shanghai"
+                ))
             })?),
         };
         // SQLite cannot run the texts of the DDLs.
@@ -107,7 +116,11 @@ impl Invocation {
     }
 
     fn temp_dir(&self) -> PathBuf {
-        if has_path(&self.flags.temp_dir) { self.flags.temp_dir.clone() } else { std::env::temp_dir() }
+        if has_path(&self.flags.temp_dir) {
+            self.flags.temp_dir.clone()
+        } else {
+            std::env::temp_dir()
+        }
     }
 
     pub(super) fn memory(&self) -> Result<MemoryLimits, Error> {
@@ -137,7 +150,8 @@ pub(super) fn positive(number: i64) -> Option<usize> {
 
 /// Parses the size that `flag` has.
 pub(super) fn bytes(flag: &str, text: &str) -> Result<usize, Error> {
-    let size: ByteSize = text.parse().map_err(|error| Error::Config(format!("-{flag}: {error}")))?;
+    let size: ByteSize =
+        text.parse().map_err(|error| Error::Config(format!("-{flag}: {error}")))?;
     Ok(usize::try_from(size.0).unwrap_or(usize::MAX))
 }
 
@@ -191,6 +205,9 @@ mod tests {
         );
         let Invocation { bounds, output, .. } =
             invocation("start = '1'\nstart-tso = 0\nformat = 'text'\nout = 'a'").unwrap();
-        assert_eq!((bounds.start_datetime.as_str(), output.kind, output.path), ("1", Kind::Text, "a".into()));
+        assert_eq!(
+            (bounds.start_datetime.as_str(), output.kind, output.path),
+            ("1", Kind::Text, "a".into())
+        );
     }
 }

@@ -20,8 +20,8 @@ pub struct LogSettings {
     pub log_level: String,
     /// The time zone for displayed times. Empty: the system time zone.
     pub time_zone: String,
-    /// The report format: `text` or `json`. Empty: text. Commands that write changes keep their format in their own
-    /// settings.
+    /// The report format: `text` or `json`. Empty: text. Commands that write changes keep their
+    /// format in their own settings.
     pub format: String,
     /// A new file for a report. Empty: stdout.
     pub out: PathBuf,
@@ -40,7 +40,8 @@ impl LogSettings {
         Masks::parse(&self.mask, &self.rename)
     }
 
-    /// Sets the time zone, the masks and the kind of CSV for the whole process. Call this once, before reading any rows.
+    /// Sets the time zone, the masks and the kind of CSV for the whole process. Call this once,
+    /// before reading any rows.
     ///
     /// # Errors
     /// [`Error::Config`] if the zone or a mask is invalid.

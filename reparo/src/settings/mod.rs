@@ -1,7 +1,8 @@
 //! Turns the command line into the settings of one command.
 //!
-//! [`Flags`](crate::Flags) has what the user wrote. An `Invocation` has what all commands take from it: where to read (`origin`), which
-//! range and tables, and where to write (`output`). Each command adds its own flags to that.
+//! [`Flags`](crate::Flags) has what the user wrote. An `Invocation` has what all commands take from
+//! it: where to read (`origin`), which range and tables, and where to write (`output`). Each
+//! command adds its own flags to that.
 //!
 //! The flags that select changes become a [`binlog_recovery::Request`], as the console's pages do.
 

@@ -47,13 +47,16 @@ impl Origin {
         let mut sources = NamedSources::parse(&flags.from)?;
         if let Some(address) = sources.pumps.first() {
             return invalid(format!(
-                "-from {address}: write pd://{address} if this is PD. For a single pump, write -from-pump={address}"
+                "-from {address}: write pd://{address} if this is PD. For a single pump, write \
+                 -from-pump={address}"
             ));
         }
         let has_registry = !(sources.pd.is_empty() && sources.clusters.is_empty());
         let has_pumps = has_registry || !sources.stores.is_empty();
         if sources.binlog_files.len() > 1 || !sources.binlog_files.is_empty() && has_pumps {
-            return invalid("-from: binlog files of a drainer cannot be combined with other sources");
+            return invalid(
+                "-from: binlog files of a drainer cannot be combined with other sources",
+            );
         }
 
         let scheme = if has_text(&flags.security.ssl_ca) { "https" } else { "http" };
@@ -102,13 +105,15 @@ impl Origin {
     ) -> Result<Source, Error> {
         if self.is_empty() {
             return invalid(
-                "say where to read from: -from pd://HOST:PORT for the pumps of a cluster, or -from DIR for the data of a stopped pump or binlog files",
+                "say where to read from: -from pd://HOST:PORT for the pumps of a cluster, or -from \
+                 DIR for the data of a stopped pump or binlog files",
             );
         }
         if let Some(dir) = &self.binlog_files {
             if self.running != Running::None || !self.stores.is_empty() {
                 return invalid(
-                    "-data-dir cannot be combined with -from-pump and -from-store: give one of them",
+                    "-data-dir cannot be combined with -from-pump and -from-store: give one of \
+                     them",
                 );
             }
             // This refuses a URL with credentials before anything shows it.
@@ -123,7 +128,8 @@ impl Origin {
             Running::RegisteredPumps if has_registry => RunningPumps::Registered,
             Running::RegisteredPumps => {
                 return invalid(
-                    "-from-pump needs -pd-urls or -cluster-dir to find the pumps, or their addresses (-from-pump=HOST:PORT,…)",
+                    "-from-pump needs -pd-urls or -cluster-dir to find the pumps, or their \
+                     addresses (-from-pump=HOST:PORT,…)",
                 );
             }
             Running::Pumps(addresses) => RunningPumps::from_addresses(addresses.split(','))?,
@@ -154,7 +160,9 @@ mod tests {
         assert_eq!(origin("from = []\nfrom-store = ['d']").unwrap().stores.len(), 1);
         let tls = origin("from = ['pd://a:1']\nsecurity = { ssl-ca = 'ca.pem' }").unwrap();
         assert_eq!(tls.cluster.pd_urls, ["https://a:1"]);
-        for (source, reason) in [("/missing", "no such directory"), ("b:2", "write pd://b:2 if this is PD")] {
+        for (source, reason) in
+            [("/missing", "no such directory"), ("b:2", "write pd://b:2 if this is PD")]
+        {
             let error = origin(&format!("from = ['{source}']")).unwrap_err();
             assert!(error.contains(reason), "{error}");
         }

@@ -1,4 +1,5 @@
-//! Where a command writes, or which database it compares: what `-into`, `-format` and `-out` say, or their older names.
+//! Where a command writes, or which database it compares: what `-into`, `-format` and `-out` say,
+//! or their older names.
 
 use std::path::PathBuf;
 
@@ -15,12 +16,15 @@ pub(super) type Env<'a> = &'a dyn Fn(&str) -> Option<String>;
 /// The environment variable with the password of `[dest-db]`.
 const PASSWORD_VARIABLE: &str = "Reparo_DEST_DB_PASSWORD";
 
-/// The environment variable with the password for `-live`. Without it, the destination's password applies.
+/// The environment variable with the password for `-live`. Without it, the destination's password
+/// applies.
 const LIVE_PASSWORD_VARIABLE: &str = "Reparo_LIVE_DB_PASSWORD";
 
 const MYSQL_PORT: u16 = 3306;
 
-const MISSING_DATABASE: &str = "dest-db config must not be empty: -dest-type mysql needs a configuration file with host, port and user in [dest-db]; or write -into mysql://USER@HOST:PORT";
+const MISSING_DATABASE: &str = "dest-db config must not be empty: -dest-type mysql needs a \
+    configuration file with host, port and user in [dest-db]; or write -into \
+    mysql://USER@HOST:PORT";
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Kind {
@@ -70,7 +74,8 @@ impl Output {
             ("", "sqlite") => Kind::Sqlite,
             ("", _) => {
                 return invalid(format!(
-                    "dest type {dest_type} is not supported: use print, sql, json, csv, memory, mysql, tidb or sqlite"
+                    "dest type {dest_type} is not supported: use print, sql, json, csv, memory, \
+                     mysql, tidb or sqlite"
                 ));
             }
             _ => {
@@ -89,12 +94,18 @@ impl Output {
         if has_text(&flags.into) { output.into_database(flags.into.trim()) } else { Ok(output) }
     }
 
-    /// Applies `-into`. Its user, host and port override those of `[dest-db]`, whose password and certificates stay.
+    /// Applies `-into`. Its user, host and port override those of `[dest-db]`, whose password and
+    /// certificates stay.
     fn into_database(self, url: &str) -> Result<Self, Error> {
         // With its slashes, `sqlite://a.db` would name a file in the root directory.
         let file = url.strip_prefix("sqlite://").or_else(|| url.strip_prefix("sqlite:"));
         if let Some(file) = file.filter(|file| !file.is_empty()) {
-            return Ok(Output { kind: Kind::Sqlite, name: "sqlite".into(), path: file.into(), ..self });
+            return Ok(Output {
+                kind: Kind::Sqlite,
+                name: "sqlite".into(),
+                path: file.into(),
+                ..self
+            });
         }
         let Some(dest_db) = self.dest_db.at("into", url)? else {
             return invalid("-into is not known: write mysql://USER@HOST:PORT or sqlite:FILE");
@@ -110,20 +121,25 @@ impl Output {
     pub(super) fn destination(&self, env: Env) -> Result<DestinationSettings, Error> {
         let text = |format| Ok(DestinationSettings::Text { format, path: self.path.clone() });
         let database = |database| Ok(DestinationSettings::Database(Box::new(database)));
-        let dialect = self.sql_dialect.parse().map_err(|e| Error::Config(format!("-sql-dialect: {e}")))?;
+        let dialect =
+            self.sql_dialect.parse().map_err(|e| Error::Config(format!("-sql-dialect: {e}")))?;
         match self.kind {
             Kind::Text => text(Format::Print),
             Kind::Json => text(Format::Json),
             Kind::Csv => text(Format::Csv),
             Kind::Sql => text(Format::Sql(dialect)),
-            Kind::Parquet => invalid("-format parquet works only with `reparo look` and `reparo diff`"),
+            Kind::Parquet => {
+                invalid("-format parquet works only with `reparo look` and `reparo diff`")
+            }
             Kind::MySql if self.dest_db.host.is_empty() => invalid(MISSING_DATABASE),
             Kind::MySql | Kind::Nothing if self.has_path() => invalid(format!(
                 "-dest-path names a file, and -dest-type {} writes none: leave one of them out",
                 self.name
             )),
             Kind::Nothing => text(Format::Nothing),
-            Kind::MySql => database(Destination::MySql(self.dest_db.server(self.dest_db.password(env)?))),
+            Kind::MySql => {
+                database(Destination::MySql(self.dest_db.server(self.dest_db.password(env)?)))
+            }
             Kind::Sqlite if !self.has_path() => {
                 invalid("-dest-type sqlite needs -dest-path=FILE; or write -into sqlite:FILE")
             }
@@ -147,15 +163,16 @@ impl Output {
         match self.kind {
             Kind::Text => Ok(ChangeFormat::Description),
             Kind::Parquet if self.has_path() => Ok(ChangeFormat::Parquet),
-            Kind::Parquet => {
-                invalid("-format parquet writes many files: add -out DIR or -out s3://BUCKET/PREFIX")
-            }
+            Kind::Parquet => invalid(
+                "-format parquet writes many files: add -out DIR or -out s3://BUCKET/PREFIX",
+            ),
             Kind::Json | Kind::Csv | Kind::Sql => Ok(match self.destination(env)? {
                 DestinationSettings::Text { format, .. } => ChangeFormat::Text(format),
                 DestinationSettings::Database(_) => ChangeFormat::Description,
             }),
             Kind::Nothing | Kind::MySql | Kind::Sqlite => invalid(format!(
-                "this command does not write to {}: use -format with text, sql, json, csv or parquet",
+                "this command does not write to {}: use -format with text, sql, json, csv or \
+                 parquet",
                 self.name
             )),
         }
@@ -166,13 +183,15 @@ impl Output {
         let Some(live) = self.dest_db.at("live", url.trim())? else {
             return invalid("name the database to read: -live mysql://USER@HOST:PORT");
         };
-        let password = password_in(LIVE_PASSWORD_VARIABLE, env).map_or_else(|| live.password(env), Ok)?;
+        let password =
+            password_in(LIVE_PASSWORD_VARIABLE, env).map_or_else(|| live.password(env), Ok)?;
         Ok(live.server(password))
     }
 }
 
 impl DestDb {
-    /// The same settings for the server of `url`, which is the value of `flag`. None: it is no URL of a server.
+    /// The same settings for the server of `url`, which is the value of `flag`. None: it is no URL
+    /// of a server.
     fn at(&self, flag: &str, url: &str) -> Result<Option<Self>, Error> {
         let shown = binlog_cli::without_password(url);
         match ServerUrl::parse(url, MYSQL_PORT) {
@@ -182,13 +201,17 @@ impl DestDb {
             }
             Err(ServerUrlError::Scheme) => Ok(None),
             Err(ServerUrlError::Password) => invalid(format!(
-                "-{flag} must not contain a password, because other users of this machine can see it. Set the environment variable \
-                 {PASSWORD_VARIABLE}, or name a file in the configuration file ([dest-db] password-file)"
+                "-{flag} must not contain a password, because other users of this machine can see \
+                 it. Set the environment variable {PASSWORD_VARIABLE}, or name a file in the \
+                 configuration file ([dest-db] password-file)"
             )),
             Err(ServerUrlError::Database) => invalid(format!(
-                "-{flag} {shown}: name only the server. -rename restores a database under another name"
+                "-{flag} {shown}: name only the server. -rename restores a database under another \
+                 name"
             )),
-            Err(ServerUrlError::Address) => invalid(format!("-{flag} {shown}: write mysql://USER@HOST:PORT")),
+            Err(ServerUrlError::Address) => {
+                invalid(format!("-{flag} {shown}: write mysql://USER@HOST:PORT"))
+            }
         }
     }
 
@@ -203,7 +226,8 @@ impl DestDb {
         }
     }
 
-    /// Returns the password from the configuration file, from `password-file`, or from the environment.
+    /// Returns the password from the configuration file, from `password-file`, or from the
+    /// environment.
     pub(super) fn password(&self, env: impl Fn(&str) -> Option<String>) -> Result<String, Error> {
         let path = &self.password_file;
         if path.as_os_str().is_empty() {
@@ -215,8 +239,9 @@ impl DestDb {
         if !self.password.is_empty() {
             return invalid("[dest-db] has both password and password-file: give one of them");
         }
-        let text = std::fs::read_to_string(path)
-            .map_err(|e| Error::Config(format!("[dest-db] password-file {}: {e}", path.display())))?;
+        let text = std::fs::read_to_string(path).map_err(|e| {
+            Error::Config(format!("[dest-db] password-file {}: {e}", path.display()))
+        })?;
         let line = text.strip_suffix('\n').unwrap_or(&text);
         Ok(line.strip_suffix('\r').unwrap_or(line).to_owned())
     }
@@ -237,21 +262,28 @@ mod tests {
 
     #[test]
     fn a_destination_is_one_word() {
-        let Output { kind, dest_db, .. } =
-            output("into = 'mysql://me@db:4000'\ndest-db = { host = 'other', password-file = 'f' }").unwrap();
+        let Output { kind, dest_db, .. } = output(
+            "into = 'mysql://me@db:4000'\ndest-db = { host = 'other', password-file = 'f' }",
+        )
+        .unwrap();
         assert_eq!((kind, dest_db.host.as_str(), dest_db.port), (Kind::MySql, "db", 4000));
         assert_eq!((dest_db.user.as_str(), dest_db.password_file), ("me", "f".into()));
         let ipv6 = output("into = 'mysql://[::1]'").unwrap().dest_db;
         assert_eq!((ipv6.host.as_str(), ipv6.port), ("::1", 3306));
-        for (url, path) in
-            [("sqlite:a.db", "a.db"), ("sqlite://a.db", "a.db"), ("sqlite:///tmp/a.db", "/tmp/a.db")]
-        {
+        for (url, path) in [
+            ("sqlite:a.db", "a.db"),
+            ("sqlite://a.db", "a.db"),
+            ("sqlite:///tmp/a.db", "/tmp/a.db"),
+        ] {
             let sqlite = output(&format!("into = '{url}'")).unwrap();
             assert_eq!((sqlite.kind, sqlite.path), (Kind::Sqlite, path.into()));
         }
 
         let password = output("into = 'mysql://me:secret@db'").unwrap_err();
-        assert!(password.contains("Reparo_DEST_DB_PASSWORD") && !password.contains("secret"), "{password}");
+        assert!(
+            password.contains("Reparo_DEST_DB_PASSWORD") && !password.contains("secret"),
+            "{password}"
+        );
         assert!(output("into = 'mysql://db/shop'").unwrap_err().contains("-rename"));
         assert!(output("into = 'shop'").unwrap_err().contains("sqlite:FILE"));
     }

@@ -19,13 +19,19 @@ pub(super) fn look(invocation: &Invocation, env: Env) -> Result<LookSettings, Er
         Ok(limit) => limit,
         Err(_) => return invalid("-limit must not be negative"),
     };
-    Ok(LookSettings { format, output_path: output.path.clone(), limit, ..request.look_settings(range)? })
+    Ok(LookSettings {
+        format,
+        output_path: output.path.clone(),
+        limit,
+        ..request.look_settings(range)?
+    })
 }
 
 pub(super) fn activity(invocation: &Invocation) -> Result<ActivitySettings, Error> {
     let flags = &invocation.flags;
     let range = invocation.range()?;
-    let histogram = Histogram { interval: parse_interval(&flags.by)?, top: positive(flags.top).unwrap_or(1) };
+    let histogram =
+        Histogram { interval: parse_interval(&flags.by)?, top: positive(flags.top).unwrap_or(1) };
     Ok(ActivitySettings {
         csv_path: flags.csv.clone(),
         svg_path: flags.svg.clone(),
@@ -48,13 +54,15 @@ pub(super) fn check(invocation: &Invocation, env: Env) -> Result<ProveSettings, 
     let destination = output.database(env)?;
     match output.kind {
         Kind::Text if output.has_path() => invalid(
-            "-dest-path has no effect here: check writes to stdout, or to the file of -out. To compare an SQLite file, write -into sqlite:FILE",
+            "-dest-path has no effect here: check writes to stdout, or to the file of -out. To \
+             compare an SQLite file, write -into sqlite:FILE",
         ),
         Kind::Text | Kind::MySql | Kind::Sqlite => {
             Ok(ProveSettings { range, destination, memory: invocation.memory()? })
         }
         _ => invalid(
-            "check compares only databases (-into mysql://… or sqlite:FILE). Without -into, it prints counts and digests",
+            "check compares only databases (-into mysql://… or sqlite:FILE). Without -into, it \
+             prints counts and digests",
         ),
     }
 }
@@ -63,7 +71,8 @@ pub(super) fn actions(invocation: &Invocation, env: Env) -> Result<ActionsSettin
     match invocation.output.database(env)? {
         Some(database) => Ok(ActionsSettings { database }),
         None => invalid(
-            "say whose action log to show: -into mysql://USER@HOST:PORT or sqlite:FILE. `binlogctl actions` shows that of the cluster",
+            "say whose action log to show: -into mysql://USER@HOST:PORT or sqlite:FILE. `binlogctl \
+             actions` shows that of the cluster",
         ),
     }
 }

@@ -22,7 +22,8 @@ pub(super) fn settings(invocation: &Invocation, env: Env) -> Result<RestoreSetti
     ];
     if start_flags.into_iter().filter(|given| *given).count() > 1 {
         return invalid(
-            "-continue, -full-backup, -after-tso and -start (or -start-tso, -start-datetime) all set where the restore starts: give one of them",
+            "-continue, -full-backup, -after-tso and -start (or -start-tso, -start-datetime) all \
+             set where the restore starts: give one of them",
         );
     }
     if flags.continue_last && flags.restart {

@@ -11,7 +11,8 @@ use super::values::invalid;
 /// Turns the flags into settings.
 ///
 /// # Errors
-/// [`Error::Config`] if flags are missing or have no effect with `-live`. [`Error::NoStop`] if the moment is missing.
+/// [`Error::Config`] if flags are missing or have no effect with `-live`. [`Error::NoStop`] if the
+/// moment is missing.
 pub(super) fn settings(invocation: &Invocation, env: Env) -> Result<TableCopySettings, Error> {
     let Invocation { flags, output, .. } = invocation;
     let refused = [
@@ -22,7 +23,9 @@ pub(super) fn settings(invocation: &Invocation, env: Env) -> Result<TableCopySet
         (flags.overwrite_live, "-overwrite-live"),
     ];
     if let Some((_, flag)) = refused.into_iter().find(|(is_given, _)| *is_given) {
-        return invalid(format!("-live starts with the present rows, so it does not work with {flag}"));
+        return invalid(format!(
+            "-live starts with the present rows, so it does not work with {flag}"
+        ));
     }
     if !invocation.bounds.has_stop() {
         return Err(Error::NoStop);
@@ -30,7 +33,8 @@ pub(super) fn settings(invocation: &Invocation, env: Env) -> Result<TableCopySet
     let range_settings = invocation.range_with_optional_source()?;
     if range_settings.source.is_files() {
         return invalid(
-            "-live needs the binlogs of pumps: the binlog files of a drainer do not contain the keys of tables",
+            "-live needs the binlogs of pumps: the binlog files of a drainer do not contain the \
+             keys of tables",
         );
     }
     if range_settings.required_names == RequiredNames::default() {
@@ -47,8 +51,8 @@ pub(super) fn settings(invocation: &Invocation, env: Env) -> Result<TableCopySet
         }
         DestinationSettings::Text { .. } => {
             return invalid(
-                "-live writes only into databases. Add -rename shop:shop_restored to copy into another database of the same server, or -into mysql://… or \
-                 sqlite:FILE",
+                "-live writes only into databases. Add -rename shop:shop_restored to copy into \
+                 another database of the same server, or -into mysql://… or sqlite:FILE",
             );
         }
     };

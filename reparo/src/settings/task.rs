@@ -4,9 +4,9 @@ use std::ffi::OsString;
 
 use binlog_cli::EarlyExit;
 use binlog_recovery::{
-    ActionsSettings, ActivitySettings, BackupSettings, ChangeFormat, DestinationSettings, DiffSettings,
-    DrillSettings, Error, Format, LookSettings, ProveSettings, RestoreSettings, TableCopySettings,
-    UndoSettings,
+    ActionsSettings, ActivitySettings, BackupSettings, ChangeFormat, DestinationSettings,
+    DiffSettings, DrillSettings, Error, Format, LookSettings, ProveSettings, RestoreSettings,
+    TableCopySettings, UndoSettings,
 };
 use binlog_types::Ts;
 use toml::Value;
@@ -52,10 +52,11 @@ pub enum Task {
 }
 
 impl Task {
-    /// Loads the settings of `command` from the arguments, the environment, the configuration file and the defaults.
-    /// `now` supplies the date for times given without one.
+    /// Loads the settings of `command` from the arguments, the environment, the configuration file
+    /// and the defaults. `now` supplies the date for times given without one.
     ///
-    /// The task does not have `-by-column`, `-with-dependents` and `-rate`. Give these to [`undo_with`](crate::undo_with).
+    /// The task does not have `-by-column`, `-with-dependents` and `-rate`. Give these to
+    /// [`undo_with`](crate::undo_with).
     ///
     /// # Errors
     /// The text to print before exiting: the help, or an error in the settings.
@@ -81,13 +82,15 @@ impl Task {
                 let has_masks = !log.masks()?.is_empty();
                 if has_masks && matches!(&task, Task::Backup(settings) if !settings.dry_run) {
                     return invalid(
-                        "-mask cannot hide columns in a backup, because a restore needs all values. Add -mask= to write them",
+                        "-mask cannot hide columns in a backup, because a restore needs all \
+                         values. Add -mask= to write them",
                     );
                 }
                 if has_masks && task.writes_sql() {
                     return invalid(
-                        "-mask cannot hide columns in SQL: the statements would write hidden values into a database. Add -mask= to write all values, \
-                         use -format text, json or csv, or change the database directly (-into)",
+                        "-mask cannot hide columns in SQL: the statements would write hidden \
+                         values into a database. Add -mask= to write all values, use -format text, \
+                         json or csv, or change the database directly (-into)",
                     );
                 }
                 Ok((task, log, options))
@@ -99,9 +102,17 @@ impl Task {
         Ok(settings.expect("`load_checked` has called `check`"))
     }
 
-    fn from_values(command: Command, values: &Value, env: Env, now: Ts) -> Result<(Self, RunOptions), Error> {
+    fn from_values(
+        command: Command,
+        values: &Value,
+        env: Env,
+        now: Ts,
+    ) -> Result<(Self, RunOptions), Error> {
         if command == Command::Window {
-            return Ok((Task::Window(WindowSettings::from_values(values, now)?), RunOptions::default()));
+            return Ok((
+                Task::Window(WindowSettings::from_values(values, now)?),
+                RunOptions::default(),
+            ));
         }
         let flags: Flags = read(values)?;
         let mut options = RunOptions::new(&flags)?;
@@ -111,9 +122,15 @@ impl Task {
         Ok((Self::from_flags(command, flags, env, now)?, options))
     }
 
-    /// Like [`Task::load`], for a program that has the flags as values. `window` gets no backups in this way.
+    /// Like [`Task::load`], for a program that has the flags as values. `window` gets no backups in
+    /// this way.
     #[doc(hidden)]
-    pub fn from_flags(command: Command, mut flags: Flags, env: Env, now: Ts) -> Result<Self, Error> {
+    pub fn from_flags(
+        command: Command,
+        mut flags: Flags,
+        env: Env,
+        now: Ts,
+    ) -> Result<Self, Error> {
         // A shared configuration file may set these for other commands.
         for (flag, _) in command.program().refused_flags() {
             match flag {
@@ -124,7 +141,10 @@ impl Task {
             }
         }
         let mut is_json_report = false;
-        if matches!(command, Command::Activity | Command::Check | Command::Actions | Command::Window) {
+        if matches!(
+            command,
+            Command::Activity | Command::Check | Command::Actions | Command::Window
+        ) {
             // Here `-out` and `-format` are about the report, and `LogSettings` has them.
             flags.out.clear();
             is_json_report = is_json(&std::mem::take(&mut flags.format))?;
@@ -135,7 +155,8 @@ impl Task {
             Command::Restore | Command::RestoreWithBackup | Command::Plan => {
                 Self::restore(command, invocation, env)?
             }
-            // The key may come from the configuration file. To ignore it would read another range, in silence.
+            // The key may come from the configuration file. To ignore it would read another range,
+            // in silence.
             _ if invocation.flags.continue_last => return Err(Error::RestoreOnlyFlag("-continue")),
             Command::Backup => Task::Backup(Box::new(backup::settings(invocation, env)?)),
             Command::Undo => Task::Undo(Box::new(undo::settings(invocation, env)?)),

@@ -63,7 +63,8 @@ fn from_pump_stands_alone_or_with_addresses() {
 fn every_command_can_put_its_temporary_files_elsewhere() {
     let settings = restore(&[&PUMPS[..], &["-temp-dir=elsewhere"]].concat());
     assert_eq!(settings.range.spool_dir, PathBuf::from("elsewhere"));
-    for command in [Command::Plan, Command::Undo, Command::Look, Command::Activity, Command::Check] {
+    for command in [Command::Plan, Command::Undo, Command::Look, Command::Activity, Command::Check]
+    {
         assert_eq!(refused_pumps(command, &["-temp-dir=elsewhere"]), "");
     }
 }
@@ -92,7 +93,8 @@ fn the_original_flags_are_accepted() {
     assert_eq!(bounds.after.raw(), 405_367_742_791_679_999);
     assert_eq!(bounds.through.map(|through| through.raw()), Some(405_367_742_791_680_009));
     assert_eq!((settings.batch_rows, settings.workers), (7, 3));
-    let (_, log) = Task::load(Command::Restore, args.map(OsString::from), |_| None, Ts::MAX).unwrap();
+    let (_, log) =
+        Task::load(Command::Restore, args.map(OsString::from), |_| None, Ts::MAX).unwrap();
     assert_eq!((log.log_file.as_str(), log.log_level.as_str()), ("x.log", "debug"));
 }
 
@@ -103,17 +105,29 @@ fn common_flags_mean_the_same_as_the_older_ones() {
     let dir = dir.path().display().to_string();
     let from = ["-from", &dir];
     let common = restore(
-        &[&from[..], &["-start=2019-01-01 12:00", "-stop", "1546355220", "-time-zone=+08:00"]].concat(),
+        &[&from[..], &["-start=2019-01-01 12:00", "-stop", "1546355220", "-time-zone=+08:00"]]
+            .concat(),
     );
-    let older =
-        restore(&["-data-dir", &dir, "-start-datetime=2019-01-01T04:00:00Z", "-stop-tso=405367742791680000"]);
+    let older = restore(&[
+        "-data-dir",
+        &dir,
+        "-start-datetime=2019-01-01T04:00:00Z",
+        "-stop-tso=405367742791680000",
+    ]);
     assert_eq!(common.range.source, older.range.source);
-    let bounds = |settings: &RestoreSettings| (settings.range.bounds.after, settings.range.bounds.through);
+    let bounds =
+        |settings: &RestoreSettings| (settings.range.bounds.after, settings.range.bounds.through);
     assert_eq!(bounds(&common), bounds(&older));
-    let database =
-        restore(&["-from=pd://a:1", "-before=latest", "-into=mysql://me@db:4000", "-table=shop.*,x.t?"]);
+    let database = restore(&[
+        "-from=pd://a:1",
+        "-before=latest",
+        "-into=mysql://me@db:4000",
+        "-table=shop.*,x.t?",
+    ]);
     let filter = &database.range.tables;
-    assert!(filter.allows("shop", "orders") && filter.allows("x", "t1") && !filter.allows("x", "t12"));
+    assert!(
+        filter.allows("shop", "orders") && filter.allows("x", "t1") && !filter.allows("x", "t12")
+    );
     let Some(binlog_database::Destination::MySql(server)) = database.database() else {
         panic!("{database:?}")
     };
@@ -122,7 +136,10 @@ fn common_flags_mean_the_same_as_the_older_ones() {
     assert!(refused(&["-from=pd://a:1", "-pd-urls=http://a:1"]).contains("give one of them"));
     assert!(refused(&["-from=pd://a:1", "-time-zone=Berlin"]).contains("unknown time zone"));
     assert!(refused(&["-from=pd://a:1", "-into=sqlite:f", "-out=g"]).contains("give one of them"));
-    assert!(refusal(Command::Look, &["-from=pd://a:1", "-into=sqlite:f"]).contains("never changes anything"));
+    assert!(
+        refusal(Command::Look, &["-from=pd://a:1", "-into=sqlite:f"])
+            .contains("never changes anything")
+    );
 }
 
 #[test]
@@ -130,7 +147,9 @@ fn contradictions_are_refused_in_words() {
     let refused = |args: &[&str]| refusal(Command::Restore, args);
     let pump = "-from-pump=a:1";
     assert!(refused(&[pump, "-data-dir=x"]).contains("give one of them"));
-    for second in ["-after-tso=5", "-full-backup=x", "-start-tso=5", "-start-datetime=x", "-restart"] {
+    for second in
+        ["-after-tso=5", "-full-backup=x", "-start-tso=5", "-start-datetime=x", "-restart"]
+    {
         assert!(refused(&[pump, "-continue", second]).contains("give one of them"), "{second}");
     }
     assert!(refused(&[pump, "-dest-type=oracle"]).contains("dest type oracle is not supported"));
@@ -145,7 +164,8 @@ fn contradictions_are_refused_in_words() {
 
 #[test]
 fn flags_without_effect_are_refused() {
-    for command in [Command::Undo, Command::Look, Command::Activity, Command::Diff, Command::Check] {
+    for command in [Command::Undo, Command::Look, Command::Activity, Command::Diff, Command::Check]
+    {
         for flag in ["-continue", "-until-next-ddl", "-txn-batch=20", "-c=2", "-safe-mode=false"] {
             let name = flag.split('=').next().unwrap();
             let expected = format!("{}: {name} works only for a restore", command.program().name);
@@ -158,7 +178,11 @@ fn flags_without_effect_are_refused() {
             "{rehearsal}"
         );
         let restart = refused_pumps(command, &["-restart"]);
-        assert_eq!(restart.contains("works only for a restore"), command != Command::Undo, "{restart}");
+        assert_eq!(
+            restart.contains("works only for a restore"),
+            command != Command::Undo,
+            "{restart}"
+        );
     }
     let sqlite = "-dest-type=sqlite";
     let path = "-dest-path=f";
@@ -168,11 +192,15 @@ fn flags_without_effect_are_refused() {
         }
         assert_eq!(refused_pumps(command, &["-restart", "-before=latest", sqlite, path]), "");
         assert!(refused_pumps(command, &["-restart"]).contains("-restart needs a database"));
-        assert!(refused_pumps(command, &["-dest-type=memory", path]).contains("-dest-path names a file"));
+        assert!(
+            refused_pumps(command, &["-dest-type=memory", path])
+                .contains("-dest-path names a file")
+        );
     }
     assert!(refused_pumps(Command::Activity, &[path]).contains("activity writes to stdout"));
     assert!(
-        refused_pumps(Command::Undo, &["-archive-timezone=UTC"]).contains("works only with the binlog files")
+        refused_pumps(Command::Undo, &["-archive-timezone=UTC"])
+            .contains("works only with the binlog files")
     );
     assert!(refused_pumps(Command::Check, &[path]).contains("check writes to stdout"));
     assert!(refused_pumps(Command::Check, &["-dest-type=json"]).contains("check compares"));
@@ -197,8 +225,9 @@ fn only_look_and_diff_write_parquet() {
         assert_eq!(refused_pumps(command, &["-format=parquet", "-out=d", "-mask=a.b.c"]), "");
         assert!(refused_pumps(command, &["-format=parquet"]).contains("add -out DIR"));
     }
-    let refused =
-        |command| refused_pumps(command, &["-format=parquet", "-out=d", "-start=405367742791680000"]);
+    let refused = |command| {
+        refused_pumps(command, &["-format=parquet", "-out=d", "-start=405367742791680000"])
+    };
     assert!(refused(Command::Restore).contains("only with `reparo look` and `reparo diff`"));
     assert!(refused(Command::Undo).contains("does not support parquet"));
 }
@@ -212,7 +241,10 @@ fn hidden_columns_never_become_sql() {
         (Command::Diff, &[mask, "-format=sql"]),
         (Command::Undo, &[mask, "-txn=405367742791680000"]),
     ] {
-        assert!(refused_pumps(command, args).contains("-mask cannot hide columns in SQL"), "{command:?}");
+        assert!(
+            refused_pumps(command, args).contains("-mask cannot hide columns in SQL"),
+            "{command:?}"
+        );
         // This is how to override the masks of the configuration file.
         assert_eq!(refused_pumps(command, &[&["-mask="][..], &args[1..]].concat()), "");
     }
@@ -233,25 +265,36 @@ fn an_undo_that_would_take_back_everything_is_refused() {
     assert!(refused_pumps(Command::Undo, &["-txn=-5"]).contains("-txn"));
     assert!(refused_pumps(Command::Undo, &["-txn=405367742791680000,"]).contains("-txn"));
     let two = [&PUMPS[..], &["-txn=405367742791680009", "-txn=405367742791680001"]].concat();
-    let Ok(Task::Undo(two)) = load(Command::Undo, &two) else { panic!("two transactions are refused") };
-    assert_eq!(two.transactions, [405367742791680001, 405367742791680009].map(crate::TransactionId::Either));
+    let Ok(Task::Undo(two)) = load(Command::Undo, &two) else {
+        panic!("two transactions are refused")
+    };
+    assert_eq!(
+        two.transactions,
+        [405367742791680001, 405367742791680009].map(crate::TransactionId::Either)
+    );
     assert_eq!(two.range.bounds.after.raw(), 405367742791680000);
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("reparo.toml");
     std::fs::write(&file, "[dest-db]\nhost = 'h'").unwrap();
     let database = ["-dest-type=mysql", "-config", file.to_str().unwrap()];
     assert!(refused_pumps(Command::Undo, &database).contains("needs a start"));
-    assert!(refused_pumps(Command::Undo, &["-txn=5", "-batch=5"]).contains("-batch needs a database"));
+    assert!(
+        refused_pumps(Command::Undo, &["-txn=5", "-batch=5"]).contains("-batch needs a database")
+    );
     for (flags, why) in [
         (["-rate=5", "-batch=0"], "-rate needs"),
         (["-rate=-1", "-batch=0"], "-rate must be"),
         (["-with-dependents", "-overwrite"], "give one of them"),
     ] {
-        let refusal = refused_pumps(Command::Undo, &[&flags[..], &["-txn=405367742791680000"]].concat());
+        let refusal =
+            refused_pumps(Command::Undo, &[&flags[..], &["-txn=405367742791680000"]].concat());
         assert!(refusal.contains(why), "{refusal}");
     }
     assert!(refused_pumps(Command::Undo, &["-txn=5", "-of-undo=x"]).contains("-of-undo needs"));
-    assert_eq!(refused_pumps(Command::Undo, &[&database[..], &["-txn=405367742791680000"]].concat()), "");
+    assert_eq!(
+        refused_pumps(Command::Undo, &[&database[..], &["-txn=405367742791680000"]].concat()),
+        ""
+    );
 }
 
 #[test]
@@ -262,7 +305,8 @@ fn a_file_may_have_keys_of_other_commands_but_no_unknown_ones() {
         std::fs::write(&path, text).unwrap();
         load(command, &[&PUMPS[..], &["-config", path.to_str().unwrap()]].concat())
     };
-    let text = "restart = true\nWORKER-count = 3\n[Dest-DB]\nHOST = 'h'\n[dest-db.Security]\nssl-CA = 'ca'\n[[replicate-do-table]]\nDB-name = 'a'";
+    let text = "restart = true\nWORKER-count = 3\n[Dest-DB]\nHOST = 'h'\n[dest-db.Security]\n\
+                ssl-CA = 'ca'\n[[replicate-do-table]]\nDB-name = 'a'";
     assert!(matches!(with(Command::Look, text), Ok(Task::Look(_))));
     let text = format!("dest-type = 'mysql'\nbefore = 'latest'\n{text}");
     let Ok(Task::Restore(settings)) = with(Command::Restore, &text) else { panic!("{text}") };
@@ -272,16 +316,26 @@ fn a_file_may_have_keys_of_other_commands_but_no_unknown_ones() {
     assert_eq!((database.host.as_str(), database.port, settings.workers), ("h", 3306, 3));
     assert_eq!(settings.tables_text, ", tables a.");
     assert!(matches!(with(Command::Look, "into = 'mysql://h'"), Ok(Task::Look(_))));
-    assert!(matches!(with(Command::Check, "format = 'json'\ninto = 'sqlite:f'"), Ok(Task::Check(_))));
+    assert!(matches!(
+        with(Command::Check, "format = 'json'\ninto = 'sqlite:f'"),
+        Ok(Task::Check(_))
+    ));
     for (text, key) in [
         ("[dest-db]\nhost = 'h'\nhots = 'h'", "dest-db.hots"),
         ("[dest-db.security]\nssl-c = 'h'", "dest-db.security.ssl-c"),
         ("[[replicate-ignore-table]]\ndb = 'h'", "replicate-ignore-table.db"),
     ] {
-        let Err(EarlyExit::Fatal { error, .. }) = with(Command::Restore, text) else { panic!("{text}") };
-        assert!(error.ends_with(&format!("contained unknown configuration options: {key}")), "{error}");
+        let Err(EarlyExit::Fatal { error, .. }) = with(Command::Restore, text) else {
+            panic!("{text}")
+        };
+        assert!(
+            error.ends_with(&format!("contained unknown configuration options: {key}")),
+            "{error}"
+        );
     }
-    let Err(EarlyExit::Fatal { error, .. }) = with(Command::Restore, "txn-batch = 'many'") else { panic!() };
+    let Err(EarlyExit::Fatal { error, .. }) = with(Command::Restore, "txn-batch = 'many'") else {
+        panic!()
+    };
     assert!(error.contains("txn-batch"), "{error}");
 }
 
@@ -289,15 +343,19 @@ fn a_file_may_have_keys_of_other_commands_but_no_unknown_ones() {
 fn filters_come_from_file_and_flags() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("reparo.toml");
-    let text =
-        "replicate-do-db = [\"a\"]\n[[replicate-ignore-table]]\ndb-name = \"a\"\ntbl-name = \"skip\"\n";
+    let text = "replicate-do-db = [\"a\"]\n[[replicate-ignore-table]]\ndb-name = \"a\"\ntbl-name = \
+                \"skip\"\n";
     std::fs::write(&path, text).unwrap();
-    let args = [&PUMPS[..], &["-config", path.to_str().unwrap(), "-table=b.t", "-rename=a:c"]].concat();
+    let args =
+        [&PUMPS[..], &["-config", path.to_str().unwrap(), "-table=b.t", "-rename=a:c"]].concat();
     let settings = restore(&args);
     let filter = &settings.range.tables;
     assert!(filter.allows("a", "x") && filter.allows("b", "t"));
     assert!(!filter.allows("a", "skip") && !filter.allows("b", "u"));
-    assert_eq!(settings.tables_text, ", databases a, tables b.t, without tables a.skip, renamed a:c");
+    assert_eq!(
+        settings.tables_text,
+        ", databases a, tables b.t, without tables a.skip, renamed a:c"
+    );
 }
 
 #[test]
@@ -305,7 +363,8 @@ fn a_password_is_not_shown_and_need_not_be_in_the_settings() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("password");
     std::fs::write(&path, " of a file\r\n").unwrap();
-    let env = |name: &str| (name == "Reparo_DEST_DB_PASSWORD").then(|| "of the environment".to_owned());
+    let env =
+        |name: &str| (name == "Reparo_DEST_DB_PASSWORD").then(|| "of the environment".to_owned());
     let password = |db: &DestDb| db.password(env).map_err(|error| error.to_string());
     assert_eq!(password(&DestDb::default()).unwrap(), "of the environment");
     let in_capitals = |name: &str| (name == "REPARO_DEST_DB_PASSWORD").then(|| "too".to_owned());
@@ -313,8 +372,15 @@ fn a_password_is_not_shown_and_need_not_be_in_the_settings() {
     let given = || DestDb { password: "given".into(), ..DestDb::default() };
     assert_eq!(password(&given()).unwrap(), "given");
     assert!(!format!("{:?}", given()).contains("given"));
-    assert_eq!(password(&DestDb { password_file: path.clone(), ..DestDb::default() }).unwrap(), " of a file");
-    assert!(password(&DestDb { password_file: path, ..given() }).unwrap_err().contains("give one of them"));
+    assert_eq!(
+        password(&DestDb { password_file: path.clone(), ..DestDb::default() }).unwrap(),
+        " of a file"
+    );
+    assert!(
+        password(&DestDb { password_file: path, ..given() })
+            .unwrap_err()
+            .contains("give one of them")
+    );
     let missing = DestDb { password_file: folder.path().join("x"), ..DestDb::default() };
     assert!(password(&missing).unwrap_err().contains("password-file"));
 }
@@ -369,7 +435,9 @@ fn a_drill_has_one_start_and_an_own_destination() {
     assert_eq!(drill(&[]), (Some(3 * 3600), false));
     assert_eq!(drill(&["-last=30m", "-into=mysql://a"]), (Some(1800), true));
     assert_eq!(drill(&["-start=2026-01-01"]), (None, false));
-    for args in [&["-last=1h", "-start=2026-01-01"][..], &["-into=sqlite:a"], &["-continue"], &["-last=x"]] {
+    for args in
+        [&["-last=1h", "-start=2026-01-01"][..], &["-into=sqlite:a"], &["-continue"], &["-last=x"]]
+    {
         assert_ne!(refused_pumps(Command::Drill, args), "", "{args:?}");
     }
 }

@@ -12,7 +12,8 @@ use crate::flags::Flags;
 /// Turns the flags into settings.
 ///
 /// # Errors
-/// [`Error::Config`] if flags contradict each other, or if an undo in a database has no start, `-txn` or `-where`.
+/// [`Error::Config`] if flags contradict each other, or if an undo in a database has no start,
+/// `-txn` or `-where`.
 pub(super) fn settings(invocation: &Invocation, env: Env) -> Result<UndoSettings, Error> {
     let Invocation { flags, output, .. } = invocation;
     let database = match output.kind {
@@ -20,12 +21,15 @@ pub(super) fn settings(invocation: &Invocation, env: Env) -> Result<UndoSettings
         Kind::MySql => output.database(env)?,
         _ => {
             return invalid(format!(
-                "undo does not support {}: write SQL (without -into and -format), or change a MySQL, MariaDB or TiDB database (-into mysql://…)",
+                "undo does not support {}: write SQL (without -into and -format), or change a \
+                 MySQL, MariaDB or TiDB database (-into mysql://…)",
                 output.name
             ));
         }
     };
-    let Ok(batch_rows) = usize::try_from(flags.batch) else { return invalid("-batch must not be negative") };
+    let Ok(batch_rows) = usize::try_from(flags.batch) else {
+        return invalid("-batch must not be negative");
+    };
     if database.is_none() && batch_rows > 0 {
         return invalid("-batch needs a database (-into mysql://…): a script is one transaction");
     }
@@ -55,8 +59,9 @@ pub(super) fn settings(invocation: &Invocation, env: Env) -> Result<UndoSettings
     let selects_all = settings.transactions.is_empty() && settings.condition.is_none();
     if settings.database.is_some() && !invocation.bounds.has_start() && selects_all {
         return invalid(
-            "undo in a database needs a start (-start or -full-backup), -txn or -where. Without them, it would undo all binlogs there are. To check the \
-             undo first, add -dry-run, or write it as SQL (without -into)",
+            "undo in a database needs a start (-start or -full-backup), -txn or -where. Without \
+             them, it would undo all binlogs there are. To check the undo first, add -dry-run, or \
+             write it as SQL (without -into)",
         );
     }
     Ok(settings)
@@ -68,12 +73,14 @@ pub(super) fn options(flags: &Flags) -> Result<UndoOptions, Error> {
     };
     if rate > 0 && flags.batch == 0 {
         return invalid(
-            "-rate needs -into and -batch: one slow transaction would only hold its locks for longer",
+            "-rate needs -into and -batch: one slow transaction would only hold its locks for \
+             longer",
         );
     }
     if flags.with_dependents && flags.overwrite {
         return invalid(
-            "-with-dependents takes later transactions back as a whole, -overwrite only in the selected rows: give one of them",
+            "-with-dependents takes later transactions back as a whole, -overwrite only in the \
+             selected rows: give one of them",
         );
     }
     let mut options = UndoOptions::default();

@@ -17,16 +17,19 @@ pub(super) fn time_zone(name: &str) -> Result<TimeZone, Error> {
     }
 }
 
-/// Reads settings from what the command line, the environment and the file say. An error names the wrong key.
+/// Reads settings from what the command line, the environment and the file say. An error names the
+/// wrong key.
 pub(super) fn read<T: DeserializeOwned>(values: &toml::Value) -> Result<T, Error> {
     T::deserialize(values.clone()).map_err(|error| Error::Config(error.to_string()))
 }
 
-/// Refuses `flag` together with one of the `others`, which set the same. Each name comes with whether it is given.
+/// Refuses `flag` together with one of the `others`, which set the same. Each name comes with
+/// whether it is given.
 pub(super) fn refuse_both(flag: (&str, bool), others: &[(&str, bool)]) -> Result<(), Error> {
     match (flag, others.iter().find(|(_, is_given)| *is_given)) {
         ((flag, true), Some((other, _))) => invalid(format!(
-            "-{flag} and -{other} set the same: give one of them. {other} may also be in the configuration file or the environment"
+            "-{flag} and -{other} set the same: give one of them. {other} may also be in the \
+             configuration file or the environment"
         )),
         _ => Ok(()),
     }

@@ -39,11 +39,14 @@ impl WindowSettings {
 }
 
 impl Flags {
-    /// Reads the flags of `reparo window`, without its filters. Its `-full-backup` is a list, which comes second.
+    /// Reads the flags of `reparo window`, without its filters. Its `-full-backup` is a list, which
+    /// comes second.
     pub fn of_window(values: &Value) -> Result<(Self, Vec<PathBuf>), Error> {
         let mut values = values.as_table().cloned().unwrap_or_default();
         let backups = values.remove("full-backup").map(|paths| read(&paths)).transpose()?;
-        values.retain(|key, _| !matches!(key, "db" | "table" | "rename") && !key.starts_with("replicate-"));
+        values.retain(|key, _| {
+            !matches!(key, "db" | "table" | "rename") && !key.starts_with("replicate-")
+        });
         Ok((read(&Value::Table(values))?, backups.unwrap_or_default()))
     }
 }

@@ -12,13 +12,18 @@ use binlog_types::{SystemClock, Ts};
 async fn timers_and_signals_work_while_a_long_table_is_read() {
     let server = Mariadb::start().unwrap();
     server
-            .sql("CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY, t TEXT); INSERT INTO d.t SELECT seq, REPEAT('a', 1000) FROM mysql.seq_1_to_100000")
-            .unwrap();
+        .sql(
+            "CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY, t TEXT); INSERT INTO d.t \
+             SELECT seq, REPEAT('a', 1000) FROM mysql.seq_1_to_100000",
+        )
+        .unwrap();
     let folder = tempfile::tempdir().unwrap();
-    let args = [format!("-live={}", server.url()), format!("-out={}", folder.path().join("b").display())];
+    let args =
+        [format!("-live={}", server.url()), format!("-out={}", folder.path().join("b").display())];
     let task = Task::load(Command::Backup, args.map(Into::into), |_| None, Ts::MAX);
     let Ok((Task::Backup(settings), _)) = task else { panic!("{task:?}") };
-    // A pause is measured in written bytes, because a busy machine may stop this thread for any time.
+    // A pause is measured in written bytes, because a busy machine may stop this thread for any
+    // time.
     let written = || -> u64 {
         let directories = std::fs::read_dir(folder.path()).unwrap();
         let files = directories.flat_map(|entry| std::fs::read_dir(entry.unwrap().path()).unwrap());

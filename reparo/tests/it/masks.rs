@@ -21,7 +21,8 @@ fn installed_masks_hide_the_key_of_a_conflict() {
     let table = TableRef { schema: "shop".into(), table: Arc::new(table.build()) };
     let row = |age: i64| vec![Some(Value::Int(4711)), Some(Value::Int(age))];
     let range = Range { after: CommitTs::ZERO, through: CommitTs::new(10) };
-    let mut undo = UndoBuilder::new(UndoScope { range, ..UndoScope::default() }, MemoryLimits::default());
+    let mut undo =
+        UndoBuilder::new(UndoScope { range, ..UndoScope::default() }, MemoryLimits::default());
     for (commit_ts, age) in [(10_u64, 30_i64), (20, 31)] {
         let kind = ChangeKind::Update { before: row(age), after: row(age + 1) };
         let event = Event::Transaction(Transaction {

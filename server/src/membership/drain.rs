@@ -17,7 +17,8 @@ const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// The maximum number of unresolved transactions listed in the status and in the log.
 const MAX_LISTED_TRANSACTIONS: usize = 10;
 
-/// Waits until all transactions of this pump have ended and every drainer that is not offline has read them, and the archive has them. Waits at most for `drain-timeout`.
+/// Waits until all transactions of this pump have ended and every drainer that is not offline has
+/// read them, and the archive has them. Waits at most for `drain-timeout`.
 pub(crate) async fn wait_until_drained(context: &SharedContext) -> DrainResult {
     *context.drain.status.lock() = Some(DrainStatus::default());
     let time_limit = async {
@@ -60,7 +61,8 @@ async fn wait_for_drainers(context: &SharedContext) {
     }
 }
 
-/// Waits until all transactions have an outcome and the watermark has passed the time of the call. Returns the watermark.
+/// Waits until all transactions have an outcome and the watermark has passed the time of the call.
+/// Returns the watermark.
 async fn wait_for_transactions(context: &SharedContext, reporter: &mut StatusReporter) -> CommitTs {
     let mut min_watermark = None;
     loop {
@@ -114,7 +116,8 @@ impl StatusReporter {
             if !status.error.is_empty() {
                 tracing::error!(
                     error = status.error,
-                    "cannot read the drainers' checkpoints from the registry; the pump waits, because a drainer may still need its binlogs"
+                    "cannot read the drainers' checkpoints from the registry; the pump waits, \
+                     because a drainer may still need its binlogs"
                 );
             }
             if status.open_transactions > 0 {

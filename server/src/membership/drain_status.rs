@@ -11,11 +11,13 @@ pub(crate) struct DrainStatus {
     /// The number of unresolved transactions. `oldest_start_ts` lists the oldest ones.
     pub(crate) open_transactions: usize,
     pub(super) oldest_start_ts: Vec<u64>,
-    /// The commit_ts up to which every drainer must have read. 0 until all transactions have an outcome.
+    /// The commit_ts up to which every drainer must have read. 0 until all transactions have an
+    /// outcome.
     pub(super) until: u64,
     /// The drainers that have not read up to `until`.
     pub(crate) drainers: Vec<LaggingDrainer>,
-    /// Why the drainers' checkpoints cannot be read, or that the archive is behind. Otherwise empty.
+    /// Why the drainers' checkpoints cannot be read, or that the archive is behind. Otherwise
+    /// empty.
     pub(super) error: String,
 }
 
@@ -26,9 +28,13 @@ impl DrainStatus {
             return self.error.clone();
         }
         if self.drainers.is_empty() {
-            return format!("the outcomes of its prewrites (unresolved: {})", self.open_transactions);
+            return format!(
+                "the outcomes of its prewrites (unresolved: {})",
+                self.open_transactions
+            );
         }
-        let names: Vec<&str> = self.drainers.iter().map(|drainer| drainer.node_id.as_str()).collect();
+        let names: Vec<&str> =
+            self.drainers.iter().map(|drainer| drainer.node_id.as_str()).collect();
         format!("drainers that have not read all its binlogs: {}", names.join(", "))
     }
 }

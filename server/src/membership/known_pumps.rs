@@ -1,5 +1,5 @@
-//! Records the names of the cluster's other pumps in the store. A program that reads only this store can then warn that
-//! the binlogs of those pumps are missing.
+//! Records the names of the cluster's other pumps in the store. A program that reads only this
+//! store can then warn that the binlogs of those pumps are missing.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,8 +25,8 @@ const INTRODUCTION_TIMEOUT: Duration = Duration::from_secs(3);
 /// The gRPC metadata key of a `Hello` that asks its receiver to call [`record_now`].
 pub(crate) const NEW_PUMP_KEY: &str = "binlog-new-pump";
 
-/// Lets this new pump and the others record each other, before it takes its first binlog. Otherwise the store of a pump
-/// that is killed before its next poll would look complete.
+/// Lets this new pump and the others record each other, before it takes its first binlog. Otherwise
+/// the store of a pump that is killed before its next poll would look complete.
 pub(super) async fn introduce(context: &SharedContext) {
     record_now(context).await;
     let mut others = context.registry.list_readable(NodeKind::Pump).await.unwrap_or_default();
@@ -34,7 +34,8 @@ pub(super) async fn introduce(context: &SharedContext) {
     let greetings = others.iter().map(|pump| async move {
         let answer = tokio::time::timeout(INTRODUCTION_TIMEOUT, greet(context, &pump.host)).await;
         if let Err(why) = answer.unwrap_or_else(|elapsed| Err(elapsed.to_string())) {
-            tracing::debug!(pump = %pump.node_id, why, "another pump learns of this one only from the registry");
+            tracing::debug!(pump = %pump.node_id, why, "another pump learns of this one only from \
+                the registry");
         }
     });
     join_all(greetings).await;
@@ -63,7 +64,8 @@ pub(crate) async fn run(context: SharedContext) {
             Ok(true) => polls += 1,
             Ok(false) => {}
             Err(error) => {
-                tracing::debug!(%error, "cannot record the other pumps of the cluster; trying again")
+                tracing::debug!(%error, "cannot record the other pumps of the cluster; trying \
+                    again")
             }
         }
         tokio::select! {
@@ -72,7 +74,10 @@ pub(crate) async fn run(context: SharedContext) {
         }
     }
     // A pump may have joined since the last poll.
-    if !matches!(tokio::time::timeout(LAST_POLL_TIMEOUT, record_pumps(&context, false)).await, Ok(Ok(true))) {
+    if !matches!(
+        tokio::time::timeout(LAST_POLL_TIMEOUT, record_pumps(&context, false)).await,
+        Ok(Ok(true))
+    ) {
         tracing::debug!("cannot record the other pumps of the cluster before the stop");
     }
 }
@@ -104,7 +109,8 @@ async fn record_pumps(context: &SharedContext, renews_times: bool) -> Result<boo
             if node.state == NodeState::Offline && is_known {
                 // Save this at once, because an operator may soon remove the entry.
                 let left_at = Ts::new(u64::try_from(node.update_ts).unwrap_or(0));
-                let is_news = pumps.iter().any(|(known, seen)| *known == node.node_id && seen < left_at);
+                let is_news =
+                    pumps.iter().any(|(known, seen)| *known == node.node_id && seen < left_at);
                 changed |= renews_times || is_news;
                 pumps.mark_seen(node.node_id, left_at);
             } else if node.node_id != own_id && node.state != NodeState::Offline {

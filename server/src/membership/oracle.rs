@@ -1,8 +1,10 @@
-//! The source of timestamps: PD, another pump, or this pump if it runs the oracle of an embedded cluster.
+//! The source of timestamps: PD, another pump, or this pump if it runs the oracle of an embedded
+//! cluster.
 //!
-//! An embedded cluster has no PD, so one of its pumps runs the oracle. It gives out `max(clock, last timestamp + 1)`. Every timestamp stays below a
-//! ceiling, which is saved in the cluster's directory. The next oracle, after a restart or in another pump, starts above the saved ceiling. So every
-//! timestamp is unique, even if a clock goes back.
+//! An embedded cluster has no PD, so one of its pumps runs the oracle. It gives out
+//! `max(clock, last timestamp + 1)`. Every timestamp stays below a ceiling, which is saved in the
+//! cluster's directory. The next oracle, after a restart or in another pump, starts above the saved
+//! ceiling. So every timestamp is unique, even if a clock goes back.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +19,8 @@ use tokio_util::sync::CancellationToken;
 
 /// How far the ceiling is set ahead of the last timestamp when it is raised.
 const CEILING_STEP_MS: u64 = 3_000;
-/// How long a stopping pump waits for a timestamp from a remote oracle. The pump can stop without the timestamp.
+/// How long a stopping pump waits for a timestamp from a remote oracle. The pump can stop without
+/// the timestamp.
 const STOP_TIME_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Provides timestamps to this process.
@@ -27,7 +30,8 @@ pub(crate) struct TimeSource {
     other_oracle: binlog_cluster::Oracle,
     /// Set while this pump runs the oracle.
     embedded: RwLock<Option<Arc<EmbeddedOracle>>>,
-    /// Once this is cancelled, the pump does not wait for the oracle of another pump, which may have stopped, too.
+    /// Once this is cancelled, the pump does not wait for the oracle of another pump, which may
+    /// have stopped, too.
     stop: CancellationToken,
 }
 
@@ -60,7 +64,8 @@ impl TimeSource {
     /// Fetches a new timestamp.
     ///
     /// # Errors
-    /// When no timestamp is available. A stopping pump returns an error instead of waiting for another program.
+    /// When no timestamp is available. A stopping pump returns an error instead of waiting for
+    /// another program.
     pub(crate) async fn now(&self) -> Result<Ts, OracleError> {
         match self.embedded() {
             Some(oracle) => oracle.allocate(1).await,
@@ -71,7 +76,8 @@ impl TimeSource {
         }
     }
 
-    /// Fetches a timestamp during shutdown. Returns `None` on failure, or if a remote oracle takes over a second.
+    /// Fetches a timestamp during shutdown. Returns `None` on failure, or if a remote oracle takes
+    /// over a second.
     pub(crate) async fn stop_time(&self) -> Option<Ts> {
         match self.embedded() {
             Some(oracle) => oracle.allocate(1).await.ok(),
@@ -86,7 +92,8 @@ impl TimeSource {
 
     /// Makes this pump run the embedded oracle.
     pub(crate) fn start_oracle(&self, oracle_lock: OracleLock, store: &Store, clock: &ClockHandle) {
-        *self.embedded.write() = Some(Arc::new(EmbeddedOracle::new(oracle_lock, store, clock.clone())));
+        *self.embedded.write() =
+            Some(Arc::new(EmbeddedOracle::new(oracle_lock, store, clock.clone())));
     }
 
     /// Releases the oracle, so that another pump can run it.
@@ -115,7 +122,8 @@ impl Allocator {
     fn last_of_next(&self, now_ms: u64, count: u32) -> Ts {
         let first = self.last_ts.next().max(Ts::compose(now_ms, 0));
         let last = Ts::new(first.raw() + u64::from(count) - 1);
-        // All timestamps of one call must be in the same millisecond. If they do not fit into the current one, take the next.
+        // All timestamps of one call must be in the same millisecond. If they do not fit into the
+        // current one, take the next.
         if last.physical() == first.physical() {
             last
         } else {

@@ -20,22 +20,24 @@ use crate::takeover;
 const NOTIFY_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_NOTIFY_ATTEMPTS: usize = 3;
 const FIRST_NOTIFY_PAUSE: Duration = Duration::from_secs(1);
-/// Drainers read the registry at least this often. After this time, even a drainer that missed the notification has
-/// discovered this pump, or waits for the registry.
+/// Drainers read the registry at least this often. After this time, even a drainer that missed the
+/// notification has discovered this pump, or waits for the registry.
 const DRAINERS_POLL_INTERVAL: Duration = Duration::from_secs(12);
-/// How long another pump is assumed to be running after it has overwritten this pump's registry entry.
+/// How long another pump is assumed to be running after it has overwritten this pump's registry
+/// entry.
 const RIVAL_LIFETIME_MILLIS: u64 = 30_000;
 
-/// Registers the pump and brings it online. A new pump, or one that was offline, registers as `paused` first and
-/// notifies every drainer. This ensures that no drainer misses the pump's first binlog. In all other cases, the
-/// drainers already know the pump.
+/// Registers the pump and brings it online. A new pump, or one that was offline, registers as
+/// `paused` first and notifies every drainer. This ensures that no drainer misses the pump's first
+/// binlog. In all other cases, the drainers already know the pump.
 ///
 /// # Errors
 /// When the registry cannot be written.
 pub(crate) async fn register(context: &SharedContext, now: Ts) -> Result<(), Error> {
     context.registry_copy.refresh().await.map_err(Error::cluster(REGISTER_ACTION))?;
     let is_known_to_drainers = context.node.state() != NodeState::Offline;
-    let registration_ts = if is_known_to_drainers { read_registration(context).unwrap_or(now) } else { now };
+    let registration_ts =
+        if is_known_to_drainers { read_registration(context).unwrap_or(now) } else { now };
     write_registration(context, registration_ts).await?;
     if !is_known_to_drainers {
         context.node.set_state(NodeState::Paused);
@@ -50,8 +52,8 @@ pub(crate) async fn register(context: &SharedContext, now: Ts) -> Result<(), Err
     takeover::record_owner(&context.store).await
 }
 
-/// Notifies the drainers that this pump is online. A drainer of TiDB Binlog's Go version that has seen it as `paused`
-/// would otherwise read nothing from it for up to ten seconds.
+/// Notifies the drainers that this pump is online. A drainer of TiDB Binlog's Go version that has
+/// seen it as `paused` would otherwise read nothing from it for up to ten seconds.
 pub(crate) async fn notify_online(context: SharedContext) {
     context.stop.run_until_cancelled(notify_drainers(&context)).await;
 }
@@ -63,28 +65,39 @@ fn read_registration(context: &SharedContext) -> Option<Ts> {
 
 async fn write_registration(context: &SharedContext, ts: Ts) -> Result<(), Error> {
     let store = context.store.clone();
-    tokio::task::spawn_blocking(move || store.put_meta(REGISTRATION_TS_KEY, &ts.raw().to_be_bytes()))
-        .await
-        .map_err(|e| Error::system("store the time of the pump's registration")(std::io::Error::other(e)))?
-        .map_err(Error::store("store the time of the pump's registration"))?;
+    tokio::task::spawn_blocking(move || {
+        store.put_meta(REGISTRATION_TS_KEY, &ts.raw().to_be_bytes())
+    })
+    .await
+    .map_err(|e| {
+        Error::system("store the time of the pump's registration")(std::io::Error::other(e))
+    })?
+    .map_err(Error::store("store the time of the pump's registration"))?;
     context.registration_ts.store(ts.raw(), Ordering::Relaxed);
     Ok(())
 }
 
-/// Writes the pump's state and watermark to the registry. Returns the previous entry if another pump wrote it.
+/// Writes the pump's state and watermark to the registry. Returns the previous entry if another
+/// pump wrote it.
 pub(crate) async fn publish(context: &SharedContext, now: Ts) -> Result<Option<NodeStatus>, Error> {
-    context.node.publish(context.store.watermark(), now).await.map_err(Error::cluster(REGISTER_ACTION))
+    context
+        .node
+        .publish(context.store.watermark(), now)
+        .await
+        .map_err(Error::cluster(REGISTER_ACTION))
 }
 
-/// Renews the name lease until the pump stops. A pump that loses its name keeps serving, because drainers need its
-/// binlogs.
+/// Renews the name lease until the pump stops. A pump that loses its name keeps serving, because
+/// drainers need its binlogs.
 pub(crate) async fn hold_name(context: SharedContext, mut lease: NameLease) {
     while let Err(error) = lease.hold(context.stop.cancelled()).await {
-        tracing::error!(%error, "another process has taken this pump's name; this pump takes it back when it is free");
+        tracing::error!(%error, "another process has taken this pump's name; this pump takes it \
+            back when it is free");
     }
 }
 
-/// Publishes the pump's entry at every heartbeat, and at once when its state changes, until the pump stops.
+/// Publishes the pump's entry at every heartbeat, and at once when its state changes, until the
+/// pump stops.
 pub(crate) async fn heartbeat(context: SharedContext, mut now: Ts) {
     let mut state_changes = context.node.state_changes();
     let mut rivals = Rivals::default();
@@ -103,7 +116,9 @@ pub(crate) async fn heartbeat(context: SharedContext, mut now: Ts) {
         match beat.await {
             Ok(None) => {}
             Ok(Some(rival)) => {
-                rivals.report(&context, &rival, Range { after: previous.into(), through: now.into() }).await
+                rivals
+                    .report(&context, &rival, Range { after: previous.into(), through: now.into() })
+                    .await
             }
             Err(error) => {
                 tracing::error!(%error, "send heartbeat failed");
@@ -117,7 +132,8 @@ pub(crate) async fn heartbeat(context: SharedContext, mut now: Ts) {
     }
 }
 
-/// Detects other pumps that use this pump's name. Pumps of the Go version do not check whether a name is in use.
+/// Detects other pumps that use this pump's name. Pumps of the Go version do not check whether a
+/// name is in use.
 #[derive(Debug, Default)]
 struct Rivals {
     /// When another pump's entry was last found in place of ours.
@@ -125,16 +141,18 @@ struct Rivals {
 }
 
 impl Rivals {
-    /// Warns the operator, and records a gap: this pump does not have the binlogs that TiDB sent to the other one.
+    /// Warns the operator, and records a gap: this pump does not have the binlogs that TiDB sent to
+    /// the other one.
     async fn report(&mut self, context: &SharedContext, rival: &NodeStatus, interval: Range) {
         // Both pumps overwrite the same entry, so not every heartbeat sees the rival.
-        let recently_seen = self
-            .last_seen
-            .filter(|last_seen| interval.after.ts().minus_millis(RIVAL_LIFETIME_MILLIS) <= last_seen.ts());
+        let recently_seen = self.last_seen.filter(|last_seen| {
+            interval.after.ts().minus_millis(RIVAL_LIFETIME_MILLIS) <= last_seen.ts()
+        });
         if recently_seen.is_none() {
             tracing::error!(
                 host = rival.host, node_id = %rival.node_id,
-                "another pump registered under the name of this one: binlogs that TiDB sends to it are missing here. Stop it, or give it a node-id and a data-dir of its own"
+                "another pump registered under the name of this one: binlogs that TiDB sends to it \
+                 are missing here. Stop it, or give it a node-id and a data-dir of its own"
             );
         }
         self.last_seen = Some(interval.through);
@@ -144,7 +162,8 @@ impl Rivals {
             tokio::task::spawn_blocking(move || store.record_gap_of_other_pump(gap)).await,
             Ok(Ok(()))
         ) {
-            tracing::error!(%gap, "cannot record the gap that the other pump causes; a restore from this pump will not notice that binlogs are missing");
+            tracing::error!(%gap, "cannot record the gap that the other pump causes; a restore \
+                from this pump will not notice that binlogs are missing");
         }
     }
 }
@@ -154,7 +173,8 @@ async fn notify_drainers(context: &SharedContext) -> bool {
     let drainers = match context.registry.listing(NodeKind::Drainer).await {
         Ok(drainers) => drainers,
         Err(error) => {
-            tracing::warn!(%error, "cannot list the drainers, so none was notified of this pump; they find it when they next read the registry");
+            tracing::warn!(%error, "cannot list the drainers, so none was notified of this pump; \
+                they find it when they next read the registry");
             return false;
         }
     };
@@ -162,7 +182,8 @@ async fn notify_drainers(context: &SharedContext) -> bool {
         tracing::warn!(
             key,
             reason,
-            "cannot notify a drainer, because its entry in the registry is invalid; correct or delete the entry"
+            "cannot notify a drainer, because its entry in the registry is invalid; correct or \
+             delete the entry"
         );
     }
     let online = drainers.nodes.into_iter().filter(|node| node.state == NodeState::Online);
@@ -178,13 +199,16 @@ async fn notify_drainers(context: &SharedContext) -> bool {
                 Ok(Err(error)) => error,
                 Err(_) => format!("no answer within {NOTIFY_TIMEOUT:?}"),
             };
-            // The Go version refuses to start in this case, so one dead drainer blocks all new pumps. We start anyway,
-            // because a running drainer discovers this pump at its next registry poll.
-            tracing::warn!(drainer = %drainer.node_id, host = drainer.host, error, "fail to notify drainer; if it is gone, set its state to paused or offline");
+            // The Go version refuses to start in this case, so one dead drainer blocks all new
+            // pumps. We start anyway, because a running drainer discovers this pump at its next
+            // registry poll.
+            tracing::warn!(drainer = %drainer.node_id, host = drainer.host, error, "fail to notify \
+                drainer; if it is gone, set its state to paused or offline");
             false
         }
     });
-    join_all(calls).await.into_iter().all(|notified| notified) && drainers.invalid_entries.is_empty()
+    join_all(calls).await.into_iter().all(|notified| notified)
+        && drainers.invalid_entries.is_empty()
 }
 
 async fn notify(security: &TlsConfig, host: &str) -> Result<(), String> {

@@ -1,6 +1,8 @@
-//! Remembers the other nodes and the hold in the store, and puts them back if the registry loses them.
+//! Remembers the other nodes and the hold in the store, and puts them back if the registry loses
+//! them.
 //!
-//! Without this, GC and a pump that goes offline would not wait for a drainer that is down when etcd loses its data.
+//! Without this, GC and a pump that goes offline would not wait for a drainer that is down when
+//! etcd loses its data.
 
 use std::time::Duration;
 
@@ -11,7 +13,8 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 const META: &str = "registry-copy";
-/// How often the copy is saved if only positions change. With an older position, the pump keeps more.
+/// How often the copy is saved if only positions change. With an older position, the pump keeps
+/// more.
 const SAVE_INTERVAL: Duration = Duration::from_secs(300);
 
 /// What this pump has last read from the registry. Cheap to clone.
@@ -44,19 +47,27 @@ impl RegistryCopy {
     pub(crate) fn open(registry: Registry, store: Store) -> Result<Self, binlog_storage::Error> {
         let entries = store.get_meta(META)?.map(|bytes| serde_json::from_slice(&bytes)).transpose();
         let entries = entries.unwrap_or_else(|error| {
-            tracing::warn!(%error, "the copy of the registry in the store is unreadable; making a new one");
+            tracing::warn!(%error, "the copy of the registry in the store is unreadable; making a \
+                new one");
             None
         });
-        Ok(RegistryCopy { registry, store, entries: watch::Sender::new(entries.unwrap_or_default()) })
+        Ok(RegistryCopy {
+            registry,
+            store,
+            entries: watch::Sender::new(entries.unwrap_or_default()),
+        })
     }
 
     /// Lists the nodes of a kind, with those that the registry has lost.
     pub(crate) async fn nodes(&self, kind: NodeKind) -> Result<Listing, Error> {
         let mut known = self.entries.borrow().clone();
         let listing = self.registry.listing_with(kind, known.nodes(kind)).await?;
-        // This pump must not put its own entry back. It may have gone offline since, and then has to notify the drainers.
-        let is_own = |node: &NodeStatus| kind == NodeKind::Pump && node.node_id == self.store.node_id();
-        let others = listing.nodes.iter().filter(|node| node.state != NodeState::Offline && !is_own(node));
+        // This pump must not put its own entry back. It may have gone offline since, and then has
+        // to notify the drainers.
+        let is_own =
+            |node: &NodeStatus| kind == NodeKind::Pump && node.node_id == self.store.node_id();
+        let others =
+            listing.nodes.iter().filter(|node| node.state != NodeState::Offline && !is_own(node));
         self.entries.send_if_modified(|entries| {
             let before = std::mem::replace(entries.nodes(kind), others.cloned().collect());
             let after = entries.nodes(kind).iter().map(NodeStatus::without_timestamps);
@@ -74,12 +85,13 @@ impl RegistryCopy {
     pub(crate) async fn hold(&self) -> Result<Option<Hold>, Error> {
         let known = self.entries.borrow().hold.clone();
         let hold = self.registry.hold_or(known).await?;
-        self.entries.send_if_modified(|entries| std::mem::replace(&mut entries.hold, hold.clone()) != hold);
+        self.entries
+            .send_if_modified(|entries| std::mem::replace(&mut entries.hold, hold.clone()) != hold);
         Ok(hold)
     }
 
-    /// Updates the copy, and puts back what the registry has lost. Call this before writing this pump's entry: whoever
-    /// finds the entry then also finds the pumps that this one knows.
+    /// Updates the copy, and puts back what the registry has lost. Call this before writing this
+    /// pump's entry: whoever finds the entry then also finds the pumps that this one knows.
     pub(crate) async fn refresh(&self) -> Result<(), Error> {
         self.nodes(NodeKind::Pump).await?;
         self.nodes(NodeKind::Drainer).await?;
@@ -90,7 +102,8 @@ impl RegistryCopy {
         }
     }
 
-    /// Saves the copy until `stop`. Run this as a task of its own, so that a slow disk does not delay the heartbeat.
+    /// Saves the copy until `stop`. Run this as a task of its own, so that a slow disk does not
+    /// delay the heartbeat.
     pub(crate) async fn keep_saved(self, stop: CancellationToken) {
         let mut changes = self.entries.subscribe();
         let mut has_changed = true;
@@ -104,7 +117,9 @@ impl RegistryCopy {
                 store.put_meta(META, &bytes).map_err(|error| error.to_string())
             };
             match tokio::task::spawn_blocking(save).await {
-                Ok(Ok(())) if has_changed => tracing::info!(pumps, drainers, "saved a copy of the registry"),
+                Ok(Ok(())) if has_changed => {
+                    tracing::info!(pumps, drainers, "saved a copy of the registry")
+                }
                 Ok(Err(error)) => {
                     tracing::warn!(error, "cannot save a copy of the registry; trying again later")
                 }

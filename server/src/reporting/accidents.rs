@@ -43,7 +43,9 @@ pub(crate) async fn run(context: SharedContext) {
 fn show(context: &Context, accidents: &[Accident], old: &[[String; 6]]) -> Vec<[String; 6]> {
     let gauges = &context.metrics.accidents;
     let mut shown = Vec::new();
-    for accident in accidents.iter().rev().filter(|accident| accident.undone != Undone::Yes).take(MAX_SHOWN) {
+    for accident in
+        accidents.iter().rev().filter(|accident| accident.undone != Undone::Yes).take(MAX_SHOWN)
+    {
         let commit_ts = accident.record.commit_ts;
         let command = accident.command(&source_flags(context));
         let cluster = context.cluster.to_string();

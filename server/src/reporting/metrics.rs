@@ -1,5 +1,5 @@
-//! The pump's metrics, with the names that they have in the Go version of TiDB Binlog ("the original"). The store's own metrics are
-//! exported as `binlog_pump_storage_*`.
+//! The pump's metrics, with the names that they have in the Go version of TiDB Binlog ("the
+//! original"). The store's own metrics are exported as `binlog_pump_storage_*`.
 
 use binlog_cli::{RuntimeMetrics, with_go_bucket_bounds};
 use binlog_storage::{BatchObserver, BatchReport, Store};
@@ -7,8 +7,8 @@ use binlog_types::CommitTs;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{
-    Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
-    TextEncoder, exponential_buckets,
+    Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts,
+    Registry, TextEncoder, exponential_buckets,
 };
 
 use crate::serving::budget::Budget;
@@ -39,8 +39,8 @@ pub(crate) struct Metrics {
     pub(crate) runtime: RuntimeMetrics,
 }
 
-/// Metrics of the batches that the store writes and syncs. The original times three separate steps. We have only one
-/// step, and report its duration under all three labels.
+/// Metrics of the batches that the store writes and syncs. The original times three separate steps.
+/// We have only one step, and report its duration under all three labels.
 #[derive(Clone, Debug)]
 struct BatchHistograms {
     size: Histogram,
@@ -65,8 +65,13 @@ impl Metrics {
             18,
             &["method", "label"],
         )?;
-        let sizes =
-            histograms("binlog_pump_storage_write_binlog_size", "write binlog size", 16.0, 25, &["type"])?;
+        let sizes = histograms(
+            "binlog_pump_storage_write_binlog_size",
+            "write binlog size",
+            16.0,
+            25,
+            &["type"],
+        )?;
         let durations = histograms(
             "binlog_pump_storage_write_binlog_duration_time",
             "Bucketed histogram of write time (s) of  binlog.",
@@ -79,7 +84,10 @@ impl Metrics {
             write_failed: rpc_duration.with_label_values(&["WriteBinlog", "fail"]),
             failed_binlogs: counter("binlog_pump_loss_binlog_count", "Total loss binlog count")?,
             purged_for_drainer: IntCounterVec::new(
-                Opts::new("binlog_pump_detected_drainer_binlog_purge_count", "binlog purge count of drainer"),
+                Opts::new(
+                    "binlog_pump_detected_drainer_binlog_purge_count",
+                    "binlog purge count of drainer",
+                ),
                 &["id"],
             )?,
             write_size: sizes.with_label_values(&["single"]),
@@ -91,7 +99,8 @@ impl Metrics {
             deleted_records: counter("binlog_pump_storage_deleted_kv_total", "deleted kv number")?,
             hold_end: gauge(
                 "binlog_pump_hold_end_timestamp_seconds",
-                "When the hold ends that keeps GC from deleting binlogs, in seconds since 1970. 0: there is none.",
+                "When the hold ends that keeps GC from deleting binlogs, in seconds since 1970. 0: \
+                 there is none.",
             )?,
             accidents: IntGaugeVec::new(
                 Opts::new(
@@ -113,7 +122,10 @@ impl Metrics {
                 Opts::new("binlog_pump_storage_storage_size_bytes", "storage size info"),
                 &["type"],
             )?,
-            tikv_queries: counter("binlog_pump_storage_query_tikv_count", "Total count that queried tikv.")?,
+            tikv_queries: counter(
+                "binlog_pump_storage_query_tikv_count",
+                "Total count that queried tikv.",
+            )?,
             store_errors: IntCounterVec::new(
                 Opts::new("binlog_pump_storage_error_count", "Total count of error in storage"),
                 &["type"],
@@ -121,14 +133,15 @@ impl Metrics {
             write_duration: durations.with_label_values(&["single"]),
             batch_histograms: BatchHistograms {
                 size: sizes.with_label_values(&["batch"]),
-                durations: ["batch", "to_disk", "fsync"].map(|kind| durations.with_label_values(&[kind])),
+                durations: ["batch", "to_disk", "fsync"]
+                    .map(|kind| durations.with_label_values(&[kind])),
             },
             runtime: RuntimeMetrics::new()?,
             rpc_duration,
             registry,
         };
-        // We have no slow chaser, but the original's dashboards expect these metrics. The "drainer" in the second name
-        // is the original's mistake.
+        // We have no slow chaser, but the original's dashboards expect these metrics. The "drainer"
+        // in the second name is the original's mistake.
         let chaser_steps = IntCounterVec::new(
             Opts::new(
                 "binlog_pump_storage_slow_chaser_count",
@@ -167,7 +180,9 @@ impl Metrics {
         for collector in all {
             metrics.registry.register(collector)?;
         }
-        metrics.registry.register(Box::new(prometheus::process_collector::ProcessCollector::for_self()))?;
+        metrics
+            .registry
+            .register(Box::new(prometheus::process_collector::ProcessCollector::for_self()))?;
         Ok(metrics)
     }
 
@@ -182,8 +197,13 @@ impl Metrics {
         })
     }
 
-    /// Registers the store's own metrics and the memory used by requests. They are collected at each scrape.
-    pub(crate) fn register_store(&self, store: Store, budget: Budget) -> Result<(), prometheus::Error> {
+    /// Registers the store's own metrics and the memory used by requests. They are collected at
+    /// each scrape.
+    pub(crate) fn register_store(
+        &self,
+        store: Store,
+        budget: Budget,
+    ) -> Result<(), prometheus::Error> {
         let max_commit_ts = self.max_commit_ts.clone();
         self.registry.register(Box::new(StoreMetrics { store, budget, max_commit_ts }))
     }
@@ -217,7 +237,8 @@ impl Collector for StoreMetrics {
         let counters = self.store.counters();
         let mut gauges = self.store.metrics();
         gauges.retain(|(name, _)| !counters.iter().any(|(counter, _)| counter == name));
-        // The original's gauge has this name. A Pushgateway refuses metrics that have a series twice.
+        // The original's gauge has this name. A Pushgateway refuses metrics that have a series
+        // twice.
         gauges.retain(|(name, _)| name != "max_commit_ts");
         gauges.push(("queued_bytes".to_owned(), self.budget.reserved_bytes()));
         let mut families = Vec::new();
@@ -238,6 +259,7 @@ impl Collector for StoreMetrics {
 }
 
 fn store_metric_opts(name: &str) -> Opts {
-    let name: String = name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).collect();
+    let name: String =
+        name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).collect();
     Opts::new(format!("binlog_pump_storage_{name}"), "a metric of the pump's store")
 }

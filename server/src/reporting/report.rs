@@ -38,7 +38,10 @@ fn read_store(history: &History) -> Result<StoreReport, String> {
     let gaps = gaps.into_iter().filter(|gap| gap.range.through > snapshot.safe_point());
     let gaps = gaps.map(|gap| SourceGap { holder: pump.to_string(), gap });
     Ok(StoreReport {
-        begins_after: history.begins_after().map_err(|error| error.to_string())?.max(snapshot.safe_point()),
+        begins_after: history
+            .begins_after()
+            .map_err(|error| error.to_string())?
+            .max(snapshot.safe_point()),
         unresolved: store.unresolved_count(),
         oldest_unresolved: store.unresolved(1).first().map(|prewrite| prewrite.age),
         gaps: gaps.collect(),
@@ -50,8 +53,9 @@ async fn read_peers(context: &Context) -> Result<Vec<Peer>, String> {
     let mut peers = Vec::new();
     for kind in [NodeKind::Drainer, NodeKind::Pump] {
         let nodes = context.registry.listing(kind).await.map_err(|error| error.to_string())?.nodes;
-        let others =
-            nodes.into_iter().filter(|node| kind != NodeKind::Pump || node.node_id != *context.node.id());
+        let others = nodes
+            .into_iter()
+            .filter(|node| kind != NodeKind::Pump || node.node_id != *context.node.id());
         peers.extend(others.map(|node| Peer {
             kind,
             position: CommitTs::new(u64::try_from(node.max_commit_ts).unwrap_or(0)),
@@ -83,7 +87,9 @@ pub(crate) fn current(context: &Context) -> Report {
             is_ready: context.why_not_ready().is_none(),
             captures: settings.capture.is_some(),
             retention: match &settings.archive {
-                Some(archive) => archive.retention.map(|retention| retention.max(settings.retention)),
+                Some(archive) => {
+                    archive.retention.map(|retention| retention.max(settings.retention))
+                }
                 None => Some(settings.retention),
             },
             hold_end: hold_end.map(|seconds| Ts::compose(seconds.saturating_mul(1000), 0)),
@@ -101,16 +107,27 @@ pub(crate) fn metrics_text(context: &Context) -> Result<String, prometheus::Erro
 
 fn problems(context: &Context) -> Vec<String> {
     let poisoned = context.store.poison_reason().map(|reason| {
-        format!("The pump refuses writes. If its disk is full, free space. Otherwise check the disk, and restart the pump. A write failed: {reason}")
+        format!(
+            "The pump refuses writes. If its disk is full, free space. Otherwise check the disk, \
+             and restart the pump. A write failed: {reason}"
+        )
     });
     let full = context.disk.shortage().map(|_| {
-        "The disk is full, so the pump refuses prewrites. Free space, or shorten gc. A hold or a drainer that is behind keeps GC from deleting.".to_owned()
+        "The disk is full, so the pump refuses prewrites. Free space, or shorten gc. A hold or a \
+         drainer that is behind keeps GC from deleting."
+            .to_owned()
     });
     let capture = context.capture_problem.lock().clone();
     let capture = capture.map(|problem| format!("The capture does not advance: {problem}"));
     let samples = &context.samples;
-    let problems =
-        [poisoned, full, capture, samples.store.problem(), samples.disk.problem(), samples.peers.problem()];
+    let problems = [
+        poisoned,
+        full,
+        capture,
+        samples.store.problem(),
+        samples.disk.problem(),
+        samples.peers.problem(),
+    ];
     problems.into_iter().flatten().collect()
 }
 

@@ -1,4 +1,5 @@
-//! Writes a status line to the log every 10 seconds, also while the pump is idle. Also counts commits without a prewrite in the metrics, for alerts.
+//! Writes a status line to the log every 10 seconds, also while the pump is idle. Also counts
+//! commits without a prewrite in the metrics, for alerts.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! Refuses prewrites and runs GC while the disk of the data directory is nearly full. Notices when a disk that was
-//! completely full has room again.
+//! Refuses prewrites and runs GC while the disk of the data directory is nearly full. Notices when
+//! a disk that was completely full has room again.
 
 use std::time::Duration;
 
@@ -10,14 +10,19 @@ use crate::context::{Context, DiskShortage, SharedContext};
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How often GC runs while the disk is full.
 const GC_INTERVAL: Duration = Duration::from_secs(60);
-/// The free space that a restart needs besides the recovery. RocksDB reserves 704 MiB for a new write-ahead log.
+/// The free space that a restart needs besides the recovery. RocksDB reserves 704 MiB for a new
+/// write-ahead log.
 const SPARE_BYTES: u64 = 1 << 30;
 
 /// Runs until the pump stops.
 pub(crate) async fn run(context: SharedContext) {
     let measured = context.clone();
-    let measuring = context.samples.disk.keep_reading_blocking("the disk", move || measure(&measured));
-    context.stop.run_until_cancelled(async { tokio::join!(measuring, watch_shortage(&context)) }).await;
+    let measuring =
+        context.samples.disk.keep_reading_blocking("the disk", move || measure(&measured));
+    context
+        .stop
+        .run_until_cancelled(async { tokio::join!(measuring, watch_shortage(&context)) })
+        .await;
 }
 
 fn measure(context: &Context) -> Result<Disk, String> {
@@ -27,11 +32,18 @@ fn measure(context: &Context) -> Result<Disk, String> {
         error.to_string()
     })?;
     context.disk.record(space.available);
-    if context.store.can_recover_with(space.available.saturating_sub(SPARE_BYTES.min(space.capacity / 2))) {
+    if context
+        .store
+        .can_recover_with(space.available.saturating_sub(SPARE_BYTES.min(space.capacity / 2)))
+    {
         context.disk.has_room_again.cancel();
     }
     for (kind, bytes) in [("available", space.available), ("capacity", space.capacity)] {
-        context.metrics.storage_size.with_label_values(&[kind]).set(i64::try_from(bytes).unwrap_or(i64::MAX));
+        context
+            .metrics
+            .storage_size
+            .with_label_values(&[kind])
+            .set(i64::try_from(bytes).unwrap_or(i64::MAX));
     }
     Ok(Disk { path, space, reserve: context.settings.min_free_bytes })
 }
@@ -47,7 +59,8 @@ async fn watch_shortage(context: &Context) {
                     tracing::warn!(
                         available,
                         limit,
-                        "no available space: the pump refuses prewrites until the disk has more than the limit; free space, or shorten gc"
+                        "no available space: the pump refuses prewrites until the disk has more \
+                         than the limit; free space, or shorten gc"
                     );
                 }
                 is_full = true;

@@ -14,7 +14,9 @@ pub struct SpaceProbe(Arc<Measure>);
 
 impl SpaceProbe {
     /// Uses `measure` instead of asking the file system.
-    pub fn new(measure: impl Fn(&Path) -> std::io::Result<FreeSpace> + Send + Sync + 'static) -> Self {
+    pub fn new(
+        measure: impl Fn(&Path) -> std::io::Result<FreeSpace> + Send + Sync + 'static,
+    ) -> Self {
         SpaceProbe(Arc::new(measure))
     }
 

@@ -1,5 +1,5 @@
-//! Deletes binlogs that are older than the retention and that no drainer needs, unless an operator holds them. With an archive,
-//! binlogs also stay until they are uploaded.
+//! Deletes binlogs that are older than the retention and that no drainer needs, unless an operator
+//! holds them. With an archive, binlogs also stay until they are uploaded.
 
 use std::time::Duration;
 
@@ -12,7 +12,8 @@ use crate::retention::hold;
 use crate::retention::run_time::RunTime;
 use crate::serving::grpc::schema;
 
-/// The delay before the first GC. It avoids the busy time after startup, but a pump that restarts often still runs GC.
+/// The delay before the first GC. It avoids the busy time after startup, but a pump that restarts
+/// often still runs GC.
 const FIRST_RUN_AFTER: Duration = Duration::from_secs(90);
 const GC_INTERVAL: Duration = Duration::from_secs(3600);
 
@@ -27,9 +28,10 @@ struct GcPlan {
 
 /// Decides up to which commit_ts GC deletes records.
 ///
-/// Records are deleted when they are older than the retention and every drainer has read them. Records that are older
-/// than the retention limit are deleted even if a drainer has not read them. Offline drainers are ignored. The pump's
-/// downtime does not count toward a record's age (see [`RunTime`]).
+/// Records are deleted when they are older than the retention and every drainer has read them.
+/// Records that are older than the retention limit are deleted even if a drainer has not read them.
+/// Offline drainers are ignored. The pump's downtime does not count toward a record's age (see
+/// [`RunTime`]).
 fn make_plan(
     watermark: CommitTs,
     run_time: &RunTime,
@@ -42,7 +44,8 @@ fn make_plan(
     let read_by_all = active_drainers().map(checkpoint).min().unwrap_or(CommitTs::MAX);
     let beyond_limit = retention_limit.map_or(CommitTs::ZERO, position_at_age);
     let target = position_at_age(retention).min(read_by_all.max(beyond_limit));
-    let losing_drainers = active_drainers().filter(|node| checkpoint(node) < target).cloned().collect();
+    let losing_drainers =
+        active_drainers().filter(|node| checkpoint(node) < target).cloned().collect();
     GcPlan { target, losing_drainers }
 }
 
@@ -50,7 +53,8 @@ impl GcPlan {
     /// Keeps the records after the `archived` range, unless the disk is full.
     fn wait_for_archive(&mut self, archived: Range, has_full_disk: bool) {
         if self.target > archived.through && !has_full_disk {
-            tracing::warn!(archived = %archived.through, "GC keeps old binlogs, because the archive does not have them yet");
+            tracing::warn!(archived = %archived.through, "GC keeps old binlogs, because the \
+                archive does not have them yet");
             self.target = archived.through;
         }
         // A drainer reads on in the archive.
@@ -87,18 +91,21 @@ async fn delete_old_binlogs(context: &SharedContext) {
     let drainers = match context.registry_copy.drainers().await {
         Ok(drainers) => drainers,
         Err(error) => {
-            tracing::warn!(%error, "cannot read the drainers' checkpoints from the registry; no binlogs are deleted until the next GC");
+            tracing::warn!(%error, "cannot read the drainers' checkpoints from the registry; no \
+                binlogs are deleted until the next GC");
             return;
         }
     };
     match hold::active_end(context).await {
         Ok(None) => {}
         Ok(Some(end)) => {
-            tracing::info!(until = %utc(end), "no binlogs are deleted, because an operator holds them; `binlogctl release` ends the hold");
+            tracing::info!(until = %utc(end), "no binlogs are deleted, because an operator holds \
+                them; `binlogctl release` ends the hold");
             return;
         }
         Err(error) => {
-            tracing::warn!(%error, "cannot read from the registry whether an operator holds the binlogs; none are deleted until the next GC");
+            tracing::warn!(%error, "cannot read from the registry whether an operator holds the \
+                binlogs; none are deleted until the next GC");
             return;
         }
     }
@@ -120,10 +127,12 @@ async fn delete_old_binlogs(context: &SharedContext) {
         return;
     }
     context.metrics.gc_target_ts.set(as_gauge(plan.target));
-    // If there is nothing to delete, keep the safe point, so that readers may still start below `target`.
+    // If there is nothing to delete, keep the safe point, so that readers may still start below
+    // `target`.
     let store = context.store.clone();
     let range = Range { after: context.store.safe_point(), through: plan.target };
-    let has_no_records = move || Ok::<_, binlog_storage::Error>(store.scan(range)?.next_batch(1)?.is_empty());
+    let has_no_records =
+        move || Ok::<_, binlog_storage::Error>(store.scan(range)?.next_batch(1)?.is_empty());
     if matches!(tokio::task::spawn_blocking(has_no_records).await, Ok(Ok(true))) {
         context.metrics.done_gc_ts.set(as_gauge(plan.target));
         return;
@@ -132,7 +141,8 @@ async fn delete_old_binlogs(context: &SharedContext) {
         context.metrics.purged_for_drainer.with_label_values(&[drainer.node_id.as_str()]).inc();
         tracing::error!(
             drainer = %drainer.node_id, checkpoint = drainer.max_commit_ts, target = %plan.target,
-            "drainer's checkpoint is older than pump gc ts, some binlogs are purged; take it offline if it is gone for good"
+            "drainer's checkpoint is older than pump gc ts, some binlogs are purged; take it \
+             offline if it is gone for good"
         );
     }
     // If GC purges unread records, it records a gap that starts at the lowest checkpoint.
@@ -148,7 +158,8 @@ async fn delete_old_binlogs(context: &SharedContext) {
         };
         let deleted = records_before.saturating_sub(estimated_records(&store));
         // Keep the schema versions that the remaining records and the unresolved prewrites need.
-        let oldest = store.oldest_unresolved().map_or(CommitTs::MAX, |start_ts| start_ts.ts().into());
+        let oldest =
+            store.oldest_unresolved().map_or(CommitTs::MAX, |start_ts| start_ts.ts().into());
         let oldest = oldest.min(shared.history.schema_needed_after());
         let entries = schema::gc_history(&store, schema_safe_point(safe_point.min(oldest)))?;
         shared.schema_outline.forget_deleted(&store)?;
@@ -158,7 +169,8 @@ async fn delete_old_binlogs(context: &SharedContext) {
         Ok(Ok((safe_point, deleted, entries))) => {
             context.metrics.deleted_records.inc_by(deleted);
             context.metrics.done_gc_ts.set(as_gauge(safe_point));
-            tracing::info!(%safe_point, schema_entries = entries, "GC has purged the binlogs at or below the safe point");
+            tracing::info!(%safe_point, schema_entries = entries, "GC has purged the binlogs at or \
+                below the safe point");
         }
         Ok(Err(error)) => {
             tracing::error!(%error, "GC failed; old binlogs stay on the disk until the next GC")
@@ -167,18 +179,24 @@ async fn delete_old_binlogs(context: &SharedContext) {
     }
 }
 
-/// Returns the position up to which GC may delete old schema versions, if `oldest` is the oldest position that is still needed.
+/// Returns the position up to which GC may delete old schema versions, if `oldest` is the oldest
+/// position that is still needed.
 ///
-/// The result is one day before `oldest`. Rows may be written under an older schema version, and readers request the
-/// schema history from one hour before their start position.
+/// The result is one day before `oldest`. Rows may be written under an older schema version, and
+/// readers request the schema history from one hour before their start position.
 fn schema_safe_point(oldest: CommitTs) -> CommitTs {
     const MARGIN_MILLIS: u64 = 24 * 3_600_000;
     CommitTs::from(oldest.ts().minus_millis(MARGIN_MILLIS))
 }
 
-/// Returns RocksDB's estimate of the number of records. It also counts deleted records until RocksDB compacts them.
+/// Returns RocksDB's estimate of the number of records. It also counts deleted records until
+/// RocksDB compacts them.
 fn estimated_records(store: &binlog_storage::Store) -> u64 {
-    store.metrics().into_iter().find(|(name, _)| name.ends_with("log_keys")).map_or(0, |(_, keys)| keys)
+    store
+        .metrics()
+        .into_iter()
+        .find(|(name, _)| name.ends_with("log_keys"))
+        .map_or(0, |(_, keys)| keys)
 }
 
 #[cfg(test)]
@@ -221,10 +239,14 @@ mod tests {
     #[test]
     fn unread_binlogs_stay() {
         for state in [NodeState::Online, NodeState::Paused] {
-            assert_eq!(make_plan(at(100), &steady(), HOUR * 7, None, &[drainer(state, 50)]).target, at(50));
+            assert_eq!(
+                make_plan(at(100), &steady(), HOUR * 7, None, &[drainer(state, 50)]).target,
+                at(50)
+            );
         }
         assert_eq!(
-            make_plan(at(100), &steady(), HOUR * 7, None, &[drainer(NodeState::Offline, 50)]).target,
+            make_plan(at(100), &steady(), HOUR * 7, None, &[drainer(NodeState::Offline, 50)])
+                .target,
             at(93)
         );
         assert_eq!(
@@ -236,7 +258,13 @@ mod tests {
     #[test]
     fn the_retention_limit_overtakes_a_lagging_drainer() {
         let lagging = drainer(NodeState::Paused, 10);
-        let plan = make_plan(at(100), &steady(), HOUR * 7, Some(HOUR * 14), std::slice::from_ref(&lagging));
+        let plan = make_plan(
+            at(100),
+            &steady(),
+            HOUR * 7,
+            Some(HOUR * 14),
+            std::slice::from_ref(&lagging),
+        );
         assert_eq!(plan, GcPlan { target: at(86), losing_drainers: vec![lagging] });
     }
 }

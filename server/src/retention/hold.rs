@@ -1,5 +1,5 @@
-//! Reads the hold from the registry, and reports it in the log and the metrics. A hold is an operator's order that
-//! suspends GC on all pumps.
+//! Reads the hold from the registry, and reports it in the log and the metrics. A hold is an
+//! operator's order that suspends GC on all pumps.
 
 use std::time::Duration;
 
@@ -26,8 +26,9 @@ pub(crate) async fn run(context: SharedContext) {
 
 /// Returns the end of the hold. None if no hold is active.
 ///
-/// The watermark serves as the current time. It follows the cluster's oracle and is never ahead of it, so no hold ends too early.
-/// As for the age of binlogs, a jump of the oracle's time and the pump's downtime do not count.
+/// The watermark serves as the current time. It follows the cluster's oracle and is never ahead of
+/// it, so no hold ends too early. As for the age of binlogs, a jump of the oracle's time and the
+/// pump's downtime do not count.
 ///
 /// # Errors
 /// When the registry cannot be reached, or the entry is unreadable.
@@ -44,7 +45,9 @@ pub(crate) async fn active_end(context: &SharedContext) -> Result<Option<Ts>, Er
     if gauge.get() != end_seconds {
         gauge.set(end_seconds);
         match end {
-            Some(end) => tracing::info!(until = %utc(end), "an operator holds the binlogs of all pumps"),
+            Some(end) => {
+                tracing::info!(until = %utc(end), "an operator holds the binlogs of all pumps")
+            }
             None => tracing::info!("the hold has ended; GC deletes old binlogs again"),
         }
     }

@@ -1,9 +1,9 @@
 //! Measures the age of binlogs for GC. Only time in which this pump runs counts.
 //!
-//! The clocks of the oracle and of this machine can jump ahead together, even by weeks. All binlogs would suddenly look
-//! old. The monotonic clock does not jump. So if the oracle's time advances faster than the monotonic clock, the excess
-//! does not count as age. The pump's downtime does not count either: no new binlogs arrived, so no space had to be
-//! freed.
+//! The clocks of the oracle and of this machine can jump ahead together, even by weeks. All binlogs
+//! would suddenly look old. The monotonic clock does not jump. So if the oracle's time advances
+//! faster than the monotonic clock, the excess does not count as age. The pump's downtime does not
+//! count either: no new binlogs arrived, so no space had to be freed.
 
 use std::time::Duration;
 
@@ -25,14 +25,20 @@ pub(crate) struct RunTime {
 }
 
 impl RunTime {
-    /// Reads the skipped intervals from the store. The time since the store's watermark is treated as downtime.
+    /// Reads the skipped intervals from the store. The time since the store's watermark is treated
+    /// as downtime.
     pub(crate) fn open(store: &Store, now: Duration) -> Result<Self, binlog_storage::Error> {
         let watermark = store.watermark();
-        let skipped = store.get_meta(SKIPPED_TIME_META)?.map_or_else(Vec::new, |bytes| decode_ranges(&bytes));
-        Ok(RunTime { last_fetched: (watermark > CommitTs::ZERO).then(|| (watermark.ts(), now)), skipped })
+        let skipped =
+            store.get_meta(SKIPPED_TIME_META)?.map_or_else(Vec::new, |bytes| decode_ranges(&bytes));
+        Ok(RunTime {
+            last_fetched: (watermark > CommitTs::ZERO).then(|| (watermark.ts(), now)),
+            skipped,
+        })
     }
 
-    /// Records that the oracle's time is `ts` at the monotonic time `now`. Returns the interval to skip, if time has jumped since the last call.
+    /// Records that the oracle's time is `ts` at the monotonic time `now`. Returns the interval to
+    /// skip, if time has jumped since the last call.
     pub(crate) fn record(&mut self, ts: Ts, now: Duration) -> Option<Range> {
         let (last_ts, last_fetched_at) = self.last_fetched.unwrap_or((ts, now));
         if ts < last_ts {
@@ -40,7 +46,8 @@ impl RunTime {
             return None;
         }
         self.last_fetched = Some((ts, now));
-        let ran = u64::try_from(now.saturating_sub(last_fetched_at).as_millis()).unwrap_or(u64::MAX);
+        let ran =
+            u64::try_from(now.saturating_sub(last_fetched_at).as_millis()).unwrap_or(u64::MAX);
         let expected = Ts::compose(last_ts.physical().saturating_add(ran), 0);
         let skipped = Range { after: expected.into(), through: ts.into() };
         (ts.physical() > expected.physical().saturating_add(MIN_SKIPPED_MILLIS)).then(|| {
@@ -122,7 +129,11 @@ mod tests {
     #[test]
     fn a_clock_jump_does_not_age_binlogs() {
         let mut run_time = RunTime::default();
-        assert_eq!(run_time.record(at(1000), hours(0)), None, "nothing is known of what was before");
+        assert_eq!(
+            run_time.record(at(1000), hours(0)),
+            None,
+            "nothing is known of what was before"
+        );
         assert_eq!(run_time.record(at(1010), hours(10)), None);
         let before = |run_time: &RunTime, from: u64, by: u64| {
             run_time.position_at_age(at(from).into(), hours(by)).ts().physical() / HOUR

@@ -12,8 +12,9 @@ use crate::membership::oracle::TimeSource;
 use crate::settings::checked::Settings;
 use crate::takeover::Takeover;
 
-/// Takes over this pump's name. Fails if another pump used the name last, and drainers may still need binlogs that only that pump has. With PD, also
-/// keeps a pump of the Go version from starting in the data directory. Returns the state that the registry has for the name.
+/// Takes over this pump's name. Fails if another pump used the name last, and drainers may still
+/// need binlogs that only that pump has. With PD, also keeps a pump of the Go version from starting
+/// in the data directory. Returns the state that the registry has for the name.
 pub(super) async fn take_over_name(
     cluster_access: &ClusterAccess,
     data_dir: &DataDir,
@@ -24,9 +25,16 @@ pub(super) async fn take_over_name(
     let registry = &cluster_access.registry;
     let entry = registry.get(NodeKind::Pump, &store.node_id()).await;
     let entry = entry.map_err(Error::cluster("cannot read this pump's entry in the registry"))?;
-    let takeover =
-        Takeover { data_dir: data_dir.path(), store, registry, entry: entry.as_ref(), accepted_loss, now };
-    // A pump that captures tells readers where it begins. So they notice if an earlier store had more.
+    let takeover = Takeover {
+        data_dir: data_dir.path(),
+        store,
+        registry,
+        entry: entry.as_ref(),
+        accepted_loss,
+        now,
+    };
+    // A pump that captures tells readers where it begins. So they notice if an earlier store had
+    // more.
     if store.captured_after().is_none() {
         takeover.run().await?;
     }

@@ -8,8 +8,8 @@ use crate::membership::cluster_access::ClusterAccess;
 use crate::settings::checked::Settings;
 use crate::writing::capture;
 
-/// Opens the store, and checks that it fits the setting `capture`. With that setting, prepares a new store for captured
-/// records.
+/// Opens the store, and checks that it fits the setting `capture`. With that setting, prepares a
+/// new store for captured records.
 pub(super) async fn open_store_for_source(
     data_dir: &DataDir,
     settings: &Settings,
@@ -17,9 +17,12 @@ pub(super) async fn open_store_for_source(
     cluster_access: &ClusterAccess,
 ) -> Result<Store, Error> {
     let store = open_store(data_dir, settings, options.clone()).await?;
-    capture::start::check_source(settings.capture.is_some(), &store, &cluster_access.registry).await?;
-    capture::tables::check_replicas(&settings.captured_tables, &store, &cluster_access.registry).await?;
-    let (Some(capture), Some(pd), None) = (settings.capture, &cluster_access.pd, store.captured_after())
+    capture::start::check_source(settings.capture.is_some(), &store, &cluster_access.registry)
+        .await?;
+    capture::tables::check_replicas(&settings.captured_tables, &store, &cluster_access.registry)
+        .await?;
+    let (Some(capture), Some(pd), None) =
+        (settings.capture, &cluster_access.pd, store.captured_after())
     else {
         return Ok(store);
     };
@@ -36,7 +39,11 @@ pub(super) async fn open_store_for_source(
     open_store(data_dir, settings, options).await
 }
 
-async fn open_store(data_dir: &DataDir, settings: &Settings, mut options: Options) -> Result<Store, Error> {
+async fn open_store(
+    data_dir: &DataDir,
+    settings: &Settings,
+    mut options: Options,
+) -> Result<Store, Error> {
     let dir = data_dir.store_path();
     options.retention = settings.retention;
     options.sync = settings.sync_writes;

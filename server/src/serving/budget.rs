@@ -1,8 +1,10 @@
-//! Limits the memory for requests that are not stored yet: if the disk stalls, clients wait and memory does not grow.
+//! Limits the memory for requests that are not stored yet: if the disk stalls, clients wait and
+//! memory does not grow.
 //!
-//! A large request reserves memory for its whole length before it is read. It may take up to half of the free memory,
-//! so that some is left for others. One request at a time may exceed that limit, so even the largest requests are
-//! accepted. Among waiting clients, the one with the fewest reserved and requested bytes is served first.
+//! A large request reserves memory for its whole length before it is read. It may take up to half
+//! of the free memory, so that some is left for others. One request at a time may exceed that
+//! limit, so even the largest requests are accepted. Among waiting clients, the one with the fewest
+//! reserved and requested bytes is served first.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -21,7 +23,8 @@ pub(crate) struct Budget {
 #[derive(Debug, Default)]
 struct State {
     reserved: u64,
-    /// The bytes of the one request that takes more than half of the free memory. They do not count against the budget.
+    /// The bytes of the one request that takes more than half of the free memory. They do not count
+    /// against the budget.
     oversize: u64,
     waiting: VecDeque<Waiter>,
 }
@@ -94,8 +97,8 @@ impl Budget {
     /// Gives permits to waiting requests, as long as there is memory.
     fn grant_waiting(&self) {
         while let Some((reply, permit)) = self.grant_next() {
-            // If the request was cancelled, `send` drops the permit. Dropping locks `state`, so do not hold the lock
-            // here.
+            // If the request was cancelled, `send` drops the permit. Dropping locks `state`, so do
+            // not hold the lock here.
             let _ = reply.send(permit);
         }
     }
@@ -112,7 +115,10 @@ impl Budget {
         let Waiter { demand, reply } = state.waiting.remove(index)?;
         let is_oversize = demand.bytes > half_of_free;
         *state.counter_mut(is_oversize) += demand.bytes;
-        Some((reply, RequestPermit(Arc::new(Reservation { budget: self.clone(), demand, is_oversize }))))
+        Some((
+            reply,
+            RequestPermit(Arc::new(Reservation { budget: self.clone(), demand, is_oversize })),
+        ))
     }
 }
 

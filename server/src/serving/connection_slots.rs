@@ -1,8 +1,8 @@
 //! Limits the number of client connections, so that the store can always open its files.
 //!
-//! Every process has a limit of open files, and each connection counts as one. A connection that has not sent a request
-//! yet is closed after a minute, or earlier if a new client needs its slot. A connection that has sent a request keeps
-//! its slot.
+//! Every process has a limit of open files, and each connection counts as one. A connection that
+//! has not sent a request yet is closed after a minute, or earlier if a new client needs its slot.
+//! A connection that has sent a request keeps its slot.
 
 use std::collections::VecDeque;
 use std::future::pending;
@@ -14,14 +14,15 @@ use rustix::process::{Resource, getrlimit};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
-/// File descriptors reserved for other uses: RocksDB keeps up to 512 files open, and this pump connects to PD, TiKV and
-/// drainers.
+/// File descriptors reserved for other uses: RocksDB keeps up to 512 files open, and this pump
+/// connects to PD, TiKV and drainers.
 const RESERVED_FILES: u64 = 768;
 /// A cap well above what a cluster needs, because each connection takes some memory.
 const MAX_CONNECTIONS: u64 = 16_384;
 /// How long a connection may stay without a request.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// How many idle connections the pump closes when there is no free slot. More than one, so that the next clients do not have to wait, too.
+/// How many idle connections the pump closes when there is no free slot. More than one, so that the
+/// next clients do not have to wait, too.
 const MAX_CLOSED_AT_ONCE: usize = 16;
 /// How long a new client waits until an idle connection has closed.
 const SLOT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -60,7 +61,8 @@ impl ConnectionSlots {
             tracing::warn!(
                 files,
                 connections = max_connections(files),
-                "the limit of open files allows this pump only few connections; raise it (ulimit -n)"
+                "the limit of open files allows this pump only few connections; raise it (ulimit \
+                 -n)"
             );
         }
         Self::with(max_connections(files) as usize, IDLE_TIMEOUT)
@@ -68,7 +70,13 @@ impl ConnectionSlots {
 
     fn with(max_connections: usize, idle_timeout: Duration) -> Self {
         let free_slots = Arc::new(Semaphore::new(max_connections));
-        ConnectionSlots { max_connections, idle_timeout, free_slots, idle: VecDeque::new(), refuses: false }
+        ConnectionSlots {
+            max_connections,
+            idle_timeout,
+            free_slots,
+            idle: VecDeque::new(),
+            refuses: false,
+        }
     }
 
     /// Takes a slot for a new connection. None: all slots are in use.
@@ -81,7 +89,8 @@ impl ConnectionSlots {
         if permit.is_none() && !self.refuses {
             tracing::warn!(
                 connections = self.max_connections,
-                "the pump has reached its limit of connections; it refuses new ones until others end"
+                "the pump has reached its limit of connections; it refuses new ones until others \
+                 end"
             );
         }
         self.refuses = permit.is_none();
@@ -120,7 +129,8 @@ impl ConnectionSlots {
 impl ConnectionSlot {
     /// Records that the connection has sent a request, so that it keeps its slot.
     pub(crate) fn record_request(&self) {
-        // Every request calls this. Write only once, because each write invalidates the cache line on other cores.
+        // Every request calls this. Write only once, because each write invalidates the cache line
+        // on other cores.
         if !self.has_sent_request() {
             self.has_sent_request.store(true, Ordering::Relaxed);
         }
@@ -130,7 +140,8 @@ impl ConnectionSlot {
         self.has_sent_request.load(Ordering::Relaxed)
     }
 
-    /// Completes when the connection must close for being idle. Stays pending if a request has arrived by then.
+    /// Completes when the connection must close for being idle. Stays pending if a request has
+    /// arrived by then.
     pub(crate) async fn wait_to_close(&self) {
         let _ = timeout(self.idle_timeout, self.must_close.notified()).await;
         if self.has_sent_request() {

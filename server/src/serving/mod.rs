@@ -1,4 +1,5 @@
-//! How clients reach the pump: sockets, limits on connections and memory, and the gRPC and HTTP services.
+//! How clients reach the pump: sockets, limits on connections and memory, and the gRPC and HTTP
+//! services.
 
 pub(crate) mod budget;
 pub(crate) mod connection_slots;

@@ -1,8 +1,9 @@
 //! Reads gRPC requests within the memory budget.
 //!
-//! Every message starts with its length. A message of 16 KiB or more needs a permit, and the client must send the first
-//! 16 KiB before it gets one. So a client cannot reserve memory just by sending a length prefix. While a request waits
-//! for its permit, HTTP/2 flow control stops the client. Smaller messages need no permit.
+//! Every message starts with its length. A message of 16 KiB or more needs a permit, and the client
+//! must send the first 16 KiB before it gets one. So a client cannot reserve memory just by sending
+//! a length prefix. While a request waits for its permit, HTTP/2 flow control stops the client.
+//! Smaller messages need no permit.
 
 use std::hint::black_box;
 use std::pin::Pin;
@@ -17,7 +18,8 @@ use tonic::Status;
 
 use crate::serving::budget::{Budget, Client, RequestPermit};
 
-/// The maximum size of a request after decompression. Only drainers compress requests, and theirs are tiny.
+/// The maximum size of a request after decompression. Only drainers compress requests, and theirs
+/// are tiny.
 pub(crate) const MAX_DECOMPRESSED: usize = 16 << 20;
 /// The highest compression ratio that Deflate can reach.
 const MAX_DEFLATE_RATIO: u64 = 1032;
@@ -27,10 +29,11 @@ const PREFIX_BYTES: usize = 5;
 const MIN_PERMIT_BYTES: usize = 16 << 10;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// A request is refused after more than this many consecutive checks without new data, if others wait for memory.
+/// A request is refused after more than this many consecutive checks without new data, if others
+/// wait for memory.
 const MAX_CHECKS_WITHOUT_DATA: u32 = 2;
-/// A request that is still incomplete after more than this many checks is refused, if others wait for memory. TiDB
-/// gives up after 15 s.
+/// A request that is still incomplete after more than this many checks is refused, if others wait
+/// for memory. TiDB gives up after 15 s.
 const MAX_CHECKS: u32 = 10;
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
@@ -63,7 +66,8 @@ impl<B: Body<Data = Bytes, Error: Into<Error>> + Unpin> RequestBody<B> {
         }
         let Some((is_compressed, length)) = decode_prefix(&first_bytes) else {
             // The request ends within the prefix. The gRPC service returns an error for it.
-            let body = RequestBody { first_bytes: Some(first_bytes), body, remaining: 0, arrival: None };
+            let body =
+                RequestBody { first_bytes: Some(first_bytes), body, remaining: 0, arrival: None };
             return Ok((body, None));
         };
         let size = length as u64;
@@ -76,7 +80,8 @@ impl<B: Body<Data = Bytes, Error: Into<Error>> + Unpin> RequestBody<B> {
             let permit = budget.reserve(client, needed_bytes).await;
             Some(permit.ok_or_else(|| Status::unavailable("the pump is shutting down"))?)
         };
-        // The gRPC service allocates the announced length. If that failed, the process would abort. So check here whether the allocation is possible.
+        // The gRPC service allocates the announced length. If that failed, the process would abort.
+        // So check here whether the allocation is possible.
         if black_box(Vec::<u8>::new()).try_reserve_exact(length).is_err() {
             let text = format!("there is no memory for a request of {length} bytes");
             return Err(Status::resource_exhausted(text).into());
@@ -103,10 +108,12 @@ fn decode_prefix(first_bytes: &[u8]) -> Option<(bool, usize)> {
     Some((flag == 1, u32::from_be_bytes([a, b, c, d]) as usize))
 }
 
-/// Whether enough has arrived to ask for a permit: the first 16 KiB, or the whole message if it is smaller.
+/// Whether enough has arrived to ask for a permit: the first 16 KiB, or the whole message if it is
+/// smaller.
 fn has_enough_for_permit(first_bytes: &[u8]) -> bool {
-    decode_prefix(first_bytes)
-        .is_some_and(|(_, length)| first_bytes.len() >= (PREFIX_BYTES + length).min(MIN_PERMIT_BYTES))
+    decode_prefix(first_bytes).is_some_and(|(_, length)| {
+        first_bytes.len() >= (PREFIX_BYTES + length).min(MIN_PERMIT_BYTES)
+    })
 }
 
 impl<B: Body<Data = Bytes, Error: Into<Error>> + Unpin> Body for RequestBody<B> {
@@ -125,7 +132,8 @@ impl<B: Body<Data = Bytes, Error: Into<Error>> + Unpin> Body for RequestBody<B> 
         if let Some(arrival) = &mut this.arrival
             && arrival.is_too_slow(cx, frame.is_ready())
         {
-            let text = "the request arrived too slowly while others waited for memory; send it again";
+            let text =
+                "the request arrived too slowly while others waited for memory; send it again";
             return Poll::Ready(Some(Err(Status::unknown(text).into())));
         }
         let remaining = &mut this.remaining;
@@ -134,7 +142,9 @@ impl<B: Body<Data = Bytes, Error: Into<Error>> + Unpin> Body for RequestBody<B> 
             *remaining -= data.len();
             data
         };
-        frame.map(|frame| frame.map(|frame| Ok(frame.map_err(Into::into)?.map_data(truncate_to_message))))
+        frame.map(|frame| {
+            frame.map(|frame| Ok(frame.map_err(Into::into)?.map_data(truncate_to_message)))
+        })
     }
 
     fn is_end_stream(&self) -> bool {
@@ -157,7 +167,8 @@ impl ArrivalCheck {
         ArrivalCheck { permit, timer, checks: 0, checks_without_data: 0 }
     }
 
-    /// Runs the checks that are due. Returns whether the request is too slow while others wait for memory. `has_data`: data has just arrived.
+    /// Runs the checks that are due. Returns whether the request is too slow while others wait for
+    /// memory. `has_data`: data has just arrived.
     fn is_too_slow(&mut self, cx: &mut Context<'_>, has_data: bool) -> bool {
         if has_data {
             self.checks_without_data = 0;
@@ -186,8 +197,9 @@ mod tests {
 
     /// Whether the request is given up soon. `has_data`: data arrives all the time.
     async fn is_refused(arrival: &mut ArrivalCheck, has_data: bool) -> bool {
-        let slow =
-            poll_fn(|cx| if arrival.is_too_slow(cx, has_data) { Poll::Ready(()) } else { Poll::Pending });
+        let slow = poll_fn(|cx| {
+            if arrival.is_too_slow(cx, has_data) { Poll::Ready(()) } else { Poll::Pending }
+        });
         timeout(SHORT * (MAX_CHECKS + 10), slow).await.is_ok()
     }
 
@@ -208,13 +220,17 @@ mod tests {
     #[tokio::test]
     async fn split_starts_are_joined_and_trailing_bytes_ignored() {
         let open = |pieces: &[&[u8]]| {
-            let pieces: Vec<_> =
-                pieces.iter().map(|piece| Ok::<_, axum::Error>(Bytes::copy_from_slice(piece))).collect();
+            let pieces: Vec<_> = pieces
+                .iter()
+                .map(|piece| Ok::<_, axum::Error>(Bytes::copy_from_slice(piece)))
+                .collect();
             let body = axum::body::Body::from_stream(futures::stream::iter(pieces));
             async move {
-                let opened = RequestBody::open(body, &Budget::new(1 << 20), &Client::default()).await;
+                let opened =
+                    RequestBody::open(body, &Budget::new(1 << 20), &Client::default()).await;
                 let (body, permit) = opened.unwrap();
-                let data = axum::body::to_bytes(axum::body::Body::new(body), usize::MAX).await.unwrap();
+                let data =
+                    axum::body::to_bytes(axum::body::Body::new(body), usize::MAX).await.unwrap();
                 (data, permit.is_some())
             }
         };

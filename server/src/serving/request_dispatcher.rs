@@ -1,4 +1,5 @@
-//! Sends each request to the service that answers it: gRPC requests by the first part of the path, all others to the HTTP endpoints.
+//! Sends each request to the service that answers it: gRPC requests by the first part of the path,
+//! all others to the HTTP endpoints.
 //!
 //! This is on the hot path of every TiDB write, so it avoids a general-purpose router.
 
@@ -55,13 +56,23 @@ impl RequestDispatcher {
             .accept_compressed(CompressionEncoding::Gzip)
             .send_compressed(CompressionEncoding::Gzip);
         let pull = PullService::new(context.clone());
-        let store =
-            StoreServer::new(StoreService::new(context.clone())).max_encoding_message_size(usize::MAX);
+        let store = StoreServer::new(StoreService::new(context.clone()))
+            .max_encoding_message_size(usize::MAX);
         let tables = TablesServer::new(StoreService::new(context.clone()));
         let budget = context.budget.clone();
         let client = Client::default();
         let http = http::router(context).with_state(());
-        RequestDispatcher { pump, pull, store, tables, http, max_message_bytes, budget, caller: None, client }
+        RequestDispatcher {
+            pump,
+            pull,
+            store,
+            tables,
+            http,
+            max_message_bytes,
+            budget,
+            caller: None,
+            client,
+        }
     }
 
     /// Returns the same services for a new connection.
@@ -69,8 +80,9 @@ impl RequestDispatcher {
         RequestDispatcher { caller: Some(caller), client: Client::default(), ..self }
     }
 
-    /// Calls a gRPC service. Large requests wait for their permit. As with grpc-go, a response is compressed only if the request was, and
-    /// the error for an oversize message has grpc-go's text.
+    /// Calls a gRPC service. Large requests wait for their permit. As with grpc-go, a response is
+    /// compressed only if the request was, and the error for an oversize message has grpc-go's
+    /// text.
     fn call_grpc<S>(&self, mut service: S, mut request: Request<Incoming>) -> ResponseFuture
     where
         S: Service<Request<RequestBody<Incoming>>, Response = Response<Body>, Error = Infallible>,
@@ -102,7 +114,11 @@ impl RequestDispatcher {
     fn message_limit(&self, request: &Request<Incoming>) -> usize {
         let compressed =
             request.headers().get(ENCODING_HEADER).is_some_and(|encoding| encoding != "identity");
-        if compressed { self.max_message_bytes.min(MAX_DECOMPRESSED) } else { self.max_message_bytes }
+        if compressed {
+            self.max_message_bytes.min(MAX_DECOMPRESSED)
+        } else {
+            self.max_message_bytes
+        }
     }
 }
 

@@ -1,7 +1,8 @@
 //! Serves gRPC and HTTP on one port.
 //!
-//! Connections are distributed over several threads, each with its own runtime, so a single request needs no
-//! cross-thread wake-up. Only whole batches of writes go to the store's thread and back (see [`crate::writing::store_writer`]).
+//! Connections are distributed over several threads, each with its own runtime, so a single request
+//! needs no cross-thread wake-up. Only whole batches of writes go to the store's thread and back
+//! (see [`crate::writing::store_writer`]).
 
 use std::net::TcpStream as StdTcp;
 use std::os::unix::net::UnixStream as StdUnix;
@@ -28,19 +29,19 @@ use crate::serving::connection_slots::{ConnectionSlot, ConnectionSlots};
 use crate::serving::request_dispatcher::RequestDispatcher;
 use crate::writing::store_writer::StoreWriter;
 
-/// The HTTP/2 flow-control window of one stream. It is small, because each request that waits for memory buffers this
-/// much. It still allows 128 MB/s at a round-trip time of 1 ms.
+/// The HTTP/2 flow-control window of one stream. It is small, because each request that waits for
+/// memory buffers this much. It still allows 128 MB/s at a round-trip time of 1 ms.
 const STREAM_WINDOW: u32 = 128 << 10;
-/// The HTTP/2 flow-control window of one connection. As large as possible, so that waiting requests do not block
-/// others.
+/// The HTTP/2 flow-control window of one connection. As large as possible, so that waiting requests
+/// do not block others.
 const CONNECTION_WINDOW: u32 = (1 << 31) - 1;
-/// The most open requests on one connection. Each takes memory. A TiDB in which more sessions commit at once queues
-/// their requests.
+/// The most open requests on one connection. Each takes memory. A TiDB in which more sessions
+/// commit at once queues their requests.
 const MAX_STREAMS: u32 = 4096;
 
-/// TCP keepalive detects clients that vanish without closing the connection. Detection takes 80 s, or, with
-/// unacknowledged data, until the kernel stops retransmitting. A slow reader stays connected. HTTP/2 pings would also
-/// work, but they cost a clock read per frame.
+/// TCP keepalive detects clients that vanish without closing the connection. Detection takes 80 s,
+/// or, with unacknowledged data, until the kernel stops retransmitting. A slow reader stays
+/// connected. HTTP/2 pings would also work, but they cost a clock read per frame.
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(60);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 const KEEPALIVE_PROBES: u32 = 4;
@@ -93,7 +94,10 @@ impl Services {
             threads.push(connections);
             thread_ends.push(end);
         }
-        Ok((Services { thread_ends }, Acceptor { listener, socket, threads, slots: ConnectionSlots::new() }))
+        Ok((
+            Services { thread_ends },
+            Acceptor { listener, socket, threads, slots: ConnectionSlots::new() },
+        ))
     }
 
     /// Waits until the threads have ended. False if some still serve after `deadline`.
@@ -125,7 +129,8 @@ impl Acceptor {
                     }
                 }
                 Err(error) => {
-                    // Most likely, too many files are open. Wait until other connections have ended.
+                    // Most likely, too many files are open. Wait until other connections have
+                    // ended.
                     tracing::warn!(%error, "cannot accept a connection; trying again");
                     tokio::time::sleep(Duration::from_millis(50)).await;
                 }
@@ -151,7 +156,11 @@ async fn accept_unix(socket: Option<&UnixListener>) -> std::io::Result<StdUnix> 
 
 type ThreadHandles = (mpsc::UnboundedSender<NewConnection>, oneshot::Receiver<()>);
 
-fn start_thread(index: usize, context: SharedContext, handshake: Handshake) -> Result<ThreadHandles, Error> {
+fn start_thread(
+    index: usize,
+    context: SharedContext,
+    handshake: Handshake,
+) -> Result<ThreadHandles, Error> {
     let (connections, incoming) = mpsc::unbounded_channel();
     let (end_sender, end) = oneshot::channel();
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -187,7 +196,8 @@ async fn serve(
     let _ = writer_task.await;
 }
 
-/// Serves connections until `stop`, then finishes their open requests. Each connection has its own task, so a slow handshake does not delay others.
+/// Serves connections until `stop`, then finishes their open requests. Each connection has its own
+/// task, so a slow handshake does not delay others.
 async fn serve_connections(
     handshake: Handshake,
     mut incoming: mpsc::UnboundedReceiver<NewConnection>,
@@ -220,7 +230,10 @@ async fn serve_connections(
     while connections.join_next().await.is_some() {}
 }
 
-async fn finish_handshake(handshake: &Handshake, accepted: AcceptedSocket) -> Result<Connection, String> {
+async fn finish_handshake(
+    handshake: &Handshake,
+    accepted: AcceptedSocket,
+) -> Result<Connection, String> {
     match accepted {
         AcceptedSocket::Tcp(stream) => {
             handshake.accept(TcpStream::from_std(stream).map_err(|e| e.to_string())?).await

@@ -12,7 +12,8 @@ use crate::settings::checked::Settings;
 pub(crate) async fn bind(settings: &Settings) -> Result<(TcpSocket, SocketAddr), Error> {
     let addr = settings.addr.to_string();
     // An empty host means every address, as in Go.
-    let bind_addr = if settings.addr.host.is_empty() { format!("0.0.0.0{addr}") } else { addr.clone() };
+    let bind_addr =
+        if settings.addr.host.is_empty() { format!("0.0.0.0{addr}") } else { addr.clone() };
     let listen_error = |cause| Error::Listen { addr: addr.clone(), cause };
     let mut last_error = std::io::ErrorKind::AddrNotAvailable.into();
     for addr in tokio::net::lookup_host(bind_addr).await.map_err(listen_error)? {
@@ -33,7 +34,8 @@ fn bind_to(addr: SocketAddr) -> std::io::Result<(TcpSocket, SocketAddr)> {
     Ok((socket, addr))
 }
 
-/// Listens on a unix socket. Replaces the socket file of a process that has ended, but not one that is in use.
+/// Listens on a unix socket. Replaces the socket file of a process that has ended, but not one that
+/// is in use.
 pub(crate) fn listen_on_socket(path: &Path) -> Result<UnixListener, Error> {
     let listen_error = |cause| Error::Listen { addr: path.display().to_string(), cause };
     match std::os::unix::net::UnixStream::connect(path) {

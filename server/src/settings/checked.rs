@@ -37,7 +37,8 @@ pub(crate) struct Settings {
     /// How long a closing pump waits for drainers. None: no limit.
     pub(crate) drain_timeout: Option<Duration>,
     pub(crate) rollback_after: Duration,
-    /// The operator accepts the loss of the binlogs, up to this commit_ts, of an earlier pump with the same name.
+    /// The operator accepts the loss of the binlogs, up to this commit_ts, of an earlier pump with
+    /// the same name.
     pub(crate) accepted_loss: Option<CommitTs>,
     pub(crate) service_threads: usize,
     pub(crate) fake_binlog_interval: Duration,
@@ -82,12 +83,16 @@ impl Config {
         let retention_limit = match self.gc_hard_cap.trim() {
             "" => Some(retention.saturating_mul(2)),
             "0" => None,
-            text => {
-                Some(parse_retention(text).map_err(|e| invalid(format!("parse gc-hard-cap failed: {e}")))?)
-            }
+            text => Some(
+                parse_retention(text)
+                    .map_err(|e| invalid(format!("parse gc-hard-cap failed: {e}")))?,
+            ),
         };
         if retention_limit.is_some_and(|limit| limit < retention) {
-            return Err(invalid(format!("gc-hard-cap {} is shorter than gc {}", self.gc_hard_cap, self.gc)));
+            return Err(invalid(format!(
+                "gc-hard-cap {} is shorter than gc {}",
+                self.gc_hard_cap, self.gc
+            )));
         }
         let addr_text = if self.addr.is_empty() {
             format!("{}:{DEFAULT_PORT}", default_ip_address())
@@ -95,31 +100,40 @@ impl Config {
             self.addr.clone()
         };
         let addr = HostPort::parse(&addr_text).ok_or_else(|| {
-            invalid(format!("bad ListenAddr host format: {addr_text:?}, write host:port without a scheme"))
+            invalid(format!(
+                "bad ListenAddr host format: {addr_text:?}, write host:port without a scheme"
+            ))
         })?;
-        let advertise_text = if self.advertise_addr.is_empty() { &addr_text } else { &self.advertise_addr };
+        let advertise_text =
+            if self.advertise_addr.is_empty() { &addr_text } else { &self.advertise_addr };
         let advertise_addr = HostPort::parse(advertise_text).ok_or_else(|| {
             invalid(format!(
-                "bad AdvertiseAddr host format: {advertise_text:?}, write host:port without a scheme"
+                "bad AdvertiseAddr host format: {advertise_text:?}, write host:port without a \
+                 scheme"
             ))
         })?;
         if advertise_addr.host.is_empty() || advertise_addr.host == "0.0.0.0" {
             return Err(invalid(format!(
-                "invalid advertiseAddr host: {:?}; others could not reach it, so set advertise-addr",
+                "invalid advertiseAddr host: {:?}; others could not reach it, so set \
+                 advertise-addr",
                 advertise_addr.host
             )));
         }
         let socket = if self.socket.is_empty() { None } else { Some(socket_path(&self.socket)?) };
         let drain_timeout = match self.drain_timeout.trim() {
             "" | "0" => None,
-            text => {
-                Some(parse_retention(text).map_err(|e| invalid(format!("parse drain-timeout failed: {e}")))?)
-            }
+            text => Some(
+                parse_retention(text)
+                    .map_err(|e| invalid(format!("parse drain-timeout failed: {e}")))?,
+            ),
         };
         let accepted_loss = match self.accept_loss.trim() {
             "" => None,
             text => Some(text.parse().map(CommitTs::new).map_err(|_| {
-                invalid(format!("accept-loss is {text:?}; write the commit_ts that the pump names when it refuses to start"))
+                invalid(format!(
+                    "accept-loss is {text:?}; write the commit_ts that the pump names when it \
+                     refuses to start"
+                ))
             })?),
         };
         let cluster_dir = (!self.cluster_dir.is_empty()).then(|| PathBuf::from(&self.cluster_dir));
@@ -135,7 +149,8 @@ impl Config {
             Ok(value) if value > 0 => Ok(capped_seconds(value)),
             _ => Err(invalid(format!("{name} is {value}; it must be above 0"))),
         };
-        let heartbeat_interval = if self.heartbeat_interval == 0 { 2 } else { self.heartbeat_interval };
+        let heartbeat_interval =
+            if self.heartbeat_interval == 0 { 2 } else { self.heartbeat_interval };
         let slow_write = Some(self.storage.slow_write_threshold).filter(|seconds| *seconds > 0.0);
         Ok(Settings {
             node_id,
@@ -160,7 +175,8 @@ impl Config {
                 true => binlog_catalog::TableList::parse(&self.db, &self.table).map_err(invalid)?,
                 false => {
                     return Err(invalid(
-                        "db or table is set, but capture is not: TiDB sends the binlogs of all tables"
+                        "db or table is set, but capture is not: TiDB sends the binlogs of all \
+                         tables"
                             .to_owned(),
                     ));
                 }
@@ -168,17 +184,32 @@ impl Config {
             heartbeat_interval: positive_seconds("heartbeat-interval", heartbeat_interval)?,
             retention,
             retention_limit,
-            archive: ArchiveSettings::parse(&self.archive, &self.archive_days, &self.archive_interval)
-                .map_err(invalid)?,
+            archive: ArchiveSettings::parse(
+                &self.archive,
+                &self.archive_days,
+                &self.archive_interval,
+            )
+            .map_err(invalid)?,
             purged_pull: self.purged_pull,
             drain_timeout,
-            rollback_after: self.rollback_after().map_err(|why| invalid(format!("rollback-after: {why}")))?,
+            rollback_after: self
+                .rollback_after()
+                .map_err(|why| invalid(format!("rollback-after: {why}")))?,
             accepted_loss,
             service_threads: service_threads(self.service_threads)?,
-            fake_binlog_interval: positive_seconds("fake-binlog-interval", self.gen_binlog_interval)?,
-            max_message_size: usize::try_from(self.max_message_size).ok().filter(|n| *n > 0).ok_or_else(
-                || invalid(format!("max-message-size is {}; it must be above 0", self.max_message_size)),
+            fake_binlog_interval: positive_seconds(
+                "fake-binlog-interval",
+                self.gen_binlog_interval,
             )?,
+            max_message_size: usize::try_from(self.max_message_size)
+                .ok()
+                .filter(|n| *n > 0)
+                .ok_or_else(|| {
+                    invalid(format!(
+                        "max-message-size is {}; it must be above 0",
+                        self.max_message_size
+                    ))
+                })?,
             slow_write_threshold: Duration::try_from_secs_f64(slow_write.unwrap_or(1.0))
                 .map_err(|e| invalid(format!("storage.slow_write_threshold: {e}")))?,
             min_free_bytes: self.storage.stop_write_at_available_space.0,
@@ -212,13 +243,15 @@ impl Config {
 fn parse_gc(text: &str) -> Result<Retention, Error> {
     let text = text.trim();
     let digits = text.strip_prefix('-').unwrap_or(text);
-    let is_zero = !digits.is_empty() && digits.chars().all(|c| matches!(c, '0' | '.' | 'h' | 'm' | 's'));
+    let is_zero =
+        !digits.is_empty() && digits.chars().all(|c| matches!(c, '0' | '.' | 'h' | 'm' | 's'));
     if is_zero || (text.starts_with('-') && parse_retention(digits).is_ok()) {
         return Err(Error::Config(format!("GC is {text}, must bigger than 0")));
     }
     parse_retention(text).map_err(|e| {
         Error::Config(format!(
-            "parse GC time failed, err: unsupported gc time {text}, etc: use 7 for 7 day, 7h for 7 hour ({e})"
+            "parse GC time failed, err: unsupported gc time {text}, etc: use 7 for 7 day, 7h for 7 \
+             hour ({e})"
         ))
     })
 }
@@ -231,7 +264,8 @@ fn service_threads(configured: i64) -> Result<usize, Error> {
     }
 }
 
-/// Returns the path in `unix:///path`. The original accepts the same values, but it listens on the part before the path.
+/// Returns the path in `unix:///path`. The original accepts the same values, but it listens on the
+/// part before the path.
 fn socket_path(socket: &str) -> Result<PathBuf, Error> {
     let Some((scheme, rest)) = socket.split_once("://") else {
         return Err(Error::Config(format!(
@@ -239,8 +273,12 @@ fn socket_path(socket: &str) -> Result<PathBuf, Error> {
         )));
     };
     match rest.find('/') {
-        Some(start) if scheme == "unix" && rest.len() > start + 1 => Ok(PathBuf::from(&rest[start..])),
-        _ => Err(Error::Config(format!("bad Socket addr format: {socket}, write unix:///path/to/socket"))),
+        Some(start) if scheme == "unix" && rest.len() > start + 1 => {
+            Ok(PathBuf::from(&rest[start..]))
+        }
+        _ => Err(Error::Config(format!(
+            "bad Socket addr format: {socket}, write unix:///path/to/socket"
+        ))),
     }
 }
 
@@ -269,14 +307,18 @@ mod tests {
     #[test]
     fn an_address_that_others_cannot_reach_is_refused() {
         assert!(
-            text_of(config(|c| c.addr = "0.0.0.0:8250".to_owned())).contains("invalid advertiseAddr host")
+            text_of(config(|c| c.addr = "0.0.0.0:8250".to_owned()))
+                .contains("invalid advertiseAddr host")
         );
         let both = config(|c| {
             c.addr = "0.0.0.0:8250".to_owned();
             c.advertise_addr = "pump:8250".to_owned();
         });
         assert_eq!(both.unwrap().advertise_addr.to_string(), "pump:8250");
-        assert!(text_of(config(|c| c.addr = "http://a:1".to_owned())).contains("bad ListenAddr host format"));
+        assert!(
+            text_of(config(|c| c.addr = "http://a:1".to_owned()))
+                .contains("bad ListenAddr host format")
+        );
         assert_eq!(config(|c| c.addr = "[::1]:7".to_owned()).unwrap().addr.to_string(), "[::1]:7");
     }
 

@@ -3,7 +3,9 @@
 use std::path::PathBuf;
 
 use binlog_cli::declare::{in_file, integer, list, listed, section, shared, switch, text};
-use binlog_cli::shared_flags::{HTTP_GUARD_ALL, HTTP_TOKEN_FILE, METRICS_ADDR, METRICS_INTERVAL, TLS};
+use binlog_cli::shared_flags::{
+    HTTP_GUARD_ALL, HTTP_TOKEN_FILE, METRICS_ADDR, METRICS_INTERVAL, TLS,
+};
 use binlog_types::{ByteSize, CommitTs, TlsConfig};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
@@ -18,7 +20,8 @@ pub enum PurgedPull {
     /// With an error that says up to which commit_ts binlogs are deleted.
     #[default]
     Error,
-    /// With the binlogs that are left, as the Go version of TiDB Binlog does. The pump logs an error.
+    /// With the binlogs that are left, as the Go version of TiDB Binlog does. The pump logs an
+    /// error.
     Clamp,
 }
 
@@ -37,34 +40,34 @@ binlog_cli::settings! {
             advertise_addr: String = text("HOST:PORT"),
             /// Also listen on this unix socket, without TLS: unix:///PATH.
             socket: String = text("URL"),
-            /// The name of this pump. Default: HOST:PORT. The first start writes it to DATA-DIR/.node; later
-            /// starts read it there.
+            /// The name of this pump. Default: HOST:PORT. The first start writes it to
+            /// DATA-DIR/.node; later starts read it there.
             node_id: String = text("NAME"),
             /// How often the pump updates its entry in the registry.
             heartbeat_interval: i64 = integer("SECONDS").default("2"),
-            /// Roll back a transaction whose lock has been expired for this long. Until then, its TiDB may be
-            /// alive, and readers wait. A shorter time can make a slow COMMIT fail.
+            /// Roll back a transaction whose lock has been expired for this long. Until then, its
+            /// TiDB may be alive, and readers wait. A shorter time can make a slow COMMIT fail.
             #[serde(deserialize_with = "text_or_number")]
             rollback_after: String = text("DURATION").default("200s"),
-            /// Start although another pump of this name had binlogs that are lost. Copy the commit_ts from
-            /// the error message. The pump records the loss as a gap.
+            /// Start although another pump of this name had binlogs that are lost. Copy the
+            /// commit_ts from the error message. The pump records the loss as a gap.
             #[serde(deserialize_with = "text_or_number")]
             accept_loss: String = text("COMMIT_TS"),
         }
         CAPTURE => {
-            /// Read the changes from TiKV 6.5 or later, instead of receiving binlogs from TiDB. The first
-            /// start needs an empty data directory.
+            /// Read the changes from TiKV 6.5 or later, instead of receiving binlogs from TiDB. The
+            /// first start needs an empty data directory.
             capture: bool = switch(),
             /// Capture only these databases. * stands for any text, ? for any character.
             db: Vec<String> = list("DB,…").repeatable(),
             /// Capture only these tables, for example 'crm.*'.
             table: Vec<String> = list("DB.TABLE,…").repeatable(),
-            /// The first start captures the transactions after this date or TSO. Default: the lowest
-            /// checkpoint of the drainers, or else now.
+            /// The first start captures the transactions after this date or TSO. Default: the
+            /// lowest checkpoint of the drainers, or else now.
             #[serde(deserialize_with = "text_or_number")]
             capture_after: String = text("TIME"),
-            /// How far the capture may fall behind before TiKV may delete old versions that it still needs.
-            /// The pump then records a gap.
+            /// How far the capture may fall behind before TiKV may delete old versions that it
+            /// still needs. The pump then records a gap.
             #[serde(deserialize_with = "text_or_number")]
             capture_gc_ttl: String = text("DURATION").default("24h"),
         }
@@ -74,30 +77,33 @@ binlog_cli::settings! {
             /// How long to keep binlogs: days, or a duration such as 8h or 30m.
             #[serde(deserialize_with = "text_or_number")]
             gc: String = text("DAYS").default("7"),
-            /// Delete binlogs of this age even if a drainer has not read them. Default: twice -gc. 0: never.
+            /// Delete binlogs of this age even if a drainer has not read them. Default: twice -gc.
+            /// 0: never.
             #[serde(deserialize_with = "text_or_number")]
             gc_hard_cap: String = text("DAYS"),
             /// The `[storage]` section.
             storage: StorageConfig = section::<StorageConfig>(),
         }
         ARCHIVE => {
-            /// Upload the binlogs to s3://BUCKET/PREFIX. Readers find them there after GC. All pumps can use
-            /// the same URL.
+            /// Upload the binlogs to s3://BUCKET/PREFIX. Readers find them there after GC. All
+            /// pumps can use the same URL.
             archive: String = text("URL"),
             /// How long the archive keeps binlogs: days, or a duration. 0: for ever.
             #[serde(deserialize_with = "text_or_number")]
             archive_days: String = text("DAYS").default("90"),
-            /// How often the pump uploads. If its disk is lost, so are the binlogs since the last upload.
+            /// How often the pump uploads. If its disk is lost, so are the binlogs since the last
+            /// upload.
             archive_interval: String = text("DURATION").default("5m"),
         }
         SERVING => {
-            /// While no transactions commit, send drainers a fake binlog this often, to show them progress.
+            /// While no transactions commit, send drainers a fake binlog this often, to show them
+            /// progress.
             gen_binlog_interval: i64 = integer("SECONDS").name("fake-binlog-interval").default("3"),
-            /// If a drainer asks for purged binlogs: refuse it (error), or send only the binlogs that are
-            /// left (clamp), as TiDB Binlog's Go version does.
+            /// If a drainer asks for purged binlogs: refuse it (error), or send only the binlogs
+            /// that are left (clamp), as TiDB Binlog's Go version does.
             purged_pull: PurgedPull = text("error|clamp").default("error"),
-            /// How long offline-pump waits for drainers to read all binlogs, for example 30m. After that, the
-            /// pump stops as paused and keeps its binlogs. 0: no limit.
+            /// How long offline-pump waits for drainers to read all binlogs, for example 30m. After
+            /// that, the pump stops as paused and keeps its binlogs. 0: no limit.
             #[serde(deserialize_with = "text_or_number")]
             drain_timeout: String = text("DURATION").default("0"),
             /// The number of threads that serve connections. 0: half of the processors.
@@ -131,7 +137,8 @@ binlog_cli::settings! {
             /// Measures the free disk space. Tests replace it.
             #[serde(skip)]
             space_probe: SpaceProbe = listed(),
-            /// For benchmarks that make their own timestamps: see [`binlog_storage::Options::oracle_ts`].
+            /// For benchmarks that make their own timestamps: see
+            /// [`binlog_storage::Options::oracle_ts`].
             #[serde(skip)]
             oracle_ts: CommitTs = listed(),
         }
@@ -142,13 +149,13 @@ binlog_cli::settings! {
     #[serde(deny_unknown_fields)]
     pub struct StorageConfig {
         STORE => {
-            /// Sync each write to the disk before acknowledging it. Without it, a power failure loses
-            /// binlogs.
+            /// Sync each write to the disk before acknowledging it. Without it, a power failure
+            /// loses binlogs.
             sync_log: bool = in_file("BOOL").default("true"),
             /// Refuse prewrites when the disk has less free space than this. 0: no limit.
             stop_write_at_available_space: ByteSize = in_file("SIZE").default("10GiB"),
-            /// Build an index of the binlogs in the background, so that reparo finds single rows and tables
-            /// fast. Also look for accidents.
+            /// Build an index of the binlogs in the background, so that reparo finds single rows
+            /// and tables fast. Also look for accidents.
             index: bool = in_file("BOOL").default("true"),
             /// Log writes that take longer than this.
             slow_write_threshold as "slow_write_threshold": f64 = in_file("SECONDS").default("1"),

@@ -11,10 +11,14 @@ use super::groups::{ARCHIVE, CAPTURE, CLUSTER, COMPATIBILITY, HTTP, LOG, SERVING
 pub const PROGRAM: Program = Program {
     name: "pump",
     usage: "pump [FLAGS]",
-    about: "Stores the binlogs of a TiDB cluster, and serves them in commit order to drainer and reparo.",
+    about: "Stores the binlogs of a TiDB cluster, and serves them in commit order to drainer and \
+            reparo.",
     examples: &[
         ("Join a TiDB cluster:", "pump -pd-urls http://pd:2379 -data-dir /data/pump"),
-        ("Keep the binlogs of 14 days:", "pump -pd-urls http://pd:2379 -data-dir /data/pump -gc 14"),
+        (
+            "Keep the binlogs of 14 days:",
+            "pump -pd-urls http://pd:2379 -data-dir /data/pump -gc 14",
+        ),
         (
             "Read the changes from TiKV, for TiDB 8.4 and later:",
             "pump -capture -pd-urls http://pd:2379 -data-dir /data/pump",
@@ -53,6 +57,9 @@ mod tests {
         let loaded: Config = PROGRAM.load([], |_| None).unwrap();
         assert_eq!(format!("{loaded:?}"), format!("{:?}", Config::default()));
         assert_eq!(loaded.storage.stop_write_at_available_space, binlog_types::ByteSize::gib(10));
-        assert_eq!(binlog_types::parse_retention(&loaded.rollback_after), Ok(binlog_cluster::ROLLBACK_AFTER));
+        assert_eq!(
+            binlog_types::parse_retention(&loaded.rollback_after),
+            Ok(binlog_cluster::ROLLBACK_AFTER)
+        );
     }
 }

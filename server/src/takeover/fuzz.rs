@@ -17,6 +17,10 @@ fn files(data: &[u8]) {
 
 #[test]
 fn no_value_log_makes_the_pump_panic() {
-    let outcomes = [record(BinlogType::Commit, 10, 20), record(BinlogType::Rollback, 30, 0)].concat();
-    drive::drive(&[("value_log", files)], &[[&outcomes[..], &torn(), &outcomes].concat(), outcomes]);
+    let outcomes =
+        [record(BinlogType::Commit, 10, 20), record(BinlogType::Rollback, 30, 0)].concat();
+    drive::drive(
+        &[("value_log", files)],
+        &[[&outcomes[..], &torn(), &outcomes].concat(), outcomes],
+    );
 }

@@ -1,14 +1,15 @@
-//! Checks whether this pump may start if another pump used its name before: a pump of TiDB Binlog's Go version ("the
-//! original"), or one of our pumps with a different store.
+//! Checks whether this pump may start if another pump used its name before: a pump of TiDB Binlog's
+//! Go version ("the original"), or one of our pumps with a different store.
 //!
-//! Drainers may still need binlogs that only the other pump has. So this pump starts only if the other pump went
-//! offline, or if the other pump's files in the data directory show that every drainer has read its binlogs. A pump
-//! goes offline only after every drainer has read its binlogs.
+//! Drainers may still need binlogs that only the other pump has. So this pump starts only if the
+//! other pump went offline, or if the other pump's files in the data directory show that every
+//! drainer has read its binlogs. A pump goes offline only after every drainer has read its binlogs.
 //!
-//! Restores also need the other pump's binlogs, which this store lacks. So this pump records a gap for the time in
-//! which the other pump ran.
+//! Restores also need the other pump's binlogs, which this store lacks. So this pump records a gap
+//! for the time in which the other pump ran.
 //!
-//! The registry shows which pump used the name last: our entries contain the uuid of the store, and the original's entries contain no owner.
+//! The registry shows which pump used the name last: our entries contain the uuid of the store, and
+//! the original's entries contain no owner.
 
 #[cfg(test)]
 mod fuzz;
@@ -23,8 +24,8 @@ use binlog_types::{CommitTs, REGISTRATION_TS_KEY, Range, Ts};
 use self::value_log::{ReadPositions, ValueLogFile};
 use crate::error::Error;
 
-/// A metadata key that is set once this store's uuid has been written to the registry entry. Our earlier versions did
-/// not write the uuid.
+/// A metadata key that is set once this store's uuid has been written to the registry entry. Our
+/// earlier versions did not write the uuid.
 const WRITES_OWNER_META: &str = "owns-registry-entry";
 
 /// Takes over the name of this pump from the last pump that used it.
@@ -45,12 +46,14 @@ pub(crate) struct Takeover<'a> {
 struct OtherPumpBinlogs {
     /// The highest commit_ts that its transactions can have.
     through: CommitTs,
-    /// Describes, for the operator, the binlogs that drainers may still need. None: they have read everything.
+    /// Describes, for the operator, the binlogs that drainers may still need. None: they have read
+    /// everything.
     unread: Option<String>,
 }
 
 impl Takeover<'_> {
-    /// Refuses the start if drainers need binlogs of another pump. Otherwise records the gap in this store.
+    /// Refuses the start if drainers need binlogs of another pump. Otherwise records the gap in
+    /// this store.
     ///
     /// # Errors
     /// [`Error::UnreadBinlogs`], or an error of the registry, the files or the store.
@@ -86,17 +89,19 @@ impl Takeover<'_> {
             // An entry that cannot be read may belong to a drainer that has not read everything.
             _ => self.registry.list_all(NodeKind::Drainer).await,
         };
-        let drainers =
-            drainers.map_err(Error::cluster("cannot read the drainers' checkpoints from the registry"))?;
+        let drainers = drainers
+            .map_err(Error::cluster("cannot read the drainers' checkpoints from the registry"))?;
         let entry = self.entry.cloned();
         let binlogs =
-            run_blocking(move || binlogs_of_other_pump(&files, entry.as_ref(), &drainers)).await??;
+            run_blocking(move || binlogs_of_other_pump(&files, entry.as_ref(), &drainers))
+                .await??;
         let through = match binlogs.unread {
             None => binlogs.through,
             Some(unread) if self.accepted_loss == Some(binlogs.through) => {
                 tracing::error!(
                     unread,
-                    "starting without the binlogs of the earlier pump with this name, because accept-loss allows it; they become a gap"
+                    "starting without the binlogs of the earlier pump with this name, because \
+                     accept-loss allows it; they become a gap"
                 );
                 self.now.into()
             }
@@ -108,11 +113,12 @@ impl Takeover<'_> {
         };
         let gap = Range { after: self.store.watermark(), through };
         if !gap.is_empty() {
-            tracing::warn!(%gap, "an earlier pump with this name had binlogs that this one lacks; they become a gap, which restores from this pump report");
+            tracing::warn!(%gap, "an earlier pump with this name had binlogs that this one lacks; \
+                they become a gap, which restores from this pump report");
             let store = self.store.clone();
-            run_blocking(move || store.record_gap_of_other_pump(gap))
-                .await?
-                .map_err(Error::store("record the gap that an earlier pump with this name leaves"))?;
+            run_blocking(move || store.record_gap_of_other_pump(gap)).await?.map_err(
+                Error::store("record the gap that an earlier pump with this name leaves"),
+            )?;
         }
         Ok(())
     }
@@ -120,26 +126,33 @@ impl Takeover<'_> {
 
 /// Records that this store's pump writes the uuid into the registry from now on.
 pub(crate) async fn record_owner(store: &Store) -> Result<(), Error> {
-    let store_error = || Error::store("record that this store owns the pump's entry in the registry");
+    let store_error =
+        || Error::store("record that this store owns the pump's entry in the registry");
     if store.get_meta(WRITES_OWNER_META).map_err(store_error())?.is_none() {
         let store = store.clone();
-        run_blocking(move || store.put_meta(WRITES_OWNER_META, b"1")).await?.map_err(store_error())?;
+        run_blocking(move || store.put_meta(WRITES_OWNER_META, b"1"))
+            .await?
+            .map_err(store_error())?;
     }
     Ok(())
 }
 
-async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Error> {
+async fn run_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Error> {
     let result = tokio::task::spawn_blocking(work).await;
     result.map_err(|e| Error::system("take over from another pump")(std::io::Error::other(e)))
 }
 
-/// Finds out which binlogs the other pump had, from its entry in the registry and from its files, if they are in this data directory.
+/// Finds out which binlogs the other pump had, from its entry in the registry and from its files,
+/// if they are in this data directory.
 fn binlogs_of_other_pump(
     files: &[ValueLogFile],
     entry: Option<&NodeStatus>,
     drainers: &[NodeStatus],
 ) -> Result<OtherPumpBinlogs, Error> {
-    let (state, max_commit_ts) = entry.map_or((None, 0), |entry| (Some(entry.state), entry.max_commit_ts));
+    let (state, max_commit_ts) =
+        entry.map_or((None, 0), |entry| (Some(entry.state), entry.max_commit_ts));
     let is_offline = state == Some(NodeState::Offline);
     let active_drainers = || drainers.iter().filter(|node| node.state != NodeState::Offline);
     let slowest = active_drainers().min_by_key(|node| node.max_commit_ts);
@@ -151,23 +164,28 @@ fn binlogs_of_other_pump(
     if log.newest < max_commit_ts {
         // The files of the last pump are not in this data directory.
         return Ok(if is_offline {
-            // `max_commit_ts` may come from a fake binlog. The pump was drained, so the checkpoint of the fastest
-            // drainer is also an upper bound for its transactions.
+            // `max_commit_ts` may come from a fake binlog. The pump was drained, so the checkpoint
+            // of the fastest drainer is also an upper bound for its transactions.
             let fastest = active_drainers().map(|node| node.max_commit_ts).max();
             OtherPumpBinlogs {
-                through: to_commit_ts(fastest.map_or(max_commit_ts, |fastest| fastest.min(max_commit_ts))),
+                through: to_commit_ts(
+                    fastest.map_or(max_commit_ts, |fastest| fastest.min(max_commit_ts)),
+                ),
                 unread: None,
             }
         } else {
             let state = state.map_or("", NodeState::as_str);
             let unread = format!(
-                "the registry shows it as {state}, with binlogs up to commit_ts {max_commit_ts} that are not in this data directory"
+                "the registry shows it as {state}, with binlogs up to commit_ts {max_commit_ts} \
+                 that are not in this data directory"
             );
             OtherPumpBinlogs { through: to_commit_ts(max_commit_ts), unread: Some(unread) }
         });
     }
     let reader = match slowest {
-        Some(node) => format!("drainer {} ({}) has read up to {read_by_all}", node.node_id, node.state),
+        Some(node) => {
+            format!("drainer {} ({}) has read up to {read_by_all}", node.node_id, node.state)
+        }
         None => "no drainer is registered that could have read them".to_owned(),
     };
     let unread = match (log.unread, log.first_unread, log.unresolved.first()) {
@@ -175,11 +193,16 @@ fn binlogs_of_other_pump(
         (0, _, None) => None,
         (0, _, Some(start_ts)) => {
             let count = log.unresolved.len();
-            Some(format!("{count} transactions without a known outcome, the first with start_ts {start_ts}"))
+            Some(format!(
+                "{count} transactions without a known outcome, the first with start_ts {start_ts}"
+            ))
         }
-        (count, first, _) => Some(format!("{count} transactions from commit_ts {first} on; {reader}")),
+        (count, first, _) => {
+            Some(format!("{count} transactions from commit_ts {first} on; {reader}"))
+        }
     };
-    let through = if unread.is_some() { log.newest.max(max_commit_ts) } else { log.last_transaction };
+    let through =
+        if unread.is_some() { log.newest.max(max_commit_ts) } else { log.last_transaction };
     Ok(OtherPumpBinlogs { through: to_commit_ts(through), unread })
 }
 
@@ -196,11 +219,16 @@ mod tests {
     }
 
     /// The result for an original pump that left these records in two files.
-    fn served_by_original(records: &[Vec<u8>], entry: &NodeStatus, drainers: &[NodeStatus]) -> (u64, String) {
+    fn served_by_original(
+        records: &[Vec<u8>],
+        entry: &NodeStatus,
+        drainers: &[NodeStatus],
+    ) -> (u64, String) {
         let dir = tempfile::tempdir().unwrap();
         write(dir.path(), records);
         let binlogs =
-            binlogs_of_other_pump(&ValueLogFile::list(dir.path()).unwrap(), Some(entry), drainers).unwrap();
+            binlogs_of_other_pump(&ValueLogFile::list(dir.path()).unwrap(), Some(entry), drainers)
+                .unwrap();
         (binlogs.through.raw(), binlogs.unread.unwrap_or_default())
     }
 
@@ -214,19 +242,23 @@ mod tests {
             record(Rollback, 20, 20),
         ];
         let paused = node("pump", NodeState::Paused, 20);
-        let drainer = |ts| vec![node("d", NodeState::Paused, ts), node("old", NodeState::Offline, 1)];
+        let drainer =
+            |ts| vec![node("d", NodeState::Paused, ts), node("old", NodeState::Offline, 1)];
         let all_read = (10, String::new());
         assert_eq!(served_by_original(&log, &paused, &drainer(20)), all_read);
         assert_eq!(served_by_original(&log, &paused, &drainer(10)), all_read);
         let (until, late) = served_by_original(&log, &paused, &drainer(9));
         assert_eq!(until, 20);
         assert!(
-            late.contains("1 transactions from commit_ts 10 on; drainer d (paused) has read up to 9"),
+            late.contains(
+                "1 transactions from commit_ts 10 on; drainer d (paused) has read up to 9"
+            ),
             "{late}"
         );
         let (_, nobody) = served_by_original(&log, &paused, &[]);
         assert!(nobody.contains("no drainer is registered"), "{nobody}");
-        // Offline means that everything was read. If an operator set the state by hand, the unread binlogs are in the gap.
+        // Offline means that everything was read. If an operator set the state by hand, the unread
+        // binlogs are in the gap.
         let offline = node("pump", NodeState::Offline, 20);
         assert_eq!(served_by_original(&log, &offline, &[]).1, "");
         assert_eq!(served_by_original(&log, &offline, &drainer(9)), all_read);
@@ -234,9 +266,14 @@ mod tests {
 
     #[test]
     fn a_prewrite_without_outcome_counts_as_unread() {
-        // The first one was rolled back without a binlog, before the commit that the original showed last. The second one may still commit.
-        let log =
-            [record(Prewrite, 3, 0), record(Prewrite, 5, 0), record(Commit, 5, 10), record(Prewrite, 12, 0)];
+        // The first one was rolled back without a binlog, before the commit that the original
+        // showed last. The second one may still commit.
+        let log = [
+            record(Prewrite, 3, 0),
+            record(Prewrite, 5, 0),
+            record(Commit, 5, 10),
+            record(Prewrite, 12, 0),
+        ];
         let drainers = [node("d", NodeState::Online, 10)];
         let (_, open) = served_by_original(&log, &node("pump", NodeState::Paused, 10), &drainers);
         assert!(
@@ -249,10 +286,14 @@ mod tests {
         );
         // The original showed only a fake binlog that came before all of them.
         let early = [&[record(Rollback, 2, 2)], &log[..3]].concat();
-        assert_ne!(served_by_original(&early, &node("pump", NodeState::Paused, 2), &drainers).1, "");
+        assert_ne!(
+            served_by_original(&early, &node("pump", NodeState::Paused, 2), &drainers).1,
+            ""
+        );
     }
 
-    /// The original continues after a record that a crash cut off, so the records behind it have to be found, too.
+    /// The original continues after a record that a crash cut off, so the records behind it have to
+    /// be found, too.
     #[test]
     fn records_after_a_torn_one_are_read() {
         let mut log = vec![torn()];
@@ -268,13 +309,17 @@ mod tests {
 
     #[test]
     fn binlogs_that_are_elsewhere_count_as_unread_until_their_pump_is_offline() {
-        let drainers = |ts| [node("fast", NodeState::Online, ts), node("slow", NodeState::Online, ts - 5)];
+        let drainers =
+            |ts| [node("fast", NodeState::Online, ts), node("slow", NodeState::Online, ts - 5)];
         // The directory is empty, or contains only files of an earlier pump.
         for log in [vec![], vec![record(Prewrite, 5, 0), record(Commit, 5, 10)]] {
             let (until, unread) =
                 served_by_original(&log, &node("pump", NodeState::Online, 50), &drainers(90));
             assert_eq!(until, 50);
-            assert!(unread.contains("shows it as online, with binlogs up to commit_ts 50"), "{unread}");
+            assert!(
+                unread.contains("shows it as online, with binlogs up to commit_ts 50"),
+                "{unread}"
+            );
             let offline = node("pump", NodeState::Offline, 50);
             assert_eq!(served_by_original(&log, &offline, &drainers(90)), (50, String::new()));
             // Above 48 there were only fake binlogs.

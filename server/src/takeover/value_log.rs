@@ -1,4 +1,5 @@
-//! Reads the value log of a pump of TiDB Binlog's Go version ("the original"): the types and timestamps of its binlogs, without their rows.
+//! Reads the value log of a pump of TiDB Binlog's Go version ("the original"): the types and
+//! timestamps of its binlogs, without their rows.
 //!
 //! `value/*.vlog` contain records. All numbers are little-endian:
 //!
@@ -6,7 +7,8 @@
 //! magic 0x823a56e8 u32 | length u64 | crc32c u32 | payload: a Binlog message
 //! ```
 //!
-//! A finished file ends with `max ts i64 | magic 0x123ab922 u32`. A payload starts with the type and the timestamps, so the rows do not have to be read.
+//! A finished file ends with `max ts i64 | magic 0x123ab922 u32`. A payload starts with the type
+//! and the timestamps, so the rows do not have to be read.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -44,7 +46,9 @@ impl ValueLogFile {
         let mut files = Vec::new();
         for entry in entries {
             let path = entry.map_err(Error::file("list", dir))?.path();
-            let number = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".vlog")?.parse().ok());
+            let number = path
+                .file_name()
+                .and_then(|name| name.to_str()?.strip_suffix(".vlog")?.parse().ok());
             if let Some(number) = number {
                 let size = path.metadata().map_err(Error::file("read", &path))?.len();
                 files.push(ValueLogFile { number, path, size });
@@ -85,7 +89,8 @@ pub(super) struct LogSummary {
     pub(super) first_unread: i64,
     /// The start_ts of prewrites without an outcome.
     pub(super) unresolved: BTreeSet<i64>,
-    /// The highest commit_ts of a transaction. May be inexact if it comes from a file that was skipped.
+    /// The highest commit_ts of a transaction. May be inexact if it comes from a file that was
+    /// skipped.
     pub(super) last_transaction: i64,
     /// The highest commit_ts of any binlog, including fake binlogs.
     pub(super) newest: i64,
@@ -97,12 +102,17 @@ pub(super) fn read(files: &[ValueLogFile], positions: ReadPositions) -> Result<L
     for (index, file) in files.iter().enumerate() {
         let read_error = || Error::file("read", &file.path);
         // Only a finished file has a footer. The end of the newest file may just look like one.
-        let max_ts = if index + 1 < files.len() { file.max_ts().map_err(read_error())? } else { None };
-        if let Some(max_ts) = max_ts.filter(|ts| *ts < positions.read_by_all.min(positions.resolved_at)) {
+        let max_ts =
+            if index + 1 < files.len() { file.max_ts().map_err(read_error())? } else { None };
+        if let Some(max_ts) =
+            max_ts.filter(|ts| *ts < positions.read_by_all.min(positions.resolved_at))
+        {
             reader.summary.last_transaction = reader.summary.last_transaction.max(max_ts);
             continue;
         }
-        File::open(&file.path).and_then(|opened| reader.read(opened, file.size)).map_err(read_error())?;
+        File::open(&file.path)
+            .and_then(|opened| reader.read(opened, file.size))
+            .map_err(read_error())?;
     }
     Ok(reader.summary)
 }
@@ -119,13 +129,17 @@ impl LogReader {
         // The most recent record. It counts as complete once a valid header follows it.
         let mut unverified: Option<Record> = None;
         loop {
-            let header = if offset + HEADER_BYTES <= size { Some(Header::read(&mut file)?) } else { None };
-            let record_header =
-                header.as_ref().filter(|header| header.magic == MAGIC && header.end(offset) <= size);
+            let header =
+                if offset + HEADER_BYTES <= size { Some(Header::read(&mut file)?) } else { None };
+            let record_header = header
+                .as_ref()
+                .filter(|header| header.magic == MAGIC && header.end(offset) <= size);
             if let Some(&header) = record_header {
                 unverified.take().into_iter().for_each(|record| self.summarize(&record));
                 let mut payload_start = Vec::new();
-                file.by_ref().take(header.length.min(PAYLOAD_START_BYTES)).read_to_end(&mut payload_start)?;
+                file.by_ref()
+                    .take(header.length.min(PAYLOAD_START_BYTES))
+                    .read_to_end(&mut payload_start)?;
                 unverified = Some(Record { offset, header, payload_start });
                 // `seek_relative` keeps the buffer if the target lies within it.
                 let rest = header.length.saturating_sub(PAYLOAD_START_BYTES);
@@ -133,7 +147,8 @@ impl LogReader {
                 offset = header.end(offset);
                 continue;
             }
-            // This is the end, the footer, or a cut-off record. After a cut-off record, search for the next magic, as the original does.
+            // This is the end, the footer, or a cut-off record. After a cut-off record, search for
+            // the next magic, as the original does.
             if let Some(record) = unverified.take() {
                 if record.is_complete(&mut file)? {
                     self.summarize(&record);
@@ -203,7 +218,8 @@ impl Header {
     }
 }
 
-/// A record as its header describes it. If a crash truncated the record, later records start before its declared end.
+/// A record as its header describes it. If a crash truncated the record, later records start before
+/// its declared end.
 #[derive(Debug)]
 struct Record {
     offset: u64,
@@ -241,7 +257,8 @@ fn crc32c(mut checksum: u32, bytes: &[u8]) -> u32 {
     checksum
 }
 
-/// Decodes the type, start_ts and commit_ts of a binlog: fields 1 to 3 of the message, which are always present and come first.
+/// Decodes the type, start_ts and commit_ts of a binlog: fields 1 to 3 of the message, which are
+/// always present and come first.
 fn type_and_timestamps(mut payload: &[u8]) -> (i64, i64, i64) {
     let mut values = [0_i64; 3];
     for (tag, value) in [0x08, 0x10, 0x18].into_iter().zip(&mut values) {
@@ -267,8 +284,13 @@ pub(super) mod tests {
 
     pub(crate) fn record(tp: BinlogType, start_ts: i64, commit_ts: i64) -> Vec<u8> {
         let value = (tp == BinlogType::Prewrite).then(|| vec![7_u8; 3000].into());
-        let binlog =
-            Binlog { tp: tp as i32, start_ts, commit_ts, prewrite_value: value, ..Binlog::default() };
+        let binlog = Binlog {
+            tp: tp as i32,
+            start_ts,
+            commit_ts,
+            prewrite_value: value,
+            ..Binlog::default()
+        };
         let payload = binlog.encode_to_vec();
         let mut out = MAGIC.to_le_bytes().to_vec();
         out.extend((payload.len() as u64).to_le_bytes());
@@ -288,9 +310,11 @@ pub(super) mod tests {
         fs::create_dir_all(&dir).unwrap();
         let (first, second) = records.split_at(records.len() / 2);
         let ts = |record: &Vec<u8>| type_and_timestamps(&record[HEADER_BYTES as usize..]);
-        let max_ts = first.iter().map(ts).map(|(_, start_ts, commit_ts)| start_ts.max(commit_ts)).max();
+        let max_ts =
+            first.iter().map(ts).map(|(_, start_ts, commit_ts)| start_ts.max(commit_ts)).max();
         let footer =
-            [max_ts.unwrap_or(0).to_le_bytes().to_vec(), FOOTER_MAGIC.to_le_bytes().to_vec()].concat();
+            [max_ts.unwrap_or(0).to_le_bytes().to_vec(), FOOTER_MAGIC.to_le_bytes().to_vec()]
+                .concat();
         fs::write(dir.join("000000.vlog"), [first.concat(), footer].concat()).unwrap();
         fs::write(dir.join("000001.vlog"), [second.concat(), torn()].concat()).unwrap();
     }
@@ -306,16 +330,24 @@ pub(super) mod tests {
         let dir = tempfile::tempdir().unwrap();
         write(
             dir.path(),
-            &[record(Prewrite, 3, 0), record(Commit, 3, 10), record(Prewrite, 15, 0), record(Commit, 15, 20)],
+            &[
+                record(Prewrite, 3, 0),
+                record(Commit, 3, 10),
+                record(Prewrite, 15, 0),
+                record(Commit, 15, 20),
+            ],
         );
         let first = dir.path().join("value/000000.vlog");
-        let footer =
-            fs::read(&first).unwrap().split_off(fs::read(&first).unwrap().len() - FOOTER_BYTES as usize);
+        let footer = fs::read(&first)
+            .unwrap()
+            .split_off(fs::read(&first).unwrap().len() - FOOTER_BYTES as usize);
         let files = ValueLogFile::list(dir.path()).unwrap();
-        fs::write(&first, [vec![0; files[0].size as usize - footer.len()], footer].concat()).unwrap();
+        fs::write(&first, [vec![0; files[0].size as usize - footer.len()], footer].concat())
+            .unwrap();
         let summary = |read, resolved_at| read_all(&files, read, resolved_at);
         fn read_all(files: &[ValueLogFile], read: i64, resolved_at: i64) -> (u64, i64, i64) {
-            let summary = super::read(files, ReadPositions { read_by_all: read, resolved_at }).unwrap();
+            let summary =
+                super::read(files, ReadPositions { read_by_all: read, resolved_at }).unwrap();
             (summary.unread, summary.last_transaction, summary.newest)
         }
         assert_eq!(summary(11, 20), (1, 20, 20));

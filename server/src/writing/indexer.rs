@@ -33,12 +33,14 @@ pub(crate) async fn run(context: SharedContext) {
             let _ = has_ended.await;
         }
         Err(error) => {
-            tracing::warn!(%error, "cannot start the indexer; commands that look for single rows or tables read all binlogs")
+            tracing::warn!(%error, "cannot start the indexer; commands that look for single rows \
+                or tables read all binlogs")
         }
     }
 }
 
-/// Whether the pump refuses prewrites because the disk is nearly full. The index must not use the remaining space.
+/// Whether the pump refuses prewrites because the disk is nearly full. The index must not use the
+/// remaining space.
 fn has_full_disk(context: &SharedContext) -> bool {
     if let Ok(space) = context.settings.space_probe.measure(&context.settings.data_dir) {
         context.disk.record(space.available);
@@ -64,7 +66,8 @@ fn build_index(context: &SharedContext, runtime: &Handle, stop: &CancellationTok
             Ok(Progress::UpToDate | Progress::NeedsSchema) => POLL_INTERVAL,
             Err(_) if is_stopped() => break,
             Err(error) => {
-                tracing::warn!(%error, "cannot build the index now; commands that look for single rows or tables read all binlogs of this time");
+                tracing::warn!(%error, "cannot build the index now; commands that look for single \
+                    rows or tables read all binlogs of this time");
                 PAUSE_AFTER_ERROR
             }
         };

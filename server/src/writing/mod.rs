@@ -1,5 +1,5 @@
-//! How changes get into the store, and when they are final. Binlogs come through `store_writer`, and TiKV's changes through
-//! `capture`. The `resolver` and `timestamps` let the watermark advance.
+//! How changes get into the store, and when they are final. Binlogs come through `store_writer`,
+//! and TiKV's changes through `capture`. The `resolver` and `timestamps` let the watermark advance.
 
 pub(crate) mod capture;
 pub(crate) mod indexer;

@@ -1,4 +1,5 @@
-//! Copies the schema history of a TiDB cluster into the store. This runs in the background and never delays writes.
+//! Copies the schema history of a TiDB cluster into the store. This runs in the background and
+//! never delays writes.
 
 use std::time::Duration;
 
@@ -14,13 +15,15 @@ use crate::serving::grpc::schema::encode_entry;
 
 /// After a request, the follower polls at short intervals for this long.
 const EAGER_DURATION: Duration = Duration::from_secs(5);
-/// The store's metadata entry with the highest job id that was read. The next start reads only newer jobs.
+/// The store's metadata entry with the highest job id that was read. The next start reads only
+/// newer jobs.
 const HIGHEST_JOB_META: &str = "schema-job-mark";
 
 /// Runs until the pump stops.
 pub(crate) async fn run(context: SharedContext, pd: PdClient) {
     let storage = PumpSchemaStorage(context.clone());
-    let mut follower = SchemaFollower::new(pd, storage, context.schema.job_requests(), context.clock.clone());
+    let mut follower =
+        SchemaFollower::new(pd, storage, context.schema.job_requests(), context.clock.clone());
     let mut eager_until = Duration::ZERO;
     let mut last_failure = String::new();
     loop {
@@ -34,7 +37,9 @@ pub(crate) async fn run(context: SharedContext, pd: PdClient) {
                 Err(error) => {
                     let failure = error.to_string();
                     if failure != last_failure {
-                        tracing::warn!(%error, "cannot update the schema history; trying again. The pump still stores binlogs, but drainers may have to wait for new table definitions");
+                        tracing::warn!(%error, "cannot update the schema history; trying again. \
+                            The pump still stores binlogs, but drainers may have to wait for new \
+                            table definitions");
                         last_failure = failure;
                     }
                     true
@@ -96,9 +101,9 @@ impl SchemaStorage for PumpSchemaStorage {
     }
 }
 
-/// Removes the entries that the store already has, possibly encoded differently. The encoding can differ if an object
-/// was read from TiKV before its job reached the history. An entry that contradicts the store stays in the list, and
-/// the store refuses it.
+/// Removes the entries that the store already has, possibly encoded differently. The encoding can
+/// differ if an object was read from TiKV before its job reached the history. An entry that
+/// contradicts the store stays in the list, and the store refuses it.
 fn without_known_entries(
     store: &Store,
     entries: Vec<SchemaEntry>,

@@ -1,7 +1,8 @@
 //! Passes writes from the async gRPC services to the store's thread, and returns the results.
 //!
-//! Waking another thread takes longer than storing a small binlog. So each service runtime collects its writes in a vector and hands over all of them at
-//! once. The store returns the results of a whole batch with one wake-up.
+//! Waking another thread takes longer than storing a small binlog. So each service runtime collects
+//! its writes in a vector and hands over all of them at once. The store returns the results of a
+//! whole batch with one wake-up.
 
 use std::sync::Arc;
 
@@ -32,7 +33,8 @@ struct Requests {
     is_closed: bool,
 }
 
-/// The writes that await their result, indexed by token. Tokens are reused, so the vector stays small.
+/// The writes that await their result, indexed by token. Tokens are reused, so the vector stays
+/// small.
 #[derive(Debug, Default)]
 struct PendingWrites {
     writes: Vec<Option<PendingWrite>>,
@@ -42,8 +44,8 @@ struct PendingWrites {
 #[derive(Debug)]
 struct PendingWrite {
     reply: oneshot::Sender<WriteResult>,
-    /// The permit for the write's memory. Kept here, because the store may still hold the write after the client has
-    /// given up.
+    /// The permit for the write's memory. Kept here, because the store may still hold the write
+    /// after the client has given up.
     _permit: Option<RequestPermit>,
 }
 
@@ -90,7 +92,8 @@ impl StoreWriter {
         StoreWriter { state: Arc::default() }
     }
 
-    /// Stores one write and waits until it is durable. If the caller stops waiting, the write still keeps its permit until the store has answered.
+    /// Stores one write and waits until it is durable. If the caller stops waiting, the write still
+    /// keeps its permit until the store has answered.
     ///
     /// # Errors
     /// [`Closed`] when the pump stops.
@@ -115,8 +118,8 @@ impl StoreWriter {
         receiver.await.map_err(|_| Closed)
     }
 
-    /// Forwards writes and results until `stop` is cancelled. Then refuses new writes, and waits for the submitted
-    /// ones.
+    /// Forwards writes and results until `stop` is cancelled. Then refuses new writes, and waits
+    /// for the submitted ones.
     pub(crate) async fn run(self, store: Store, stop: CancellationToken) {
         let callback: Arc<dyn WriteCallback> = Arc::clone(&self.state) as Arc<dyn WriteCallback>;
         let mut in_store = 0_usize;
@@ -177,7 +180,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (disk, stalls) = channel::<()>();
         let stalls = Mutex::new(stalls);
-        let mut options = Options::new(ClusterId(1), NodeId::new("pump").unwrap(), SystemClock::handle());
+        let mut options =
+            Options::new(ClusterId(1), NodeId::new("pump").unwrap(), SystemClock::handle());
         options.tuning.failpoints = FailPoints::new(move |point| {
             if point == FailPoint::BeforeBatch {
                 // Blocks until the test drops the sender.

@@ -1,5 +1,5 @@
-//! Gives the store fresh timestamps, so that its watermark (the last complete position) advances even while nothing
-//! commits.
+//! Gives the store fresh timestamps, so that its watermark (the last complete position) advances
+//! even while nothing commits.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,15 +12,17 @@ use crate::context::SharedContext;
 use crate::error::Error;
 use crate::retention::run_time::SKIPPED_TIME_META;
 
-/// The longest time between two timestamps in an embedded cluster. It is short, because local timestamps are cheap, and
-/// readers of several pumps wait for the slowest pump.
+/// The longest time between two timestamps in an embedded cluster. It is short, because local
+/// timestamps are cheap, and readers of several pumps wait for the slowest pump.
 const EMBEDDED_INTERVAL: Duration = Duration::from_millis(100);
-/// The shortest time between two timestamps. One timestamp covers all commits before it, so a busy pump needs few.
-/// Each costs a call to PD and wakes three threads. Readers of a busy pump see a commit this much later at most.
+/// The shortest time between two timestamps. One timestamp covers all commits before it, so a busy
+/// pump needs few. Each costs a call to PD and wakes three threads. Readers of a busy pump see a
+/// commit this much later at most.
 const MIN_OFFER_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Offers the store a fresh timestamp at startup, whenever a commit is newer than the last timestamp, and at least once
-/// per interval. This keeps the watermark advancing, so that an idle pump does not stall readers.
+/// Offers the store a fresh timestamp at startup, whenever a commit is newer than the last
+/// timestamp, and at least once per interval. This keeps the watermark advancing, so that an idle
+/// pump does not stall readers.
 pub(crate) async fn run(context: SharedContext) {
     let interval =
         if context.is_embedded { EMBEDDED_INTERVAL } else { context.settings.fake_binlog_interval };
@@ -38,8 +40,8 @@ pub(crate) async fn run(context: SharedContext) {
     context.stop.run_until_cancelled(offer_repeatedly).await;
 }
 
-/// Fetches a timestamp and offers it to the store as the next watermark. The order matters: a transaction whose prewrite arrives after the fetch
-/// can only commit above the timestamp.
+/// Fetches a timestamp and offers it to the store as the next watermark. The order matters: a
+/// transaction whose prewrite arrives after the fetch can only commit above the timestamp.
 pub(crate) async fn offer(context: &SharedContext) -> Option<CommitTs> {
     match context.time.now().await {
         Ok(ts) => {
@@ -49,7 +51,8 @@ pub(crate) async fn offer(context: &SharedContext) -> Option<CommitTs> {
             Some(ts)
         }
         Err(error) => {
-            tracing::warn!(%error, "cannot get a new timestamp; until then, drainers receive no new binlogs");
+            tracing::warn!(%error, "cannot get a new timestamp; until then, drainers receive no \
+                new binlogs");
             None
         }
     }
@@ -58,7 +61,8 @@ pub(crate) async fn offer(context: &SharedContext) -> Option<CommitTs> {
 /// How often a pump checks whether it has to take over the oracle.
 const TAKEOVER_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Takes over the embedded cluster's oracle when the pump that ran it is gone. Runs until this pump stops.
+/// Takes over the embedded cluster's oracle when the pump that ran it is gone. Runs until this pump
+/// stops.
 pub(crate) async fn take_over_oracle(context: SharedContext, cluster: EmbeddedCluster) {
     loop {
         tokio::select! {
@@ -73,18 +77,21 @@ pub(crate) async fn take_over_oracle(context: SharedContext, cluster: EmbeddedCl
         let cluster = cluster.clone();
         match tokio::task::spawn_blocking(move || cluster.claim_oracle(&id, &host)).await {
             Ok(Ok(Some(oracle_lock))) => {
-                tracing::info!(above = %oracle_lock.ceiling(), "this pump now gives out the cluster's timestamps");
+                tracing::info!(above = %oracle_lock.ceiling(), "this pump now gives out the \
+                    cluster's timestamps");
                 context.time.start_oracle(oracle_lock, &context.store, &context.clock);
             }
             Ok(Ok(None)) | Err(_) => {}
             Ok(Err(error)) => {
-                tracing::warn!(%error, "cannot check whether another pump gives out the cluster's timestamps; trying again")
+                tracing::warn!(%error, "cannot check whether another pump gives out the cluster's \
+                    timestamps; trying again")
             }
         }
     }
 }
 
-/// Records a timestamp of the oracle. Call this before the store receives the timestamp: the watermark must not pass a jump that is not recorded.
+/// Records a timestamp of the oracle. Call this before the store receives the timestamp: the
+/// watermark must not pass a jump that is not recorded.
 pub(crate) async fn record_timestamp(context: &SharedContext, ts: Ts) {
     let bytes = {
         let mut run_time = context.run_time.lock();
@@ -92,7 +99,8 @@ pub(crate) async fn record_timestamp(context: &SharedContext, ts: Ts) {
         let seconds = (skipped.through.ts().physical() - skipped.after.ts().physical()) / 1000;
         tracing::info!(
             from = %skipped.after, to = %skipped.through, seconds,
-            "time has passed in which this pump did not run, or a clock has jumped; GC does not count that time as age of the binlogs"
+            "time has passed in which this pump did not run, or a clock has jumped; GC does not \
+             count that time as age of the binlogs"
         );
         // GC has deleted everything below the safe point, so forget the intervals there.
         let safe_point = context.history.safe_point();
@@ -100,9 +108,10 @@ pub(crate) async fn record_timestamp(context: &SharedContext, ts: Ts) {
         run_time.encode_skipped()
     };
     let store = context.store.clone();
-    let written = tokio::task::spawn_blocking(move || store.put_meta(SKIPPED_TIME_META, &bytes)).await;
-    if let Ok(Err(error)) =
-        written.map(|written| written.map_err(Error::store("record the time that does not count as age")))
+    let written =
+        tokio::task::spawn_blocking(move || store.put_meta(SKIPPED_TIME_META, &bytes)).await;
+    if let Ok(Err(error)) = written
+        .map(|written| written.map_err(Error::store("record the time that does not count as age")))
     {
         tracing::error!(%error, "after a restart, GC may delete binlogs too early");
     }

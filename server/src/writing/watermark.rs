@@ -24,7 +24,8 @@ impl WatermarkNotifier {
         }));
         // The watermark may have advanced before the callback was registered.
         let now = store.watermark();
-        sender.send_if_modified(|published| std::mem::replace(published, now.max(*published)) < now);
+        sender
+            .send_if_modified(|published| std::mem::replace(published, now.max(*published)) < now);
         WatermarkNotifier { sender, _guard: guard }
     }
 

@@ -104,8 +104,9 @@ async fn with_a_full_disk_gc_passes_the_archive_and_records_a_gap() {
     let mut settings = with_archive(&root, &server);
     settings.storage.stop_write_at_available_space = ByteSize(50);
     let told = Arc::clone(&available);
-    settings.space_probe =
-        SpaceProbe::new(move |_| Ok(FreeSpace { available: told.load(Ordering::Relaxed), capacity: 1000 }));
+    settings.space_probe = SpaceProbe::new(move |_| {
+        Ok(FreeSpace { available: told.load(Ordering::Relaxed), capacity: 1000 })
+    });
     let mut pump = TestPump::start_with(root, settings).await;
     let (archived, _) = pump.client.transaction(1, 10).await;
     collect_until(&pump, async || is_deleted(&pump, archived).await).await;
@@ -115,7 +116,10 @@ async fn with_a_full_disk_gc_passes_the_archive_and_records_a_gap() {
     collect_until(&pump, async || !stats(&pump).await.gaps.is_empty()).await;
     let status = scan(&mut pump.client, up_to(lost)).await.unwrap_err();
     let Some(Kind::Gap(gap)) = detail_of(&status) else { panic!("{status}") };
-    assert!(archived as u64 <= gap.after && gap.after < lost as u64 && lost as u64 <= gap.through, "{gap:?}");
+    assert!(
+        archived as u64 <= gap.after && gap.after < lost as u64 && lost as u64 <= gap.through,
+        "{gap:?}"
+    );
     assert_eq!(gap.reason, "GC deleted the binlogs before they were archived");
     pump.stop().await;
 }
@@ -138,5 +142,8 @@ async fn a_bucket_without_write_permission_is_found_at_the_start() {
     let server = S3Server::start();
     server.set_fault(S3Fault::ReadOnly);
     let error = binlog_server::start(with_archive(&root, &server)).await.unwrap_err().to_string();
-    assert!(error.starts_with("archive: no permission to write s3://binlog/pumps/store-"), "{error}");
+    assert!(
+        error.starts_with("archive: no permission to write s3://binlog/pumps/store-"),
+        "{error}"
+    );
 }

@@ -12,7 +12,11 @@ fn pump(args: &[&str]) -> Output {
 }
 
 fn all_text(output: &Output) -> String {
-    format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
+    format!(
+        "{}{}",
+        String::from_utf8_lossy(&output.stdout),
+        String::from_utf8_lossy(&output.stderr)
+    )
 }
 
 #[test]
@@ -22,7 +26,10 @@ fn version_and_help_succeed() {
     let said = String::from_utf8_lossy(&version.stdout).into_owned();
     let labels: Vec<_> =
         said.lines().filter_map(|line| line.split_once(": ")).map(|(label, _)| label).collect();
-    assert_eq!(labels, ["Release Version", "Git Commit Hash", "Build TS", "Go Version", "Go OS/Arch"]);
+    assert_eq!(
+        labels,
+        ["Release Version", "Git Commit Hash", "Build TS", "Go Version", "Go OS/Arch"]
+    );
     assert!(said.ends_with("\n\n"), "a blank line ends the block");
     let help = pump(&["-h"]);
     assert_eq!(help.status.code(), Some(0));
@@ -71,13 +78,18 @@ fn exit_codes_tell_syntax_from_settings() {
     );
     let output = pump(&["-addr", "127.0.0.1:0", "-L", "loud"]);
     assert_eq!(output.status.code(), Some(1));
-    assert!(all_text(&output).contains("[\"Failed to initialize log\"] [error="), "{}", all_text(&output));
+    assert!(
+        all_text(&output).contains("[\"Failed to initialize log\"] [error="),
+        "{}",
+        all_text(&output)
+    );
 }
 
 #[test]
 fn the_originals_directory_is_refused_with_advice() {
     let root = Root::new();
-    let commit = Binlog { tp: BinlogType::Commit as i32, start_ts: 5, commit_ts: 7, ..Binlog::default() };
+    let commit =
+        Binlog { tp: BinlogType::Commit as i32, start_ts: 5, commit_ts: 7, ..Binlog::default() };
     leave_value_log(&root.data_dir(), &[commit]).unwrap();
     let output = pump(&[
         "-addr",
@@ -100,9 +112,11 @@ fn the_originals_file_is_read_strictly() {
     let root = Root::new();
     let file = root.0.path().join("pump.toml");
     let args = ["-config", file.to_str().unwrap(), "-addr", "0.0.0.0:1"];
-    let original = "gc = 7\nheartbeat-interval = 2\npd-urls = \"http://127.0.0.1:2379\"\n[security]\nssl-ca = \"\"\n\
-        [storage]\nsync-log = true\nstop-write-at-available-space = \"10 gib\"\nslow_write_threshold = 2.5\nkv_chan_cap = 5\n\
-        [storage.kv]\nblock-cache-capacity = 8388608\n";
+    let original = "gc = 7\nheartbeat-interval = 2\npd-urls = \"http://127.0.0.1:2379\"\n\
+                    [security]\nssl-ca = \"\"\n\
+                    [storage]\nsync-log = true\nstop-write-at-available-space = \"10 gib\"\n\
+                    slow_write_threshold = 2.5\nkv_chan_cap = 5\n\
+                    [storage.kv]\nblock-cache-capacity = 8388608\n";
     std::fs::write(&file, original).unwrap();
     // The start fails only at the address.
     let output = pump(&args);

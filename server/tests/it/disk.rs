@@ -36,8 +36,9 @@ async fn a_full_disk_refuses_prewrites_collects_garbage_and_recovers() {
     settings.storage.stop_write_at_available_space = ByteSize(FULL);
     settings.gc = "1s".to_owned();
     let told = Arc::clone(&available);
-    settings.space_probe =
-        SpaceProbe::new(move |_| Ok(FreeSpace { available: told.load(Ordering::Relaxed), capacity: ROOM }));
+    settings.space_probe = SpaceProbe::new(move |_| {
+        Ok(FreeSpace { available: told.load(Ordering::Relaxed), capacity: ROOM })
+    });
     let mut pump = TestPump::start_with(root, settings).await;
     let (old, _) = pump.client.transaction(1, 100).await;
     let open = prewrite(pump.client.ts().await, 1, 100);
@@ -68,7 +69,9 @@ async fn a_full_disk_refuses_prewrites_collects_garbage_and_recovers() {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(20), collected).await.expect("no garbage was collected");
+    tokio::time::timeout(Duration::from_secs(20), collected)
+        .await
+        .expect("no garbage was collected");
 
     available.store(ROOM, Ordering::Relaxed);
     assert_eq!(until(&mut pump, false).await, None);

@@ -16,7 +16,8 @@ use crate::http::request;
 const PATIENCE: Duration = Duration::from_secs(60);
 const MIB: u64 = 1 << 20;
 
-/// A pump, and the transactions that it has acknowledged. Only its data directory is on the faulty disk.
+/// A pump, and the transactions that it has acknowledged. Only its data directory is on the faulty
+/// disk.
 struct Pump {
     process: Process,
     client: Client,
@@ -44,7 +45,8 @@ impl Pump {
         let cluster = text(&root.cluster_dir());
         let data = text(&data_dir);
         let config = text(&root.0.path().join("pump.toml"));
-        let args = ["-addr", &addr, "-cluster-dir", &cluster, "-data-dir", &data, "-config", &config];
+        let args =
+            ["-addr", &addr, "-cluster-dir", &cluster, "-data-dir", &data, "-config", &config];
         let args = args.into_iter().chain(["-node-id=pump", "-fake-binlog-interval=1"]);
         let mut process = Process::start_with_env(env!("CARGO_BIN_EXE_pump"), args, env).unwrap();
         process.wait_for_output("pump is online", PATIENCE).unwrap();
@@ -83,11 +85,14 @@ impl Pump {
         timeout(PATIENCE, answers).await.unwrap_or_else(|_| panic!("{path} never says {text:?}"));
     }
 
-    /// The pump refuses writes because of `cause`, but still serves readers. Returns the refused prewrite.
+    /// The pump refuses writes because of `cause`, but still serves readers. Returns the refused
+    /// prewrite.
     async fn stops_writing(&mut self, cause: &str) -> Binlog {
         let mut refused = prewrite(self.client.ts().await, 1, 10);
-        // The last page of the write-ahead log may have room. The rows of this prewrite do not fit in there.
-        let noise = (0..8192_u64).flat_map(|n| n.pow(3).wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes());
+        // The last page of the write-ahead log may have room. The rows of this prewrite do not fit
+        // in there.
+        let noise =
+            (0..8192_u64).flat_map(|n| n.pow(3).wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes());
         refused.prewrite_key = Some(noise.take(16 << 10).collect());
         let status = self.client.send(&refused).await.unwrap_err();
         assert!(status.message().contains(cause), "{status}");
@@ -130,12 +135,13 @@ async fn a_disk_without_a_free_byte_stops_writes_until_it_has_room() {
         let last = pump.acknowledged.last().unwrap().0 as u64;
         disk.fill();
         let refused = pump.stops_writing("No space left on device").await;
-        // Tools can read the directory before anybody has freed space. They go by this machine's clock, which the
-        // embedded oracle is ahead of after a restart.
+        // Tools can read the directory before anybody has freed space. They go by this machine's
+        // clock, which the embedded oracle is ahead of after a restart.
         let store = Store::open_read_only(&pump.data_dir.join("binlog")).unwrap();
         assert!(if round == 1 { store.watermark() } else { store.max_commit_ts() }.raw() >= last);
         disk.free();
-        let is_back = |process: &Process| process.output().matches("pump is online").count() > round;
+        let is_back =
+            |process: &Process| process.output().matches("pump is online").count() > round;
         pump.process.wait_for(PATIENCE, "a restart", is_back).unwrap();
         pump.client = Client::connect(&pump.addr).await;
         pump.client.send(&rollback(&refused)).await.unwrap();
@@ -171,7 +177,8 @@ async fn a_disk_that_hangs_delays_writes_but_not_reads() {
     let sent = p.clone();
     let written = tokio::spawn(async move { other.send(&sent).await });
     assert!(wait_until(PATIENCE, || disk.has_waited()));
-    let status = timeout(PATIENCE, pump.client.write(Bytes::new())).await.expect("no answer").unwrap_err();
+    let status =
+        timeout(PATIENCE, pump.client.write(Bytes::new())).await.expect("no answer").unwrap_err();
     assert!(status.message().contains("the pump's disk does not answer"), "{status}");
     pump.read().await;
     assert!(!written.is_finished(), "acknowledged without a sync");

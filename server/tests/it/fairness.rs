@@ -5,7 +5,8 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use binlog_catalog::meta::{
-    JobSpec, database_key, diff_key, job_json, job_key, job_type, schema_version_key, table_json, table_key,
+    JobSpec, database_key, diff_key, job_json, job_key, job_type, schema_version_key, table_json,
+    table_key,
 };
 use binlog_catalog::{ColumnType, TableBuilder};
 use binlog_proto::binlog::{Pos, PullBinlogReq};
@@ -17,7 +18,8 @@ use crate::harness::{Client, Root, text};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// 1100 idle connections, while the pump may open only 1024 files. The store, TiDB and drainers still get what they need.
+/// 1100 idle connections, while the pump may open only 1024 files. The store, TiDB and drainers
+/// still get what they need.
 #[tokio::test(flavor = "multi_thread")]
 async fn idle_connections_do_not_block_new_clients() {
     const FILES: usize = 1024;
@@ -49,7 +51,8 @@ async fn idle_connections_do_not_block_new_clients() {
     for client in [&mut tidb, &mut newcomer] {
         let (commit_ts, expected) = client.transaction(1, 10).await;
         loop {
-            let entity = timeout(PATIENCE, stream.message()).await.expect("the stream stands still");
+            let entity =
+                timeout(PATIENCE, stream.message()).await.expect("the stream stands still");
             let entity = entity.unwrap().unwrap().entity.unwrap();
             if entity.meta.unwrap().commit_ts == commit_ts {
                 assert_eq!(entity.payload, expected);
@@ -61,7 +64,8 @@ async fn idle_connections_do_not_block_new_clients() {
     assert!(pump.stop(PATIENCE).unwrap().success());
 }
 
-/// A pump that joins a cluster with a long schema history has to read all its versions. It accepts connections meanwhile.
+/// A pump that joins a cluster with a long schema history has to read all its versions. It accepts
+/// connections meanwhile.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_long_schema_history_keeps_nobody_waiting() {
     const TABLES: i64 = 1_000;
@@ -78,7 +82,8 @@ async fn a_long_schema_history_keeps_nobody_waiting() {
             0 => (job_type::CREATE_TABLE, true),
             step => (job_type::DROP_INDEX, step % 3 == 0),
         };
-        let diff = format!(r#"{{"version":{version},"type":{kind},"schema_id":1,"table_id":{id}}}"#);
+        let diff =
+            format!(r#"{{"version":{version},"type":{kind},"schema_id":1,"table_id":{id}}}"#);
         put(diff_key(SchemaVersion(version)), diff.as_bytes());
         if done {
             let table = TableBuilder::new(TableId(id), "t", SchemaVersion(version))
@@ -115,7 +120,8 @@ async fn a_long_schema_history_keeps_nobody_waiting() {
     let mut slowest = Duration::ZERO;
     loop {
         let asked = Instant::now();
-        let mut client = timeout(PATIENCE, Client::connect(&addr)).await.expect("no connection is taken");
+        let mut client =
+            timeout(PATIENCE, Client::connect(&addr)).await.expect("no connection is taken");
         slowest = slowest.max(asked.elapsed());
         let request = binlog_proto::store::SchemaRequest {
             after_version: VERSIONS,
@@ -128,7 +134,10 @@ async fn a_long_schema_history_keeps_nobody_waiting() {
         }
         assert!(begun.elapsed() < 2 * PATIENCE, "the history is not there yet");
     }
-    println!("{VERSIONS} versions after {:?}; the slowest connection took {slowest:?}", begun.elapsed());
+    println!(
+        "{VERSIONS} versions after {:?}; the slowest connection took {slowest:?}",
+        begun.elapsed()
+    );
     assert!(slowest < Duration::from_secs(2), "a connection took {slowest:?}");
     assert!(pump.stop(PATIENCE).unwrap().success());
 }

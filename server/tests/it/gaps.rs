@@ -23,7 +23,8 @@ fn fill(dir: &std::path::Path, cluster: u64) {
             self.0.send(results.len()).unwrap();
         }
     }
-    let options = Options::new(ClusterId(cluster), NodeId::new("pump-1").unwrap(), SystemClock::handle());
+    let options =
+        Options::new(ClusterId(cluster), NodeId::new("pump-1").unwrap(), SystemClock::handle());
     let store = Store::open(dir, options).unwrap();
     let (sender, counts) = channel();
     let sink: Arc<dyn WriteCallback> = Arc::new(Count(sender));
@@ -63,9 +64,11 @@ async fn followers_do_not_slow_writers_where_there_are_many_gaps() {
     let mut followers = Vec::new();
     for _ in 0..FOLLOWERS {
         let mut client = Client::connect(&pump.addr).await;
-        let scan = client.store.scan(ScanRequest { after, follow: true, ..Default::default() }).await;
+        let scan =
+            client.store.scan(ScanRequest { after, follow: true, ..Default::default() }).await;
         let mut scan = scan.unwrap().into_inner();
-        followers.push(tokio::spawn(async move { while let Ok(Some(_)) = scan.message().await {} }));
+        followers
+            .push(tokio::spawn(async move { while let Ok(Some(_)) = scan.message().await {} }));
     }
     let followed = time_of_transactions(&mut pump.client).await;
     println!("80 transactions: {alone:?} alone, {followed:?} beside followers and gaps");

@@ -103,7 +103,8 @@ pub(crate) struct Client {
 
 impl Client {
     pub(crate) async fn connect(addr: &str) -> Self {
-        Self::over(Channel::from_shared(format!("http://{addr}")).unwrap().connect().await.unwrap()).await
+        Self::over(Channel::from_shared(format!("http://{addr}")).unwrap().connect().await.unwrap())
+            .await
     }
 
     pub(crate) async fn over(channel: Channel) -> Self {
@@ -140,7 +141,8 @@ impl Client {
 
     /// Sends a commit that is in time but has no prewrite. Returns its commit_ts.
     pub(crate) async fn commit_without_prewrite(&mut self) -> i64 {
-        // Another transaction holds the watermark. Otherwise it could pass the commit_ts before the commit arrives.
+        // Another transaction holds the watermark. Otherwise it could pass the commit_ts before the
+        // commit arrives.
         let open = prewrite(self.ts().await, 1, 10);
         self.send(&open).await.unwrap();
         let never_sent = prewrite(self.ts().await, 1, 10);
@@ -198,5 +200,7 @@ pub(crate) fn rollback(prewrite: &Binlog) -> Binlog {
 
 /// The binlog that drainers receive for a prewrite and its commit.
 pub(crate) fn joined(prewrite: &Binlog, commit: &Binlog) -> Bytes {
-    Binlog { prewrite_value: prewrite.prewrite_value.clone(), ..commit.clone() }.encode_to_vec().into()
+    Binlog { prewrite_value: prewrite.prewrite_value.clone(), ..commit.clone() }
+        .encode_to_vec()
+        .into()
 }

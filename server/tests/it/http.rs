@@ -27,7 +27,8 @@ pub(crate) async fn storage_metric(addr: &str, name: &str) -> usize {
 async fn request_with(addr: &str, method: &str, path: &str, headers: &str) -> String {
     let mut stream = TcpStream::connect(addr).await.unwrap();
     let head = format!(
-        "{method} {path} HTTP/1.1\r\nHost: {addr}\r\nConnection: close\r\nContent-Length: 0\r\n{headers}\r\n"
+        "{method} {path} HTTP/1.1\r\nHost: {addr}\r\nConnection: close\r\nContent-Length: 0\r\n\
+         {headers}\r\n"
     );
     stream.write_all(head.as_bytes()).await.unwrap();
     let mut reply = String::new();
@@ -83,8 +84,12 @@ async fn unknown_paths_and_bad_orders() {
     assert_eq!(body(&reply), "404 page not found\n");
     assert!(request(&pump.addr, "GET", "/state/pump-1/pause").await.starts_with("HTTP/1.1 405"));
     let reply = request(&pump.addr, "PUT", "/state/wrong/pause").await;
-    assert!(reply.to_lowercase().contains("content-type: application/json; charset=utf-8"), "{reply}");
-    let expected = "{\n  \"message\": \"invalide nodeID wrong, this pump's nodeID is pump-1\",\n  \"code\": 3,\n  \"data\": null\n}\n";
+    assert!(
+        reply.to_lowercase().contains("content-type: application/json; charset=utf-8"),
+        "{reply}"
+    );
+    let expected = "{\n  \"message\": \"invalide nodeID wrong, this pump's nodeID is pump-1\",\n  \
+                    \"code\": 3,\n  \"data\": null\n}\n";
     assert_eq!(body(&reply), expected);
     let reply = request(&pump.addr, "PUT", "/state/pump-1/nonsense").await;
     assert_eq!(
@@ -101,7 +106,8 @@ async fn a_pause_ends_the_pump_as_paused() {
     let reply = request(&pump.addr, "PUT", "/state/pump-1/pause").await;
     assert_eq!(
         body(&reply),
-        "{\n  \"message\": \"apply action pause success!\",\n  \"code\": 200,\n  \"data\": null\n}\n"
+        "{\n  \"message\": \"apply action pause success!\",\n  \"code\": 200,\n  \"data\": null\n\
+         }\n"
     );
     pump.running.await.unwrap().unwrap();
     assert_eq!(state_of(&pump.root).await, NodeState::Paused);
@@ -137,27 +143,39 @@ async fn metrics_health_and_gc() {
         assert!(metrics.contains(name), "{name} is missing in\n{metrics}");
     }
     let mut series = std::collections::HashSet::new();
-    for (name, _) in
-        body(&metrics).lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.rsplit_once(' '))
+    for (name, _) in body(&metrics)
+        .lines()
+        .filter(|line| !line.starts_with('#'))
+        .filter_map(|line| line.rsplit_once(' '))
     {
         assert!(series.insert(name), "{name} is there twice");
     }
     assert_eq!(body(&request(&pump.addr, "GET", "/health").await), "ok\n");
     assert_eq!(body(&request(&pump.addr, "GET", "/ready").await), "ok\n");
-    assert_eq!(body(&request(&pump.addr, "POST", "/debug/gc/trigger").await), "trigger gc success\n");
-    assert_eq!(body(&request(&pump.addr, "GET", "/debug/binlog/x").await), "invalid parameter ts: x");
+    assert_eq!(
+        body(&request(&pump.addr, "POST", "/debug/gc/trigger").await),
+        "trigger gc success\n"
+    );
+    assert_eq!(
+        body(&request(&pump.addr, "GET", "/debug/binlog/x").await),
+        "invalid parameter ts: x"
+    );
     // The endpoint leaves out the rows of a very large transaction, to save memory.
     for (bytes, shown) in [(3_000_000, true), (6_000_000, false)] {
         let (commit_ts, _) = pump.client.transaction(1, bytes).await;
         pump.client.pull(commit_ts - 1, commit_ts).await;
         let binlog = request(&pump.addr, "GET", &format!("/debug/binlog/{commit_ts}")).await;
-        assert!(binlog.contains(&format!(" commit_ts:{commit_ts} ")) && binlog.contains("PrewriteValue: \n"));
+        assert!(
+            binlog.contains(&format!(" commit_ts:{commit_ts} "))
+                && binlog.contains("PrewriteValue: \n")
+        );
         assert_eq!((binlog.len() > bytes, binlog.contains("tools dump-range")), (shown, !shown));
     }
     pump.stop().await;
 }
 
-/// Any client may read binlogs over gRPC and use the original's endpoints. It may neither read rows as plain text nor force a close.
+/// Any client may read binlogs over gRPC and use the original's endpoints. It may neither read rows
+/// as plain text nor force a close.
 #[tokio::test(flavor = "multi_thread")]
 async fn guarded_paths_need_the_token() {
     let root = Root::new();
@@ -166,11 +184,17 @@ async fn guarded_paths_need_the_token() {
     let settings = Config { http_token_file: text(&token), ..config(&root) };
     let pump = TestPump::start_with(root, settings).await;
     let outside = relay_from_outside(&pump.addr).unwrap().to_string();
-    let guarded =
-        [("GET", "/debug/binlog/5"), ("GET", "/debug/drain"), ("PUT", "/state/pump-1/close?force=true")];
+    let guarded = [
+        ("GET", "/debug/binlog/5"),
+        ("GET", "/debug/drain"),
+        ("PUT", "/state/pump-1/close?force=true"),
+    ];
     for (method, path) in guarded {
         let refused = request(&outside, method, path).await;
-        assert!(refused.starts_with("HTTP/1.1 403") && refused.contains("\"code\": 3"), "{path}: {refused}");
+        assert!(
+            refused.starts_with("HTTP/1.1 403") && refused.contains("\"code\": 3"),
+            "{path}: {refused}"
+        );
     }
     let open = [
         ("GET", "/"),
@@ -188,7 +212,8 @@ async fn guarded_paths_need_the_token() {
     }
     Client::connect(&outside).await;
     let with_token = async |token: &str| {
-        request_with(&outside, "GET", "/debug/drain", &format!("Authorization: Bearer {token}\r\n")).await
+        request_with(&outside, "GET", "/debug/drain", &format!("Authorization: Bearer {token}\r\n"))
+            .await
     };
     assert!(with_token("wrong").await.starts_with("HTTP/1.1 403"));
     assert!(with_token("s3cret").await.starts_with("HTTP/1.1 200"));
@@ -198,9 +223,12 @@ async fn guarded_paths_need_the_token() {
     let settings = Config { http_guard_all: true, ..config(&root) };
     let pump = TestPump::start_with(root, settings).await;
     let outside = relay_from_outside(&pump.addr).unwrap().to_string();
-    for (method, path) in
-        [("GET", "/"), ("GET", "/status"), ("PUT", "/state/pump-1/close"), ("POST", "/debug/gc/trigger")]
-    {
+    for (method, path) in [
+        ("GET", "/"),
+        ("GET", "/status"),
+        ("PUT", "/state/pump-1/close"),
+        ("POST", "/debug/gc/trigger"),
+    ] {
         let refused = request(&outside, method, path).await;
         assert!(refused.starts_with("HTTP/1.1 403"), "{path}: {refused}");
     }

@@ -35,7 +35,8 @@ fn write_old_store(root: &Root) {
     let cluster = EmbeddedCluster::open_or_create(&root.cluster_dir()).unwrap();
     let path = root.data_dir().join("binlog");
     std::fs::create_dir_all(&path).unwrap();
-    let options = Options::new(cluster.cluster_id(), NodeId::new("pump-1").unwrap(), SystemClock::handle());
+    let options =
+        Options::new(cluster.cluster_id(), NodeId::new("pump-1").unwrap(), SystemClock::handle());
     let store = Store::open(&path, Options { oracle_ts: CommitTs::MAX, ..options }).unwrap();
     let table = |id: i64| {
         let builder = TableBuilder::new(TableId(id), format!("t{id}"), VERSION);
@@ -44,9 +45,20 @@ fn write_old_store(root: &Root) {
     let object = |kind: ObjectKind, id: i64, json: Vec<u8>| {
         let kind = kind as i32;
         let json = json.into();
-        let object =
-            SchemaObject { kind, id, schema_version: 1, parent_id: 1, json, ..SchemaObject::default() };
-        SchemaEntry { kind: kind as u8, id, schema_version: VERSION, value: object.encode_to_vec().into() }
+        let object = SchemaObject {
+            kind,
+            id,
+            schema_version: 1,
+            parent_id: 1,
+            json,
+            ..SchemaObject::default()
+        };
+        SchemaEntry {
+            kind: kind as u8,
+            id,
+            schema_version: VERSION,
+            value: object.encode_to_vec().into(),
+        }
     };
     let database = Database { id: 1, name: "shop".to_owned(), ..Database::default() };
     let mut entries = vec![object(ObjectKind::Database, 1, database_json(&database))];
@@ -56,11 +68,14 @@ fn write_old_store(root: &Root) {
         let start_ts = StartTs::new(ts(minute, 0));
         let commit_ts = CommitTs::new(ts(minute, 10));
         let table = table(10 + (minute % 10) as i64);
-        let row = insert_row(&table, minute as i64, &vec![Some(Value::Int(minute as i64))]).unwrap();
+        let row =
+            insert_row(&table, minute as i64, &vec![Some(Value::Int(minute as i64))]).unwrap();
         let value = prewrite_value(VERSION, vec![(table.id, vec![row])]);
-        let payload =
-            PrewriteBody { prewrite_value: Some(value), ..PrewriteBody::default() }.encode_to_vec().into();
-        let prewrite = Prewrite { start_ts, schema_version: VERSION, ddl: false, key: "k".into(), payload };
+        let payload = PrewriteBody { prewrite_value: Some(value), ..PrewriteBody::default() }
+            .encode_to_vec()
+            .into();
+        let prewrite =
+            Prewrite { start_ts, schema_version: VERSION, ddl: false, key: "k".into(), payload };
         if minute != GAP_MINUTE {
             store.write(Write::Prewrite(prewrite)).unwrap();
         }
@@ -86,8 +101,11 @@ async fn scan(client: &mut Client, request: ScanRequest) -> (Scanned, Option<Kin
             Ok(Some(response)) => {
                 assert!(response.complete_through >= complete_through);
                 complete_through = response.complete_through;
-                let minute = |commit_ts: u64| (Ts::new(commit_ts).physical() - 1_700_000_000_000) / 60_000;
-                scanned.minutes.extend(response.fragments.iter().map(|fragment| minute(fragment.commit_ts)));
+                let minute =
+                    |commit_ts: u64| (Ts::new(commit_ts).physical() - 1_700_000_000_000) / 60_000;
+                scanned
+                    .minutes
+                    .extend(response.fragments.iter().map(|fragment| minute(fragment.commit_ts)));
                 scanned.read_bytes += response.read_bytes;
                 scanned.skipped_bytes += response.skipped_bytes;
             }
@@ -127,11 +145,13 @@ async fn an_old_store_gets_an_index_and_scans_skip_with_it() {
     assert_eq!(scanned.minutes, of_table[..10], "everything before the gap");
     let Some(Kind::Gap(gap)) = error else { panic!("{error:?}") };
     assert_eq!(gap.through, ts(GAP_MINUTE, 10));
-    let accepting = |selection| ScanRequest { accepted_gaps: vec![gap.clone()], ..request(selection) };
+    let accepting =
+        |selection| ScanRequest { accepted_gaps: vec![gap.clone()], ..request(selection) };
     // The files of the index follow one after the other.
     let complete = async {
         loop {
-            let (scanned, error) = scan(&mut pump.client, accepting(Some(selection(&["93"])))).await;
+            let (scanned, error) =
+                scan(&mut pump.client, accepting(Some(selection(&["93"])))).await;
             assert!(error.is_none(), "{error:?}");
             assert!(scanned.minutes.contains(&93), "{scanned:?}");
             if scanned.minutes.len() < 3 {
@@ -140,8 +160,9 @@ async fn an_old_store_gets_an_index_and_scans_skip_with_it() {
             sleep(Duration::from_millis(200)).await;
         }
     };
-    let scanned =
-        timeout(Duration::from_secs(20), complete).await.expect("the index is not complete after 20 s");
+    let scanned = timeout(Duration::from_secs(20), complete)
+        .await
+        .expect("the index is not complete after 20 s");
     assert!(scanned.read_bytes * 10 < scanned.skipped_bytes, "{scanned:?}");
     // Other clients get everything, without the new fields.
     let (all, _) = scan(&mut pump.client, accepting(None)).await;
@@ -157,8 +178,9 @@ async fn a_full_disk_pauses_the_indexer() {
     let mut config = config(&root);
     config.storage.stop_write_at_available_space = ByteSize(50);
     let told = Arc::clone(&available);
-    config.space_probe =
-        SpaceProbe::new(move |_| Ok(FreeSpace { available: told.load(Ordering::Relaxed), capacity: 1000 }));
+    config.space_probe = SpaceProbe::new(move |_| {
+        Ok(FreeSpace { available: told.load(Ordering::Relaxed), capacity: 1000 })
+    });
     let pump = TestPump::start_with(root, config).await;
     let has_index = || std::fs::read_dir(pump.root.data_dir().join("index")).is_ok();
     sleep(Duration::from_secs(2)).await;

@@ -1,8 +1,11 @@
-//! The life cycle of a pump: names, closing, the oracle of an embedded cluster, the unix socket and GC.
+//! The life cycle of a pump: names, closing, the oracle of an embedded cluster, the unix socket and
+//! GC.
 
 use std::time::{Duration, Instant};
 
-use binlog_cluster::{EmbeddedCluster, Hold, LeaseHolder, NodeKind, NodeState, NodeStatus, Registry};
+use binlog_cluster::{
+    EmbeddedCluster, Hold, LeaseHolder, NodeKind, NodeState, NodeStatus, Registry,
+};
 use binlog_proto::binlog::{Pos, PullBinlogReq};
 use binlog_proto::detail_of;
 use binlog_proto::store::error_detail::Kind;
@@ -86,7 +89,9 @@ async fn an_unreadable_drainer_entry_blocks_gc_and_close() {
     std::fs::create_dir_all(&folder).unwrap();
     std::fs::write(folder.join("odd.json"), "no status").unwrap();
     sleep(Duration::from_millis(300)).await;
-    assert!(request(&pump.addr, "POST", "/debug/gc/trigger").await.ends_with("trigger gc success\n"));
+    assert!(
+        request(&pump.addr, "POST", "/debug/gc/trigger").await.ends_with("trigger gc success\n")
+    );
     sleep(Duration::from_millis(500)).await;
     assert_eq!(pump.client.pull(0, first).await, [one]);
     request(&pump.addr, "PUT", "/state/pump-1/close").await;
@@ -202,7 +207,8 @@ async fn a_unix_socket_is_served_next_to_tcp() {
     assert!(!path.exists());
 }
 
-/// Retention, drainers and the retention limit, and the answer to readers that ask for deleted binlogs.
+/// Retention, drainers and the retention limit, and the answer to readers that ask for deleted
+/// binlogs.
 #[tokio::test(flavor = "multi_thread")]
 async fn gc_keeps_unread_binlogs_and_readers_learn_of_purged_ones() {
     for (purged_pull, refused) in
@@ -241,14 +247,20 @@ async fn gc_keeps_unread_binlogs_and_readers_learn_of_purged_ones() {
         collect(&pump).await;
         assert_eq!(pump.client.pull(0, first).await, [one]);
         // An offline drainer no longer counts.
-        let mut gone = NodeStatus::new(NodeId::new("late").unwrap(), "127.0.0.1:1", NodeState::Offline);
+        let mut gone =
+            NodeStatus::new(NodeId::new("late").unwrap(), "127.0.0.1:1", NodeState::Offline);
         gone.max_commit_ts = 0;
         embedded(&pump.root).registry().put(NodeKind::Drainer, &gone).await.unwrap();
         let purged = async |pump: &mut TestPump| {
             loop {
                 collect(pump).await;
-                let hello =
-                    pump.client.store.hello(HelloRequest { cluster_id: 0 }).await.unwrap().into_inner();
+                let hello = pump
+                    .client
+                    .store
+                    .hello(HelloRequest { cluster_id: 0 })
+                    .await
+                    .unwrap()
+                    .into_inner();
                 if hello.safe_point >= last as u64 {
                     return hello.safe_point;
                 }
@@ -266,14 +278,16 @@ async fn gc_keeps_unread_binlogs_and_readers_learn_of_purged_ones() {
                 "{status}"
             );
         } else {
-            let entity = answer.unwrap().into_inner().message().await.unwrap().unwrap().entity.unwrap();
+            let entity =
+                answer.unwrap().into_inner().message().await.unwrap().unwrap().entity.unwrap();
             assert!(entity.meta.unwrap().commit_ts as u64 > safe_point);
         }
         pump.stop().await;
     }
 }
 
-/// The pump did not reach etcd for longer than its lease lasts, and another process took the name. Drainers still need this pump's binlogs.
+/// The pump did not reach etcd for longer than its lease lasts, and another process took the name.
+/// Drainers still need this pump's binlogs.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pump_without_its_name_serves_and_takes_the_name_back() {
     let mut cluster = FakeCluster::start().unwrap();
@@ -289,8 +303,10 @@ async fn a_pump_without_its_name_serves_and_takes_the_name_back() {
 
     let own = registry.live_nodes(NodeKind::Pump).await.unwrap();
     cluster.etcd().unwrap().expire_leases().await.unwrap();
-    let other = LeaseHolder { owner: "other".to_owned(), host: "127.0.0.1:1".to_owned(), ..own[0].clone() };
-    let lease = registry.acquire_name(NodeKind::Pump, other, Duration::from_secs(60)).await.unwrap();
+    let other =
+        LeaseHolder { owner: "other".to_owned(), host: "127.0.0.1:1".to_owned(), ..own[0].clone() };
+    let lease =
+        registry.acquire_name(NodeKind::Pump, other, Duration::from_secs(60)).await.unwrap();
     // The pump renews its lease every 3.3 seconds.
     sleep(Duration::from_secs(5)).await;
     assert!(request(&addr, "GET", "/ready").await.ends_with("ok\n"));
@@ -306,7 +322,8 @@ async fn a_pump_without_its_name_serves_and_takes_the_name_back() {
     assert_eq!(registry.live_nodes(NodeKind::Pump).await.unwrap(), []);
 }
 
-/// During a hold, pumps keep binlogs beyond the retention limit, also after a restart and while the hold is unreadable.
+/// During a hold, pumps keep binlogs beyond the retention limit, also after a restart and while the
+/// hold is unreadable.
 #[tokio::test(flavor = "multi_thread")]
 async fn gc_deletes_nothing_until_a_hold_ends_or_is_released() {
     let settings = |root: &Root| {
@@ -317,7 +334,8 @@ async fn gc_deletes_nothing_until_a_hold_ends_or_is_released() {
     let run_gc = async |pump: &mut TestPump| {
         trigger_gc(&pump.addr).await;
         sleep(Duration::from_millis(500)).await;
-        let hello = pump.client.store.hello(HelloRequest { cluster_id: 0 }).await.unwrap().into_inner();
+        let hello =
+            pump.client.store.hello(HelloRequest { cluster_id: 0 }).await.unwrap().into_inner();
         (Ts::new(hello.safe_point), Ts::new(hello.watermark))
     };
     let wait_for_gc = async |pump: &mut TestPump, through: Ts| {

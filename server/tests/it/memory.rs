@@ -17,7 +17,8 @@ const PATIENCE: Duration = Duration::from_secs(120);
 const MIB: usize = 1 << 20;
 const LARGE: usize = 48 * MIB;
 const DRAINERS: usize = 8;
-/// The time limit for all readers. A drainer that stops reading must not delay the others by a timeout of its own.
+/// The time limit for all readers. A drainer that stops reading must not delay the others by a
+/// timeout of its own.
 const READ_TIMEOUT: Duration = Duration::from_secs(50);
 
 async fn start(root: &Root, port: u16) -> (Process, Client) {
@@ -45,7 +46,8 @@ async fn start_within(root: &Root, port: u16, limit: &str) -> (Process, Client) 
 /// The memory that the pump uses now, in bytes.
 async fn memory_in_use(addr: &str) -> usize {
     let reply = crate::http::request(addr, "GET", "/metrics").await;
-    let line = reply.lines().find_map(|line| line.strip_prefix("go_memstats_alloc_bytes ")).unwrap();
+    let line =
+        reply.lines().find_map(|line| line.strip_prefix("go_memstats_alloc_bytes ")).unwrap();
     line.parse::<f64>().unwrap() as usize
 }
 
@@ -72,7 +74,9 @@ async fn pulling_a_large_transaction_needs_little_memory_and_stuck_drainers_dela
     for _ in 0..DRAINERS {
         let start_from = Some(Pos { suffix: 0, offset: 0 });
         let request = PullBinlogReq { cluster_id: client.hello.cluster_id, start_from };
-        stuck.push(Client::connect(&addr).await.pump.pull_binlogs(request).await.unwrap().into_inner());
+        stuck.push(
+            Client::connect(&addr).await.pump.pull_binlogs(request).await.unwrap().into_inner(),
+        );
     }
     // Each reader has its own connection, because readers on one connection share its window.
     let drainers = join_all((0..DRAINERS).map(|_| Client::connect(&addr))).await;
@@ -163,7 +167,10 @@ async fn waiting_requests_need_little_memory() {
     let mut peak = 0;
     for _ in 0..20 {
         let p = crate::harness::prewrite(client.ts().await, 1, 100 << 10);
-        timeout(Duration::from_secs(5), client.send(&p)).await.expect("another client starves").unwrap();
+        timeout(Duration::from_secs(5), client.send(&p))
+            .await
+            .expect("another client starves")
+            .unwrap();
         peak = peak.max(memory_in_use(&addr).await.saturating_sub(before));
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
@@ -179,7 +186,8 @@ async fn a_request_that_memory_cannot_hold_is_refused() {
     let (_process, mut client) = start_within(&root, port, "4000000").await;
     let raw = RawClient::connect(&format!("127.0.0.1:{port}")).await;
     let first_bytes = futures::stream::iter([bytes::Bytes::from(vec![0; 32 << 10])]);
-    let refused = timeout(PATIENCE, raw.write(u32::MAX as usize, first_bytes)).await.unwrap().unwrap();
+    let refused =
+        timeout(PATIENCE, raw.write(u32::MAX as usize, first_bytes)).await.unwrap().unwrap();
     assert_eq!(refused, "there is no memory for a request of 4294967295 bytes");
     client.transaction(1, 100).await;
 }

@@ -84,12 +84,16 @@ async fn connections_have_tcp_keepalive() {
     let port = pump.addr.rsplit_once(':').unwrap().1;
     let peer = idle.local_addr().unwrap().port();
     let port: u16 = port.parse().unwrap();
-    // Each line has the local and the remote address, the state (01: connected), …, and 02 if a keep-alive timer runs.
+    // Each line has the local and the remote address, the state (01: connected), …, and 02 if a
+    // keep-alive timer runs.
     let watched = || {
         let sockets = fs::read_to_string("/proc/self/net/tcp").unwrap();
-        let ours = sockets.lines().map(|line| line.split_whitespace().collect::<Vec<_>>()).find(|socket| {
-            socket[1].ends_with(&format!(":{port:04X}")) && socket[2].ends_with(&format!(":{peer:04X}"))
-        });
+        let ours = sockets.lines().map(|line| line.split_whitespace().collect::<Vec<_>>()).find(
+            |socket| {
+                socket[1].ends_with(&format!(":{port:04X}"))
+                    && socket[2].ends_with(&format!(":{peer:04X}"))
+            },
+        );
         ours.is_some_and(|socket| socket[3] == "01" && socket[5].starts_with("02:"))
     };
     for _ in 0..100 {

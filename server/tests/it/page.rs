@@ -13,9 +13,15 @@ use crate::http::{reply_with, request};
 async fn the_page_shows_a_gap_and_an_unresolved_prewrite_but_no_rows() {
     let mut pump = TestPump::start().await;
     let page = reply_with(&pump, "/", "<dt>Gaps</dt><dd>none").await;
-    assert!(page.contains("text/html") && page.contains(">online<") && page.contains(">accepted<"), "{page}");
+    assert!(
+        page.contains("text/html") && page.contains(">online<") && page.contains(">accepted<"),
+        "{page}"
+    );
     for file in ["/page.css", "/refresh.js"] {
-        assert!(page.contains(file) && request(&pump.addr, "GET", file).await.starts_with("HTTP/1.1 200"));
+        assert!(
+            page.contains(file)
+                && request(&pump.addr, "GET", file).await.starts_with("HTTP/1.1 200")
+        );
     }
     let late = commit(&prewrite(pump.client.ts().await, 1, 10), pump.client.ts().await);
     let (commit_ts, _) = pump.client.transaction(1, 10).await;
@@ -25,9 +31,13 @@ async fn the_page_shows_a_gap_and_an_unresolved_prewrite_but_no_rows() {
     pump.client.send(&unresolved).await.unwrap();
 
     let page = reply_with(&pump, "/", "the outcome of a prewrite that arrived").await;
-    assert!(page.contains("binlogs are missing") && page.contains(&late.commit_ts.to_string()), "{page}");
+    assert!(
+        page.contains("binlogs are missing") && page.contains(&late.commit_ts.to_string()),
+        "{page}"
+    );
     assert!(!page.contains("xxx") && !page.contains("key-"), "{page}");
-    let labels = format!("cluster_id=\"{}\",kind=\"pump\",node_id=\"pump-1\"", pump.client.hello.cluster_id);
+    let labels =
+        format!("cluster_id=\"{}\",kind=\"pump\",node_id=\"pump-1\"", pump.client.hello.cluster_id);
     reply_with(&pump, "/metrics", &format!("\nbinlog_pump_gaps{{{labels}}} 1\n")).await;
     pump.stop().await;
 }
@@ -41,16 +51,21 @@ async fn the_page_answers_while_the_disk_is_full_and_then_hangs() {
     settings.storage.index = false;
     let (answers, receiver) = channel();
     let receiver = Mutex::new(receiver);
-    settings.space_probe = SpaceProbe::new(move |_| receiver.lock().recv().map_err(std::io::Error::other));
+    settings.space_probe =
+        SpaceProbe::new(move |_| receiver.lock().recv().map_err(std::io::Error::other));
     answers.send(FreeSpace { available: 40, capacity: 1000 }).unwrap();
     let pump = TestPump::start_with(root, settings).await;
 
     let page = reply_with(&pump, "/", "40 B of 1000 B").await;
     assert!(page.contains("The disk is full") && page.contains(">refused<"), "{page}");
-    reply_with(&pump, "/", "Cannot read the disk, so its figures are out of date: no answer for").await;
+    reply_with(&pump, "/", "Cannot read the disk, so its figures are out of date: no answer for")
+        .await;
     let metrics = request(&pump.addr, "GET", "/metrics").await;
     for name in ["binlog_pump_ready{", "binlog_node_disk_room_bytes{"] {
-        assert!(metrics.lines().any(|line| line.starts_with(name) && line.ends_with("} 0")), "{metrics}");
+        assert!(
+            metrics.lines().any(|line| line.starts_with(name) && line.ends_with("} 0")),
+            "{metrics}"
+        );
     }
     drop(answers);
     pump.stop().await;

@@ -75,7 +75,8 @@ async fn another_cluster_is_refused() {
     pump.stop().await;
 }
 
-/// The original leaves out a commit without a prewrite, logs it and counts it. Dashboards alert on that metric.
+/// The original leaves out a commit without a prewrite, logs it and counts it. Dashboards alert on
+/// that metric.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_commit_without_prewrite_is_left_out_and_counted() {
     let mut pump = TestPump::start().await;
@@ -88,6 +89,8 @@ async fn a_commit_without_prewrite_is_left_out_and_counted() {
             tokio::time::sleep(std::time::Duration::from_millis(100)).await;
         }
     };
-    tokio::time::timeout(std::time::Duration::from_secs(60), counted).await.expect("nobody counts it");
+    tokio::time::timeout(std::time::Duration::from_secs(60), counted)
+        .await
+        .expect("nobody counts it");
     pump.stop().await;
 }

@@ -68,8 +68,12 @@ async fn replay_on(cluster: &FakeCluster, name: &str, pumps: usize) -> Vec<TestP
 }
 
 async fn schema(client: &mut Client, need_version: i64) -> (Vec<SchemaObject>, i64) {
-    let request =
-        SchemaRequest { after_version: -1, need_version, wait_millis: 30_000, ..Default::default() };
+    let request = SchemaRequest {
+        after_version: -1,
+        need_version,
+        wait_millis: 30_000,
+        ..Default::default()
+    };
     let mut stream = client.store.schema(request).await.unwrap().into_inner();
     let mut objects = Vec::new();
     let mut complete = 0;
@@ -87,7 +91,8 @@ fn final_version(name: &str) -> i64 {
     std::str::from_utf8(value).unwrap().parse().unwrap()
 }
 
-/// One pump receives everything from the bootstrap of the cluster on. Also checks its entry in etcd and its schema history.
+/// One pump receives everything from the bootstrap of the cluster on. Also checks its entry in etcd
+/// and its schema history.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_walk_through_is_answered_as_by_the_original() {
     let (cluster, mut pumps) = replay("seed", 1).await;
@@ -97,8 +102,10 @@ async fn the_walk_through_is_answered_as_by_the_original() {
     assert_eq!(complete, version);
     assert!(objects.iter().any(|o| o.kind == ObjectKind::Job as i32));
     assert!(objects.iter().any(|o| o.kind == ObjectKind::Table as i32 && !o.dropped));
-    let registry = binlog_cluster::Registry::etcd(&[cluster.url()], &TlsConfig::default()).await.unwrap();
-    let state = async || registry.list_readable(binlog_cluster::NodeKind::Pump).await.unwrap()[0].state;
+    let registry =
+        binlog_cluster::Registry::etcd(&[cluster.url()], &TlsConfig::default()).await.unwrap();
+    let state =
+        async || registry.list_readable(binlog_cluster::NodeKind::Pump).await.unwrap()[0].state;
     assert_eq!(state().await, NodeState::Online);
     pumps.remove(0).stop().await;
     assert_eq!(state().await, NodeState::Paused);
@@ -110,7 +117,8 @@ async fn every_kind_of_ddl_is_answered_and_its_schema_followed() {
     check_ddl(pumps).await;
 }
 
-/// Some storage nodes return an empty value for a missing key. The schema diffs name partitions, which have no key of their own.
+/// Some storage nodes return an empty value for a missing key. The schema diffs name partitions,
+/// which have no key of their own.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_schema_is_followed_if_missing_keys_have_empty_values() {
     let cluster = FakeCluster::for_fixture("ddl").unwrap();

@@ -1,4 +1,5 @@
-//! Clients that announce more than they send, send slowly, or compress much into little must not disturb the others.
+//! Clients that announce more than they send, send slowly, or compress much into little must not
+//! disturb the others.
 
 use std::time::Duration;
 
@@ -27,7 +28,8 @@ pub(crate) struct RawClient {
 impl RawClient {
     pub(crate) async fn connect(addr: &str) -> Self {
         let stream = tokio::net::TcpStream::connect(addr).await.unwrap();
-        let (requests, connection) = handshake(TokioExecutor::new(), TokioIo::new(stream)).await.unwrap();
+        let (requests, connection) =
+            handshake(TokioExecutor::new(), TokioIo::new(stream)).await.unwrap();
         tokio::spawn(connection);
         RawClient { requests, uri: format!("http://{addr}/binlog.Pump/WriteBinlog") }
     }
@@ -81,7 +83,8 @@ async fn clients_that_send_little_or_slowly_keep_nobody_waiting() {
 
     // Now they hold the whole budget, and more of them wait.
     let half = piece.slice(..MIB / 2);
-    let stopped: Vec<_> = (0..300).map(|_| client.write(MIB, stream::iter([half.clone()]))).collect();
+    let stopped: Vec<_> =
+        (0..300).map(|_| client.write(MIB, stream::iter([half.clone()]))).collect();
     let any_is_refused = || stopped.iter().any(JoinHandle::is_finished);
     let is_full = async || storage_metric(&pump.addr, "queued_bytes").await >= (300 + 255) * MIB;
     eventually("the budget does not fill", async || any_is_refused() || is_full().await).await;

@@ -5,14 +5,18 @@ use std::time::Duration;
 use binlog_proto::detail_of;
 use binlog_proto::store::error_detail::Kind;
 use binlog_proto::store::{
-    ObjectKind, PutSchemaRequest, ScanRequest, SchemaObject, Selection, TablePattern, TableSelection,
+    ObjectKind, PutSchemaRequest, ScanRequest, SchemaObject, Selection, TablePattern,
+    TableSelection,
 };
 use tokio::time::timeout;
 use tonic::Code;
 
 use crate::harness::{Client, TestPump, commit, prewrite};
 
-pub(crate) async fn scan(client: &mut Client, request: ScanRequest) -> Result<Vec<u64>, tonic::Status> {
+pub(crate) async fn scan(
+    client: &mut Client,
+    request: ScanRequest,
+) -> Result<Vec<u64>, tonic::Status> {
     let mut stream = client.store.scan(request).await?.into_inner();
     let mut found = Vec::new();
     let mut complete = 0;
@@ -43,7 +47,8 @@ async fn a_range_is_exclusive_below_and_inclusive_above() {
         ..Default::default()
     };
     assert_eq!(scan(&mut pump.client, request).await.unwrap(), all[1..=3]);
-    let nothing = ScanRequest { after: all[3], through: all[1], wait_millis: 0, ..Default::default() };
+    let nothing =
+        ScanRequest { after: all[3], through: all[1], wait_millis: 0, ..Default::default() };
     assert!(scan(&mut pump.client, nothing).await.unwrap().is_empty());
     pump.stop().await;
 }
@@ -126,12 +131,16 @@ async fn a_scan_fails_at_a_gap_that_is_not_accepted() {
 #[tokio::test(flavor = "multi_thread")]
 async fn another_store_or_cluster_is_refused() {
     let mut pump = TestPump::start().await;
-    let status = scan(&mut pump.client, ScanRequest { store_uuid: vec![1; 16].into(), ..Default::default() })
+    let status = scan(
+        &mut pump.client,
+        ScanRequest { store_uuid: vec![1; 16].into(), ..Default::default() },
+    )
+    .await
+    .unwrap_err();
+    assert!(matches!(detail_of(&status), Some(Kind::WrongStore(_))), "{status:?}");
+    let status = scan(&mut pump.client, ScanRequest { cluster_id: 1, ..Default::default() })
         .await
         .unwrap_err();
-    assert!(matches!(detail_of(&status), Some(Kind::WrongStore(_))), "{status:?}");
-    let status =
-        scan(&mut pump.client, ScanRequest { cluster_id: 1, ..Default::default() }).await.unwrap_err();
     assert_eq!(status.code(), Code::FailedPrecondition);
     assert!(matches!(detail_of(&status), Some(Kind::WrongCluster(_))), "{status:?}");
     pump.stop().await;
@@ -153,7 +162,8 @@ async fn tables_are_filtered_by_name_and_unknown_ones_pass() {
         object(ObjectKind::Table, 10, 1, r#"{"id":10,"name":{"O":"orders","L":"orders"}}"#),
         object(ObjectKind::Table, 11, 1, r#"{"id":11,"name":{"O":"items","L":"items"}}"#),
     ];
-    let request = PutSchemaRequest { cluster_id: pump.client.hello.cluster_id, objects, complete_version: 3 };
+    let request =
+        PutSchemaRequest { cluster_id: pump.client.hello.cluster_id, objects, complete_version: 3 };
     pump.client.store.put_schema(request).await.unwrap();
     let orders = pump.client.transaction(10, 10).await.0 as u64;
     pump.client.transaction(11, 10).await;
@@ -162,9 +172,17 @@ async fn tables_are_filtered_by_name_and_unknown_ones_pass() {
         let pattern = TablePattern { database: "Shop".to_owned(), table: table.to_owned() };
         let tables = TableSelection { do_tables: vec![pattern], ..TableSelection::default() };
         let selection = Selection { tables: Some(tables), ..Selection::default() };
-        ScanRequest { through: unknown, wait_millis: 5_000, selection: Some(selection), ..Default::default() }
+        ScanRequest {
+            through: unknown,
+            wait_millis: 5_000,
+            selection: Some(selection),
+            ..Default::default()
+        }
     };
     assert_eq!(scan(&mut pump.client, request("~^ord")).await.unwrap(), [orders, unknown]);
-    assert_eq!(scan(&mut pump.client, request("~(")).await.unwrap_err().code(), Code::InvalidArgument);
+    assert_eq!(
+        scan(&mut pump.client, request("~(")).await.unwrap_err().code(),
+        Code::InvalidArgument
+    );
     pump.stop().await;
 }

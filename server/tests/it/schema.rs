@@ -10,7 +10,9 @@ use binlog_proto::PrewriteBody;
 use binlog_proto::binlog::Binlog;
 use binlog_proto::detail_of;
 use binlog_proto::store::error_detail::Kind;
-use binlog_proto::store::{ObjectKind, PutSchemaRequest, SchemaObject, SchemaRequest, SchemaResponse};
+use binlog_proto::store::{
+    ObjectKind, PutSchemaRequest, SchemaObject, SchemaRequest, SchemaResponse,
+};
 use binlog_testkit::FakeCluster;
 use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs};
 
@@ -28,11 +30,15 @@ fn object(kind: ObjectKind, id: i64, schema_version: i64) -> SchemaObject {
 }
 
 async fn put(client: &mut Client, objects: Vec<SchemaObject>, complete_version: i64) {
-    let request = PutSchemaRequest { cluster_id: client.hello.cluster_id, objects, complete_version };
+    let request =
+        PutSchemaRequest { cluster_id: client.hello.cluster_id, objects, complete_version };
     client.store.put_schema(request).await.unwrap();
 }
 
-async fn schema(client: &mut Client, request: SchemaRequest) -> Result<Vec<SchemaResponse>, tonic::Status> {
+async fn schema(
+    client: &mut Client,
+    request: SchemaRequest,
+) -> Result<Vec<SchemaResponse>, tonic::Status> {
     let mut stream = client.store.schema(request).await?.into_inner();
     let mut responses = Vec::new();
     while let Some(response) = stream.message().await? {
@@ -50,8 +56,9 @@ async fn the_history_comes_in_order_and_survives_a_restart() {
     let v3 = object(ObjectKind::Table, 10, 3);
     put(&mut pump.client, vec![v3.clone(), db.clone(), v2.clone(), job.clone()], 3).await;
     let mut pump = pump.restart().await;
-    let all =
-        schema(&mut pump.client, SchemaRequest { after_version: -1, ..Default::default() }).await.unwrap();
+    let all = schema(&mut pump.client, SchemaRequest { after_version: -1, ..Default::default() })
+        .await
+        .unwrap();
     assert_eq!(all.len(), 1);
     assert_eq!(all[0].complete_version, 3);
     assert_eq!(all[0].objects, [db, v2, job.clone(), v3.clone()]);
@@ -83,8 +90,12 @@ async fn steps_have_a_field_of_their_own() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_reader_waits_for_the_version_it_needs() {
     let mut pump = TestPump::start().await;
-    let request =
-        |wait_millis| SchemaRequest { after_version: -1, need_version: 5, wait_millis, ..Default::default() };
+    let request = |wait_millis| SchemaRequest {
+        after_version: -1,
+        need_version: 5,
+        wait_millis,
+        ..Default::default()
+    };
     let status = schema(&mut pump.client, request(20)).await.unwrap_err();
     assert!(matches!(detail_of(&status), Some(Kind::SchemaNotYet(_))), "{status:?}");
     let mut other = pump.client.clone();
@@ -95,8 +106,8 @@ async fn a_reader_waits_for_the_version_it_needs() {
     pump.stop().await;
 }
 
-/// Job ids come from a counter that tables and partitions use, too. So a job that ran for long can have a much lower id than its neighbours
-/// in the history.
+/// Job ids come from a counter that tables and partitions use, too. So a job that ran for long can
+/// have a much lower id than its neighbours in the history.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_job_with_a_low_id_is_found() {
     let cluster = FakeCluster::start().unwrap();
@@ -122,7 +133,8 @@ async fn a_job_with_a_low_id_is_found() {
     let found = schema(&mut pump.client, request(5_000, 20_000)).await.unwrap();
     assert_eq!(found[0].objects.iter().map(|o| o.id).collect::<Vec<_>>(), [5_000]);
     // The other job has a binlog at this pump.
-    let ddl = |binlog: Binlog| Binlog { ddl_query: Some("…".into()), ddl_job_id: 4_000, ..binlog };
+    let ddl =
+        |binlog: Binlog| Binlog { ddl_query: Some("…".into()), ddl_job_id: 4_000, ..binlog };
     let p = Binlog { prewrite_value: None, ..ddl(prewrite(cluster.now().as_i64(), 1, 10)) };
     pump.client.send(&p).await.unwrap();
     pump.client.send(&ddl(commit(&p, cluster.now().as_i64()))).await.unwrap();
@@ -139,7 +151,8 @@ async fn a_job_with_a_low_id_is_found() {
     pump.stop().await;
 }
 
-/// A pump restarts while TiDB creates a database. TiKV has the database before its job is in the history.
+/// A pump restarts while TiDB creates a database. TiKV has the database before its job is in the
+/// history.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_create_that_runs_at_the_start_is_read_from_its_job() {
     let cluster = FakeCluster::start().unwrap();
@@ -152,7 +165,8 @@ async fn a_create_that_runs_at_the_start_is_read_from_its_job() {
     let begin = |version: i64| {
         let new = database(version);
         let at = cluster.now();
-        let diff = format!(r#"{{"version":{version},"type":1,"schema_id":{},"table_id":0}}"#, new.id);
+        let diff =
+            format!(r#"{{"version":{version},"type":1,"schema_id":{},"table_id":0}}"#, new.id);
         cluster.put(diff_key(SchemaVersion(version)), at, Some(diff.as_bytes()));
         cluster.put(schema_version_key(), at, Some(version.to_string().as_bytes()));
         cluster.put(database_key(new.id), at, Some(&database_json(&new)));
@@ -174,7 +188,8 @@ async fn a_create_that_runs_at_the_start_is_read_from_its_job() {
     begin(1);
     let mut pump = replay::start(&cluster, 0).await;
     for version in 1..=2 {
-        // The pump reads its first snapshot some scans after the jobs. Finish the job only when both are read.
+        // The pump reads its first snapshot some scans after the jobs. Finish the job only when
+        // both are read.
         let started = Instant::now();
         let scans = cluster.calls("KvScan");
         while cluster.calls("KvScan") < scans + 6 {
@@ -190,11 +205,16 @@ async fn a_create_that_runs_at_the_start_is_read_from_its_job() {
             ..Default::default()
         };
         let answers = schema(&mut pump.client, request).await.unwrap();
-        let objects: Vec<SchemaObject> = answers.into_iter().flat_map(|part| part.objects).collect();
+        let objects: Vec<SchemaObject> =
+            answers.into_iter().flat_map(|part| part.objects).collect();
         assert!(objects.iter().all(|o| o.schema_version > 0), "{objects:?}");
         let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(version - 1)));
         interpreter.add_schema_objects(objects, SchemaVersion(version)).unwrap();
-        let body = PrewriteBody { ddl_job_id: 100 + version, ddl_schema_state: 5, ..PrewriteBody::default() };
+        let body = PrewriteBody {
+            ddl_job_id: 100 + version,
+            ddl_schema_state: 5,
+            ..PrewriteBody::default()
+        };
         let step = interpreter.interpret(StartTs::new(5), CommitTs::new(6), &body).unwrap();
         let Interpreted::Event(Event::Ddl(ddl)) = step else { panic!("{step:?}") };
         assert!(matches!(&ddl.changes[..], [SchemaChange::CreateDatabase(_)]), "{:?}", ddl.changes);

@@ -41,7 +41,9 @@ async fn a_start_that_waits_for_drainers_can_be_ended() {
     let gone = NodeStatus::new(NodeId::new("gone").unwrap(), "127.0.0.1:1", NodeState::Online);
     registry.put(NodeKind::Drainer, &gone).await.unwrap();
     let mut pump = start(&root, &cluster.url());
-    let state = async || registry.list_readable(NodeKind::Pump).await.unwrap().first().map(|node| node.state);
+    let state = async || {
+        registry.list_readable(NodeKind::Pump).await.unwrap().first().map(|node| node.state)
+    };
     while state().await != Some(NodeState::Paused) {
         assert!(pump.is_running(), "{}", pump.output());
         tokio::time::sleep(Duration::from_millis(20)).await;

@@ -23,7 +23,8 @@ fn free_addr() -> String {
     std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
 }
 
-/// The registry may still show the pump as online. If the pump refuses the connection, TiDB uses another pump at once. If it accepts too early, TiDB waits in vain.
+/// The registry may still show the pump as online. If the pump refuses the connection, TiDB uses
+/// another pump at once. If it accepts too early, TiDB waits in vain.
 #[tokio::test(flavor = "multi_thread")]
 async fn connections_are_refused_until_the_pump_can_answer() {
     // A PD that accepts connections and never answers.
@@ -48,7 +49,8 @@ async fn connections_are_refused_until_the_pump_can_answer() {
     starting.abort();
 }
 
-/// One drainer died while it was online, and the pump takes long to notify it. The living drainers know the pump already, and need its watermark meanwhile.
+/// One drainer died while it was online, and the pump takes long to notify it. The living drainers
+/// know the pump already, and need its watermark meanwhile.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_starting_pump_serves_drainers_while_it_notifies_a_dead_one() {
     let cluster = FakeCluster::start().unwrap();
@@ -87,8 +89,8 @@ async fn a_starting_pump_serves_drainers_while_it_notifies_a_dead_one() {
     starting.abort();
 }
 
-/// An original drainer reads the registry when a pump notifies it, and otherwise every few seconds. If the pump is `paused` then, the drainer reads nothing from
-/// it until the next time.
+/// An original drainer reads the registry when a pump notifies it, and otherwise every few seconds.
+/// If the pump is `paused` then, the drainer reads nothing from it until the next time.
 struct OriginalDrainer {
     registry: Registry,
     looks: mpsc::UnboundedSender<NodeState>,
@@ -126,7 +128,8 @@ async fn an_original_drainer_reads_a_pump_as_soon_as_it_is_online() {
     pump.run_until(std::future::ready(())).await.unwrap();
 }
 
-/// The original cannot read our store, so it may use the directory only after every drainer has read everything.
+/// The original cannot read our store, so it may use the directory only after every drainer has
+/// read everything.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_original_is_kept_out_until_the_pump_is_offline() {
     let cluster = FakeCluster::start().unwrap();
@@ -134,7 +137,8 @@ async fn the_original_is_kept_out_until_the_pump_is_offline() {
     let mut settings = config(&root);
     settings.cluster_dir = String::new();
     settings.pd_urls = vec![cluster.url()];
-    // The original parses the names of all files with this ending, and its start fails if one of them is not a number.
+    // The original parses the names of all files with this ending, and its start fails if one of
+    // them is not a number.
     let keeps_out = || {
         let files = std::fs::read_dir(root.data_dir().join("value")).unwrap();
         let names = files.map(|file| file.unwrap().file_name().into_string().unwrap());

@@ -1,4 +1,5 @@
-//! A pump starts with a name that another pump used before: the original, or one of ours with another store.
+//! A pump starts with a name that another pump used before: the original, or one of ours with
+//! another store.
 
 use std::time::{Duration, SystemTime};
 
@@ -23,8 +24,10 @@ fn binlog(tp: BinlogType, start_ts: i64, commit_ts: i64) -> Binlog {
 /// Writes an entry as the original does, without a label.
 async fn put(root: &Root, kind: NodeKind, name: &str, state: NodeState, max_commit_ts: i64) {
     let cluster = EmbeddedCluster::open_or_create(&root.cluster_dir()).unwrap();
-    let node =
-        NodeStatus { max_commit_ts, ..NodeStatus::new(NodeId::new(name).unwrap(), "127.0.0.1:1", state) };
+    let node = NodeStatus {
+        max_commit_ts,
+        ..NodeStatus::new(NodeId::new(name).unwrap(), "127.0.0.1:1", state)
+    };
     cluster.registry().put(kind, &node).await.unwrap();
 }
 
@@ -59,8 +62,9 @@ async fn first_commit_ts(client: &mut Client, after: u64) -> Result<u64, GapInfo
     timeout(PATIENCE, found).await.expect("neither a record nor a gap")
 }
 
-/// The original rolled back a prewrite without a binlog, as it does. After our first start, the registry no longer shows up to where every
-/// prewrite had its outcome. In the end, it does not show either who had read everything.
+/// The original rolled back a prewrite without a binlog, as it does. After our first start, the
+/// registry no longer shows up to where every prewrite had its outcome. In the end, it does not
+/// show either who had read everything.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_directory_that_was_taken_over_stays_so() {
     let root = Root::new();
@@ -101,8 +105,8 @@ async fn unread_binlogs_of_the_original_prevent_the_start() {
     for _ in 0..2 {
         let error = binlog_server::start(config(&root)).await.unwrap_err().to_string();
         assert!(error.contains("drainer late (paused) has read up to 9"), "{error}");
-        // The error names `offline-pump`, because under load drainers never catch up with a running pump. It does not suggest another data
-        // directory, because the binlogs would be lost.
+        // The error names `offline-pump`, because under load drainers never catch up with a running
+        // pump. It does not suggest another data directory, because the binlogs would be lost.
         assert!(error.contains("binlogctl -cmd offline-pump -node-id pump-1"), "{error}");
         assert!(!error.contains("data-dir"), "{error}");
     }
@@ -128,14 +132,16 @@ async fn the_time_in_which_the_original_served_is_a_gap() {
     let left = entry(&root).await;
     assert_eq!(left.state, NodeState::Offline);
 
-    // The pump may have received newer timestamps than the last one in its entry. The original's are above them.
+    // The pump may have received newer timestamps than the last one in its entry. The original's
+    // are above them.
     let millis = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis() as u64;
     let start = Ts::compose(millis + 1, 0).as_i64();
     let commit = start + 1;
     let log = [
         binlog(BinlogType::Prewrite, start, 0),
         binlog(BinlogType::Commit, start, commit),
-        // While the original waits for drainers, it writes fake binlogs, and its entry shows the last one.
+        // While the original waits for drainers, it writes fake binlogs, and its entry shows the
+        // last one.
         binlog(BinlogType::Rollback, commit + 1, commit + 1),
     ];
     leave_value_log(&root.data_dir(), &log).unwrap();

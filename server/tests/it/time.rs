@@ -23,17 +23,23 @@ async fn hello(pump: &mut TestPump) -> (u64, u64) {
 async fn a_commit_ts_from_the_future_does_not_move_the_watermark() {
     let mut pump = TestPump::start().await;
     let mut last = pump.client.ts().await;
-    let alone =
-        Binlog { tp: BinlogType::Commit as i32, start_ts: 1, commit_ts: i64::MAX, ..Binlog::default() };
+    let alone = Binlog {
+        tp: BinlogType::Commit as i32,
+        start_ts: 1,
+        commit_ts: i64::MAX,
+        ..Binlog::default()
+    };
     pump.client.send(&alone).await.unwrap();
     let ahead = last + (3_600_000 << 18);
-    let filler = Binlog { tp: BinlogType::Rollback as i32, start_ts: ahead, commit_ts: ahead, ..alone };
+    let filler =
+        Binlog { tp: BinlogType::Rollback as i32, start_ts: ahead, commit_ts: ahead, ..alone };
     pump.client.send(&filler).await.unwrap();
     for _ in 0..2 {
         for _ in 0..3 {
             let (at, binlog) = pump.client.transaction(1, 10).await;
-            let pulled =
-                timeout(PATIENCE, pump.client.pull(last, at)).await.expect("the watermark stands still");
+            let pulled = timeout(PATIENCE, pump.client.pull(last, at))
+                .await
+                .expect("the watermark stands still");
             assert_eq!(pulled, [binlog]);
             last = at;
         }

@@ -31,7 +31,11 @@ fn tls_config(root: &Root, authority: &Authority, own: &CertFiles, allowed: &[&s
     config
 }
 
-async fn channel(port: u16, authority: &Authority, own: Option<&CertFiles>) -> Result<Channel, String> {
+async fn channel(
+    port: u16,
+    authority: &Authority,
+    own: Option<&CertFiles>,
+) -> Result<Channel, String> {
     let mut tls = ClientTlsConfig::new()
         .ca_certificate(Certificate::from_pem(pem(&authority.ca())))
         .domain_name("localhost");
@@ -78,7 +82,10 @@ async fn without_a_list_of_names_nobody_needs_a_certificate() {
 }
 
 /// Connects without ALPN, as Go's programs do for HTTP/1.
-async fn tls_stream(port: u16, authority: &Authority) -> tokio_rustls::client::TlsStream<TcpStream> {
+async fn tls_stream(
+    port: u16,
+    authority: &Authority,
+) -> tokio_rustls::client::TlsStream<TcpStream> {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(authority.ca()).unwrap()).unwrap();
     let provider = Arc::new(tokio_rustls::rustls::crypto::ring::default_provider());
@@ -105,7 +112,10 @@ async fn http_behind_tls_needs_no_alpn() {
     stream.write_all(head.as_bytes()).await.unwrap();
     let mut reply = String::new();
     stream.read_to_string(&mut reply).await.unwrap();
-    assert!(reply.starts_with("HTTP/1.1 200 OK") && reply.contains("\"nodeId\":\"pump-1\""), "{reply}");
+    assert!(
+        reply.starts_with("HTTP/1.1 200 OK") && reply.contains("\"nodeId\":\"pump-1\""),
+        "{reply}"
+    );
     running.abort();
 }
 
@@ -126,7 +136,8 @@ async fn only_listed_certificate_names_may_connect() {
         (["nobody", "tidb"], [false, false, false]),
     ] {
         let root = Root::new();
-        let pump = binlog_server::start(tls_config(&root, &authority, &own, &allowed)).await.unwrap();
+        let pump =
+            binlog_server::start(tls_config(&root, &authority, &own, &allowed)).await.unwrap();
         let port = pump.addr().port();
         let running = tokio::spawn(pump.run_until(std::future::pending()));
         for (client, gets_in) in [&binlog, &other, &through].into_iter().zip(gets_in) {

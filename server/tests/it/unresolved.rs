@@ -1,5 +1,5 @@
-//! Prewrites whose outcome never arrived. The fake TiKV answers as real ones do: with elections, moved regions, and locks that are alive or
-//! expired.
+//! Prewrites whose outcome never arrived. The fake TiKV answers as real ones do: with elections,
+//! moved regions, and locks that are alive or expired.
 
 use std::time::Duration;
 
@@ -17,7 +17,10 @@ use crate::replay;
 const PATIENCE: Duration = Duration::from_secs(90);
 
 /// Sends a prewrite without an outcome. Returns it with its primary key.
-async fn unresolved_prewrite(cluster: &FakeCluster, client: &mut Client) -> (Binlog, Vec<u8>, StartTs) {
+async fn unresolved_prewrite(
+    cluster: &FakeCluster,
+    client: &mut Client,
+) -> (Binlog, Vec<u8>, StartTs) {
     let p = prewrite(cluster.now().as_i64(), 1, 10);
     client.send(&p).await.unwrap();
     let key = p.prewrite_key.clone().unwrap().to_vec();
@@ -83,7 +86,8 @@ async fn live_locks_stay_and_expired_locks_are_rolled_back() {
     timeout(PATIENCE, rolled_back).await.expect("the dead lock stands");
     assert!(cluster.calls("KvCheckTxnStatus") >= 2);
     assert_eq!(cluster.txn(&live_key, live_ts), Some(Outcome::Locked { ttl_ms: 3_600_000 }));
-    // While there are unresolved prewrites, a service safe point keeps TiKV from deleting their outcome.
+    // While there are unresolved prewrites, a service safe point keeps TiKV from deleting their
+    // outcome.
     let protected = async {
         while cluster.service_safe_points().values().next().copied() != Some(live_ts.ts().prev()) {
             sleep(Duration::from_millis(100)).await;
@@ -119,7 +123,8 @@ async fn debug_binlog_shows_the_lock_in_tikv() {
     pump.stop().await;
 }
 
-/// PD and its etcd stop while the pump serves. The pump continues to serve, and registers again by itself.
+/// PD and its etcd stop while the pump serves. The pump continues to serve, and registers again by
+/// itself.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pump_survives_an_outage_of_pd() {
     let mut cluster = FakeCluster::start().unwrap();
@@ -138,7 +143,8 @@ async fn a_pump_survives_an_outage_of_pd() {
     pump.client.send(&done).await.unwrap();
     let expected = [(p.start_ts, c.commit_ts), (during.start_ts, done.commit_ts)];
     assert_eq!(pull_transactions(&mut pump.client, done.commit_ts).await, expected);
-    let registry = binlog_cluster::Registry::etcd(&[cluster.url()], &TlsConfig::default()).await.unwrap();
+    let registry =
+        binlog_cluster::Registry::etcd(&[cluster.url()], &TlsConfig::default()).await.unwrap();
     let back = async {
         loop {
             let nodes = registry.list_readable(binlog_cluster::NodeKind::Pump).await;
@@ -157,7 +163,8 @@ async fn a_pump_survives_an_outage_of_pd() {
     pump.stop().await;
 }
 
-/// PD's leader changes, and the member that the pump was given is removed. Writes, timestamps and the registry continue to work.
+/// PD's leader changes, and the member that the pump was given is removed. Writes, timestamps and
+/// the registry continue to work.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pump_follows_a_new_pd_leader() {
     let mut cluster = FakeCluster::start().unwrap();
@@ -188,7 +195,8 @@ async fn a_pump_follows_a_new_pd_leader() {
     assert_eq!(nodes[0].state, binlog_cluster::NodeState::Paused);
 }
 
-/// The age of a prewrite is measured by this machine's monotonic clock, so a jump of PD's clock does not make it older.
+/// The age of a prewrite is measured by this machine's monotonic clock, so a jump of PD's clock
+/// does not make it older.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_jump_of_pds_clock_rolls_nothing_back() {
     let cluster = FakeCluster::start().unwrap();
@@ -258,7 +266,8 @@ async fn a_transaction_that_committed_survives_the_rollback_that_tidb_reports() 
     pump.stop().await;
 }
 
-/// Conflicts are frequent in some workloads. A rollback may delay readers only until TiKV has answered.
+/// Conflicts are frequent in some workloads. A rollback may delay readers only until TiKV has
+/// answered.
 #[tokio::test(flavor = "multi_thread")]
 async fn ordinary_rollbacks_are_confirmed_at_once() {
     let cluster = FakeCluster::start().unwrap();
@@ -323,7 +332,8 @@ async fn a_prewrite_from_the_future_delays_no_reader_and_is_not_sent_to_tikv() {
     pump.stop().await;
 }
 
-/// Nobody could ever find the outcome of such a prewrite, so readers and TiKV's GC would wait for it for ever.
+/// Nobody could ever find the outcome of such a prewrite, so readers and TiKV's GC would wait for
+/// it for ever.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_prewrite_without_a_key_is_refused() {
     let cluster = FakeCluster::start().unwrap();
@@ -337,7 +347,8 @@ async fn a_prewrite_without_a_key_is_refused() {
     pump.stop().await;
 }
 
-/// A prewrite is delayed on its way to the first pump, so TiDB commits through the second one. Then the delayed prewrite arrives.
+/// A prewrite is delayed on its way to the first pump, so TiDB commits through the second one. Then
+/// the delayed prewrite arrives.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_late_prewrite_is_no_gap_if_another_pump_has_the_transaction() {
     let cluster = FakeCluster::start().unwrap();
@@ -350,7 +361,10 @@ async fn a_late_prewrite_is_no_gap_if_another_pump_has_the_transaction() {
     wait_for_watermark(&mut first, done.commit_ts).await;
     first.client.send(&p).await.unwrap();
     assert_eq!(wait_until_resolved(&mut first.client).await.gaps, []);
-    assert_eq!(pull_transactions(&mut second.client, done.commit_ts).await, [(p.start_ts, done.commit_ts)]);
+    assert_eq!(
+        pull_transactions(&mut second.client, done.commit_ts).await,
+        [(p.start_ts, done.commit_ts)]
+    );
 
     // If no pump has the transaction, it is a gap.
     let start_ts = cluster.now();

@@ -7,8 +7,8 @@ use tonic::{Code, Status};
 
 use crate::harness::{Client, TestPump, commit, config, prewrite, rollback};
 
-/// The code and message that grpc-go reads from a status. If there are details, it uses the `google.rpc.Status` in them, and reports an error if its code differs
-/// from the trailer's.
+/// The code and message that grpc-go reads from a status. If there are details, it uses the
+/// `google.rpc.Status` in them, and reports an error if its code differs from the trailer's.
 fn as_go_sees(status: &Status) -> (Code, String) {
     #[derive(Clone, PartialEq, Message)]
     struct RpcStatus {
@@ -135,7 +135,10 @@ async fn a_full_disk_refuses_prewrites_and_takes_outcomes() {
         assert_eq!(status.code(), Code::Unknown);
         let start = "no available space, available: ";
         let end = format!("StopWriteAtAvailableSpace: {}", u64::MAX);
-        assert!(status.message().starts_with(start) && status.message().ends_with(&end), "{status}");
+        assert!(
+            status.message().starts_with(start) && status.message().ends_with(&end),
+            "{status}"
+        );
     }
     let ready = crate::http::request(&pump.addr, "GET", "/ready").await;
     assert!(ready.starts_with("HTTP/1.1 503") && ready.contains("no available space"), "{ready}");
@@ -168,7 +171,10 @@ async fn responses_are_compressed_only_if_the_request_is() {
         let start_from = Some(Pos { suffix: 0, offset: commit_ts - 1 });
         let request = PullBinlogReq { cluster_id: pump.client.hello.cluster_id, start_from };
         let response = client.pull_binlogs(request).await.unwrap();
-        assert_eq!(response.metadata().get("grpc-encoding").is_some_and(|codec| codec == "gzip"), answered);
+        assert_eq!(
+            response.metadata().get("grpc-encoding").is_some_and(|codec| codec == "gzip"),
+            answered
+        );
         let entity = response.into_inner().message().await.unwrap().unwrap().entity.unwrap();
         assert_eq!(entity.payload, joined);
     }

@@ -13,18 +13,18 @@
 //!
 //! 1. the number of prewrites, and the number of commits;
 //! 2. for each prewrite, its start_ts;
-//! 3. for each commit, its start_ts, the difference between commit_ts and start_ts, and the number of its
-//!    extra bytes.
+//! 3. for each commit, its start_ts, the difference between commit_ts and start_ts, and the number
+//!    of its extra bytes.
 //!
-//! Each start_ts is stored as a zigzag-encoded delta from the previous one. The deltas of the first prewrite
-//! and of the first commit are relative to 0.
+//! Each start_ts is stored as a zigzag-encoded delta from the previous one. The deltas of the first
+//! prewrite and of the first commit are relative to 0.
 //!
-//! The body is [`packed`]. It holds a length u32 and a [`record`](super::record) for each prewrite, and then
-//! the extra bytes of all commits. An empty body is omitted. The body has its own checksum, so the directory
-//! still lists the transactions if the body is corrupt.
+//! The body is [`packed`]. It holds a length u32 and a [`record`](super::record) for each prewrite,
+//! and then the extra bytes of all commits. An empty body is omitted. The body has its own
+//! checksum, so the directory still lists the transactions if the body is corrupt.
 //!
-//! In format 1 there are no commits. The field at offset 8 is the number of prewrites, and the directory
-//! holds each start_ts as u64.
+//! In format 1 there are no commits. The field at offset 8 is the number of prewrites, and the
+//! directory holds each start_ts as u64.
 
 use binlog_types::{CommitTs, StartTs, varint};
 use bytes::Bytes;
@@ -70,7 +70,8 @@ impl DirectoryPart {
     }
 }
 
-/// Reads a start_ts that [`DirectoryPart::add_start_ts`] has written. `last_start_ts` is the one before it.
+/// Reads a start_ts that [`DirectoryPart::add_start_ts`] has written. `last_start_ts` is the one
+/// before it.
 fn read_start_ts(r: &mut Reader<'_>, last_start_ts: &mut u64) -> Result<StartTs, FormatError> {
     let coded = r.varint()?;
     let difference = (coded >> 1).cast_signed() ^ -(coded & 1).cast_signed();
@@ -168,7 +169,8 @@ pub(crate) fn decode_directory(value: &[u8]) -> Result<BundleContents<'_>, Forma
     let length_unit = if format == 1 { size_of::<u64>() } else { 1 };
     let length = usize::try_from(r.u32()?).ok().and_then(|count| count.checked_mul(length_unit));
     r.bytes(extension)?;
-    let mut directory = Reader(r.bytes(length.ok_or(FormatError::Corrupt("its directory is too long"))?)?);
+    let mut directory =
+        Reader(r.bytes(length.ok_or(FormatError::Corrupt("its directory is too long"))?)?);
     let body = r.0;
     if checksum(&value[..4], &value[8..value.len() - body.len()]) != stored_checksum {
         return Err(FormatError::Corrupt("the directory's checksum does not match"));
@@ -200,7 +202,8 @@ pub(crate) fn decode_directory(value: &[u8]) -> Result<BundleContents<'_>, Forma
 impl BundleContents<'_> {
     /// Decompresses the body and verifies its checksum.
     pub(crate) fn unpack(&self) -> Result<UnpackedBody, FormatError> {
-        let packed = if self.body.is_empty() { Vec::new() } else { packed::unpack(self.body)?.into_owned() };
+        let packed =
+            if self.body.is_empty() { Vec::new() } else { packed::unpack(self.body)?.into_owned() };
         let mut body = Bytes::from(packed);
         let mut take = |length: usize| {
             (length <= body.len())
@@ -210,7 +213,9 @@ impl BundleContents<'_> {
         let mut unpacked = UnpackedBody::default();
         for start_ts in &self.prewrites {
             let length = Reader(&take(size_of::<u32>())?).u32()?;
-            unpacked.prewrites.push((*start_ts, take(usize::try_from(length).unwrap_or(usize::MAX))?));
+            unpacked
+                .prewrites
+                .push((*start_ts, take(usize::try_from(length).unwrap_or(usize::MAX))?));
         }
         for commit in &self.commits {
             unpacked.extras.push(take(commit.extra_len)?);
@@ -236,7 +241,8 @@ mod tests {
         let contents = decode_directory(value)?;
         let UnpackedBody { prewrites, extras } = contents.unpack()?;
         let commits = contents.commits.iter().zip(extras);
-        let commits = commits.map(|(known, extra)| (known.start_ts, known.commit_ts, extra)).collect();
+        let commits =
+            commits.map(|(known, extra)| (known.start_ts, known.commit_ts, extra)).collect();
         Ok((prewrites, commits))
     }
 
@@ -303,7 +309,8 @@ mod tests {
         *value.last_mut().unwrap() ^= 1;
         let contents = decode_directory(&value).unwrap();
         assert_eq!(contents.prewrites, [StartTs::new(7), StartTs::new(5)]);
-        let committed = CommitEntry { start_ts: StartTs::new(6), commit_ts: CommitTs::new(8), extra_len: 3 };
+        let committed =
+            CommitEntry { start_ts: StartTs::new(6), commit_ts: CommitTs::new(8), extra_len: 3 };
         assert_eq!(contents.commits, [committed]);
         assert!(matches!(contents.unpack(), Err(FormatError::Corrupt(_))));
     }
@@ -336,7 +343,8 @@ mod tests {
         let checksum = checksum(&value[..4], &value[8..]);
         value[4..8].copy_from_slice(&checksum.to_be_bytes());
         value.extend_from_slice(Compressor::default().pack(b"\0\0\0\x05seven\0\0\0\x04five"));
-        let expected = [(StartTs::new(5), Bytes::from("five")), (StartTs::new(7), Bytes::from("seven"))];
+        let expected =
+            [(StartTs::new(5), Bytes::from("five")), (StartTs::new(7), Bytes::from("seven"))];
         assert_eq!(read(&value), Ok((expected.to_vec(), Vec::new())));
     }
 }

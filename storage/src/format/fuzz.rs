@@ -7,24 +7,33 @@ use binlog_types::{CommitTs, Range, SchemaVersion, StartTs};
 
 use super::{bundle, checked, checksum, keys, marker, meta, packed, record};
 
-/// Decodes the bytes as each kind of key and value: as they are, and with the checksums that each kind needs.
+/// Decodes the bytes as each kind of key and value: as they are, and with the checksums that each
+/// kind needs.
 fn value(data: &[u8]) {
     decode(data);
     let number = |at: usize| {
-        data.get(at..).and_then(|rest| rest.first_chunk()).map_or(0, |n| u32::from_be_bytes(*n) as usize)
+        data.get(at..)
+            .and_then(|rest| rest.first_chunk())
+            .map_or(0, |n| u32::from_be_bytes(*n) as usize)
     };
-    // The offset of the checksum, and the end of what it covers: of most values, of a bundle, and of a record.
+    // The offset of the checksum, and the end of what it covers: of most values, of a bundle, and
+    // of a record.
     for (at, end) in [(4, data.len()), (4, 12 + number(8)), (8, 32 + number(28))] {
         if (at + 4..=data.len()).contains(&end) {
             let mut sealed = data.to_vec();
-            sealed[at..at + 4].copy_from_slice(&checksum(&data[..at], &data[at + 4..end]).to_be_bytes());
+            sealed[at..at + 4]
+                .copy_from_slice(&checksum(&data[..at], &data[at + 4..end]).to_be_bytes());
             decode(&sealed);
         }
     }
 }
 
 fn decode(data: &[u8]) {
-    let _ = (keys::PendingKey::decode(data), keys::BundleKey::decode(data), keys::decode_commit_key(data));
+    let _ = (
+        keys::PendingKey::decode(data),
+        keys::BundleKey::decode(data),
+        keys::decode_commit_key(data),
+    );
     let _ = (keys::LogKey::decode(data), keys::SchemaKey::decode(data));
     let _ = (record::split(data), packed::unpack_pending(data).map(|value| record::decode(&value)));
     let _ = marker::decode(data).map(|marker| marker.lost_range());

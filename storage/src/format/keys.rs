@@ -1,5 +1,5 @@
-//! Encodes and decodes keys. RocksDB sorts keys by their bytes, so a scan of `log` returns records in order
-//! of (commit_ts, start_ts).
+//! Encodes and decodes keys. RocksDB sorts keys by their bytes, so a scan of `log` returns records
+//! in order of (commit_ts, start_ts).
 
 use binlog_types::{CommitTs, RecordId, SchemaVersion, StartTs};
 use static_assertions::const_assert_eq;
@@ -43,7 +43,8 @@ impl PendingKey {
     }
 }
 
-/// The sequence number of a bundle, which is one entry with many small prewrites and commits. Ids only increase.
+/// The sequence number of a bundle, which is one entry with many small prewrites and commits. Ids
+/// only increase.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BundleId(pub(crate) u64);
 
@@ -145,8 +146,8 @@ impl LogKey {
         Ok(decoded)
     }
 
-    /// Decodes only the commit_ts; `None` if the key is too short. The compaction filter uses this function,
-    /// and keeps keys that it cannot decode.
+    /// Decodes only the commit_ts; `None` if the key is too short. The compaction filter uses this
+    /// function, and keeps keys that it cannot decode.
     pub(crate) fn commit_ts_of(key: &[u8]) -> Option<CommitTs> {
         Reader(key).u64().ok().map(CommitTs::new)
     }
@@ -213,7 +214,11 @@ mod tests {
 
     fn schema() -> impl Strategy<Value = SchemaKey> {
         let id = prop_oneof![-2..3_i64, any::<i64>()];
-        (0..3_u8, id.clone(), id).prop_map(|(kind, id, v)| SchemaKey { kind, id, version: SchemaVersion(v) })
+        (0..3_u8, id.clone(), id).prop_map(|(kind, id, v)| SchemaKey {
+            kind,
+            id,
+            version: SchemaVersion(v),
+        })
     }
 
     proptest! {
@@ -252,14 +257,18 @@ mod tests {
         );
         assert!(bundle_key(bundle).as_slice() < tombstone_key(bundle, StartTs::ZERO).as_slice());
         assert!(
-            tombstone_key(bundle, StartTs::new(u64::MAX)).as_slice() < bundle_key(bundle.next()).as_slice()
+            tombstone_key(bundle, StartTs::new(u64::MAX)).as_slice()
+                < bundle_key(bundle.next()).as_slice()
         );
     }
 
     #[test]
     fn above_is_above_every_fragment() {
-        let last =
-            LogKey { commit_ts: CommitTs::new(7), start_ts: StartTs::new(u64::MAX), fragment: u32::MAX };
+        let last = LogKey {
+            commit_ts: CommitTs::new(7),
+            start_ts: StartTs::new(u64::MAX),
+            fragment: u32::MAX,
+        };
         assert!(LogKey::first_above(CommitTs::new(7)) > last.encode());
         assert!(
             LogKey::first_above(CommitTs::new(6))

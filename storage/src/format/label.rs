@@ -1,7 +1,7 @@
 //! Encodes the first entry of an exported file, which says whose records follow.
 //!
-//! Its key is that of a record at commit_ts 0, which no scan reaches. Its value is [`checked`]: store uuid ‖ after u64 ‖
-//! through u64.
+//! Its key is that of a record at commit_ts 0, which no scan reaches. Its value is [`checked`]:
+//! store uuid ‖ after u64 ‖ through u64.
 
 use binlog_types::{Range, StoreUuid};
 

@@ -1,4 +1,5 @@
-//! Encodes the values of the column family `commit`: outcomes of transactions that are not in a `bundle`.
+//! Encodes the values of the column family `commit`: outcomes of transactions that are not in a
+//! `bundle`.
 //!
 //! ```text
 //! 0  format u8 = 1
@@ -9,8 +10,9 @@
 //! 16 extension ‖ extra
 //! ```
 //!
-//! A lost outcome means that it can no longer be determined whether the transaction committed. Its marker
-//! stores the range of possible commit timestamps: the end in `commit_ts`, and the start in `extra`, as u64.
+//! A lost outcome means that it can no longer be determined whether the transaction committed. Its
+//! marker stores the range of possible commit timestamps: the end in `commit_ts`, and the start in
+//! `extra`, as u64.
 
 use binlog_types::{CommitTs, Range};
 use bytes::Bytes;

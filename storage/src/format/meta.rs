@@ -1,24 +1,26 @@
-//! Encodes the entries of the column family `meta`, which describe the store itself. The store reads the
-//! [`Stamp`] first, to see whether this version can read the rest.
+//! Encodes the entries of the column family `meta`, which describe the store itself. The store
+//! reads the [`Stamp`] first, to see whether this version can read the rest.
 
 use binlog_types::{CommitTs, Range, StoreUuid};
 
 use super::FormatError;
 use super::reader::Reader;
 
-/// The format of the directory. The store refuses later formats, and converts earlier ones when it is opened
-/// for writing.
+/// The format of the directory. The store refuses later formats, and converts earlier ones when it
+/// is opened for writing.
 ///
 /// 1. All prewrites are in `pending`, uncompressed. RocksDB compresses the write-ahead log.
-/// 2. Small prewrites are in `bundle`, many in one entry. The store compresses all prewrites itself.
+/// 2. Small prewrites are in `bundle`, many in one entry. The store compresses all prewrites
+///    itself.
 /// 3. Commits are in `bundle`, too.
 pub(crate) const FORMAT: u32 = 3;
 
-/// Required feature: the records are captured from TiKV, not built from binlogs. Earlier versions must not open
-/// such a store: after a crash, their readers would silently skip missing records.
+/// Required feature: the records are captured from TiKV, not built from binlogs. Earlier versions
+/// must not open such a store: after a crash, their readers would silently skip missing records.
 pub(crate) const CAPTURED: u64 = 1;
 
-/// Required feature: the records lack some tables, see [`CAPTURED_TABLES`]. Earlier versions would show these as unchanged.
+/// Required feature: the records lack some tables, see [`CAPTURED_TABLES`]. Earlier versions would
+/// show these as unchanged.
 pub(crate) const SOME_TABLES: u64 = 2;
 /// The required features that this version knows.
 pub(crate) const KNOWN_FEATURES: u64 = CAPTURED | SOME_TABLES;
@@ -32,7 +34,8 @@ pub(crate) const WATERMARK: &[u8] = b"watermark";
 pub(crate) const SAFE_POINT: &[u8] = b"safe-point";
 pub(crate) const PURGED_UNREAD: &[u8] = b"unread";
 pub(crate) const OF_OTHER_PUMP: &[u8] = b"elsewhere";
-/// The commit_ts up to which the records come from binlogs. Only in stores with the feature [`CAPTURED`].
+/// The commit_ts up to which the records come from binlogs. Only in stores with the feature
+/// [`CAPTURED`].
 pub(crate) const CAPTURED_AFTER: &[u8] = b"captured-after";
 pub(crate) const CAPTURED_TABLES: &[u8] = b"captured-tables";
 pub(crate) const NOT_CAPTURED: &[u8] = b"not-captured";
@@ -43,8 +46,8 @@ pub(crate) fn user_key(name: &str) -> Vec<u8> {
     [b"user/", name.as_bytes()].concat()
 }
 
-/// Identifies the store and its format. Written when the store is created, and again when its format is
-/// converted.
+/// Identifies the store and its format. Written when the store is created, and again when its
+/// format is converted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Stamp {
     /// The format of the directory, see [`FORMAT`].
@@ -153,7 +156,8 @@ mod tests {
         assert_eq!(decode_number(&encode_number(u64::MAX)), Ok(u64::MAX));
         assert_eq!(decode_signed(&encode_signed(-5)), Ok(-5));
         assert!(decode_number(&[1]).is_err());
-        let range = |after, through| Range { after: CommitTs::new(after), through: CommitTs::new(through) };
+        let range =
+            |after, through| Range { after: CommitTs::new(after), through: CommitTs::new(through) };
         for list in [vec![], vec![range(1, 2), range(7, u64::MAX)]] {
             assert_eq!(decode_ranges(&encode_ranges(&list)), Ok(list));
         }

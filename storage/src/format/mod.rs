@@ -1,8 +1,9 @@
-//! Encodes and decodes the keys and values of the store. No other module depends on the byte layout.
+//! Encodes and decodes the keys and values of the store. No other module depends on the byte
+//! layout.
 //!
-//! Every value starts with a format version. A reader refuses versions that it does not know. Within one
-//! format, a later version can put an *extension* after the fixed header, which older readers skip. All
-//! integers are big-endian.
+//! Every value starts with a format version. A reader refuses versions that it does not know.
+//! Within one format, a later version can put an *extension* after the fixed header, which older
+//! readers skip. All integers are big-endian.
 //!
 //! | column family | key | value |
 //! |---|---|---|

@@ -1,7 +1,7 @@
 //! Compresses the values in `pending`, and the body of a [`bundle`](super::bundle).
 //!
-//! RocksDB's compression of the write-ahead log is off. Instead, the store compresses each value once, before
-//! writing it. The small prewrites of a batch are compressed together.
+//! RocksDB's compression of the write-ahead log is off. Instead, the store compresses each value
+//! once, before writing it. The small prewrites of a batch are compressed together.
 //!
 //! ```text
 //! 0  format u8 = 2     1 is an uncompressed `record`, which earlier versions wrote
@@ -26,10 +26,11 @@ const HEADER_LEN: usize = 12;
 const_assert_eq!(HEADER_LEN, 1 + 1 + 2 + 4 + 4);
 const UNCOMPRESSED: u8 = 0;
 const ZSTD: u8 = 1;
-/// zstd's fastest regular level. On rows it compresses nearly as well as the default level, in half the time.
+/// zstd's fastest regular level. On rows it compresses nearly as well as the default level, in half
+/// the time.
 const ZSTD_LEVEL: i32 = 1;
-/// The longest uncompressed body that a reader accepts. Everything that the store writes is shorter, even the
-/// longest key with the largest fragment.
+/// The longest uncompressed body that a reader accepts. Everything that the store writes is
+/// shorter, even the longest key with the largest fragment.
 const MAX_BODY_LEN: usize = 256 << 20;
 
 /// Compresses values. Reuses the zstd context and the output buffer.
@@ -86,7 +87,8 @@ fn compress(context: &mut CCtx<'static>, raw: &[u8], out: &mut Vec<u8>) -> u8 {
     }
 }
 
-/// Returns the record in a value of `pending`. Early versions of the store wrote the record uncompressed.
+/// Returns the record in a value of `pending`. Early versions of the store wrote the record
+/// uncompressed.
 pub(crate) fn unpack_pending(value: &[u8]) -> Result<Cow<'_, [u8]>, FormatError> {
     if value.first().is_some_and(|format| *format <= record::FORMAT) {
         return Ok(Cow::Borrowed(value));
@@ -116,7 +118,8 @@ pub(crate) fn unpack(value: &[u8]) -> Result<Cow<'_, [u8]>, FormatError> {
         UNCOMPRESSED => Cow::Borrowed(r.0),
         ZSTD if length <= MAX_BODY_LEN => {
             // Compare the two lengths before allocating one.
-            if !matches!(zstd_safe::get_frame_content_size(r.0), Ok(Some(size)) if size == length as u64) {
+            if !matches!(zstd_safe::get_frame_content_size(r.0), Ok(Some(size)) if size == length as u64)
+            {
                 return Err(FormatError::Corrupt("its length is not the one in its header"));
             }
             let mut out = vec![0; length];
@@ -126,7 +129,9 @@ pub(crate) fn unpack(value: &[u8]) -> Result<Cow<'_, [u8]>, FormatError> {
             Cow::Owned(out)
         }
         ZSTD => return Err(FormatError::Corrupt("it is too long when decompressed")),
-        codec => return Err(FormatError::Newer { found: u32::from(codec), supported: u32::from(ZSTD) }),
+        codec => {
+            return Err(FormatError::Newer { found: u32::from(codec), supported: u32::from(ZSTD) });
+        }
     };
     if body.len() == length {
         Ok(body)

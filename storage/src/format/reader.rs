@@ -49,6 +49,10 @@ impl<'a> Reader<'a> {
 
     /// Fails if there are more bytes.
     pub(crate) fn end(self) -> Result<(), FormatError> {
-        if self.0.is_empty() { Ok(()) } else { Err(FormatError::Corrupt("it has bytes after its end")) }
+        if self.0.is_empty() {
+            Ok(())
+        } else {
+            Err(FormatError::Corrupt("it has bytes after its end"))
+        }
     }
 }

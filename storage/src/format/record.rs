@@ -1,7 +1,7 @@
 //! Encodes a fragment of a transaction: the value in the column families `pending` and `log`.
 //!
-//! The first fragment has an attachment: in `pending` the transaction's primary key, in `log` the extra bytes
-//! of the commit.
+//! The first fragment has an attachment: in `pending` the transaction's primary key, in `log` the
+//! extra bytes of the commit.
 //!
 //! ```text
 //! 0  format u8 = 1
@@ -17,8 +17,8 @@
 //! 32 extension ‖ attachment ‖ payload
 //! ```
 //!
-//! The payload has a checksum of its own. The store computes it once, when the prewrite arrives, and copies
-//! it into the record in `log`.
+//! The payload has a checksum of its own. The store computes it once, when the prewrite arrives,
+//! and copies it into the record in `log`.
 
 use binlog_types::{CommitTs, Fragment, SchemaVersion, StartTs};
 use bytes::Bytes;
@@ -100,12 +100,14 @@ pub(crate) fn fake_header() -> Header {
 /// Encodes a value into `out`, which is cleared first.
 pub(crate) fn encode(header: &Header, attachment: &[u8], payload: &[u8], out: &mut Vec<u8>) {
     let mut flags = 0;
-    for (set, flag) in [(header.ddl, FLAG_DDL), (header.fake, FLAG_FAKE), (header.last, FLAG_LAST)] {
+    for (set, flag) in [(header.ddl, FLAG_DDL), (header.fake, FLAG_FAKE), (header.last, FLAG_LAST)]
+    {
         if set {
             flags |= flag;
         }
     }
-    let attachment_len = u32::try_from(attachment.len()).expect("the store refuses attachments this long");
+    let attachment_len =
+        u32::try_from(attachment.len()).expect("the store refuses attachments this long");
     out.clear();
     out.reserve(HEADER_LEN + attachment.len() + payload.len());
     out.push(FORMAT);
@@ -160,8 +162,8 @@ pub(crate) fn split(value: &[u8]) -> Result<(Header, &[u8], &[u8]), FormatError>
     let payload_checksum = r.u32()?;
     let schema_version = SchemaVersion(r.i64()?);
     let sequence = r.u32()?;
-    let attachment_len =
-        usize::try_from(r.u32()?).map_err(|_| FormatError::Corrupt("its attachment is too long"))?;
+    let attachment_len = usize::try_from(r.u32()?)
+        .map_err(|_| FormatError::Corrupt("its attachment is too long"))?;
     r.bytes(extension)?;
     let attachment = r.bytes(attachment_len)?;
     let payload = r.0;
@@ -170,7 +172,10 @@ pub(crate) fn split(value: &[u8]) -> Result<(Header, &[u8], &[u8]), FormatError>
         return Err(FormatError::Corrupt("the header's checksum does not match"));
     }
     if codec != CODEC_PLAIN {
-        return Err(FormatError::Newer { found: u32::from(codec), supported: u32::from(CODEC_PLAIN) });
+        return Err(FormatError::Newer {
+            found: u32::from(codec),
+            supported: u32::from(CODEC_PLAIN),
+        });
     }
     if flags & !KNOWN_FLAGS != 0 {
         return Err(FormatError::Corrupt("it has unknown flags"));

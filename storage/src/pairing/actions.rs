@@ -1,4 +1,5 @@
-//! Says what the writer must store or delete for each binlog. [`Pairing`](super::Pairing) decides this.
+//! Says what the writer must store or delete for each binlog. [`Pairing`](super::Pairing) decides
+//! this.
 
 use binlog_types::{CommitTs, Range, StartTs};
 
@@ -15,7 +16,8 @@ pub enum PrewriteAction {
 /// What to do with a commit.
 #[derive(Debug, PartialEq, Eq)]
 pub enum CommitAction {
-    /// Store a marker of the commit. If `replaces_lost`, delete the transaction's lost-outcome marker.
+    /// Store a marker of the commit. If `replaces_lost`, delete the transaction's lost-outcome
+    /// marker.
     Store {
         replaces_lost: bool,
     },
@@ -38,8 +40,8 @@ pub enum OldCommitAction {
 #[derive(Debug, PartialEq, Eq)]
 pub enum RollbackAction {
     DeletePrewrite(PrewriteLocation),
-    /// The outcome is lost, and stays so. TiDB also reports a rollback when it does not know whether its commit
-    /// succeeded, and TiKV can no longer confirm it.
+    /// The outcome is lost, and stays so. TiDB also reports a rollback when it does not know
+    /// whether its commit succeeded, and TiKV can no longer confirm it.
     KeepGap,
     NoPrewrite,
 }
@@ -63,8 +65,8 @@ pub struct Advance {
     pub records: Vec<FinishedRecord>,
 }
 
-/// A gap that [`Pairing::take_gaps_through`](super::Pairing::take_gaps_through) has removed. Its marker and
-/// its prewrite can be deleted.
+/// A gap that [`Pairing::take_gaps_through`](super::Pairing::take_gaps_through) has removed. Its
+/// marker and its prewrite can be deleted.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct ForgottenGap {
     pub(crate) start_ts: StartTs,

@@ -1,11 +1,14 @@
-//! Adds arriving binlogs to [`Pairing`](super::Pairing), which matches prewrites with their commits.
+//! Adds arriving binlogs to [`Pairing`](super::Pairing), which matches prewrites with their
+//! commits.
 
 use std::time::Duration;
 
 use binlog_types::{CommitTs, Range, RecordId, StartTs};
 use bytes::Bytes;
 
-use super::actions::{CommitAction, LostOutcomeAction, OldCommitAction, PrewriteAction, RollbackAction};
+use super::actions::{
+    CommitAction, LostOutcomeAction, OldCommitAction, PrewriteAction, RollbackAction,
+};
 use super::record::{FinishedRecord, PrewriteInfo, RecordKind, ShortExtra};
 use super::{LostOutcome, Pairing, UnresolvedPrewrite};
 use crate::Error;
@@ -50,19 +53,26 @@ impl Pairing {
             };
         }
         if let Some(commit_ts) = self.gap_commit_starts.get(&start_ts) {
-            return Err(Error::LateCommit { start_ts, commit_ts: *commit_ts, watermark: self.watermark });
+            return Err(Error::LateCommit {
+                start_ts,
+                commit_ts: *commit_ts,
+                watermark: self.watermark,
+            });
         }
         cache_payload(&mut info, &mut self.cached_bytes, self.cached_bytes_limit);
         let arrival_number = self.next_number;
         self.arrivals.push_back((arrival_number, start_ts));
-        self.unresolved
-            .insert(start_ts, UnresolvedPrewrite { arrival_number, arrived: now, info, rolled_back: false });
+        self.unresolved.insert(
+            start_ts,
+            UnresolvedPrewrite { arrival_number, arrived: now, info, rolled_back: false },
+        );
         self.next_number += 1;
         Ok(PrewriteAction::Store)
     }
 
-    /// Adds a commit. `commit_ts` must be above `start_ts`. If this returns [`CommitAction::Store`], the
-    /// writer must store a marker with the commit_ts at `marker_location`.
+    /// Adds a commit. `commit_ts` must be above `start_ts`. If this returns
+    /// [`CommitAction::Store`], the writer must store a marker with the commit_ts at
+    /// `marker_location`.
     pub fn add_commit(
         &mut self,
         start_ts: StartTs,
@@ -70,8 +80,8 @@ impl Pairing {
         extra: ShortExtra,
         marker_location: MarkerLocation,
     ) -> Result<CommitAction, Error> {
-        // Fast path: most commits match an unresolved prewrite, and need no lookup in the large maps of
-        // committed transactions.
+        // Fast path: most commits match an unresolved prewrite, and need no lookup in the large
+        // maps of committed transactions.
         if !self.unresolved.contains_key(&start_ts)
             && let Some(result) = self.repeated_commit(start_ts, commit_ts)
         {
@@ -81,8 +91,8 @@ impl Pairing {
             return Ok(CommitAction::LookIntoLog);
         }
         let unresolved = self.take_unresolved(start_ts).map(|unresolved| unresolved.info);
-        // A commit can still arrive after its outcome was declared lost. No reader has passed its commit_ts, so
-        // the commit replaces the gap.
+        // A commit can still arrive after its outcome was declared lost. No reader has passed its
+        // commit_ts, so the commit replaces the gap.
         let lost = self.lost_outcomes.remove(&start_ts).map(|lost| lost.info);
         let replaces_lost = lost.is_some();
         let kind = unresolved.or(lost).map_or(RecordKind::MissingPrewrite, RecordKind::Transaction);
@@ -90,13 +100,19 @@ impl Pairing {
         Ok(CommitAction::Store { replaces_lost })
     }
 
-    /// Handles a second commit of the same transaction. Returns `None` if no earlier commit is known.
-    fn repeated_commit(&self, start_ts: StartTs, commit_ts: CommitTs) -> Option<Result<CommitAction, Error>> {
+    /// Handles a second commit of the same transaction. Returns `None` if no earlier commit is
+    /// known.
+    fn repeated_commit(
+        &self,
+        start_ts: StartTs,
+        commit_ts: CommitTs,
+    ) -> Option<Result<CommitAction, Error>> {
         let gap_commit_ts = || self.gap_commit_starts.get(&start_ts).copied();
         let earlier_ts = self.commit_ts_of(start_ts).or_else(gap_commit_ts)?;
         if earlier_ts != commit_ts {
             let problem = format!(
-                "it committed at {earlier_ts}, but another commit arrived with commit_ts {commit_ts}"
+                "it committed at {earlier_ts}, but another commit arrived with commit_ts \
+                 {commit_ts}"
             );
             return Some(Err(Error::Conflict { start_ts, problem }));
         }
@@ -108,8 +124,8 @@ impl Pairing {
         })
     }
 
-    /// Adds a commit at or below the watermark, after [`CommitAction::LookIntoLog`]. `was_recorded` says
-    /// whether `log` has the record, or had it before GC deleted it.
+    /// Adds a commit at or below the watermark, after [`CommitAction::LookIntoLog`]. `was_recorded`
+    /// says whether `log` has the record, or had it before GC deleted it.
     pub fn add_old_commit(
         &mut self,
         start_ts: StartTs,
@@ -124,8 +140,8 @@ impl Pairing {
         if was_recorded {
             return OldCommitAction::Repeated { prewrite: location };
         }
-        let location =
-            location.or_else(|| self.lost_outcomes.remove(&start_ts).map(|lost| lost.info.location));
+        let location = location
+            .or_else(|| self.lost_outcomes.remove(&start_ts).map(|lost| lost.info.location));
         self.add_late_commit(start_ts, commit_ts, location.unwrap_or(PrewriteLocation::NONE));
         OldCommitAction::RefuseLate
     }
@@ -133,8 +149,8 @@ impl Pairing {
     pub(crate) fn add_fake(&mut self, ts: CommitTs) -> Result<CommitAction, Error> {
         let start_ts = StartTs::from(ts.ts());
         if ts <= self.watermark || self.commit_ts_of(start_ts) == Some(ts) {
-            // A fake binlog only reports progress to readers. The watermark or an earlier fake binlog already
-            // does that.
+            // A fake binlog only reports progress to readers. The watermark or an earlier fake
+            // binlog already does that.
             return Ok(CommitAction::AlreadyStored);
         }
         if self.knows(start_ts) {
@@ -146,7 +162,13 @@ impl Pairing {
         let extra = Some(Bytes::new());
         let marker_location = MarkerLocation::OwnKey;
         let kind = RecordKind::Fake;
-        self.insert_commit(FinishedRecord { commit_ts: ts, start_ts, extra, marker_location, kind });
+        self.insert_commit(FinishedRecord {
+            commit_ts: ts,
+            start_ts,
+            extra,
+            marker_location,
+            kind,
+        });
         Ok(CommitAction::Store { replaces_lost: false })
     }
 
@@ -158,7 +180,8 @@ impl Pairing {
         if self.lost_outcomes.contains_key(&start_ts) {
             return Ok(RollbackAction::KeepGap);
         }
-        match self.commit_ts_of(start_ts).or_else(|| self.gap_commit_starts.get(&start_ts).copied()) {
+        match self.commit_ts_of(start_ts).or_else(|| self.gap_commit_starts.get(&start_ts).copied())
+        {
             Some(commit_ts) => Err(Error::Conflict {
                 start_ts,
                 problem: format!("it committed at {commit_ts}, but a rollback arrived"),
@@ -167,15 +190,17 @@ impl Pairing {
         }
     }
 
-    /// Turns an unresolved prewrite into a gap, because its outcome can no longer be determined. `through` is
-    /// an upper bound on its commit_ts. The watermark no longer waits for the prewrite.
+    /// Turns an unresolved prewrite into a gap, because its outcome can no longer be determined.
+    /// `through` is an upper bound on its commit_ts. The watermark no longer waits for the
+    /// prewrite.
     pub fn lose_outcome(&mut self, start_ts: StartTs, through: CommitTs) -> LostOutcomeAction {
         let Some(UnresolvedPrewrite { mut info, .. }) = self.take_unresolved(start_ts) else {
             return LostOutcomeAction::NoPrewrite;
         };
         self.release_payload(&info);
         info.cached_payload = None;
-        // The watermark has waited for this transaction, so its commit_ts can only be above the watermark.
+        // The watermark has waited for this transaction, so its commit_ts can only be above the
+        // watermark.
         let range = Range { after: CommitTs::from(start_ts.ts()).max(self.watermark), through };
         if range.through <= range.after {
             return LostOutcomeAction::DeletePrewrite(info.location);

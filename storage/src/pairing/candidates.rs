@@ -1,4 +1,5 @@
-//! Tracks the timestamps to which the watermark may advance next. The stream is complete up to the watermark.
+//! Tracks the timestamps to which the watermark may advance next. The stream is complete up to the
+//! watermark.
 
 use std::collections::VecDeque;
 
@@ -7,12 +8,12 @@ use binlog_types::CommitTs;
 /// How many candidates are kept while the watermark cannot move.
 pub(super) const MAX_CANDIDATES: usize = 64 << 10;
 
-/// Timestamps to which the watermark may move, each paired with a prewrite's arrival number. The watermark can
-/// move to a timestamp once all prewrites with smaller numbers are resolved.
+/// Timestamps to which the watermark may move, each paired with a prewrite's arrival number. The
+/// watermark can move to a timestamp once all prewrites with smaller numbers are resolved.
 #[derive(Debug)]
 pub(super) struct Candidates {
-    /// Ascending in both number and timestamp. A candidate is useless if another has a smaller number and a
-    /// larger timestamp.
+    /// Ascending in both number and timestamp. A candidate is useless if another has a smaller
+    /// number and a larger timestamp.
     queue: VecDeque<(u64, CommitTs)>,
     /// The largest candidate timestamp that no longer waits for any prewrite.
     reached: CommitTs,
@@ -38,8 +39,8 @@ impl Candidates {
         }
         self.queue.push_back((number, ts));
         if self.queue.len() > MAX_CANDIDATES {
-            // Drop every second candidate, but not the newest. The watermark may then move later than it
-            // could, but never too early.
+            // Drop every second candidate, but not the newest. The watermark may then move later
+            // than it could, but never too early.
             let mut keep_next = self.queue.len().is_multiple_of(2);
             self.queue.retain(|_| {
                 keep_next = !keep_next;
@@ -55,10 +56,13 @@ impl Candidates {
         while self.queue.pop_front_if(|(_, candidate)| *candidate <= reached).is_some() {}
     }
 
-    /// Removes the candidates to which the watermark can now move, and returns the largest timestamp reached so
-    /// far. `oldest_unresolved` is the number of the oldest unresolved prewrite.
+    /// Removes the candidates to which the watermark can now move, and returns the largest
+    /// timestamp reached so far. `oldest_unresolved` is the number of the oldest unresolved
+    /// prewrite.
     pub(super) fn take_reached(&mut self, oldest_unresolved: u64) -> CommitTs {
-        while let Some((_, ts)) = self.queue.pop_front_if(|(number, _)| *number <= oldest_unresolved) {
+        while let Some((_, ts)) =
+            self.queue.pop_front_if(|(number, _)| *number <= oldest_unresolved)
+        {
             self.reached = ts;
         }
         self.reached

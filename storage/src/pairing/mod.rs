@@ -1,35 +1,38 @@
-//! Matches prewrites with commits by start_ts, and computes the watermark, up to which readers get records.
+//! Matches prewrites with commits by start_ts, and computes the watermark, up to which readers get
+//! records.
 //!
-//! This is a state machine without I/O and without a clock. The writer passes it each binlog, and gets the
-//! action to take.
+//! This is a state machine without I/O and without a clock. The writer passes it each binlog, and
+//! gets the action to take.
 //!
 //! # Why the watermark is right
 //!
-//! No record at or below the watermark can still arrive, because TiDB fetches a commit_ts only after its
-//! prewrite was acknowledged:
+//! No record at or below the watermark can still arrive, because TiDB fetches a commit_ts only
+//! after its prewrite was acknowledged:
 //!
 //! 1. The pump fetches a timestamp T from the cluster's oracle.
-//! 2. Every transaction that commits at or below T had its prewrite acknowledged before T was issued. So that
-//!    prewrite has already arrived.
-//! 3. Once all of these prewrites have an outcome, nothing at or below T can still arrive. The watermark can
-//!    move to T.
+//! 2. Every transaction that commits at or below T had its prewrite acknowledged before T was
+//!    issued. So that prewrite has already arrived.
+//! 3. Once all of these prewrites have an outcome, nothing at or below T can still arrive. The
+//!    watermark can move to T.
 //!
-//! Each prewrite gets a number in order of arrival. A *candidate* is a timestamp T, paired with the number that
-//! the next prewrite will get. The watermark can move to T once no unresolved prewrite has a smaller number
-//! (`candidates.rs`).
+//! Each prewrite gets a number in order of arrival. A *candidate* is a timestamp T, paired with the
+//! number that the next prewrite will get. The watermark can move to T once no unresolved prewrite
+//! has a smaller number (`candidates.rs`).
 //!
-//! The pump does not trust the commit_ts that a client sends. A commit above the last T waits until the pump
-//! has fetched a T at or above it.
+//! The pump does not trust the commit_ts that a client sends. A commit above the last T waits until
+//! the pump has fetched a T at or above it.
 //!
-//! **Invariant:** the watermark is never above the last timestamp that the oracle is known to have issued.
+//! **Invariant:** the watermark is never above the last timestamp that the oracle is known to have
+//! issued.
 //!
-//! **Invariant:** the watermark never falls, and records at or below it never change. A commit that arrives
-//! too late is refused with [`Error::LateCommit`](crate::Error::LateCommit) and kept as a gap.
+//! **Invariant:** the watermark never falls, and records at or below it never change. A commit that
+//! arrives too late is refused with [`Error::LateCommit`](crate::Error::LateCommit) and kept as a
+//! gap.
 //!
 //! **Invariant:** the watermark never stops between two records with the same commit_ts.
 //!
-//! The writer updates this state before it syncs a batch, and calls [`Pairing::advance`] only after the sync.
-//! If the sync fails, the store is poisoned, and nobody uses the state any more.
+//! The writer updates this state before it syncs a batch, and calls [`Pairing::advance`] only after
+//! the sync. If the sync fails, the store is poisoned, and nobody uses the state any more.
 
 pub(crate) mod actions;
 mod arrivals;
@@ -65,12 +68,13 @@ struct WaitingCommit {
     kind: RecordKind,
 }
 
-/// A commit that becomes a gap, not a record: its prewrite never arrived, or the commit itself arrived too
-/// late.
+/// A commit that becomes a gap, not a record: its prewrite never arrived, or the commit itself
+/// arrived too late.
 #[derive(Debug)]
 struct GapCommit {
     is_late: bool,
-    /// Where the commit was stored when it arrived. Later, the store moves it to the column family `commit`.
+    /// Where the commit was stored when it arrived. Later, the store moves it to the column family
+    /// `commit`.
     marker_location: MarkerLocation,
     /// Where the prewrite of a late commit is. The store keeps this prewrite as long as the gap.
     prewrite_location: PrewriteLocation,
@@ -104,12 +108,13 @@ pub struct Pairing {
     waiting: BTreeMap<RecordId, WaitingCommit>,
     /// The commit_ts of each transaction in `waiting`.
     waiting_starts: HashMap<StartTs, CommitTs>,
-    /// Transactions that the watermark has passed since the last flush of `log` began. The store needs them to
-    /// recognise duplicate binlogs.
+    /// Transactions that the watermark has passed since the last flush of `log` began. The store
+    /// needs them to recognise duplicate binlogs.
     passed: HashMap<StartTs, CommitTs>,
     /// The contents of `passed` at the time when the last flush began.
     passed_before_flush: HashMap<StartTs, CommitTs>,
-    /// The largest start_ts that was ever in the three maps above. Newer transactions cannot be in them.
+    /// The largest start_ts that was ever in the three maps above. Newer transactions cannot be in
+    /// them.
     max_start_ts: StartTs,
     gap_commits: BTreeMap<RecordId, GapCommit>,
     gap_commit_starts: HashMap<StartTs, CommitTs>,
@@ -124,8 +129,9 @@ pub struct Pairing {
 }
 
 impl Pairing {
-    /// Creates the state of a store that has all records up to `watermark`. `oracle_ts` is the last known
-    /// timestamp of the oracle. At most `cached_bytes_limit` bytes of payloads are kept in memory.
+    /// Creates the state of a store that has all records up to `watermark`. `oracle_ts` is the last
+    /// known timestamp of the oracle. At most `cached_bytes_limit` bytes of payloads are kept in
+    /// memory.
     pub fn new(watermark: CommitTs, oracle_ts: CommitTs, cached_bytes_limit: usize) -> Self {
         Pairing {
             watermark,
@@ -157,8 +163,8 @@ impl Pairing {
         self.acknowledged_below = self.next_number;
     }
 
-    /// Adds a timestamp that the oracle issued before this call. All transactions whose prewrites are not
-    /// acknowledged yet will commit above this timestamp.
+    /// Adds a timestamp that the oracle issued before this call. All transactions whose prewrites
+    /// are not acknowledged yet will commit above this timestamp.
     pub fn offer(&mut self, ts: CommitTs) {
         if ts > self.oracle_ts {
             if self.ahead > 0 {
@@ -171,9 +177,9 @@ impl Pairing {
         if std::mem::take(&mut self.awaits_first_offer)
             && let Some(oldest) = self.unresolved.keys().min()
         {
-            // Recovered prewrites may stay unresolved for a long time, and all candidates wait for them. But
-            // each of these transactions commits above its start_ts. So the watermark can move up to the
-            // smallest start_ts.
+            // Recovered prewrites may stay unresolved for a long time, and all candidates wait for
+            // them. But each of these transactions commits above its start_ts. So the watermark can
+            // move up to the smallest start_ts.
             self.candidates.add_reached(ts.min(oldest.ts().into()));
         }
         self.candidates.add(self.acknowledged_below, ts);
@@ -189,8 +195,8 @@ impl Pairing {
         self.lost_outcomes.insert(start_ts, LostOutcome { range, info });
     }
 
-    /// Marks all prewrites so far as recovered: an earlier process may have acknowledged them, and their
-    /// arrival times are unknown. Call this once recovery has added all unresolved prewrites.
+    /// Marks all prewrites so far as recovered: an earlier process may have acknowledged them, and
+    /// their arrival times are unknown. Call this once recovery has added all unresolved prewrites.
     pub fn mark_prewrites_recovered(&mut self) {
         self.recovered_below = self.next_number;
         self.awaits_first_offer = !self.unresolved.is_empty();
@@ -209,10 +215,11 @@ impl Pairing {
         self.insert_gap_commit(RecordId { commit_ts, start_ts }, gap_commit);
     }
 
-    /// Advances the watermark past at most about `max_bytes` of records. Returns `None` if it cannot move.
+    /// Advances the watermark past at most about `max_bytes` of records. Returns `None` if it
+    /// cannot move.
     ///
-    /// Call this only after all writes so far are synced, and repeat it until it returns `None`. The
-    /// watermark never stops between records with the same commit_ts.
+    /// Call this only after all writes so far are synced, and repeat it until it returns `None`.
+    /// The watermark never stops between records with the same commit_ts.
     pub fn advance(&mut self, max_bytes: u64) -> Option<Advance> {
         let oldest_unresolved = self.oldest_unresolved_number();
         let target = self.candidates.take_reached(oldest_unresolved);
@@ -241,7 +248,8 @@ impl Pairing {
                 RecordKind::MissingPrewrite => {
                     bytes += RECORD_OVERHEAD;
                     let prewrite_location = PrewriteLocation::NONE;
-                    let gap_commit = GapCommit { is_late: false, marker_location, prewrite_location };
+                    let gap_commit =
+                        GapCommit { is_late: false, marker_location, prewrite_location };
                     self.insert_gap_commit(id, gap_commit);
                 }
                 RecordKind::Fake => {
@@ -256,23 +264,23 @@ impl Pairing {
         (has_moved || !records.is_empty()).then_some(Advance { watermark: self.watermark, records })
     }
 
-    /// Removes a gap that [`Pairing::advance`] has added for a commit without a prewrite. Call this if `log`
-    /// has the record. That can happen after a restart, because the store deletes a prewrite before its
-    /// marker.
+    /// Removes a gap that [`Pairing::advance`] has added for a commit without a prewrite. Call this
+    /// if `log` has the record. That can happen after a restart, because the store deletes a
+    /// prewrite before its marker.
     pub fn found_in_log(&mut self, record: RecordId) {
         self.gap_commits.remove(&record);
         self.gap_commit_starts.remove(&record.start_ts);
         self.passed.insert(record.start_ts, record.commit_ts);
     }
 
-    /// Forgets the transactions that the watermark had passed before the previous call, because their records
-    /// are flushed by now. Call this when a flush of `log` begins.
+    /// Forgets the transactions that the watermark had passed before the previous call, because
+    /// their records are flushed by now. Call this when a flush of `log` begins.
     pub fn forget_flushed(&mut self) {
         self.passed_before_flush = std::mem::take(&mut self.passed);
     }
 
-    /// Removes the gaps at or below the safe point. Returns them, so that the writer can delete their
-    /// entries.
+    /// Removes the gaps at or below the safe point. Returns them, so that the writer can delete
+    /// their entries.
     pub(crate) fn take_gaps_through(&mut self, safe_point: CommitTs) -> Vec<ForgottenGap> {
         let mut forgotten = Vec::new();
         while let Some(entry) = self.gap_commits.first_entry() {
@@ -294,7 +302,8 @@ impl Pairing {
         forgotten
     }
 
-    /// Lowers the watermark of a read-only store, because records above `readable_through` may be missing.
+    /// Lowers the watermark of a read-only store, because records above `readable_through` may be
+    /// missing.
     pub(crate) fn lower_watermark(&mut self, readable_through: CommitTs) {
         self.watermark = self.watermark.min(readable_through);
     }
@@ -312,10 +321,14 @@ impl Pairing {
         self.max_commit_ts = self.max_commit_ts.max(commit_ts);
         self.max_start_ts = self.max_start_ts.max(start_ts);
         self.waiting_starts.insert(start_ts, commit_ts);
-        self.waiting.insert(RecordId { commit_ts, start_ts }, WaitingCommit { extra, marker_location, kind });
+        self.waiting.insert(
+            RecordId { commit_ts, start_ts },
+            WaitingCommit { extra, marker_location, kind },
+        );
         if commit_ts <= self.oracle_ts {
-            // The watermark may stop here. This matters only until the first call of [`Pairing::offer`]:
-            // later, there is a candidate at `oracle_ts`, and `add` ignores smaller ones.
+            // The watermark may stop here. This matters only until the first call of
+            // [`Pairing::offer`]: later, there is a candidate at `oracle_ts`, and `add` ignores
+            // smaller ones.
             self.candidates.add(self.next_number, commit_ts);
         } else {
             self.ahead += 1;
@@ -329,12 +342,13 @@ impl Pairing {
 
     fn take_unresolved(&mut self, start_ts: StartTs) -> Option<UnresolvedPrewrite> {
         let unresolved = self.unresolved.remove(&start_ts)?;
-        // Remove resolved prewrites from the middle too. Otherwise one long-running transaction at the front of
-        // `arrivals` would keep all later entries in memory.
+        // Remove resolved prewrites from the middle too. Otherwise one long-running transaction at
+        // the front of `arrivals` would keep all later entries in memory.
         if self.arrivals.len() > 2 * self.unresolved.len() + 1024 {
             let unresolved = &self.unresolved;
-            self.arrivals
-                .retain(|(number, start)| unresolved.get(start).is_some_and(|p| p.arrival_number == *number));
+            self.arrivals.retain(|(number, start)| {
+                unresolved.get(start).is_some_and(|p| p.arrival_number == *number)
+            });
         }
         Some(unresolved)
     }
@@ -346,7 +360,11 @@ impl Pairing {
     /// The number of the oldest unresolved prewrite; `u64::MAX` if there is none.
     fn oldest_unresolved_number(&mut self) -> u64 {
         while let Some((number, start_ts)) = self.arrivals.front() {
-            if self.unresolved.get(start_ts).is_some_and(|unresolved| unresolved.arrival_number == *number) {
+            if self
+                .unresolved
+                .get(start_ts)
+                .is_some_and(|unresolved| unresolved.arrival_number == *number)
+            {
                 return *number;
             }
             self.arrivals.pop_front();

@@ -46,8 +46,8 @@ impl Pairing {
         self.unresolved.contains_key(&start_ts)
     }
 
-    /// Whether any binlog of a transaction has arrived. Returns `false` for old transactions, whose records are
-    /// already flushed.
+    /// Whether any binlog of a transaction has arrived. Returns `false` for old transactions, whose
+    /// records are already flushed.
     pub(crate) fn knows(&self, start_ts: StartTs) -> bool {
         self.unresolved.contains_key(&start_ts)
             || self.commit_ts_of(start_ts).is_some()
@@ -62,15 +62,24 @@ impl Pairing {
             RecordKind::Transaction(info) => Some(info.location),
             RecordKind::MissingPrewrite | RecordKind::Fake => None,
         };
-        let gap_commit =
-            || Some(self.gap_commits.get(&id(self.gap_commit_starts.get(&start_ts)?))?.prewrite_location);
+        let gap_commit = || {
+            Some(
+                self.gap_commits
+                    .get(&id(self.gap_commit_starts.get(&start_ts)?))?
+                    .prewrite_location,
+            )
+        };
         let unresolved = self.unresolved.get(&start_ts).map(|unresolved| unresolved.info.location);
         let lost = || self.lost_outcomes.get(&start_ts).map(|lost| lost.info.location);
         unresolved.or_else(waiting).or_else(gap_commit).or_else(lost)
     }
 
-    /// The commit_ts of a transaction, and where its commit marker is. Records in `log` need no marker.
-    pub(crate) fn find_commit(&self, start_ts: StartTs) -> Option<(CommitTs, Option<MarkerLocation>)> {
+    /// The commit_ts of a transaction, and where its commit marker is. Records in `log` need no
+    /// marker.
+    pub(crate) fn find_commit(
+        &self,
+        start_ts: StartTs,
+    ) -> Option<(CommitTs, Option<MarkerLocation>)> {
         if let Some(&commit_ts) = self.gap_commit_starts.get(&start_ts) {
             let gap_commit = self.gap_commits.get(&RecordId { commit_ts, start_ts })?;
             return Some((commit_ts, Some(gap_commit.marker_location)));
@@ -94,20 +103,27 @@ impl Pairing {
         self.arrivals
             .iter()
             .filter_map(|(number, start_ts)| {
-                let prewrite = self.unresolved.get(start_ts).filter(|p| p.arrival_number == *number)?;
+                let prewrite =
+                    self.unresolved.get(start_ts).filter(|p| p.arrival_number == *number)?;
                 Some(self.describe(*start_ts, prewrite, now))
             })
             .take(limit)
             .collect()
     }
 
-    /// Records that a client has reported a rollback of an unresolved prewrite. Returns the prewrite.
+    /// Records that a client has reported a rollback of an unresolved prewrite. Returns the
+    /// prewrite.
     pub fn report_rollback(&mut self, start_ts: StartTs, now: Duration) -> Option<Unresolved> {
         self.unresolved.get_mut(&start_ts)?.rolled_back = true;
         Some(self.describe(start_ts, self.unresolved.get(&start_ts)?, now))
     }
 
-    fn describe(&self, start_ts: StartTs, prewrite: &UnresolvedPrewrite, now: Duration) -> Unresolved {
+    fn describe(
+        &self,
+        start_ts: StartTs,
+        prewrite: &UnresolvedPrewrite,
+        now: Duration,
+    ) -> Unresolved {
         Unresolved {
             start_ts,
             has_key: prewrite.info.has_key,
@@ -127,8 +143,8 @@ impl Pairing {
         self.gap_commits.len() + self.lost_outcomes.len()
     }
 
-    /// Returns up to `limit` gaps in `range` that late commits or missing prewrites caused, in order. Adjacent
-    /// gaps with the same reason are merged.
+    /// Returns up to `limit` gaps in `range` that late commits or missing prewrites caused, in
+    /// order. Adjacent gaps with the same reason are merged.
     pub fn commit_gaps(&self, range: Range, limit: usize) -> Vec<Gap> {
         let mut gaps: Vec<Gap> = Vec::new();
         let bounds = (
@@ -137,7 +153,8 @@ impl Pairing {
         );
         for (RecordId { commit_ts, .. }, gap_commit) in self.gap_commits.range(bounds) {
             let previous_ts = CommitTs::from(commit_ts.ts().prev());
-            let reason = if gap_commit.is_late { GapReason::LateCommit } else { GapReason::MissingPrewrite };
+            let reason =
+                if gap_commit.is_late { GapReason::LateCommit } else { GapReason::MissingPrewrite };
             let is_full = gaps.len() == limit;
             match gaps.last_mut() {
                 // Another commit with the same commit_ts.
@@ -146,7 +163,8 @@ impl Pairing {
                     last.range.through = *commit_ts;
                 }
                 _ if is_full => break,
-                _ => gaps.push(Gap { range: Range { after: previous_ts, through: *commit_ts }, reason }),
+                _ => gaps
+                    .push(Gap { range: Range { after: previous_ts, through: *commit_ts }, reason }),
             }
         }
         gaps
@@ -154,11 +172,13 @@ impl Pairing {
 
     /// The gaps of lost outcomes that overlap `range`.
     pub fn lost_gaps(&self, range: Range) -> Vec<Gap> {
-        let ranges = self.lost_outcomes.values().map(|lost| lost.range).filter(|lost| lost.overlaps(range));
+        let ranges =
+            self.lost_outcomes.values().map(|lost| lost.range).filter(|lost| lost.overlaps(range));
         ranges.map(|range| Gap { range, reason: GapReason::LostOutcome }).collect()
     }
 
-    /// The first late commit or commit without a prewrite at `commit_ts`, and the location of its marker.
+    /// The first late commit or commit without a prewrite at `commit_ts`, and the location of its
+    /// marker.
     pub(crate) fn gap_commit_at(&self, commit_ts: CommitTs) -> Option<(StartTs, MarkerLocation)> {
         let first = RecordId { commit_ts, start_ts: StartTs::ZERO };
         let mut gap_commits = self.gap_commits.range(first..=RecordId::last_at(commit_ts));

@@ -16,23 +16,32 @@ pub struct PrewriteInfo {
     pub payload_len: u64,
     /// The CRC-32 of the first fragment of the payload.
     pub checksum: u32,
-    /// The payload, if it has only one fragment and the cache has room. Otherwise the store reads it back.
+    /// The payload, if it has only one fragment and the cache has room. Otherwise the store reads
+    /// it back.
     pub cached_payload: Option<Bytes>,
 }
 
 impl PrewriteInfo {
     pub(super) fn has_same_content(&self, other: &PrewriteInfo) -> bool {
         let content = |info: &PrewriteInfo| {
-            (info.schema_version, info.ddl, info.location.fragments(), info.payload_len, info.checksum)
+            (
+                info.schema_version,
+                info.ddl,
+                info.location.fragments(),
+                info.payload_len,
+                info.checksum,
+            )
         };
         content(self) == content(other)
     }
 }
 
-/// The extra bytes of a commit, if they are short. Otherwise the store reads them back from the disk.
+/// The extra bytes of a commit, if they are short. Otherwise the store reads them back from the
+/// disk.
 pub(crate) type ShortExtra = Option<Bytes>;
 
-/// The maximum length of extra bytes kept in memory. TiDB puts the primary key (about 20 bytes) in them.
+/// The maximum length of extra bytes kept in memory. TiDB puts the primary key (about 20 bytes) in
+/// them.
 const MAX_SHORT_EXTRA: usize = 128;
 
 /// Returns the extra bytes of a commit if they are short enough to stay in memory.

@@ -2,8 +2,8 @@
 
 use bytes::{Bytes, BytesMut};
 
-/// The size of one allocation. A chunk stays in memory while any of its strings is in use, so chunks are kept
-/// much smaller than a batch.
+/// The size of one allocation. A chunk stays in memory while any of its strings is in use, so
+/// chunks are kept much smaller than a batch.
 const CHUNK_BYTES: usize = 64 << 10;
 /// Strings of at least this length get their own allocation.
 const MIN_LARGE_LEN: usize = CHUNK_BYTES / 4;

@@ -1,7 +1,9 @@
-//! Lists the gaps in a range, in order. A gap is an interval of commit_ts in which records may be missing.
+//! Lists the gaps in a range, in order. A gap is an interval of commit_ts in which records may be
+//! missing.
 //!
-//! There can be hundreds of thousands of gaps, and readers ask for them whenever the watermark rises. So the
-//! iterator reads only the gaps of the range, and reads at most 1000 each time it locks the pairing state.
+//! There can be hundreds of thousands of gaps, and readers ask for them whenever the watermark
+//! rises. So the iterator reads only the gaps of the range, and reads at most 1000 each time it
+//! locks the pairing state.
 
 use std::collections::VecDeque;
 
@@ -29,7 +31,12 @@ impl<'a> Gaps<'a> {
         other_gaps.retain(|gap| gap.range.overlaps(range));
         other_gaps.extend(shared.pairing.lock().lost_gaps(range));
         other_gaps.sort_by_key(|gap| gap.range.after);
-        Gaps { shared, remaining: range, commit_gaps: VecDeque::new(), other_gaps: other_gaps.into() }
+        Gaps {
+            shared,
+            remaining: range,
+            commit_gaps: VecDeque::new(),
+            other_gaps: other_gaps.into(),
+        }
     }
 }
 

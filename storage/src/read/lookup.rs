@@ -12,11 +12,12 @@ use crate::shared::Shared;
 use crate::{Commit, Error, Prewrite};
 use std::sync::Arc;
 
-/// The limit on payload bytes per lookup. A record can be gigabytes long, far more than debugging needs.
+/// The limit on payload bytes per lookup. A record can be gigabytes long, far more than debugging
+/// needs.
 const MAX_LOOKUP_BYTES: usize = 4 << 20;
 
-/// Looks a timestamp up: first as the commit_ts of records, then as the start_ts of a transaction, then as
-/// the commit_ts of a transaction whose record is missing.
+/// Looks a timestamp up: first as the commit_ts of records, then as the start_ts of a transaction,
+/// then as the commit_ts of a transaction whose record is missing.
 pub(crate) fn lookup(shared: &Arc<Shared>, ts: Ts) -> Result<Vec<LookupResult>, Error> {
     let records = records_at(shared, CommitTs::from(ts), None)?;
     if !records.is_empty() {
@@ -31,7 +32,9 @@ pub(crate) fn lookup(shared: &Arc<Shared>, ts: Ts) -> Result<Vec<LookupResult>, 
     }
     let commit_result = |start_ts, commit_ts, marker_location| {
         let extra = match marker_location {
-            Some(marker_location) => PrewriteReader::default().read_extra(&db, start_ts, marker_location)?,
+            Some(marker_location) => {
+                PrewriteReader::default().read_extra(&db, start_ts, marker_location)?
+            }
             None => Bytes::new(),
         };
         Ok(vec![LookupResult::Commit(Commit { start_ts, commit_ts, extra })])
@@ -77,24 +80,30 @@ fn records_at(
     Ok(records.map(|record| LookupResult::Record(record.to_vec())).collect())
 }
 
-/// Reads the primary key of an unresolved prewrite. Returns `None` if the prewrite does not exist or has an
-/// outcome.
+/// Reads the primary key of an unresolved prewrite. Returns `None` if the prewrite does not exist
+/// or has an outcome.
 pub(crate) fn primary_key(shared: &Shared, start_ts: StartTs) -> Result<Option<Bytes>, Error> {
     let is_unresolved = || shared.pairing.lock().is_unresolved(start_ts);
     let Some(location) = shared.pairing.lock().prewrite_location(start_ts) else { return Ok(None) };
-    let key = PrewriteReader::default().read_fragment(&*shared.db()?, start_ts, location, 0).and_then(
-        |fragment_record| {
-            let (_, key, _) = record::split(&fragment_record)
-                .map_err(|error| error.with_position(|| prewrite_reader::position(start_ts, location, 0)))?;
+    let key = PrewriteReader::default()
+        .read_fragment(&*shared.db()?, start_ts, location, 0)
+        .and_then(|fragment_record| {
+            let (_, key, _) = record::split(&fragment_record).map_err(|error| {
+                error.with_position(|| prewrite_reader::position(start_ts, location, 0))
+            })?;
             Ok(Bytes::copy_from_slice(key))
-        },
-    );
-    // A prewrite that was resolved during the read may have been deleted, so ignore any error in that case.
+        });
+    // A prewrite that was resolved during the read may have been deleted, so ignore any error in
+    // that case.
     if is_unresolved() { key.map(Some) } else { Ok(None) }
 }
 
 /// Reads a prewrite, and says whether its payload is complete.
-fn read_prewrite(shared: &Shared, db: &Db, start_ts: StartTs) -> Result<Option<(Prewrite, bool)>, Error> {
+fn read_prewrite(
+    shared: &Shared,
+    db: &Db,
+    start_ts: StartTs,
+) -> Result<Option<(Prewrite, bool)>, Error> {
     let Some(location) = shared.pairing.lock().prewrite_location(start_ts) else { return Ok(None) };
     let mut prewrite: Option<Prewrite> = None;
     let mut payload = BytesMut::new();
@@ -104,11 +113,12 @@ fn read_prewrite(shared: &Shared, db: &Db, start_ts: StartTs) -> Result<Option<(
             payload_complete = false;
             break;
         }
-        let fragment_record =
-            record::decode(&PrewriteReader::default().read_fragment(db, start_ts, location, fragment)?)
-                .map_err(|error| {
-                    error.with_position(|| prewrite_reader::position(start_ts, location, fragment))
-                })?;
+        let fragment_record = record::decode(
+            &PrewriteReader::default().read_fragment(db, start_ts, location, fragment)?,
+        )
+        .map_err(|error| {
+            error.with_position(|| prewrite_reader::position(start_ts, location, fragment))
+        })?;
         payload.extend_from_slice(&fragment_record.payload);
         prewrite.get_or_insert_with(|| Prewrite {
             start_ts,
@@ -118,5 +128,6 @@ fn read_prewrite(shared: &Shared, db: &Db, start_ts: StartTs) -> Result<Option<(
             payload: Bytes::new(),
         });
     }
-    Ok(prewrite.map(|prewrite| (Prewrite { payload: payload.freeze(), ..prewrite }, payload_complete)))
+    Ok(prewrite
+        .map(|prewrite| (Prewrite { payload: payload.freeze(), ..prewrite }, payload_complete)))
 }

@@ -1,5 +1,5 @@
-//! Reads the store: ranges of records (`scan`), single timestamps (`lookup`), ranges with missing records
-//! (`gaps`), and everything, to find corrupt data (`verify`).
+//! Reads the store: ranges of records (`scan`), single timestamps (`lookup`), ranges with missing
+//! records (`gaps`), and everything, to find corrupt data (`verify`).
 
 pub(crate) mod arena;
 pub(crate) mod gaps;

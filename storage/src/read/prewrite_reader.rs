@@ -12,8 +12,9 @@ use crate::format::location::{MarkerLocation, PrewriteLocation};
 use crate::format::{FormatError, marker, packed};
 use crate::rocks::{Cf, Db};
 
-/// How many decompressed bundles to cache. A bundle has the small prewrites of a batch. Transactions that
-/// arrive together often commit together, so the next one is often in the same bundle.
+/// How many decompressed bundles to cache. A bundle has the small prewrites of a batch.
+/// Transactions that arrive together often commit together, so the next one is often in the same
+/// bundle.
 const MAX_CACHED_BUNDLES: usize = 8;
 
 /// Reads prewrites, and caches the most recently read bundles.
@@ -44,10 +45,13 @@ impl PrewriteReader {
             PrewriteLocation::Bundle(id) => self.read_from_bundle(db, start_ts, id)?,
             PrewriteLocation::Fragments(_) => {
                 let value = db.get(Cf::Pending, &PendingKey { start_ts, fragment }.encode())?;
-                let decode =
-                    |value| packed::unpack_pending(value).map(|record| Bytes::from(record.into_owned()));
+                let decode = |value| {
+                    packed::unpack_pending(value).map(|record| Bytes::from(record.into_owned()))
+                };
                 let record = value.as_ref().map(|value| decode(value.as_ref())).transpose();
-                record.map_err(|error| error.with_position(|| position(start_ts, location, fragment)))?
+                record.map_err(|error| {
+                    error.with_position(|| position(start_ts, location, fragment))
+                })?
             }
         };
         found.ok_or_else(|| Error::Corrupt {
@@ -56,8 +60,8 @@ impl PrewriteReader {
         })
     }
 
-    /// Reads the extra bytes of a commit. `marker_location` is where its marker was originally stored. Since
-    /// then, the store may have moved it to the column family `commit`.
+    /// Reads the extra bytes of a commit. `marker_location` is where its marker was originally
+    /// stored. Since then, the store may have moved it to the column family `commit`.
     pub(crate) fn read_extra(
         &mut self,
         db: &Db,
@@ -74,14 +78,20 @@ impl PrewriteReader {
             MarkerLocation::Bundle(id) => self.open_bundle(db, start_ts, id)?,
             MarkerLocation::OwnKey => None,
         };
-        let found = bundle.and_then(|bundle| bundle.extras.iter().find(|(known, _)| *known == start_ts));
+        let found =
+            bundle.and_then(|bundle| bundle.extras.iter().find(|(known, _)| *known == start_ts));
         found.map(|(_, extra)| extra.clone()).ok_or_else(|| Error::Corrupt {
             position: position(),
             problem: "the marker is missing".to_owned(),
         })
     }
 
-    fn read_from_bundle(&mut self, db: &Db, start_ts: StartTs, id: BundleId) -> Result<Option<Bytes>, Error> {
+    fn read_from_bundle(
+        &mut self,
+        db: &Db,
+        start_ts: StartTs,
+        id: BundleId,
+    ) -> Result<Option<Bytes>, Error> {
         let Some(Bundle { prewrites, .. }) = self.open_bundle(db, start_ts, id)? else {
             return Ok(None);
         };
@@ -89,7 +99,12 @@ impl PrewriteReader {
         Ok(index.map(|index| prewrites[index].1.clone()))
     }
 
-    fn open_bundle(&mut self, db: &Db, start_ts: StartTs, id: BundleId) -> Result<Option<&Bundle>, Error> {
+    fn open_bundle(
+        &mut self,
+        db: &Db,
+        start_ts: StartTs,
+        id: BundleId,
+    ) -> Result<Option<&Bundle>, Error> {
         let cached_index = self.cached_bundles.iter().position(|(cached, _)| *cached == id);
         let index = match cached_index {
             Some(index) => index,
@@ -116,7 +131,9 @@ impl PrewriteReader {
 /// The position of a prewrite, for error messages.
 pub(crate) fn position(start_ts: StartTs, location: PrewriteLocation, fragment: u32) -> String {
     match location {
-        PrewriteLocation::Fragments(_) => format!("pending start_ts {start_ts} fragment {fragment}"),
+        PrewriteLocation::Fragments(_) => {
+            format!("pending start_ts {start_ts} fragment {fragment}")
+        }
         PrewriteLocation::Bundle(id) => format!("bundle {} start_ts {start_ts}", id.0),
     }
 }

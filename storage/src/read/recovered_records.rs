@@ -1,5 +1,5 @@
-//! Keeps in memory the records that a read-only store has recovered. These records were committed, but not yet
-//! flushed to the column family `log`, when the pump stopped.
+//! Keeps in memory the records that a read-only store has recovered. These records were committed,
+//! but not yet flushed to the column family `log`, when the pump stopped.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,8 @@ use crate::read::prewrite_reader::{self, PrewriteReader};
 use crate::record::CorruptRange;
 use crate::rocks::{Cf, Db};
 
-/// Recovered records, in order. Readers use them in place of records in `log`, which may be incomplete.
+/// Recovered records, in order. Readers use them in place of records in `log`, which may be
+/// incomplete.
 #[derive(Debug, Default)]
 pub(crate) struct RecoveredRecords {
     records: BTreeMap<RecordId, FinishedRecord>,
@@ -26,19 +27,26 @@ pub(crate) struct RecoveredRecords {
 }
 
 impl RecoveredRecords {
-    /// Advances the watermark as far as possible, and collects the records that it passes, for readers.
+    /// Advances the watermark as far as possible, and collects the records that it passes, for
+    /// readers.
     pub(crate) fn build(db: &Db, pairing: &mut Pairing) -> Result<Self, Error> {
         let mut records = BTreeMap::new();
         while let Some(advance) = pairing.advance(u64::MAX) {
             for finished in advance.records {
                 if finished.kind != RecordKind::MissingPrewrite {
                     records.insert(finished.id(), finished);
-                } else if db.contains(Cf::Log, &LogKey::first_fragment_of(finished.id()).encode())? {
+                } else if db
+                    .contains(Cf::Log, &LogKey::first_fragment_of(finished.id()).encode())?
+                {
                     pairing.found_in_log(finished.id());
                 }
             }
         }
-        Ok(RecoveredRecords { records, corrupt_ranges: Vec::new(), prewrite_reader: Mutex::default() })
+        Ok(RecoveredRecords {
+            records,
+            corrupt_ranges: Vec::new(),
+            prewrite_reader: Mutex::default(),
+        })
     }
 
     /// Forgets the records at or below `complete_in_files`, which are all in files of `log`.
@@ -51,7 +59,10 @@ impl RecoveredRecords {
     }
 
     /// The records up to `through`, in order.
-    pub(crate) fn records_through(&self, through: CommitTs) -> impl Iterator<Item = &FinishedRecord> {
+    pub(crate) fn records_through(
+        &self,
+        through: CommitTs,
+    ) -> impl Iterator<Item = &FinishedRecord> {
         self.records.range(..=RecordId::last_at(through)).map(|(_, finished)| finished)
     }
 
@@ -64,11 +75,20 @@ impl RecoveredRecords {
     }
 
     /// The fragments of a record, as a scan returns them.
-    pub(crate) fn fragments(&self, db: &Db, finished: &FinishedRecord) -> Result<Vec<Fragment>, Error> {
+    pub(crate) fn fragments(
+        &self,
+        db: &Db,
+        finished: &FinishedRecord,
+    ) -> Result<Vec<Fragment>, Error> {
         let commit_ts = finished.commit_ts;
         let start_ts = finished.start_ts;
         let RecordKind::Transaction(info) = &finished.kind else {
-            return Ok(vec![record::fake_header().fragment(commit_ts, start_ts, Bytes::new(), Bytes::new())]);
+            return Ok(vec![record::fake_header().fragment(
+                commit_ts,
+                start_ts,
+                Bytes::new(),
+                Bytes::new(),
+            )]);
         };
         let mut prewrite_reader = self.prewrite_reader.lock();
         let extra_bytes = match &finished.extra {

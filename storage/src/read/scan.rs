@@ -12,22 +12,23 @@ use crate::read::arena::Arena;
 use crate::rocks::{Cf, Db, ReadPattern};
 use crate::shared::Shared;
 
-/// The minimum number of bytes to read from RocksDB at a time. With smaller reads, the cost of the seek would
-/// be noticeable.
+/// The minimum number of bytes to read from RocksDB at a time. With smaller reads, the cost of the
+/// seek would be noticeable.
 const MIN_READ_BYTES: usize = 1 << 20;
 
 /// Reads the records of a range, in order of (commit_ts, start_ts, fragment).
 ///
-/// A scan ends at the end of the range or at the watermark at its creation, whichever is lower. Records up to
-/// the watermark are complete and immutable, so a scan sees a consistent snapshot however long it takes.
+/// A scan ends at the end of the range or at the watermark at its creation, whichever is lower.
+/// Records up to the watermark are complete and immutable, so a scan sees a consistent snapshot
+/// however long it takes.
 #[derive(Debug)]
 pub struct Scan {
     shared: Arc<Shared>,
     through: CommitTs,
     /// All records at or below this commit_ts were returned.
     complete_through: CommitTs,
-    /// Where to continue reading. Within a record, this is the key of its next fragment. After a complete
-    /// record, it is at or before the key of the next record.
+    /// Where to continue reading. Within a record, this is the key of its next fragment. After a
+    /// complete record, it is at or before the key of the next record.
     next_key: LogKey,
     /// Fragments that were read, but not returned yet.
     buffered: VecDeque<Fragment>,
@@ -70,19 +71,20 @@ impl Scan {
         Scan { shared, through, complete_through: through, next_key, buffered, arena, at_end: true }
     }
 
-    /// Returns the next fragments: up to about `max_bytes`, but at least one. An empty batch ends the scan.
+    /// Returns the next fragments: up to about `max_bytes`, but at least one. An empty batch ends
+    /// the scan.
     ///
     /// # Errors
-    /// [`Error::Purged`] if GC has overtaken the scan, [`Error::Corrupt`] with the position of a corrupt
-    /// record, [`Error::Closed`].
+    /// [`Error::Purged`] if GC has overtaken the scan, [`Error::Corrupt`] with the position of a
+    /// corrupt record, [`Error::Closed`].
     pub fn next_batch(&mut self, max_bytes: usize) -> Result<Vec<Fragment>, Error> {
         if self.buffered.is_empty()
             && !self.at_end
             && let Err(error) = self.read_ahead(max_bytes.max(MIN_READ_BYTES))
             && self.buffered.is_empty()
         {
-            // Fragments that were read before the error are returned first. A later call then returns the
-            // error.
+            // Fragments that were read before the error are returned first. A later call then
+            // returns the error.
             return Err(error);
         }
         let safe_point = self.shared.safe_point();
@@ -90,7 +92,8 @@ impl Scan {
             return Err(Error::Purged { safe_point });
         }
         let batch = self.take_buffered(max_bytes);
-        // The next fragment may belong to the same record, or to another one with the same commit_ts.
+        // The next fragment may belong to the same record, or to another one with the same
+        // commit_ts.
         let before = |next: CommitTs| CommitTs::from(next.ts().prev());
         let complete_through = match self.buffered.front() {
             Some(next) => before(next.commit_ts),
@@ -114,12 +117,14 @@ impl Scan {
         self.complete_through
     }
 
-    /// Where the scan ends: at the end of the range or at the watermark at its creation, whichever is lower.
+    /// Where the scan ends: at the end of the range or at the watermark at its creation, whichever
+    /// is lower.
     pub fn through(&self) -> CommitTs {
         self.through
     }
 
-    /// The total payload length of a record, across all its fragments. `first` is the first fragment of the record.
+    /// The total payload length of a record, across all its fragments. `first` is the first
+    /// fragment of the record.
     ///
     /// # Errors
     /// [`Error::Purged`] if GC has overtaken the scan, [`Error::Corrupt`], [`Error::Closed`].
@@ -140,8 +145,8 @@ impl Scan {
                 .map(|fragment| fragment.payload.len() as u64)
                 .sum());
         }
-        // Search for the last fragment: double its number, then bisect. A backward seek would be shorter, but it
-        // reads blocks of other records, so damage there would hide this record.
+        // Search for the last fragment: double its number, then bisect. A backward seek would be
+        // shorter, but it reads blocks of other records, so damage there would hide this record.
         let mut present = 0;
         let mut absent = u32::MAX;
         while absent - present > 1 {
@@ -151,8 +156,8 @@ impl Scan {
                 absent = fragment;
                 continue;
             };
-            let (header, _, payload) =
-                record::split(value.as_ref()).map_err(|error| error.with_position(|| position(&key)))?;
+            let (header, _, payload) = record::split(value.as_ref())
+                .map_err(|error| error.with_position(|| position(&key)))?;
             if header.last {
                 // All fragments but the last have the same length.
                 return Ok(u64::from(fragment) * fragment_len + payload.len() as u64);
@@ -181,7 +186,8 @@ impl Scan {
         let shared = Arc::clone(&self.shared);
         let db = shared.db()?;
         let upper = LogKey::first_above(self.through);
-        let mut cursor = db.cursor(Cf::Log, &self.next_key.encode(), Some(&upper), ReadPattern::OneMegabyte);
+        let mut cursor =
+            db.cursor(Cf::Log, &self.next_key.encode(), Some(&upper), ReadPattern::OneMegabyte);
         let mut bytes = 0;
         loop {
             let found = match cursor.entry()? {
@@ -190,14 +196,16 @@ impl Scan {
             };
             let search_through =
                 found.as_ref().map_or(RecordId::last_at(self.through), |(key, _)| key.record());
-            // The scan reads all fragments of a recovered record at once. So if `next_key` points into the
-            // middle of a record, that record comes from `log`.
+            // The scan reads all fragments of a recovered record at once. So if `next_key` points
+            // into the middle of a record, that record comes from `log`.
             let at_record_start = self.next_key.fragment == 0;
-            let recovered =
-                shared.recovered_records.as_ref().filter(|_| at_record_start).and_then(|recovered_records| {
-                    let record = recovered_records.first_between(self.next_key.record(), search_through)?;
+            let recovered = shared.recovered_records.as_ref().filter(|_| at_record_start).and_then(
+                |recovered_records| {
+                    let record =
+                        recovered_records.first_between(self.next_key.record(), search_through)?;
                     Some((recovered_records, record))
-                });
+                },
+            );
             if recovered.is_none() && found.is_none() {
                 self.check_record_complete()?;
                 self.at_end = true;
@@ -206,9 +214,11 @@ impl Scan {
             // An upper bound on [`Fragment::size`], which `take_buffered` uses to limit a batch.
             let size = found.as_ref().map_or(0, |(_, value)| record::HEADER_LEN + value.len());
             if at_record_start {
-                // Everything below the next record is complete, even if that record turns out to be corrupt.
-                self.next_key =
-                    LogKey::first_fragment_of(recovered.map_or(search_through, |(_, record)| record.id()));
+                // Everything below the next record is complete, even if that record turns out to be
+                // corrupt.
+                self.next_key = LogKey::first_fragment_of(
+                    recovered.map_or(search_through, |(_, record)| record.id()),
+                );
             }
             if !self.buffered.is_empty() && bytes + size > max_bytes {
                 return Ok(());
@@ -241,15 +251,24 @@ impl Scan {
     }
 
     fn check_no_fragment_missing(&self, key: &LogKey) -> Result<(), Error> {
-        let is_next = if self.next_key.fragment > 0 { *key == self.next_key } else { key.fragment == 0 };
+        let is_next =
+            if self.next_key.fragment > 0 { *key == self.next_key } else { key.fragment == 0 };
         if is_next {
             return Ok(());
         }
-        Err(self.missing_fragment_error(if self.next_key.fragment > 0 { &self.next_key } else { key }))
+        Err(self.missing_fragment_error(if self.next_key.fragment > 0 {
+            &self.next_key
+        } else {
+            key
+        }))
     }
 
     fn check_record_complete(&self) -> Result<(), Error> {
-        if self.next_key.fragment > 0 { Err(self.missing_fragment_error(&self.next_key)) } else { Ok(()) }
+        if self.next_key.fragment > 0 {
+            Err(self.missing_fragment_error(&self.next_key))
+        } else {
+            Ok(())
+        }
     }
 
     fn missing_fragment_error(&self, key: &LogKey) -> Error {

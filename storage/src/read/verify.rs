@@ -43,20 +43,25 @@ pub(crate) fn verify(shared: &Shared, gaps: Vec<Gap>) -> Result<VerifyReport, Er
         .verify()?;
     }
     let recovered = recovered_records.into_iter().flat_map(|recovered_records| {
-        recovered_records.records_through(range.through).map(move |finished| (recovered_records, finished))
+        recovered_records
+            .records_through(range.through)
+            .map(move |finished| (recovered_records, finished))
     });
     for (recovered_records, finished) in recovered {
         match recovered_records.fragments(&db, finished) {
             Ok(fragments) => {
                 report.records += 1;
-                report.bytes += fragments.iter().map(|fragment| fragment.payload.len() as u64).sum::<u64>();
+                report.bytes +=
+                    fragments.iter().map(|fragment| fragment.payload.len() as u64).sum::<u64>();
             }
             Err(error) => report.add_corrupt(range_at(finished.commit_ts), error.to_string()),
         }
     }
     report.corrupt_ranges.sort_by_key(|corrupt| corrupt.range.after);
     report.corrupt_ranges.extend(
-        recovered_records.into_iter().flat_map(|recovered_records| recovered_records.corrupt_ranges.clone()),
+        recovered_records
+            .into_iter()
+            .flat_map(|recovered_records| recovered_records.corrupt_ranges.clone()),
     );
     verify_unresolved(shared, &db, &mut report);
     for (cf, name) in [(Cf::Schema, "schema"), (Cf::Meta, "meta")] {
@@ -65,8 +70,8 @@ pub(crate) fn verify(shared: &Shared, gaps: Vec<Gap>) -> Result<VerifyReport, Er
     Ok(report)
 }
 
-/// Verifies the payloads of large prewrites without an outcome, which are not in `log` yet. Small prewrites
-/// need no check here: recovery has verified them when the store was opened.
+/// Verifies the payloads of large prewrites without an outcome, which are not in `log` yet. Small
+/// prewrites need no check here: recovery has verified them when the store was opened.
 fn verify_unresolved(shared: &Shared, db: &Db, report: &mut VerifyReport) {
     let mut cursor = db.cursor(Cf::Pending, &[], None, ReadPattern::Everything);
     // If the cursor fails, recovery has already reported the same error.
@@ -80,8 +85,8 @@ fn verify_unresolved(shared: &Shared, db: &Db, report: &mut VerifyReport) {
             let PendingKey { start_ts, fragment } = key;
             let after = report.range.through.max(start_ts.ts().into());
             let problem = format!(
-                "corrupt data at pending start_ts {start_ts} fragment {fragment}: the payload's checksum does not match; it is unknown whether \
-                 the transaction committed"
+                "corrupt data at pending start_ts {start_ts} fragment {fragment}: the payload's \
+                 checksum does not match; it is unknown whether the transaction committed"
             );
             report
                 .corrupt_ranges
@@ -91,8 +96,8 @@ fn verify_unresolved(shared: &Shared, db: &Db, report: &mut VerifyReport) {
     }
 }
 
-/// Verifies the checksums of `schema` or `meta`. Any record may depend on these entries, so an error affects
-/// the whole range.
+/// Verifies the checksums of `schema` or `meta`. Any record may depend on these entries, so an
+/// error affects the whole range.
 fn verify_checked_values(db: &Db, cf: Cf, name: &str, report: &mut VerifyReport) {
     let range = Range { after: CommitTs::ZERO, through: CommitTs::MAX };
     let mut cursor = db.cursor(cf, &[], None, ReadPattern::Everything);
@@ -138,7 +143,8 @@ impl VerifyReport {
 struct LogVerifier<'a> {
     db: &'a Db,
     report: &'a mut VerifyReport,
-    /// These records are skipped here and verified separately, because `log` may hold only part of the last one.
+    /// These records are skipped here and verified separately, because `log` may hold only part of
+    /// the last one.
     recovered_records: Option<&'a RecoveredRecords>,
     /// The commit_ts of the last entry that could be read.
     readable_through: CommitTs,
@@ -173,9 +179,10 @@ impl LogVerifier<'_> {
                 Err(error) => {
                     self.expected_key = None;
                     // Include the last readable commit_ts, because unreadable entries may share it.
-                    let after =
-                        CommitTs::from(self.readable_through.ts().prev()).max(self.report.range.after);
-                    let (next, next_cursor) = find_readable(self.db, self.readable_through, through);
+                    let after = CommitTs::from(self.readable_through.ts().prev())
+                        .max(self.report.range.after);
+                    let (next, next_cursor) =
+                        find_readable(self.db, self.readable_through, through);
                     let Some(next) = next else {
                         self.report.add_corrupt(Range { after, through }, error.to_string());
                         return Ok(());
@@ -195,16 +202,27 @@ impl LogVerifier<'_> {
             self.report_missing_fragment();
         }
         self.readable_through = key.commit_ts;
-        if self.recovered_records.is_some_and(|recovered_records| recovered_records.contains(key.record())) {
+        if self
+            .recovered_records
+            .is_some_and(|recovered_records| recovered_records.contains(key.record()))
+        {
             return;
         }
         let (header, _, payload) = match record::verify(value) {
             Ok(parts) => parts,
             Err(error) => {
                 let file = self.db.file_of(Cf::Log, &key.encode());
-                let position =
-                    || format!("fragment {} ({})", key.fragment, file.as_deref().unwrap_or("in memory"));
-                self.report.add_corrupt(range_at(key.commit_ts), error.with_position(position).to_string());
+                let position = || {
+                    format!(
+                        "fragment {} ({})",
+                        key.fragment,
+                        file.as_deref().unwrap_or("in memory")
+                    )
+                };
+                self.report.add_corrupt(
+                    range_at(key.commit_ts),
+                    error.with_position(position).to_string(),
+                );
                 self.expected_key = None;
                 return;
             }
@@ -216,7 +234,8 @@ impl LogVerifier<'_> {
             );
             return;
         }
-        self.payload_bytes = if is_expected { self.payload_bytes } else { 0 } + payload.len() as u64;
+        self.payload_bytes =
+            if is_expected { self.payload_bytes } else { 0 } + payload.len() as u64;
         if header.last {
             self.expected_key = None;
             self.report.records += 1;
@@ -229,13 +248,16 @@ impl LogVerifier<'_> {
     /// Reports the last record if a fragment is missing at its end.
     fn report_missing_fragment(&mut self) {
         if let Some(key) = self.expected_key.take() {
-            self.report.add_corrupt(range_at(key.commit_ts), format!("fragment {} is missing", key.fragment));
+            self.report.add_corrupt(
+                range_at(key.commit_ts),
+                format!("fragment {} is missing", key.fragment),
+            );
         }
     }
 }
 
-/// Finds the first readable entry above `readable_through` with a binary search. Returns its commit_ts, if
-/// there is one, and a cursor at this entry.
+/// Finds the first readable entry above `readable_through` with a binary search. Returns its
+/// commit_ts, if there is one, and a cursor at this entry.
 fn find_readable<'db>(
     db: &'db Db,
     readable_through: CommitTs,
@@ -244,7 +266,12 @@ fn find_readable<'db>(
     let upper = LogKey::first_above(through);
     // A cursor cannot be used any more after an error.
     let cursor_after = |after: u64| {
-        db.cursor(Cf::Log, &LogKey::first_above(CommitTs::new(after)), Some(&upper), ReadPattern::OneMegabyte)
+        db.cursor(
+            Cf::Log,
+            &LogKey::first_above(CommitTs::new(after)),
+            Some(&upper),
+            ReadPattern::OneMegabyte,
+        )
     };
     let is_readable_after = |after: u64| cursor_after(after).entry().is_ok();
     let mut low = readable_through.raw();

@@ -1,4 +1,5 @@
-//! Reads all bundles (small prewrites and commits), and the standalone markers in the column family `commit`.
+//! Reads all bundles (small prewrites and commits), and the standalone markers in the column family
+//! `commit`.
 
 use std::collections::BTreeMap;
 
@@ -27,8 +28,8 @@ pub(super) struct FoundMarker {
 
 pub(super) type Markers = BTreeMap<StartTs, FoundMarker>;
 
-/// Reads all bundles and markers. Adds the prewrites in bundles to `prewrites`, and adds deletes for obsolete
-/// entries to `batch`. Returns the bundles that are still needed, and all markers.
+/// Reads all bundles and markers. Adds the prewrites in bundles to `prewrites`, and adds deletes
+/// for obsolete entries to `batch`. Returns the bundles that are still needed, and all markers.
 pub(super) fn read(
     db: &Db,
     prewrites: &mut BTreeMap<StartTs, FoundPrewrite>,
@@ -36,7 +37,8 @@ pub(super) fn read(
     on_unreadable: OnUnreadable<'_>,
 ) -> Result<(Bundles, Markers), Error> {
     let bundles = Bundles::default();
-    let mut reader = MarkerReader { bundles, markers: Markers::new(), prewrites, batch, on_unreadable };
+    let mut reader =
+        MarkerReader { bundles, markers: Markers::new(), prewrites, batch, on_unreadable };
     if db.has_family(Cf::Bundle) {
         reader.read_bundles(db)?;
     }
@@ -84,8 +86,11 @@ impl MarkerReader<'_, '_, '_> {
                     open_bundle = self.open_bundle(id, value)?;
                 }
                 Ok(BundleKey::Tombstone(id, start_ts)) => match &mut open_bundle {
-                    Some(open_bundle) if open_bundle.id == id => open_bundle.tombstones.push(start_ts),
-                    // The bundle of this tombstone is already deleted, so the tombstone can be deleted, too.
+                    Some(open_bundle) if open_bundle.id == id => {
+                        open_bundle.tombstones.push(start_ts)
+                    }
+                    // The bundle of this tombstone is already deleted, so the tombstone can be
+                    // deleted, too.
                     _ => {
                         self.bundles.reserve_ids_through(id);
                         self.batch.delete(Cf::Bundle, key);
@@ -115,7 +120,8 @@ impl MarkerReader<'_, '_, '_> {
 
     /// Adds the entries of a bundle. All its tombstones must have been read.
     fn finish_bundle(&mut self, open_bundle: Option<OpenBundle>) -> Result<(), Error> {
-        let Some(OpenBundle { id, mut prewrites, commits, unpacked, tombstones }) = open_bundle else {
+        let Some(OpenBundle { id, mut prewrites, commits, unpacked, tombstones }) = open_bundle
+        else {
             return Ok(());
         };
         prewrites.retain(|start_ts| !tombstones.contains(start_ts));
@@ -144,13 +150,19 @@ impl MarkerReader<'_, '_, '_> {
         let found = match record.and_then(|record| record::verify(record)) {
             Ok((header, key, payload)) => FoundPrewrite::new(location, &header, key, payload),
             Err(error) => {
-                let error = error.with_position(|| prewrite_reader::position(start_ts, location, 0));
+                let error =
+                    error.with_position(|| prewrite_reader::position(start_ts, location, 0));
                 (self.on_unreadable)(Unreadable::of(start_ts, UnreadableKind::Prewrite, error)?)?;
                 FoundPrewrite::unreadable(location)
             }
         };
         if let Some(earlier) = self.prewrites.insert(start_ts, found) {
-            bundles::delete_prewrite(&mut self.bundles, start_ts, earlier.info.location, self.batch);
+            bundles::delete_prewrite(
+                &mut self.bundles,
+                start_ts,
+                earlier.info.location,
+                self.batch,
+            );
         }
         Ok(())
     }
@@ -168,9 +180,14 @@ impl MarkerReader<'_, '_, '_> {
             _ if extra_len == 0 => Bytes::new(),
             Ok(unpacked) => unpacked.extras.get(index).cloned().unwrap_or_default(),
             Err(error) => {
-                let position = || prewrite_reader::position(start_ts, PrewriteLocation::Bundle(id), 0);
+                let position =
+                    || prewrite_reader::position(start_ts, PrewriteLocation::Bundle(id), 0);
                 let error = error.clone().with_position(position);
-                return (self.on_unreadable)(Unreadable::of(start_ts, UnreadableKind::Marker, error)?);
+                return (self.on_unreadable)(Unreadable::of(
+                    start_ts,
+                    UnreadableKind::Marker,
+                    error,
+                )?);
             }
         };
         let marker = Marker { commit_ts, kind: MarkerKind::Commit, extra };
@@ -183,9 +200,15 @@ impl MarkerReader<'_, '_, '_> {
         let extra_is_long = short.is_none();
         // Copy the bytes, because a slice would keep the whole bundle in memory.
         let extra = short.map_or_else(Bytes::new, |extra| Bytes::copy_from_slice(&extra));
-        let found = FoundMarker { marker: Marker { extra, ..marker }, extra_is_long, marker_location };
+        let found =
+            FoundMarker { marker: Marker { extra, ..marker }, extra_is_long, marker_location };
         if let Some(earlier) = self.markers.insert(start_ts, found) {
-            bundles::delete_marker(&mut self.bundles, start_ts, earlier.marker_location, self.batch);
+            bundles::delete_marker(
+                &mut self.bundles,
+                start_ts,
+                earlier.marker_location,
+                self.batch,
+            );
         }
     }
 
@@ -196,7 +219,10 @@ impl MarkerReader<'_, '_, '_> {
                 Ok(Some(entry)) => entry,
                 Ok(None) => return Ok(()),
                 Err(error) => {
-                    return (self.on_unreadable)(Unreadable::of_unknown(UnreadableKind::Marker, error)?);
+                    return (self.on_unreadable)(Unreadable::of_unknown(
+                        UnreadableKind::Marker,
+                        error,
+                    )?);
                 }
             };
             match decode_commit_key(key) {
@@ -208,7 +234,11 @@ impl MarkerReader<'_, '_, '_> {
                     Ok(marker) => self.add_marker(start_ts, marker, MarkerLocation::OwnKey),
                     Err(error) => {
                         let error = error.with_position(|| format!("commit start_ts {start_ts}"));
-                        (self.on_unreadable)(Unreadable::of(start_ts, UnreadableKind::Marker, error)?)?;
+                        (self.on_unreadable)(Unreadable::of(
+                            start_ts,
+                            UnreadableKind::Marker,
+                            error,
+                        )?)?;
                     }
                 },
             }

@@ -1,25 +1,25 @@
 //! Rebuilds the state of a store when it is opened.
 //!
-//! A crash loses the records that were only in the memtables of the column family `log`. Their prewrites and
-//! their commit markers are still stored, because the store deletes them only after a flush of `log`. So
-//! recovery does this:
+//! A crash loses the records that were only in the memtables of the column family `log`. Their
+//! prewrites and their commit markers are still stored, because the store deletes them only after a
+//! flush of `log`. So recovery does this:
 //!
 //! 1. Delete the markers at or below the safe point, and their prewrites.
-//! 2. Add all other commits to the pairing state, even those at or below the watermark. The writer then
-//!    writes these records into `log` again, with the same keys and values.
-//! 3. Add the prewrites without a marker as unresolved. Their arrival times are unknown. So until they are
-//!    resolved, the watermark cannot advance past their smallest start_ts.
+//! 2. Add all other commits to the pairing state, even those at or below the watermark. The writer
+//!    then writes these records into `log` again, with the same keys and values.
+//! 3. Add the prewrites without a marker as unresolved. Their arrival times are unknown. So until
+//!    they are resolved, the watermark cannot advance past their smallest start_ts.
 //!
 //! Some entries need care:
 //!
 //! - A large prewrite without its last fragment was never acknowledged. Recovery deletes it.
 //! - A tombstone in the column family `bundle` marks a small prewrite as deleted.
-//! - Two bundles can have the same transaction, if the client repeated it after it was resolved. Recovery
-//!   uses the later bundle.
-//! - A bundle and the column family `commit` can both have a marker of a transaction. Recovery uses the one
-//!   in `commit`.
-//! - A marker without a prewrite belongs to a record that is already in `log`, or to a gap. The writer looks
-//!   into `log` to tell which.
+//! - Two bundles can have the same transaction, if the client repeated it after it was resolved.
+//!   Recovery uses the later bundle.
+//! - A bundle and the column family `commit` can both have a marker of a transaction. Recovery uses
+//!   the one in `commit`.
+//! - A marker without a prewrite belongs to a record that is already in `log`, or to a gap. The
+//!   writer looks into `log` to tell which.
 //! - Late commits and lost outcomes are gaps. Recovery keeps their markers and their prewrites.
 
 mod markers;
@@ -38,8 +38,8 @@ use crate::recovery::salvage::{OnUnreadable, Unreadable, UnreadableKind};
 use crate::rocks::{Batch, Db};
 use crate::write::bundles::{self, Bundles};
 
-/// Fills a new pairing state, and finds the bundles that are still needed. Puts deletions into `batch`, and
-/// calls `on_unreadable` for corrupt entries.
+/// Fills a new pairing state, and finds the bundles that are still needed. Puts deletions into
+/// `batch`, and calls `on_unreadable` for corrupt entries.
 pub(crate) fn recover(
     db: &Db,
     mut pairing: Pairing,
@@ -84,11 +84,17 @@ pub(crate) fn recover(
                 Some(mut found) => {
                     if !found.is_complete {
                         let position = format!("pending start_ts {start_ts}");
-                        let error =
-                            Error::Corrupt { position, problem: "its last fragment is missing".to_owned() };
-                        // Include the missing fragment in the count, so that readers fail instead of getting a
-                        // truncated record.
-                        on_unreadable(Unreadable::of(start_ts, UnreadableKind::CommittedPrewrite, error)?)?;
+                        let error = Error::Corrupt {
+                            position,
+                            problem: "its last fragment is missing".to_owned(),
+                        };
+                        // Include the missing fragment in the count, so that readers fail instead
+                        // of getting a truncated record.
+                        on_unreadable(Unreadable::of(
+                            start_ts,
+                            UnreadableKind::CommittedPrewrite,
+                            error,
+                        )?)?;
                         found.count_fragment();
                     }
                     RecordKind::Transaction(found.info)
@@ -100,11 +106,11 @@ pub(crate) fn recover(
             commits.push(FinishedRecord { commit_ts, start_ts, extra, marker_location, kind });
         }
     }
-    // The order of these prewrites does not matter, because the watermark stays below all of them until all
-    // are resolved.
+    // The order of these prewrites does not matter, because the watermark stays below all of them
+    // until all are resolved.
     for (start_ts, found) in prewrites {
-        // If the prewrite is incomplete, the process ended before it had written all fragments. So the prewrite
-        // was never acknowledged.
+        // If the prewrite is incomplete, the process ended before it had written all fragments. So
+        // the prewrite was never acknowledged.
         if !found.is_complete {
             bundles::delete_prewrite(&mut bundles, start_ts, found.info.location, batch);
             continue;

@@ -23,7 +23,12 @@ pub(super) struct FoundPrewrite {
 
 impl FoundPrewrite {
     /// Makes a prewrite from its first fragment.
-    pub(super) fn new(location: PrewriteLocation, header: &Header, key: &[u8], payload: &[u8]) -> Self {
+    pub(super) fn new(
+        location: PrewriteLocation,
+        header: &Header,
+        key: &[u8],
+        payload: &[u8],
+    ) -> Self {
         let info = PrewriteInfo {
             schema_version: header.schema_version,
             ddl: header.ddl,
@@ -50,8 +55,8 @@ impl FoundPrewrite {
         FoundPrewrite { info, is_complete: true, is_corrupt: true }
     }
 
-    /// Records that a fragment is corrupt. Also marks the prewrite as complete, because recovery would delete
-    /// an incomplete prewrite.
+    /// Records that a fragment is corrupt. Also marks the prewrite as complete, because recovery
+    /// would delete an incomplete prewrite.
     fn mark_corrupt(&mut self, fragment: u32) {
         if let PrewriteLocation::Fragments(fragments) = &mut self.info.location {
             *fragments = (*fragments).max(fragment.saturating_add(1));
@@ -109,18 +114,24 @@ fn add_fragment(
     let PendingKey { start_ts, fragment } = key;
     let position = || prewrite_reader::position(start_ts, PrewriteLocation::NONE, fragment);
     let value = packed::unpack_pending(value).map_err(|error| error.with_position(position))?;
-    let (header, key, payload) = record::split(&value).map_err(|error| error.with_position(position))?;
+    let (header, key, payload) =
+        record::split(&value).map_err(|error| error.with_position(position))?;
     match prewrites.get_mut(&start_ts) {
         None if fragment == 0 => {
-            prewrites
-                .insert(start_ts, FoundPrewrite::new(PrewriteLocation::Fragments(1), &header, key, payload));
+            prewrites.insert(
+                start_ts,
+                FoundPrewrite::new(PrewriteLocation::Fragments(1), &header, key, payload),
+            );
             Ok(())
         }
         Some(found) if found.is_corrupt => {
             found.mark_corrupt(fragment);
             Ok(())
         }
-        Some(found) if !found.is_complete && found.info.location == PrewriteLocation::Fragments(fragment) => {
+        Some(found)
+            if !found.is_complete
+                && found.info.location == PrewriteLocation::Fragments(fragment) =>
+        {
             found.count_fragment();
             found.info.payload_len += payload.len() as u64;
             found.is_complete = header.last;

@@ -1,15 +1,17 @@
-//! Determines how far a store with corrupt data can be read. Such a store can only be opened read-only.
+//! Determines how far a store with corrupt data can be read. Such a store can only be opened
+//! read-only.
 //!
-//! If a commit marker is corrupt, a record is missing, and its commit_ts is unknown. But this commit_ts is
-//! above
+//! If a commit marker is corrupt, a record is missing, and its commit_ts is unknown. But this
+//! commit_ts is above
 //!
 //! - the start_ts of the transaction, and
 //! - all records in the files of the column family `log`, because the writer adds records in order.
 //!
-//! So the store can be read up to the larger of these two bounds. If a prewrite is corrupt, only its own record
-//! is unreadable.
+//! So the store can be read up to the larger of these two bounds. If a prewrite is corrupt, only
+//! its own record is unreadable.
 //!
-//! If an entry of the write-ahead log is lost, the store is read as after a crash just before that entry.
+//! If an entry of the write-ahead log is lost, the store is read as after a crash just before that
+//! entry.
 
 use binlog_types::{CommitTs, Range, StartTs};
 
@@ -44,12 +46,15 @@ pub(crate) struct Unreadable {
 }
 
 impl Unreadable {
-    /// Describes a corrupt entry of this transaction. Fails with `error` if it does not indicate corruption.
+    /// Describes a corrupt entry of this transaction. Fails with `error` if it does not indicate
+    /// corruption.
     pub(crate) fn of(start_ts: StartTs, kind: UnreadableKind, error: Error) -> Result<Self, Error> {
         match error {
-            // The store's format has already been checked, so a single entry that claims a newer format must be
-            // corrupt.
-            Error::Corrupt { .. } | Error::NewerFormat { .. } => Ok(Unreadable { start_ts, kind, error }),
+            // The store's format has already been checked, so a single entry that claims a newer
+            // format must be corrupt.
+            Error::Corrupt { .. } | Error::NewerFormat { .. } => {
+                Ok(Unreadable { start_ts, kind, error })
+            }
             other => Err(other),
         }
     }
@@ -70,21 +75,25 @@ pub(crate) fn fail_on_unreadable(found: Unreadable) -> Result<(), Error> {
 
 /// The commit_ts up to which all records are flushed to `log` files; at least the safe point.
 ///
-/// The writer adds records to `log` in order and without the write-ahead log. So the last entry of `log` gives
-/// the answer. A store with captured records is the exception: its `log` is known to be complete only up to the
-/// stored watermark.
+/// The writer adds records to `log` in order and without the write-ahead log. So the last entry of
+/// `log` gives the answer. A store with captured records is the exception: its `log` is known to be
+/// complete only up to the stored watermark.
 pub(crate) fn complete_in_files(db: &Db, safe_point: CommitTs) -> Result<CommitTs, Error> {
     if identity::captured_after(db)?.is_some() {
         return Ok(identity::read_ts(db, meta::WATERMARK)?.max(safe_point));
     }
     // A file may end in the middle of a record. Assume so if its last block is damaged.
     let (key, record_is_complete) = match db.last_entry(Cf::Log) {
-        Ok(Some((key, value))) => (Some(key), record::split(&value).is_ok_and(|(header, ..)| header.last)),
+        Ok(Some((key, value))) => {
+            (Some(key), record::split(&value).is_ok_and(|(header, ..)| header.last))
+        }
         Ok(None) => return Ok(safe_point),
         Err(Error::Corrupt { .. }) => (db.file_bounds(Cf::Log)?.max(), false),
         Err(error) => return Err(error),
     };
-    let Some(commit_ts) = key.and_then(|key| LogKey::commit_ts_of(&key)) else { return Ok(safe_point) };
+    let Some(commit_ts) = key.and_then(|key| LogKey::commit_ts_of(&key)) else {
+        return Ok(safe_point);
+    };
     let files_complete_through =
         if record_is_complete { commit_ts } else { CommitTs::from(commit_ts.ts().prev()) };
     Ok(files_complete_through.max(safe_point))
@@ -120,13 +129,16 @@ pub(crate) fn readable_through(
             UnreadableKind::Prewrites | UnreadableKind::Bundle => {
                 (readable_up_to(&found), "it is unknown which transactions it contained")
             }
-            UnreadableKind::Prewrite => {
-                (recovered_watermark.max(found.start_ts.ts().into()), "it is unknown whether it committed")
-            }
+            UnreadableKind::Prewrite => (
+                recovered_watermark.max(found.start_ts.ts().into()),
+                "it is unknown whether it committed",
+            ),
             UnreadableKind::CommittedPrewrite => return None,
         };
-        let problem =
-            format!("{}; {consequence}, so the store is readable only up to {readable_through}", found.error);
+        let problem = format!(
+            "{}; {consequence}, so the store is readable only up to {readable_through}",
+            found.error
+        );
         Some(CorruptRange { range: Range { after, through: CommitTs::MAX }, problem })
     };
     (readable_through, unreadable.into_iter().filter_map(corrupt_range).collect())
@@ -145,8 +157,10 @@ pub(crate) fn before_first_record(
         }
         first => first?.and_then(|(key, _)| LogKey::commit_ts_of(key)),
     };
-    let first_recovered = recovered.records_through(watermark).next().map(|record| record.commit_ts);
-    let before_first = in_files.into_iter().chain(first_recovered).map(|first| first.ts().prev().into());
+    let first_recovered =
+        recovered.records_through(watermark).next().map(|record| record.commit_ts);
+    let before_first =
+        in_files.into_iter().chain(first_recovered).map(|first| first.ts().prev().into());
     Ok(before_first.fold(watermark, CommitTs::min))
 }
 
@@ -162,7 +176,8 @@ pub(crate) fn ranges_of(
     harmless.chain(damage.lost_writes.map(|problem| CorruptRange {
         range: Range { after: readable_through, through: CommitTs::MAX },
         problem: format!(
-            "{problem}; later writes are lost, so the store is readable only up to {readable_through}"
+            "{problem}; later writes are lost, so the store is readable only up to \
+             {readable_through}"
         ),
     }))
 }
@@ -177,7 +192,8 @@ mod tests {
         let header = Header { last, sequence: fragment, ..record::fake_header() };
         let mut value = Vec::new();
         record::encode(&header, &[], &[], &mut value);
-        let key = LogKey { commit_ts: CommitTs::new(commit_ts), start_ts: StartTs::new(1), fragment };
+        let key =
+            LogKey { commit_ts: CommitTs::new(commit_ts), start_ts: StartTs::new(1), fragment };
         let mut batch = db.batch(64);
         batch.put(Cf::Log, &key.encode(), &value);
         db.write(batch, Durability::Memory).unwrap();

@@ -10,7 +10,8 @@ pub(crate) enum Cf {
     Log,
     Schema,
     Meta,
-    /// [`Batch::put`] writes each entry of `meta` here, too. Without these few entries, no record can be read.
+    /// [`Batch::put`] writes each entry of `meta` here, too. Without these few entries, no record
+    /// can be read.
     MetaCopy,
 }
 

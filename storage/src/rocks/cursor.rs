@@ -17,9 +17,9 @@ pub(crate) type OwnedEntry = (Vec<u8>, Vec<u8>);
 pub(crate) enum ReadPattern {
     /// The cursor reads a few entries, which other readers may need again.
     FewEntries,
-    /// The cursor reads about a megabyte, and another cursor continues after it. RocksDB chooses the
-    /// read-ahead, which grows while the cursor reads. A fixed read-ahead would read too much from every file
-    /// of level 0.
+    /// The cursor reads about a megabyte, and another cursor continues after it. RocksDB chooses
+    /// the read-ahead, which grows while the cursor reads. A fixed read-ahead would read too much
+    /// from every file of level 0.
     OneMegabyte,
     /// The cursor reads the whole column family.
     Everything,

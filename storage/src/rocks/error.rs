@@ -7,7 +7,8 @@ use rocksdb::ErrorKind;
 
 use crate::Error;
 
-/// Returns a function that converts errors of the database in `dir`. `action` is what the store tried to do.
+/// Returns a function that converts errors of the database in `dir`. `action` is what the store
+/// tried to do.
 pub(super) fn db_error(action: &'static str, dir: &Path) -> impl Fn(rocksdb::Error) -> Error {
     move |error| {
         let kind = error.kind();
@@ -25,7 +26,9 @@ pub(super) fn db_error(action: &'static str, dir: &Path) -> impl Fn(rocksdb::Err
             return Error::Corrupt { position: dir.display().to_string(), problem };
         }
         match kind {
-            ErrorKind::Corruption => Error::Corrupt { position: dir.display().to_string(), problem: message },
+            ErrorKind::Corruption => {
+                Error::Corrupt { position: dir.display().to_string(), problem: message }
+            }
             ErrorKind::NotFound
             | ErrorKind::NotSupported
             | ErrorKind::InvalidArgument

@@ -1,4 +1,5 @@
-//! A flaw in a file of the database, and how to mend it: in place for a pump, in a copy for a reader.
+//! A flaw in a file of the database, and how to mend it: in place for a pump, in a copy for a
+//! reader.
 
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
@@ -24,9 +25,11 @@ pub(super) enum FlawKind {
     TornEnd,
     /// The bit with this number in the byte at the offset has flipped.
     FlippedBit(usize),
-    /// An entry that may have been durable is lost. So the rest of the file and these later files are of no use.
+    /// An entry that may have been durable is lost. So the rest of the file and these later files
+    /// are of no use.
     LostEntry { later_files: Vec<PathBuf> },
-    /// The end of a sorted file has damage that cannot be corrected. RocksDB must not open the file, so a reader gets an empty one.
+    /// The end of a sorted file has damage that cannot be corrected. RocksDB must not open the
+    /// file, so a reader gets an empty one.
     DamagedTrailer,
 }
 
@@ -44,7 +47,11 @@ impl fmt::Display for Flaw {
 
 impl Flaw {
     pub(super) fn flipped_bit(path: &Path, bit: u64) -> Self {
-        Flaw { path: path.to_owned(), offset: bit / 8, kind: FlawKind::FlippedBit((bit % 8) as usize) }
+        Flaw {
+            path: path.to_owned(),
+            offset: bit / 8,
+            kind: FlawKind::FlippedBit((bit % 8) as usize),
+        }
     }
 
     pub(super) fn loses_writes(&self) -> bool {
@@ -72,10 +79,12 @@ impl Flaw {
         Ok(file)
     }
 
-    /// Saves the bytes that are cut off. A disk that has lost a synced sector at the end of a file leaves the same ones.
+    /// Saves the bytes that are cut off. A disk that has lost a synced sector at the end of a file
+    /// leaves the same ones.
     fn save_end(&self) -> Result<PathBuf, Error> {
         let Flaw { path, offset, .. } = self;
-        let copy = path.with_file_name(format!("cut-off-{}", path.file_name().unwrap_or_default().display()));
+        let copy = path
+            .with_file_name(format!("cut-off-{}", path.file_name().unwrap_or_default().display()));
         let save = || {
             let mut from = File::open(path)?;
             let mut to = File::create(&copy)?;
@@ -95,16 +104,19 @@ pub(super) fn mend_in_place(dir: &Path, flaws: &[Flaw]) -> Result<(), Error> {
     for flaw in flaws {
         if flaw.kind == FlawKind::TornEnd {
             let copy = flaw.save_end()?;
-            tracing::warn!(file = %flaw.path.display(), flaw.offset, copy = %copy.display(), "cutting off writes that a power failure has interrupted");
+            tracing::warn!(file = %flaw.path.display(), flaw.offset, copy = %copy.display(), "cutting \
+                off writes that a power failure has interrupted");
         } else {
-            tracing::error!(%flaw, "correcting a flipped bit. Nothing is lost, but check the disk and the memory of this machine");
+            tracing::error!(%flaw, "correcting a flipped bit. Nothing is lost, but check the disk \
+                and the memory of this machine");
         }
         flaw.mend(&flaw.path).and_then(|file| file.sync_all()).map_err(file_error(&flaw.path))?;
     }
     Ok(())
 }
 
-/// Makes a temporary directory with mended copies of the flawed files of `dir`, and with links to the others.
+/// Makes a temporary directory with mended copies of the flawed files of `dir`, and with links to
+/// the others.
 pub(super) fn mend_in_copy(dir: &Path, flaws: &[Flaw]) -> Result<TempDir, Error> {
     let parent = std::env::temp_dir();
     let copy = binlog_disk::private_temp_dir(&parent, ".tmp").map_err(file_error(&parent))?;
@@ -122,12 +134,15 @@ pub(super) fn mend_in_copy(dir: &Path, flaws: &[Flaw]) -> Result<TempDir, Error>
             File::create(&to).map_err(file_error(&to))?;
         } else if own_flaws.peek().is_some() {
             // `fs::copy` would also copy the permissions, and the file may be read-only.
-            let copied = File::open(&from).and_then(|mut from| io::copy(&mut from, &mut File::create(&to)?));
+            let copied =
+                File::open(&from).and_then(|mut from| io::copy(&mut from, &mut File::create(&to)?));
             copied
                 .and_then(|_| own_flaws.try_for_each(|flaw| flaw.mend(&to).map(drop)))
                 .map_err(file_error(&to))?;
         } else if !is_useless(&from) {
-            std::path::absolute(from).and_then(|from| symlink(from, &to)).map_err(file_error(&to))?;
+            std::path::absolute(from)
+                .and_then(|from| symlink(from, &to))
+                .map_err(file_error(&to))?;
         }
     }
     Ok(copy)

@@ -9,20 +9,24 @@ use binlog_types::{ClusterId, CommitTs, NodeId, Range, SchemaVersion, StartTs, S
 use crate::format::fuzz::drive;
 use crate::{Commit, ImportedRecords, Options, Origin, Prewrite, Store, Write};
 
-/// The names and the bytes of the files of a running store: some records are flushed, and some are not.
+/// The names and the bytes of the files of a running store: some records are flushed, and some are
+/// not.
 fn files() -> &'static [(PathBuf, Vec<u8>)] {
     static FILES: OnceLock<Vec<(PathBuf, Vec<u8>)>> = OnceLock::new();
     FILES.get_or_init(|| {
         let dir = tempfile::tempdir().unwrap();
-        let options = Options::new(ClusterId(1), NodeId::new("pump").unwrap(), SystemClock::handle());
-        let store = Store::open(dir.path(), Options { oracle_ts: CommitTs::MAX, ..options }).unwrap();
+        let options =
+            Options::new(ClusterId(1), NodeId::new("pump").unwrap(), SystemClock::handle());
+        let store =
+            Store::open(dir.path(), Options { oracle_ts: CommitTs::MAX, ..options }).unwrap();
         for start in (10..30).step_by(2) {
             let start_ts = StartTs::new(start);
             let commit_ts = CommitTs::new(start + 1);
             let key = "key".into();
             let payload = "rows ".repeat(20).into();
             let extra = "".into();
-            let prewrite = Prewrite { start_ts, schema_version: SchemaVersion(1), ddl: false, key, payload };
+            let prewrite =
+                Prewrite { start_ts, schema_version: SchemaVersion(1), ddl: false, key, payload };
             store.write(Write::Prewrite(prewrite)).unwrap();
             store.write(Write::Commit(Commit { start_ts, commit_ts, extra })).unwrap();
             if start == 20 {
@@ -35,7 +39,9 @@ fn files() -> &'static [(PathBuf, Vec<u8>)] {
             .collect();
         files.retain(|(name, _)| {
             name.extension().is_some()
-                || ["CURRENT", "MANIFEST"].iter().any(|start| name.to_string_lossy().starts_with(start))
+                || ["CURRENT", "MANIFEST"]
+                    .iter()
+                    .any(|start| name.to_string_lossy().starts_with(start))
         });
         files.sort();
         files

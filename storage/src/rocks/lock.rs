@@ -1,7 +1,7 @@
 //! Keeps a second writer away from a database, also before RocksDB has opened it.
 //!
-//! The store mends files before it opens them. The last write of a running store looks like one that a power failure has
-//! interrupted, so a second writer would cut it off.
+//! The store mends files before it opens them. The last write of a running store looks like one
+//! that a power failure has interrupted, so a second writer would cut it off.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -37,8 +37,9 @@ impl WriterLock {
         }
     }
 
-    /// Takes RocksDB's own lock, which is the only one that earlier releases have. Drop the file before RocksDB opens the
-    /// database: closing it ends every `fcntl` lock that this process has on it. `None`: there is no database yet.
+    /// Takes RocksDB's own lock, which is the only one that earlier releases have. Drop the file
+    /// before RocksDB opens the database: closing it ends every `fcntl` lock that this process has
+    /// on it. `None`: there is no database yet.
     pub(super) fn exclude_earlier_releases(&self, dir: &Path) -> Result<Option<File>, Error> {
         let path = dir.join(ROCKSDB_FILE);
         let file = match OpenOptions::new().write(true).open(&path) {

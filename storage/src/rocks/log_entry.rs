@@ -1,6 +1,7 @@
 //! An entry of a write-ahead log or a MANIFEST.
 //!
-//! Such a file consists of blocks. A block has entries, each with a header: checksum (4 bytes), length (2), type (1).
+//! Such a file consists of blocks. A block has entries, each with a header: checksum (4 bytes),
+//! length (2), type (1).
 
 pub(super) const BLOCK_BYTES: usize = 32 << 10;
 const HEADER_BYTES: usize = 7;
@@ -36,7 +37,8 @@ impl<'a> Entry<'a> {
             && self.covered().is_some_and(|covered| crc32c::crc32c(covered) == self.checksum)
     }
 
-    /// Whether the type is one that a store has ever written. RocksDB never returns from some others.
+    /// Whether the type is one that a store has ever written. RocksDB never returns from some
+    /// others.
     pub(super) fn has_known_type(&self) -> bool {
         // None yet, the four kinds of fragments, and the name of a compression.
         matches!(self.rest.first(), Some(0..=4 | 9))
@@ -56,16 +58,19 @@ impl<'a> Entry<'a> {
     }
 }
 
-/// If a single bit of the damaged entry at `at` has flipped, flips it back. Returns its number in the block.
+/// If a single bit of the damaged entry at `at` has flipped, flips it back. Returns its number in
+/// the block.
 ///
-/// In a block, each single bit changes the checksum in another way, and no two bits together do the same. Larger damage
-/// passes for one bit in at most 1 of 16,000 cases. The store's own checksums then still refuse the values.
+/// In a block, each single bit changes the checksum in another way, and no two bits together do the
+/// same. Larger damage passes for one bit in at most 1 of 16,000 cases. The store's own checksums
+/// then still refuse the values.
 pub(super) fn correct_bit(block: &mut [u8], at: usize) -> Option<usize> {
     let entry = Entry::at(block, at)?;
     let in_content = entry.covered().and_then(|covered| {
         let difference = crc32c::crc32c(covered) ^ entry.checksum;
         // How the last bit changes the checksum, how the one before it does, and so on.
-        let effects = std::iter::successors(Some(POLYNOMIAL), |e| Some((e >> 1) ^ (POLYNOMIAL * (e & 1))));
+        let effects =
+            std::iter::successors(Some(POLYNOMIAL), |e| Some((e >> 1) ^ (POLYNOMIAL * (e & 1))));
         let from_end = effects.take(8 * covered.len()).position(|effect| effect == difference)?;
         Some(8 * entry.end - 1 - from_end)
     });

@@ -2,9 +2,11 @@
 //!
 //! RocksDB cannot tell a write that a power failure has interrupted from damage to durable bytes:
 //!
-//! - If a flipped bit raises a length near the end of a file, it drops all later entries without an error.
+//! - If a flipped bit raises a length near the end of a file, it drops all later entries without an
+//!   error.
 //! - If a flipped bit changes the type of an entry, it may drop the whole file, or never return.
-//! - If a power failure leaves zeros in an entry that was never synced, it refuses to open the database.
+//! - If a power failure leaves zeros in an entry that was never synced, it refuses to open the
+//!   database.
 
 use std::fs::{self, File};
 use std::io::{self, Read as _};
@@ -21,12 +23,12 @@ const SECTOR_BYTES: usize = 512;
 /// As a length: the whole file.
 const WHOLE: u64 = u64::MAX;
 
-/// Ends each synced write. RocksDB begins the next write only after the sync. So if an entry follows this mark, all bytes
-/// before it were durable.
+/// Ends each synced write. RocksDB begins the next write only after the sync. So if an entry
+/// follows this mark, all bytes before it were durable.
 pub(super) const SYNC_MARK: &[u8] = b"synced";
 
-/// Returns the flaws in the files of a database. A file that merely ends early has none: RocksDB handles that, and another
-/// process may be writing it.
+/// Returns the flaws in the files of a database. A file that merely ends early has none: RocksDB
+/// handles that, and another process may be writing it.
 ///
 /// # Errors
 /// [`Error::Corrupt`] if an entry of the MANIFEST is lost.
@@ -41,7 +43,8 @@ pub(super) fn find_flaws(dir: &Path) -> Result<Vec<Flaw>, Error> {
     Ok(flaws)
 }
 
-/// The MANIFEST that the file CURRENT names, even with a flipped bit. RocksDB reports other damage of CURRENT itself.
+/// The MANIFEST that the file CURRENT names, even with a flipped bit. RocksDB reports other damage
+/// of CURRENT itself.
 fn current_manifest(dir: &Path, flaws: &mut Vec<Flaw>) -> Result<Option<PathBuf>, Error> {
     let path = dir.join("CURRENT");
     let mut text = fs::read(&path).unwrap_or_default();
@@ -67,7 +70,8 @@ fn check_files(files: &[PathBuf], mark: &[u8], flaws: &mut Vec<Flaw>) -> Result<
         let len = fs::metadata(path).map_or(WHOLE, |metadata| metadata.len());
         let Some((offset, damage)) = first_damage(path, len, flaws)? else { continue };
         let later_files = &files[index + 1..];
-        let mut was_durable = damage == Damage::Changed || has_synced_write(path, offset..len, mark)?;
+        let mut was_durable =
+            damage == Damage::Changed || has_synced_write(path, offset..len, mark)?;
         // A sync covers the earlier files, too.
         for later in later_files.iter().filter(|_| damage != Damage::EndsEarly) {
             was_durable = was_durable || has_synced_write(later, 0..WHOLE, mark)?;
@@ -98,7 +102,8 @@ enum Damage {
 }
 
 impl Damage {
-    /// What is wrong with the damaged entry at `at`. `None`: the block has no room for an entry there.
+    /// What is wrong with the damaged entry at `at`. `None`: the block has no room for an entry
+    /// there.
     fn of(block: &[u8], at: usize) -> Option<Self> {
         let entry = Entry::at(block, at)?;
         let sector_is_lost = |sector: usize| {
@@ -117,8 +122,13 @@ impl Damage {
     }
 }
 
-/// The offset of the first entry with more damage than a flipped bit. Adds the flipped bits before it to `flaws`.
-fn first_damage(path: &Path, len: u64, flaws: &mut Vec<Flaw>) -> Result<Option<(u64, Damage)>, Error> {
+/// The offset of the first entry with more damage than a flipped bit. Adds the flipped bits before
+/// it to `flaws`.
+fn first_damage(
+    path: &Path,
+    len: u64,
+    flaws: &mut Vec<Flaw>,
+) -> Result<Option<(u64, Damage)>, Error> {
     find_in_blocks(path, len, |start, block| {
         loop {
             let at = intact_bytes(block);
@@ -133,8 +143,8 @@ fn first_damage(path: &Path, len: u64, flaws: &mut Vec<Flaw>) -> Result<Option<(
 
 /// Whether a write whose sync has returned ends within these offsets.
 ///
-/// The MANIFEST has no `mark`. RocksDB syncs it after each change, and a flush has two entries. So there, any entry counts
-/// that is not the last one.
+/// The MANIFEST has no `mark`. RocksDB syncs it after each change, and a flush has two entries. So
+/// there, any entry counts that is not the last one.
 fn has_synced_write(path: &Path, offsets: Range<u64>, mark: &[u8]) -> Result<bool, Error> {
     let found = find_in_blocks(path, offsets.end, |start, block| {
         let first = usize::try_from((offsets.start + 1).saturating_sub(start)).ok()?;
@@ -157,7 +167,8 @@ fn intact_bytes(block: &[u8]) -> usize {
     at
 }
 
-/// Calls `find` with the offset and the bytes of each block in the first `len` bytes, until it finds something.
+/// Calls `find` with the offset and the bytes of each block in the first `len` bytes, until it
+/// finds something.
 fn find_in_blocks<T>(
     path: &Path,
     len: u64,

@@ -21,7 +21,9 @@ const TICKERS: [(&str, Ticker); 9] = [
 impl Db {
     /// Metrics that only grow, by name.
     pub(crate) fn counters(&self) -> impl Iterator<Item = (String, u64)> {
-        TICKERS.iter().map(|(name, ticker)| ((*name).to_owned(), self.options.get_ticker_count(*ticker)))
+        TICKERS
+            .iter()
+            .map(|(name, ticker)| ((*name).to_owned(), self.options.get_ticker_count(*ticker)))
     }
 
     /// Metrics that can fall, by name: sizes and states.
@@ -29,16 +31,21 @@ impl Db {
         let mut gauges = Vec::new();
         for cf in Cf::ALL.into_iter().filter(|cf| self.has_family(*cf)) {
             let family = self.family(cf);
-            let property = |name| self.db.property_int_value_cf(family, name).ok().flatten().unwrap_or(0);
+            let property =
+                |name| self.db.property_int_value_cf(family, name).ok().flatten().unwrap_or(0);
             let name = cf.name();
             gauges.push((format!("{name}_file_bytes"), property(properties::TOTAL_SST_FILES_SIZE)));
-            gauges.push((format!("{name}_memory_bytes"), property(properties::CUR_SIZE_ALL_MEM_TABLES)));
+            gauges.push((
+                format!("{name}_memory_bytes"),
+                property(properties::CUR_SIZE_ALL_MEM_TABLES),
+            ));
             gauges.push((format!("{name}_keys"), property(properties::ESTIMATE_NUM_KEYS)));
         }
         let write_stopped =
             self.db.property_int_value(properties::IS_WRITE_STOPPED).ok().flatten().unwrap_or(0);
         gauges.push(("rocksdb_write_stopped".to_owned(), write_stopped));
-        let errors = self.db.property_int_value(properties::BACKGROUND_ERRORS).ok().flatten().unwrap_or(0);
+        let errors =
+            self.db.property_int_value(properties::BACKGROUND_ERRORS).ok().flatten().unwrap_or(0);
         gauges.push(("rocksdb_background_errors".to_owned(), errors));
         gauges
     }

@@ -48,7 +48,8 @@ pub(crate) struct Db {
     dir: PathBuf,
     /// Whether `meta` is damaged. Only a read-only database sets this.
     reads_meta_copy: bool,
-    /// The directory that a read-only database reads in place of `dir`. It comes after `db`, so that it is deleted last.
+    /// The directory that a read-only database reads in place of `dir`. It comes after `db`, so
+    /// that it is deleted last.
     _mended_copy: Option<TempDir>,
     /// `None`: the database is read-only. It comes after `db`, so that it ends last.
     _lock: Option<WriterLock>,
@@ -67,18 +68,21 @@ impl Db {
         let rocksdb_lock = lock.exclude_earlier_releases(dir)?;
         let mut flaws = find_flaws(dir)?;
         if flaws.iter().any(Flaw::makes_file_unsafe) {
-            // A power failure can leave such a file before it is part of the database. RocksDB deletes it without reading it.
+            // A power failure can leave such a file before it is part of the database. RocksDB
+            // deletes it without reading it.
             let (db, _) = Db::open_read_only(dir, settings)?;
             let files = db.db.live_files().map_err(db_error("list its files", dir))?;
-            let is_live =
-                |path: &Path| files.iter().any(|file| path.ends_with(file.name.trim_start_matches('/')));
+            let is_live = |path: &Path| {
+                files.iter().any(|file| path.ends_with(file.name.trim_start_matches('/')))
+            };
             flaws.retain(|flaw| !flaw.makes_file_unsafe() || is_live(&flaw.path));
         }
         flaw::mend_in_place(dir, &flaws)?;
         drop(rocksdb_lock);
         let options = settings.db_options();
         let families = Cf::ALL.map(|cf| (cf.name(), settings.family_options(cf)));
-        let db = DB::open_cf_with_opts(&options, dir, families).map_err(db_error("open its files", dir))?;
+        let db = DB::open_cf_with_opts(&options, dir, families)
+            .map_err(db_error("open its files", dir))?;
         Ok(Db {
             db,
             options,
@@ -89,17 +93,22 @@ impl Db {
         })
     }
 
-    /// Whether the next [`Db::open`] and the recovery can write their files, if the disk has this much free space.
+    /// Whether the next [`Db::open`] and the recovery can write their files, if the disk has this
+    /// much free space.
     pub(crate) fn has_room_to_recover(&self, free_bytes: u64) -> bool {
         let Ok(logs) = log_files::write_ahead_logs(&self.dir) else { return false };
-        let logged: u64 = logs.iter().filter_map(|log| log.metadata().ok()).map(|log| log.len()).sum();
-        // Each prewrite is written twice more: as itself, and as a record. A disk may also lack inodes.
+        let logged: u64 =
+            logs.iter().filter_map(|log| log.metadata().ok()).map(|log| log.len()).sum();
+        // Each prewrite is written twice more: as itself, and as a record. A disk may also lack
+        // inodes.
         free_bytes > 2 * logged && tempfile::tempfile_in(&self.dir).is_ok()
     }
 
     fn family(&self, cf: Cf) -> &ColumnFamily {
         let cf = if cf == Cf::Meta && self.reads_meta_copy { Cf::MetaCopy } else { cf };
-        self.db.cf_handle(cf.name()).expect("every column family exists since the database was opened")
+        self.db
+            .cf_handle(cf.name())
+            .expect("every column family exists since the database was opened")
     }
 
     /// Whether a column family exists. An old store that is open only for reading may lack one.
@@ -165,18 +174,21 @@ impl Db {
         self.db.flush_cf_opt(self.family(cf), &options).map_err(db_error("flush", &self.dir))
     }
 
-    /// Deletes the files whose keys are all at or below `last_key`. The compaction filter must remove these
-    /// keys, too.
+    /// Deletes the files whose keys are all at or below `last_key`. The compaction filter must
+    /// remove these keys, too.
     pub(crate) fn delete_files_through(&self, cf: Cf, last_key: &[u8]) -> Result<(), Error> {
         let family = self.family(cf);
-        // List the files first. Otherwise both steps would miss a file that leaves level 0 between them.
+        // List the files first. Otherwise both steps would miss a file that leaves level 0 between
+        // them.
         let files = self.db.live_files().map_err(db_error("list its files", &self.dir))?;
         self.db
             .delete_file_in_range_cf(family, &[][..], last_key)
             .map_err(db_error("delete old files", &self.dir))?;
-        // `delete_file_in_range_cf` skips level-0 files, which can linger for a long time. So compact each
-        // expired one individually. The compaction filter drops all its keys, so RocksDB writes no new file.
-        let level_0_files = files.into_iter().filter(|f| f.level == 0 && f.column_family_name == cf.name());
+        // `delete_file_in_range_cf` skips level-0 files, which can linger for a long time. So
+        // compact each expired one individually. The compaction filter drops all its keys, so
+        // RocksDB writes no new file.
+        let level_0_files =
+            files.into_iter().filter(|f| f.level == 0 && f.column_family_name == cf.name());
         for (start, end) in level_0_files.filter_map(|file| file.start_key.zip(file.end_key)) {
             if end.as_slice() <= last_key {
                 self.db.compact_range_cf(family, Some(start), Some(end));
@@ -195,7 +207,8 @@ impl Db {
         Ok(below.map(|file| file.size as u64).sum())
     }
 
-    /// The first and the last key of each file, in no order. They come from the MANIFEST, so a damaged file has them, too.
+    /// The first and the last key of each file, in no order. They come from the MANIFEST, so a
+    /// damaged file has them, too.
     pub(crate) fn file_bounds(&self, cf: Cf) -> Result<impl Iterator<Item = Vec<u8>>, Error> {
         let mut files = self.db.live_files().map_err(db_error("list its files", &self.dir))?;
         files.retain(|file| file.column_family_name == cf.name());

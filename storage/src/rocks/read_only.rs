@@ -15,21 +15,27 @@ use crate::Error;
 pub(crate) struct DamageReport {
     /// Damage that costs no data.
     pub(crate) harmless: Vec<String>,
-    /// The first lost entry of the write-ahead log. The database lacks all writes from there on, except those in files.
+    /// The first lost entry of the write-ahead log. The database lacks all writes from there on,
+    /// except those in files.
     pub(crate) lost_writes: Option<String>,
-    /// Whether a flush has begun after the lost entry. Some column families then have later writes than others.
+    /// Whether a flush has begun after the lost entry. Some column families then have later writes
+    /// than others.
     pub(crate) was_flushed_later: bool,
 }
 
 impl Db {
-    /// Opens the database in `dir`, and changes nothing there. If a sorted file cannot be opened, only the reads that need it
-    /// fail.
-    pub(crate) fn open_read_only(dir: &Path, settings: &DbSettings) -> Result<(Self, DamageReport), Error> {
+    /// Opens the database in `dir`, and changes nothing there. If a sorted file cannot be opened,
+    /// only the reads that need it fail.
+    pub(crate) fn open_read_only(
+        dir: &Path,
+        settings: &DbSettings,
+    ) -> Result<(Self, DamageReport), Error> {
         if !dir.join("CURRENT").is_file() {
             return Err(Error::NotAStore { dir: dir.to_owned() });
         }
         let flaws = find_flaws(dir)?;
-        let mended_copy = (!flaws.is_empty()).then(|| flaw::mend_in_copy(dir, &flaws)).transpose()?;
+        let mended_copy =
+            (!flaws.is_empty()).then(|| flaw::mend_in_copy(dir, &flaws)).transpose()?;
         let files = mended_copy.as_ref().map_or(dir, |copy| copy.path());
         let mut options = settings.db_options();
         options.create_if_missing(false);
@@ -38,9 +44,12 @@ impl Db {
             open(files, settings, options).map_err(db_error("open its files for reading", dir))
         };
         let db = match open(&options) {
-            // If RocksDB cannot parse a sorted file, it may only say that the MANIFEST "may be corrupted".
+            // If RocksDB cannot parse a sorted file, it may only say that the MANIFEST "may be
+            // corrupted".
             Err(error)
-                if [".sst", "may be corrupted"].iter().any(|text| error.to_string().contains(text)) =>
+                if [".sst", "may be corrupted"]
+                    .iter()
+                    .any(|text| error.to_string().contains(text)) =>
             {
                 options.set_paranoid_checks(false);
                 open(&options)

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use rocksdb::statistics::StatsLevel;
 use rocksdb::{
-    BlockBasedOptions, Cache, ChecksumType, CompactionDecision, DBCompressionType, DBRecoveryMode, LogLevel,
-    Options,
+    BlockBasedOptions, Cache, ChecksumType, CompactionDecision, DBCompressionType, DBRecoveryMode,
+    LogLevel, Options,
 };
 
 use super::column_family::Cf;
@@ -48,21 +48,24 @@ impl DbSettings {
         let mut options = Options::default();
         options.create_if_missing(true);
         options.create_missing_column_families(true);
-        // After a crash, the last write can be incomplete. It was never acknowledged, so ignore it. Any other
-        // corruption must be an error.
+        // After a crash, the last write can be incomplete. It was never acknowledged, so ignore it.
+        // Any other corruption must be an error.
         options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
         // The store has already compressed the large values.
         options.set_wal_compression_type(DBCompressionType::None);
-        // RocksDB must never flush because of this limit: the store decides when to flush, and therefore when a
-        // write-ahead log can be deleted. The limit also bounds the space that RocksDB preallocates for a WAL file.
+        // RocksDB must never flush because of this limit: the store decides when to flush, and
+        // therefore when a write-ahead log can be deleted. The limit also bounds the space that
+        // RocksDB preallocates for a WAL file.
         options.set_max_total_wal_size(64 << 30);
         options.set_max_background_jobs(4);
         // Only one thread writes batches, so turn off the optimisations for several writers.
         options.set_allow_concurrent_memtable_write(false);
         options.set_enable_write_thread_adaptive_yield(false);
-        // Sync new files in small steps. Otherwise a sync of the write-ahead log would wait for a whole file.
+        // Sync new files in small steps. Otherwise a sync of the write-ahead log would wait for a
+        // whole file.
         options.set_bytes_per_sync(1 << 20);
-        // Readers scan, so the kernel should read ahead. RocksDB's own read-ahead starts again with each cursor.
+        // Readers scan, so the kernel should read ahead. RocksDB's own read-ahead starts again with
+        // each cursor.
         options.set_advise_random_on_open(false);
         options.set_max_open_files(512);
         options.set_max_log_file_size(16 << 20);
@@ -76,25 +79,27 @@ impl DbSettings {
 
     pub(super) fn family_options(&self, cf: Cf) -> Options {
         let mut options = Options::default();
-        // Make memtables large enough that RocksDB does not flush them on its own. The store triggers the
-        // flushes, but up to three files' worth of data can build up first. Only a very large transaction can
-        // make RocksDB flush, which is harmless.
+        // Make memtables large enough that RocksDB does not flush them on its own. The store
+        // triggers the flushes, but up to three files' worth of data can build up first. Only a
+        // very large transaction can make RocksDB flush, which is harmless.
         options.set_write_buffer_size(4 * self.memtable_bytes);
-        // RocksDB allocates memtables in blocks of this size. With large blocks, a small memtable would count
-        // as full immediately.
+        // RocksDB allocates memtables in blocks of this size. With large blocks, a small memtable
+        // would count as full immediately.
         options.set_arena_block_size((self.memtable_bytes / 8).min(1 << 20));
         options.set_max_write_buffer_number(8);
         let mut table = BlockBasedOptions::default();
-        // `trailer.rs` computes the checksums of this format and type itself. A new default of RocksDB must not change them.
+        // `trailer.rs` computes the checksums of this format and type itself. A new default of
+        // RocksDB must not change them.
         table.set_format_version(6);
         table.set_checksum_type(ChecksumType::XXH3);
         match cf {
             Cf::Log => {
                 options.set_compression_type(DBCompressionType::Zstd);
-                // The default level takes 50 % longer, and hardly compresses better. Its larger lookup tables
-                // also evict everything else from the processor's cache.
+                // The default level takes 50 % longer, and hardly compresses better. Its larger
+                // lookup tables also evict everything else from the processor's cache.
                 options.set_compression_options(WINDOW_BITS, FASTEST_ZSTD_LEVEL, 0, 0);
-                // With the same compression on all levels, RocksDB can move a file down without rewriting it.
+                // With the same compression on all levels, RocksDB can move a file down without
+                // rewriting it.
                 options.set_bottommost_compression_type(DBCompressionType::Zstd);
                 options.set_target_file_size_base(self.log_file_bytes.max(1 << 20) as u64);
                 options.set_level_zero_file_num_compaction_trigger(2);
@@ -103,7 +108,9 @@ impl DbSettings {
                 options.set_soft_pending_compaction_bytes_limit(0);
                 options.set_hard_pending_compaction_bytes_limit(0);
                 // For RocksDB, 0 and very large numbers mean "never".
-                options.set_periodic_compaction_seconds(self.rewrite_after.as_secs().clamp(1, u64::MAX >> 8));
+                options.set_periodic_compaction_seconds(
+                    self.rewrite_after.as_secs().clamp(1, u64::MAX >> 8),
+                );
                 table.set_block_size(32 << 10);
                 table.set_block_cache(&Cache::new_lru_cache(self.block_cache_bytes));
             }
@@ -114,16 +121,21 @@ impl DbSettings {
         }
         options.set_block_based_table_factory(&table);
         if cf == Cf::Log {
-            // With the first key of each block in the index, RocksDB reads only the blocks of a range. Otherwise it reads the
-            // first block of each later file of level 0, and damage there would hide all earlier records.
+            // With the first key of each block in the index, RocksDB reads only the blocks of a
+            // range. Otherwise it reads the first block of each later file of level 0, and damage
+            // there would hide all earlier records.
             options = options
-                .get_options_from_string("block_based_table_factory={index_type=kBinarySearchWithFirstKey}")
+                .get_options_from_string(
+                    "block_based_table_factory={index_type=kBinarySearchWithFirstKey}",
+                )
                 .expect("RocksDB has this option");
             // This must come last: the copy above would not keep the filter alive.
             let safe_point = Arc::clone(&self.safe_point);
             options.set_compaction_filter("binlog-safe-point", move |_level, key, _value| {
                 match LogKey::commit_ts_of(key) {
-                    Some(ts) if ts.raw() <= safe_point.load(Ordering::Acquire) => CompactionDecision::Remove,
+                    Some(ts) if ts.raw() <= safe_point.load(Ordering::Acquire) => {
+                        CompactionDecision::Remove
+                    }
                     _ => CompactionDecision::Keep,
                 }
             });

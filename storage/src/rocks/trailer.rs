@@ -1,7 +1,8 @@
 //! Checks the end of a sorted file before RocksDB opens the file.
 //!
-//! A sorted file ends with three parts: its properties, a block that says where these are, and a footer. Each has a checksum.
-//! But RocksDB parses the properties before it verifies theirs. If they are damaged, it may read outside of its buffer.
+//! A sorted file ends with three parts: its properties, a block that says where these are, and a
+//! footer. Each has a checksum. But RocksDB parses the properties before it verifies theirs. If
+//! they are damaged, it may read outside of its buffer.
 
 use std::fs::File;
 use std::io;
@@ -14,8 +15,9 @@ use super::flaw::{Flaw, FlawKind};
 
 /// The three parts take about 1.2 KiB.
 const MAX_BYTES: u64 = 8 << 10;
-/// The footer: the kind of checksum (1 byte), a constant (4), the checksum (4), a salt for all checksums of the file (4),
-/// the size of the block before it (4), padding (24), the version of the format (4), and [`MAGIC`] (8).
+/// The footer: the kind of checksum (1 byte), a constant (4), the checksum (4), a salt for all
+/// checksums of the file (4), the size of the block before it (4), padding (24), the version of the
+/// format (4), and [`MAGIC`] (8).
 const FOOTER_BYTES: usize = 53;
 const MAGIC: u64 = 0x88e2_41b7_85f4_cff7;
 /// After each block: its kind of compression (1 byte), and its checksum (4).
@@ -25,8 +27,9 @@ const PROPERTIES_KEY: &[u8] = b"rocksdb.properties";
 
 /// Returns the flaw of the sorted file at `path`.
 ///
-/// A file has none if it cannot be read, or does not end with [`MAGIC`]. A running pump may be writing or deleting it.
-/// Otherwise RocksDB reports the error, and only to the reads that need this file.
+/// A file has none if it cannot be read, or does not end with [`MAGIC`]. A running pump may be
+/// writing or deleting it. Otherwise RocksDB reports the error, and only to the reads that need
+/// this file.
 pub(super) fn find_flaw(path: &Path) -> Option<Flaw> {
     let mut trailer = Trailer::read(path).ok()?;
     if !trailer.is_finished() || trailer.verify().is_some() {
@@ -57,7 +60,9 @@ impl Trailer {
 
     /// Whether the file ends with [`MAGIC`], even with a flipped bit.
     fn is_finished(&self) -> bool {
-        self.bytes.last_chunk().is_some_and(|magic| (u64::from_le_bytes(*magic) ^ MAGIC).count_ones() <= 1)
+        self.bytes
+            .last_chunk()
+            .is_some_and(|magic| (u64::from_le_bytes(*magic) ^ MAGIC).count_ones() <= 1)
     }
 
     /// `None`: a checksum does not match.
@@ -66,7 +71,8 @@ impl Trailer {
         self.block(at, size, salt).map(drop)
     }
 
-    /// The place and the size of the properties, and the salt. `None`: a checksum on the way there does not match.
+    /// The place and the size of the properties, and the salt. `None`: a checksum on the way there
+    /// does not match.
     fn find_properties(&self) -> Option<(usize, usize, u32)> {
         let footer_at = self.bytes.len().checked_sub(FOOTER_BYTES)?;
         let mut footer = *self.bytes.last_chunk::<FOOTER_BYTES>()?;
@@ -76,7 +82,8 @@ impl Trailer {
         footer[5..9].fill(0);
         (self.checksum(&footer, footer_at, salt)? == stored).then_some(())?;
 
-        let places = self.block(footer_at.checked_sub(size.checked_add(BLOCK_SUFFIX_BYTES)?)?, size, salt)?;
+        let places =
+            self.block(footer_at.checked_sub(size.checked_add(BLOCK_SUFFIX_BYTES)?)?, size, salt)?;
         let key_at = places.windows(PROPERTIES_KEY.len()).position(|key| key == PROPERTIES_KEY)?;
         let (offset, rest) = varint(&places[key_at + PROPERTIES_KEY.len()..])?;
         let (size, _) = varint(rest)?;
@@ -90,18 +97,20 @@ impl Trailer {
             .then(|| &covered[..size])
     }
 
-    /// RocksDB's checksum `kXXH3`, as in the formats since 6. It also depends on the place in the file.
+    /// RocksDB's checksum `kXXH3`, as in the formats since 6. It also depends on the place in the
+    /// file.
     fn checksum(&self, covered: &[u8], at: usize, salt: u32) -> Option<u32> {
         let (last, others) = covered.split_last()?;
-        let hash = (XxHash3_64::oneshot(others) as u32) ^ u32::from(*last).wrapping_mul(0x6b90_83d9);
+        let hash =
+            (XxHash3_64::oneshot(others) as u32) ^ u32::from(*last).wrapping_mul(0x6b90_83d9);
         let offset = self.offset + at as u64;
         Some(hash.wrapping_add(salt ^ (offset as u32).wrapping_add((offset >> 32) as u32)))
     }
 
     /// The number in the file of each bit that alone would make the checksums match.
     ///
-    /// The checksum is a hash of 32 bits, and the properties have about 8,000 bits. So for one flipped bit in 500,000,
-    /// a second one fits by chance.
+    /// The checksum is a hash of 32 bits, and the properties have about 8,000 bits. So for one
+    /// flipped bit in 500,000, a second one fits by chance.
     fn suspect_bits(&mut self) -> Vec<u64> {
         let first_bit = 8 * self.offset;
         let bits = (0..8 * self.bytes.len()).filter(|bit| {
@@ -146,11 +155,15 @@ mod tests {
             trailer.bytes[bit / 8] ^= 1 << (bit % 8);
             assert!(trailer.is_finished() && trailer.verify().is_none(), "bit {bit}");
             let suspects = trailer.suspect_bits();
-            assert!(suspects.contains(&(8 * trailer.offset + bit as u64)), "bit {bit}: {suspects:?}");
+            assert!(
+                suspects.contains(&(8 * trailer.offset + bit as u64)),
+                "bit {bit}: {suspects:?}"
+            );
             wrong_suspects += suspects.len() - 1;
             trailer.bytes[bit / 8] ^= 1 << (bit % 8);
         }
-        // Each file has other properties. If two of these bits fit for each other, that counts twice.
+        // Each file has other properties. If two of these bits fit for each other, that counts
+        // twice.
         assert!(wrong_suspects <= 2, "{wrong_suspects}");
         trailer.bytes[end / 8 - 500] ^= 3;
         assert!(trailer.suspect_bits().is_empty());
@@ -174,7 +187,8 @@ mod tests {
                 checksum.filter(|checksum| !seen.insert(*checksum))
             })
         });
-        trailer.bytes[at + size + 1..][..4].copy_from_slice(&shared_checksum.unwrap().to_le_bytes());
+        trailer.bytes[at + size + 1..][..4]
+            .copy_from_slice(&shared_checksum.unwrap().to_le_bytes());
         assert_eq!((trailer.offset, trailer.suspect_bits().len()), (0, 2));
         std::fs::write(&path, trailer.bytes).unwrap();
         assert_eq!(find_flaw(&path).unwrap().kind, FlawKind::DamagedTrailer);

@@ -12,17 +12,19 @@ impl Store {
         self.shared().identity.captured_after
     }
 
-    /// The commit_ts up to which captured records survive a crash; at most the watermark. The pump captures later
-    /// ones again, so TiKV must keep all versions above this. Meaningless in a store of binlogs.
+    /// The commit_ts up to which captured records survive a crash; at most the watermark. The pump
+    /// captures later ones again, so TiKV must keep all versions above this. Meaningless in a store
+    /// of binlogs.
     pub fn stored_watermark(&self) -> CommitTs {
         self.shared().stored_watermark()
     }
 
-    /// Makes a new store a store of the captured records above `after`, and closes it. This cannot be undone.
+    /// Makes a new store a store of the captured records above `after`, and closes it. This cannot
+    /// be undone.
     ///
     /// # Errors
-    /// [`Error::Invalid`] if the store has received binlogs or timestamps. [`Error::Captured`] if it was already
-    /// switched. [`Error::Poisoned`], [`Error::ReadOnly`], [`Error::Closed`].
+    /// [`Error::Invalid`] if the store has received binlogs or timestamps. [`Error::Captured`] if
+    /// it was already switched. [`Error::Poisoned`], [`Error::ReadOnly`], [`Error::Closed`].
     pub fn switch_to_capture(&self, after: CommitTs) -> Result<(), Error> {
         let db = self.shared().writable_db()?;
         capture::check_switch(self.shared())?;
@@ -39,13 +41,15 @@ impl Store {
     /// # Errors
     /// [`Error::Corrupt`], [`Error::Internal`], [`Error::Closed`].
     pub fn captured_tables(&self) -> Result<Option<Vec<u8>>, Error> {
-        crate::identity::read_meta(&*self.shared().db()?, crate::format::meta::CAPTURED_TABLES, |body| {
-            Ok(body.to_vec())
-        })
+        crate::identity::read_meta(
+            &*self.shared().db()?,
+            crate::format::meta::CAPTURED_TABLES,
+            |body| Ok(body.to_vec()),
+        )
     }
 
-    /// Stores the caller's description of the tables that the captured records have. From then on, versions without this
-    /// method refuse the store.
+    /// Stores the caller's description of the tables that the captured records have. From then on,
+    /// versions without this method refuse the store.
     ///
     /// # Errors
     /// [`Error::Poisoned`], [`Error::ReadOnly`], [`Error::Closed`].
@@ -54,18 +58,19 @@ impl Store {
         let db = self.shared().writable_db()?;
         let mut batch = db.batch(1 << 10);
         shared.identity.put_captured_tables(description, &mut batch);
-        db.write(batch, crate::rocks::Durability::Synced).map_err(|error| shared.health.poison(&error))
+        db.write(batch, crate::rocks::Durability::Synced)
+            .map_err(|error| shared.health.poison(&error))
     }
 
     /// Begins to store captured records above `after`.
     ///
-    /// Usually, `after` is the [watermark](Store::watermark). If it is higher, the records in between become a gap.
-    /// Deletes what an earlier capture has written above the watermark: it may be incomplete. There must be only one
-    /// writer at a time.
+    /// Usually, `after` is the [watermark](Store::watermark). If it is higher, the records in
+    /// between become a gap. Deletes what an earlier capture has written above the watermark: it
+    /// may be incomplete. There must be only one writer at a time.
     ///
     /// # Errors
-    /// [`Error::Invalid`] if `after` is below the watermark, or if this is a store of binlogs. [`Error::Poisoned`],
-    /// [`Error::ReadOnly`], [`Error::Closed`].
+    /// [`Error::Invalid`] if `after` is below the watermark, or if this is a store of binlogs.
+    /// [`Error::Poisoned`], [`Error::ReadOnly`], [`Error::Closed`].
     pub fn capture_after(&self, after: CommitTs) -> Result<CaptureWriter, Error> {
         CaptureWriter::begin(self.clone(), after)
     }
@@ -77,7 +82,8 @@ impl Store {
         complete_through: CommitTs,
     ) -> Result<(), Error> {
         let (sender, receiver) = std::sync::mpsc::sync_channel(1);
-        let command = crate::write::queue::WriterCommand::Captured(fragments, complete_through, sender);
+        let command =
+            crate::write::queue::WriterCommand::Captured(fragments, complete_through, sender);
         self.shared().queue.push(command).map_err(|_| Error::Closed)?;
         // If there is no reply, the writer thread has ended.
         receiver.recv().unwrap_or_else(|_| self.shared().health.check().and(Err(Error::Closed)))

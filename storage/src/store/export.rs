@@ -1,4 +1,5 @@
-//! Copies the records of a range into a file, and reads such files without the store that wrote them.
+//! Copies the records of a range into a file, and reads such files without the store that wrote
+//! them.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -34,14 +35,16 @@ pub struct Origin {
     pub captured_after: Option<CommitTs>,
 }
 
-/// The records of an exported file. Its directory is deleted when this value and its scans are gone.
+/// The records of an exported file. Its directory is deleted when this value and its scans are
+/// gone.
 #[derive(Clone, Debug)]
 pub struct ImportedRecords {
     shared: Arc<Shared>,
 }
 
 impl ImportedRecords {
-    /// Opens a file of [`Store::export`], which must be in `dir`. The store `origin` must have written it for `range`.
+    /// Opens a file of [`Store::export`], which must be in `dir`. The store `origin` must have
+    /// written it for `range`.
     ///
     /// # Errors
     /// [`Error::Corrupt`] if the file is cut off, or has other records. A scan finds other damage.
@@ -68,17 +71,23 @@ impl ImportedRecords {
 impl Store {
     /// The identity of this store.
     pub fn origin(&self) -> Origin {
-        let StoreIdentity { cluster_id, node_id, uuid, captured_after, .. } = self.shared().identity.clone();
+        let StoreIdentity { cluster_id, node_id, uuid, captured_after, .. } =
+            self.shared().identity.clone();
         Origin { cluster_id, node_id, uuid, captured_after }
     }
 
-    /// Writes the first records of `range` to a new file in RocksDB's format. Stops after about `max_bytes`, counted before
-    /// compression, but never inside a commit_ts. Returns the range that the file covers; `None` if there are no records, and
-    /// no file.
+    /// Writes the first records of `range` to a new file in RocksDB's format. Stops after about
+    /// `max_bytes`, counted before compression, but never inside a commit_ts. Returns the range
+    /// that the file covers; `None` if there are no records, and no file.
     ///
     /// # Errors
     /// As [`Store::scan`] and [`Scan::next_batch`]; [`Error::NoSpace`].
-    pub fn export(&self, range: Range, max_bytes: usize, path: &Path) -> Result<Option<Range>, Error> {
+    pub fn export(
+        &self,
+        range: Range,
+        max_bytes: usize,
+        path: &Path,
+    ) -> Result<Option<Range>, Error> {
         // The label comes first in the file, so find the end before writing.
         let Some(range) = self.first_part(range, max_bytes)? else { return Ok(None) };
         let mut scan = self.scan(range)?;
@@ -99,7 +108,10 @@ impl Store {
                     );
                     let commit_ts = fragment.commit_ts;
                     let start_ts = fragment.start_ts;
-                    put(&LogKey { commit_ts, start_ts, fragment: fragment.sequence }.encode(), &value)?;
+                    put(
+                        &LogKey { commit_ts, start_ts, fragment: fragment.sequence }.encode(),
+                        &value,
+                    )?;
                 }
             }
         })
@@ -121,8 +133,8 @@ impl Store {
         }
     }
 
-    /// Makes a read-only store in `dir` that has a schema history, but no records: all are purged up to `watermark`. It stands
-    /// for a store of which only exported files are left.
+    /// Makes a read-only store in `dir` that has a schema history, but no records: all are purged
+    /// up to `watermark`. It stands for a store of which only exported files are left.
     ///
     /// # Errors
     /// [`Error::NoSpace`], [`Error::Internal`].
@@ -140,8 +152,13 @@ impl Store {
             batch.put(Cf::Schema, &key.encode(), &checked::encode(&entry.value));
         }
         db.write(batch, Durability::Logged)?;
-        let shared =
-            read_only(db, dir, origin, Range { after: watermark, through: watermark }, schema_version);
+        let shared = read_only(
+            db,
+            dir,
+            origin,
+            Range { after: watermark, through: watermark },
+            schema_version,
+        );
         Ok(Store { inner: Arc::new(SharedStore { shared, writer_thread: Mutex::new(None) }) })
     }
 
@@ -152,7 +169,11 @@ impl Store {
 }
 
 fn settings() -> DbSettings {
-    db_settings(&Tuning { block_cache_bytes: 1 << 20, ..Tuning::default() }, Duration::MAX, &Arc::default())
+    db_settings(
+        &Tuning { block_cache_bytes: 1 << 20, ..Tuning::default() },
+        Duration::MAX,
+        &Arc::default(),
+    )
 }
 
 /// The state of a read-only store with the records of `range`.

@@ -21,7 +21,8 @@ impl Store {
         let now = shared.clock.monotonic();
         let pairing = shared.pairing.lock();
         let newest = pairing.newest_candidate();
-        let oldest = pairing.unresolved(1, now).first().map_or(Duration::ZERO, |unresolved| unresolved.age);
+        let oldest =
+            pairing.unresolved(1, now).first().map_or(Duration::ZERO, |unresolved| unresolved.age);
         metrics.extend([
             ("pending_prewrites".to_owned(), pairing.unresolved_count() as u64),
             ("waiting_records".to_owned(), pairing.waiting_commits() as u64),
@@ -30,7 +31,10 @@ impl Store {
             ("held_payload_bytes".to_owned(), pairing.payload_cache_bytes() as u64),
             ("gaps".to_owned(), pairing.gap_count() as u64),
             ("commits_ahead".to_owned(), pairing.commits_ahead() as u64),
-            ("oldest_unresolved_ms".to_owned(), u64::try_from(oldest.as_millis()).unwrap_or(u64::MAX)),
+            (
+                "oldest_unresolved_ms".to_owned(),
+                u64::try_from(oldest.as_millis()).unwrap_or(u64::MAX),
+            ),
         ]);
         drop(pairing);
         metrics.extend([
@@ -46,14 +50,19 @@ impl Store {
             ("poisoned".to_owned(), u64::from(shared.health.reason().is_some())),
         ]);
         if let Ok(db) = shared.db() {
-            let value_of =
-                |wanted: &str| metrics.iter().find(|(name, _)| name == wanted).map_or(0, |(_, value)| *value);
+            let value_of = |wanted: &str| {
+                metrics.iter().find(|(name, _)| name == wanted).map_or(0, |(_, value)| *value)
+            };
             let write_metrics =
                 ["rocksdb_wal_bytes", "rocksdb_flush_write_bytes", "rocksdb_compact_write_bytes"];
             let written: u64 = write_metrics.into_iter().map(value_of).sum();
             let payload = shared.counters.payload_bytes.get().max(1);
-            // Bytes written by RocksDB per 1000 bytes of payload. Excludes the unused parts of synced pages.
-            metrics.push(("write_amplification_permille".to_owned(), written.saturating_mul(1000) / payload));
+            // Bytes written by RocksDB per 1000 bytes of payload. Excludes the unused parts of
+            // synced pages.
+            metrics.push((
+                "write_amplification_permille".to_owned(),
+                written.saturating_mul(1000) / payload,
+            ));
             metrics.extend(db.gauges());
         }
         metrics
@@ -64,7 +73,8 @@ impl Store {
         self.shared().health.reason()
     }
 
-    /// Whether the store refuses writes because of a full disk, and can be opened again with this much free space.
+    /// Whether the store refuses writes because of a full disk, and can be opened again with this
+    /// much free space.
     pub fn can_recover_with(&self, free_bytes: u64) -> bool {
         self.shared().health.is_out_of_space()
             && self.shared().db().is_ok_and(|db| db.has_room_to_recover(free_bytes))

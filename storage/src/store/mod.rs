@@ -92,11 +92,12 @@ impl Store {
         self.shared().identity.incarnation
     }
 
-    /// Executes all queued writes, flushes everything to files, and closes the store. Later calls fail with
-    /// [`Error::Closed`].
+    /// Executes all queued writes, flushes everything to files, and closes the store. Later calls
+    /// fail with [`Error::Closed`].
     ///
     /// # Errors
-    /// [`Error::Poisoned`] if a durable write has failed, now or earlier. The store is closed anyway.
+    /// [`Error::Poisoned`] if a durable write has failed, now or earlier. The store is closed
+    /// anyway.
     pub fn close(&self) -> Result<(), Error> {
         self.inner.close();
         self.shared().health.check()

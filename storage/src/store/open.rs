@@ -24,7 +24,11 @@ use crate::write::log_writer::LogWriter;
 use crate::write::writer::Writer;
 use crate::{Error, Options, Tuning, recovery};
 
-pub(super) fn db_settings(tuning: &Tuning, retention: Duration, safe_point: &Arc<AtomicU64>) -> DbSettings {
+pub(super) fn db_settings(
+    tuning: &Tuning,
+    retention: Duration,
+    safe_point: &Arc<AtomicU64>,
+) -> DbSettings {
     DbSettings {
         log_file_bytes: tuning.log_file_bytes,
         memtable_bytes: tuning.prewrite_flush_bytes.max(2 * tuning.log_file_bytes),
@@ -53,20 +57,24 @@ fn explain_open_error(error: Error, dir: &Path, settings: &DbSettings) -> Error 
     let Some(Ok((db, damage))) = is_unexplained.then(|| Db::open_read_only(dir, settings)) else {
         return error;
     };
-    // A later format may have more column families. RocksDB then opens the database only for reading.
+    // A later format may have more column families. RocksDB then opens the database only for
+    // reading.
     if let Err(newer @ Error::NewerFormat { .. }) = StoreIdentity::read(&db, dir) {
         return newer;
     }
     drop(db);
     let corrupt_wal = damage.lost_writes.and_then(|message| {
-        Some(Error::CorruptWal { message, readable_through: Store::open_read_only(dir).ok()?.watermark() })
+        Some(Error::CorruptWal {
+            message,
+            readable_through: Store::open_read_only(dir).ok()?.watermark(),
+        })
     });
     corrupt_wal.unwrap_or(error)
 }
 
 impl Store {
-    /// Opens the store in `dir` for writing, and recovers what the last process left. Creates the store if
-    /// there is none.
+    /// Opens the store in `dir` for writing, and recovers what the last process left. Creates the
+    /// store if there is none.
     ///
     /// # Errors
     /// [`Error::Locked`] if another process has the store open, [`Error::WrongCluster`],
@@ -79,8 +87,9 @@ impl Store {
         })?;
         let safe_point = Arc::new(AtomicU64::new(0));
         let settings = db_settings(&options.tuning, options.retention, &safe_point);
-        let db =
-            Arc::new(Db::open(dir, &settings).map_err(|error| explain_open_error(error, dir, &settings))?);
+        let db = Arc::new(
+            Db::open(dir, &settings).map_err(|error| explain_open_error(error, dir, &settings))?,
+        );
         let identity = StoreIdentity::open(&db, dir, &options)?;
         let stored_safe_point = read_ts(&db, meta::SAFE_POINT)?;
         safe_point.store(stored_safe_point.raw(), Ordering::Release);
@@ -122,7 +131,8 @@ impl Store {
         ));
         let flusher = Flusher::start(Arc::clone(&shared), Arc::clone(&db))?;
         let mut writer = Writer::new(Arc::clone(&shared), db, log_writer, flusher);
-        // A crash loses the newest records in `log`. Write them again before readers can use the store.
+        // A crash loses the newest records in `log`. Write them again before readers can use the
+        // store.
         writer.advance()?;
         let writer_thread = std::thread::Builder::new()
             .name("binlog-writer".to_owned())
@@ -131,17 +141,19 @@ impl Store {
                 action: "start its writer thread",
                 message: error.to_string(),
             })?;
-        Ok(Store { inner: Arc::new(SharedStore { shared, writer_thread: Mutex::new(Some(writer_thread)) }) })
+        Ok(Store {
+            inner: Arc::new(SharedStore { shared, writer_thread: Mutex::new(Some(writer_thread)) }),
+        })
     }
 
-    /// Opens the store in `dir` without writing to it, for tools that read the directory of a stopped or
-    /// killed pump. Records that were not flushed yet are readable, too.
+    /// Opens the store in `dir` without writing to it, for tools that read the directory of a
+    /// stopped or killed pump. Records that were not flushed yet are readable, too.
     ///
-    /// If prewrites, commits or the write-ahead log are corrupt, the store can be read up to the first record that
-    /// may be missing. See [`Store::corrupt_ranges`].
+    /// If prewrites, commits or the write-ahead log are corrupt, the store can be read up to the
+    /// first record that may be missing. See [`Store::corrupt_ranges`].
     ///
-    /// If the pump is running, the store shows a snapshot from the time of this call. Later reads may fail,
-    /// because the pump deletes files.
+    /// If the pump is running, the store shows a snapshot from the time of this call. Later reads
+    /// may fail, because the pump deletes files.
     ///
     /// # Errors
     /// [`Error::NotAStore`], [`Error::NewerFormat`], [`Error::Corrupt`], [`Error::Internal`].
@@ -149,9 +161,9 @@ impl Store {
         Self::open_for_reading(dir, false)
     }
 
-    /// Like [`Store::open_read_only`], for a pump that will never start again. Prewrites without an outcome
-    /// do not hold back later records, so the store can be read up to its last commit. Each of these
-    /// prewrites is a gap, because it may have committed.
+    /// Like [`Store::open_read_only`], for a pump that will never start again. Prewrites without an
+    /// outcome do not hold back later records, so the store can be read up to its last commit. Each
+    /// of these prewrites is a gap, because it may have committed.
     ///
     /// # Errors
     /// As [`Store::open_read_only`].
@@ -174,8 +186,8 @@ impl Store {
         // Recovery adds deletes to this batch, which is never written.
         let mut batch = db.batch(64);
         let mut unreadable = Vec::new();
-        // There is no oracle to ask, so use the current time as its last timestamp. If the clock of this
-        // machine is behind, the newest commits stay above the watermark.
+        // There is no oracle to ask, so use the current time as its last timestamp. If the clock of
+        // this machine is behind, the newest commits stay above the watermark.
         let now = CommitTs::from(Ts::compose(clock.unix_millis() + 1, 0));
         let (mut pairing, bundles) = recovery::recover(
             &db,
@@ -201,8 +213,12 @@ impl Store {
                 found.kind != UnreadableKind::Prewrite || pairing.is_unresolved(found.start_ts)
             });
             let files_through = salvage::complete_in_files(&db, stored_safe_point)?;
-            let (readable_through, corrupt_ranges) =
-                salvage::readable_through(unreadable, files_through, stored_watermark, pairing.watermark());
+            let (readable_through, corrupt_ranges) = salvage::readable_through(
+                unreadable,
+                files_through,
+                stored_watermark,
+                pairing.watermark(),
+            );
             recovered_records.forget_through(files_through);
             pairing.lower_watermark(readable_through);
             recovered_records.corrupt_ranges = corrupt_ranges;
@@ -213,7 +229,8 @@ impl Store {
         }
         let mut stored_gaps = StoredGaps::load(&db)?;
         if damage.lost_writes.is_some() {
-            let through = salvage::before_first_record(&db, &recovered_records, pairing.watermark())?;
+            let through =
+                salvage::before_first_record(&db, &recovered_records, pairing.watermark())?;
             stored_gaps.may_be_purged =
                 Some(Range { after: stored_safe_point, through }).filter(|gap| !gap.is_empty());
         }
@@ -232,7 +249,8 @@ impl Store {
             stored_gaps,
             Some(recovered_records),
         );
-        let shared_store = SharedStore { shared: Arc::new(shared), writer_thread: Mutex::new(None) };
+        let shared_store =
+            SharedStore { shared: Arc::new(shared), writer_thread: Mutex::new(None) };
         Ok(Store { inner: Arc::new(shared_store) })
     }
 }

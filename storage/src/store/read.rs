@@ -15,17 +15,20 @@ use crate::read::{lookup, verify};
 use crate::record::{CorruptRange, LookupResult, Unresolved};
 
 impl Store {
-    /// The commit_ts up to which all records can be read. No record at or below it can still arrive.
+    /// The commit_ts up to which all records can be read. No record at or below it can still
+    /// arrive.
     pub fn watermark(&self) -> CommitTs {
         self.shared().watermark()
     }
 
-    /// Calls `callback` whenever the watermark rises, until the guard is dropped. `callback` must not block.
+    /// Calls `callback` whenever the watermark rises, until the guard is dropped. `callback` must
+    /// not block.
     pub fn on_watermark(&self, callback: OnWatermark) -> WatermarkGuard {
         self.shared().watermark_callbacks.add(callback)
     }
 
-    /// Reads the records of a range, up to the current watermark. [`Scan::through`] says where the scan ends.
+    /// Reads the records of a range, up to the current watermark. [`Scan::through`] says where the
+    /// scan ends.
     ///
     /// # Errors
     /// [`Error::Purged`] if GC has deleted the start of the range, [`Error::Closed`].
@@ -38,7 +41,8 @@ impl Store {
         self.shared().safe_point()
     }
 
-    /// The largest commit_ts that is durable; at least the watermark. Its record may not be readable yet.
+    /// The largest commit_ts that is durable; at least the watermark. Its record may not be
+    /// readable yet.
     pub fn max_commit_ts(&self) -> CommitTs {
         self.shared().max_commit_ts()
     }
@@ -53,14 +57,15 @@ impl Store {
         self.shared().pairing.lock().unresolved_count()
     }
 
-    /// The smallest start_ts of all prewrites that may still become a record, including those with a lost
-    /// outcome.
+    /// The smallest start_ts of all prewrites that may still become a record, including those with
+    /// a lost outcome.
     pub fn oldest_unresolved(&self) -> Option<StartTs> {
         self.shared().pairing.lock().oldest_unresolved()
     }
 
-    /// Reads the primary key of an unresolved prewrite; `None` if the prewrite has been resolved in the
-    /// meantime. The store does not keep the keys in memory, because they can be long and are rarely needed.
+    /// Reads the primary key of an unresolved prewrite; `None` if the prewrite has been resolved in
+    /// the meantime. The store does not keep the keys in memory, because they can be long and are
+    /// rarely needed.
     ///
     /// # Errors
     /// [`Error::Corrupt`], [`Error::Internal`], [`Error::Closed`].
@@ -68,8 +73,8 @@ impl Store {
         lookup::primary_key(self.shared(), start_ts)
     }
 
-    /// Finds what the store holds under a timestamp: the records with this commit_ts, the prewrite with this
-    /// start_ts, or a commit without a prewrite.
+    /// Finds what the store holds under a timestamp: the records with this commit_ts, the prewrite
+    /// with this start_ts, or a commit without a prewrite.
     ///
     /// # Errors
     /// [`Error::Corrupt`], [`Error::Internal`], [`Error::Closed`].
@@ -77,8 +82,8 @@ impl Store {
         lookup::lookup(&self.inner.shared, ts)
     }
 
-    /// All gaps, in order: ranges in which records may be missing. Gaps at or below the safe point are
-    /// forgotten, except those that GC itself caused.
+    /// All gaps, in order: ranges in which records may be missing. Gaps at or below the safe point
+    /// are forgotten, except those that GC itself caused.
     pub fn gaps(&self) -> Vec<Gap> {
         Gaps::new(self.shared(), Range { after: CommitTs::ZERO, through: CommitTs::MAX }).collect()
     }
@@ -88,8 +93,8 @@ impl Store {
         Gaps::new(self.shared(), range).find(|gap| !is_known(gap))
     }
 
-    /// The corrupt ranges that were found when this store was opened for reading only. All records up to the
-    /// watermark are readable, but corrupt data may have lowered the watermark.
+    /// The corrupt ranges that were found when this store was opened for reading only. All records
+    /// up to the watermark are readable, but corrupt data may have lowered the watermark.
     pub fn corrupt_ranges(&self) -> Vec<CorruptRange> {
         self.shared()
             .recovered_records

@@ -11,13 +11,13 @@ use crate::record::{SchemaEntry, SchemaId, SchemaRelevance};
 use crate::{Error, schema};
 
 impl Store {
-    /// Stores schema objects. After this call, the history is complete up to the version `up_to`. The call is
-    /// idempotent.
+    /// Stores schema objects. After this call, the history is complete up to the version `up_to`.
+    /// The call is idempotent.
     ///
     /// # Errors
-    /// [`Error::SchemaConflict`] if one of the objects is already stored with different content, in which case
-    /// nothing is stored. [`Error::Corrupt`], [`Error::Poisoned`] if the write fails, [`Error::ReadOnly`],
-    /// [`Error::Closed`].
+    /// [`Error::SchemaConflict`] if one of the objects is already stored with different content, in
+    /// which case nothing is stored. [`Error::Corrupt`], [`Error::Poisoned`] if the write fails,
+    /// [`Error::ReadOnly`], [`Error::Closed`].
     pub fn put_schema(&self, entries: Vec<SchemaEntry>, up_to: SchemaVersion) -> Result<(), Error> {
         if schema::put(self.shared(), entries, up_to)? { self.flush() } else { Ok(()) }
     }
@@ -32,8 +32,8 @@ impl Store {
         Ok(entries)
     }
 
-    /// Names the entries of [`Store::schema`], so that a caller can read them one by one. Only the first call reads the
-    /// whole history.
+    /// Names the entries of [`Store::schema`], so that a caller can read them one by one. Only the
+    /// first call reads the whole history.
     ///
     /// # Errors
     /// [`Error::Corrupt`], [`Error::Internal`], [`Error::Closed`].
@@ -49,10 +49,12 @@ impl Store {
         schema::get(self.shared(), id)
     }
 
-    /// Like [`Store::schema`], but omits the versions that are obsolete at the reader's start position.
+    /// Like [`Store::schema`], but omits the versions that are obsolete at the reader's start
+    /// position.
     ///
-    /// `relevance` decides which versions are needed. Objects of the kind `temporary_kind` are not needed after
-    /// their own version, so all their old versions are left out. Omitted versions are not kept in memory.
+    /// `relevance` decides which versions are needed. Objects of the kind `temporary_kind` are not
+    /// needed after their own version, so all their old versions are left out. Omitted versions are
+    /// not kept in memory.
     ///
     /// # Errors
     /// [`Error::Corrupt`], [`Error::Internal`], [`Error::Closed`].
@@ -67,12 +69,13 @@ impl Store {
         Ok(entries)
     }
 
-    /// Deletes the versions that no reader needs any more. `relevance` and `temporary_kind` are as in
-    /// [`Store::schema_for_reader`], for a reader that starts at the oldest record. Returns the number of
-    /// deleted entries.
+    /// Deletes the versions that no reader needs any more. `relevance` and `temporary_kind` are as
+    /// in [`Store::schema_for_reader`], for a reader that starts at the oldest record. Returns the
+    /// number of deleted entries.
     ///
     /// # Errors
-    /// [`Error::Corrupt`], [`Error::Poisoned`] if the write fails, [`Error::ReadOnly`], [`Error::Closed`].
+    /// [`Error::Corrupt`], [`Error::Poisoned`] if the write fails, [`Error::ReadOnly`],
+    /// [`Error::Closed`].
     pub fn gc_schema(
         &self,
         relevance: impl Fn(&SchemaEntry) -> SchemaRelevance,
@@ -91,7 +94,8 @@ impl Store {
         if let Some(next_id) = id.checked_add(1) {
             end = Some(SchemaKey { kind, id: next_id, version: SchemaVersion(i64::MIN) });
         } else if let Some(next_kind) = kind.checked_add(1) {
-            end = Some(SchemaKey { kind: next_kind, id: i64::MIN, version: SchemaVersion(i64::MIN) });
+            end =
+                Some(SchemaKey { kind: next_kind, id: i64::MIN, version: SchemaVersion(i64::MIN) });
         }
         schema::read(self.shared(), Some(lower), |key| (key.kind, key.id) == (kind, id), end)
     }

@@ -13,11 +13,11 @@ use crate::write::acks::WriteGroup;
 use crate::write::queue::WriterCommand;
 
 impl Store {
-    /// Queues writes in this order. `callback` gets the result of each, with its token, once the write is
-    /// durable or has failed.
+    /// Queues writes in this order. `callback` gets the result of each, with its token, once the
+    /// write is durable or has failed.
     ///
-    /// Writes are idempotent. A write that contradicts earlier ones fails with [`Error::Conflict`] or
-    /// [`Error::LateCommit`]. Such a failure does not affect the other writes.
+    /// Writes are idempotent. A write that contradicts earlier ones fails with [`Error::Conflict`]
+    /// or [`Error::LateCommit`]. Such a failure does not affect the other writes.
     pub fn submit(&self, writes: Vec<(u64, Write)>, callback: &Arc<dyn WriteCallback>) {
         if writes.is_empty() {
             return;
@@ -29,7 +29,9 @@ impl Store {
         if self.shared().is_captured() {
             return group.refuse(&Error::Captured);
         }
-        if let Err(WriterCommand::Writes(group)) = self.shared().queue.push(WriterCommand::Writes(group)) {
+        if let Err(WriterCommand::Writes(group)) =
+            self.shared().queue.push(WriterCommand::Writes(group))
+        {
             group.refuse(&Error::Closed);
         }
     }
@@ -55,14 +57,15 @@ impl Store {
         receiver.recv().unwrap_or(Err(Error::Closed))
     }
 
-    /// Offers a timestamp to which the watermark can advance. Fetch it from the cluster's oracle *before*
-    /// this call.
+    /// Offers a timestamp to which the watermark can advance. Fetch it from the cluster's oracle
+    /// *before* this call.
     ///
-    /// The watermark advances to `ts` once every prewrite that was acknowledged before this call has an
-    /// outcome. All other transactions commit above `ts`. The watermark never passes the last offered
-    /// timestamp.
+    /// The watermark advances to `ts` once every prewrite that was acknowledged before this call
+    /// has an outcome. All other transactions commit above `ts`. The watermark never passes the
+    /// last offered timestamp.
     pub fn offer_ts(&self, ts: CommitTs) {
-        // A read-only store never advances its watermark. In a captured store, the capture supplies the watermark.
+        // A read-only store never advances its watermark. In a captured store, the capture supplies
+        // the watermark.
         let has_binlogs = self.shared().recovered_records.is_none() && !self.shared().is_captured();
         if has_binlogs && ts <= CommitTs::MAX {
             self.shared().pairing.lock().offer(ts);
@@ -70,22 +73,22 @@ impl Store {
         }
     }
 
-    /// Calls `callback` when commits arrive above the last [offered](Store::offer_ts) timestamp, until the guard
-    /// is dropped. The watermark can pass these commits only after a later timestamp is offered. `callback` must
-    /// not block.
+    /// Calls `callback` when commits arrive above the last [offered](Store::offer_ts) timestamp,
+    /// until the guard is dropped. The watermark can pass these commits only after a later
+    /// timestamp is offered. `callback` must not block.
     pub fn on_commit_ahead(&self, callback: OnWatermark) -> WatermarkGuard {
         self.shared().ahead_callbacks.add(callback)
     }
 
-    /// Records that a client has reported a rollback. Returns the prewrite; `None` if the transaction has no
-    /// unresolved prewrite. The prewrite stays until the caller has confirmed the rollback and writes
-    /// [`Write::Rollback`].
+    /// Records that a client has reported a rollback. Returns the prewrite; `None` if the
+    /// transaction has no unresolved prewrite. The prewrite stays until the caller has confirmed
+    /// the rollback and writes [`Write::Rollback`].
     pub fn report_rollback(&self, start_ts: StartTs) -> Option<Unresolved> {
         self.shared().pairing.lock().report_rollback(start_ts, self.shared().clock.monotonic())
     }
 
-    /// Flushes everything to files. The store also flushes automatically. Call this in tests, or before copying
-    /// the directory.
+    /// Flushes everything to files. The store also flushes automatically. Call this in tests, or
+    /// before copying the directory.
     ///
     /// # Errors
     /// [`Error::Poisoned`] if a durable write fails, [`Error::ReadOnly`], [`Error::Closed`].

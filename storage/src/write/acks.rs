@@ -1,7 +1,7 @@
 //! Delivers the results of writes to their callers.
 //!
-//! Every write gets exactly one result, even if the writer thread panics: each type in this file delivers an
-//! error for its writes if it is dropped too early.
+//! Every write gets exactly one result, even if the writer thread panics: each type in this file
+//! delivers an error for its writes if it is dropped too early.
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -17,8 +17,9 @@ pub(crate) const WRITER_PANICKED: &str = "the writer thread panicked";
 
 /// Delivers a "writer panicked" error for each token. Ignores a panic in the callback.
 fn deliver_panic(callback: &Arc<dyn WriteCallback>, tokens: impl Iterator<Item = u64>) {
-    let results: TokenResults =
-        tokens.map(|token| (token, Err(Error::Poisoned { reason: WRITER_PANICKED.into() }))).collect();
+    let results: TokenResults = tokens
+        .map(|token| (token, Err(Error::Poisoned { reason: WRITER_PANICKED.into() })))
+        .collect();
     let _ = catch_unwind(AssertUnwindSafe(|| callback.completed(results)));
 }
 
@@ -52,7 +53,9 @@ impl WriteGroup {
 
     /// Wraps a single write in a group, so that it can be deferred.
     pub(crate) fn of_one(mut ack: PendingAck, write: Write) -> Option<Self> {
-        ack.0.take().map(|(callback, token)| WriteGroup { callback, writes: [(token, write)].into() })
+        ack.0
+            .take()
+            .map(|(callback, token)| WriteGroup { callback, writes: [(token, write)].into() })
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -75,7 +78,9 @@ impl Iterator for WriteGroup {
     type Item = (PendingAck, Write);
 
     fn next(&mut self) -> Option<Self::Item> {
-        self.writes.pop_front().map(|(token, write)| (PendingAck::new(&self.callback, token), write))
+        self.writes
+            .pop_front()
+            .map(|(token, write)| (PendingAck::new(&self.callback, token), write))
     }
 }
 
@@ -126,7 +131,9 @@ impl Results {
         for (callback, results) in &mut self.by_callback {
             let results = std::mem::take(results);
             counters.writes.add(results.len());
-            counters.refused_writes.add(results.iter().filter(|(_, result)| result.is_err()).count());
+            counters
+                .refused_writes
+                .add(results.iter().filter(|(_, result)| result.is_err()).count());
             callback.completed(results);
         }
     }

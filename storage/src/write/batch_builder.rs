@@ -1,4 +1,5 @@
-//! Builds a batch: compares each write with earlier binlogs of its transaction, and adds what is new.
+//! Builds a batch: compares each write with earlier binlogs of its transaction, and adds what is
+//! new.
 
 use binlog_types::{CommitTs, StartTs, Ts};
 use bytes::Bytes;
@@ -27,10 +28,11 @@ const MAX_EXTRA_LEN: usize = MAX_BUNDLED_LEN;
 /// The largest number of fragments of a transaction.
 const MAX_FRAGMENTS: usize = 1 << 20;
 
-/// Prewrites up to this length, including the key, count as small. Many small prewrites share one entry, called
-/// a bundle.
+/// Prewrites up to this length, including the key, count as small. Many small prewrites share one
+/// entry, called a bundle.
 const MAX_BUNDLED_LEN: usize = 64 << 10;
-/// The size at which a bundle is closed. To read one of its prewrites, the store must read the whole bundle.
+/// The size at which a bundle is closed. To read one of its prewrites, the store must read the
+/// whole bundle.
 const MAX_BUNDLE_BYTES: usize = 256 << 10;
 
 /// Buffers that the writer reuses across batches.
@@ -80,7 +82,12 @@ pub(crate) struct BatchBuilder<'a, 'db> {
 }
 
 impl<'a, 'db> BatchBuilder<'a, 'db> {
-    pub(crate) fn new(shared: &'a Shared, db: &'db Db, buffers: &'a mut Buffers, capacity: usize) -> Self {
+    pub(crate) fn new(
+        shared: &'a Shared,
+        db: &'db Db,
+        buffers: &'a mut Buffers,
+        capacity: usize,
+    ) -> Self {
         let batch = db.batch(capacity);
         let pairing = shared.pairing.lock();
         let ahead_before = pairing.commits_ahead();
@@ -137,7 +144,14 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
         if let Some(id) = open_bundle {
             prewrite_bytes += put_bundle(shared, id, buffers, &mut batch);
         }
-        BuiltBatch { batch, max_commit_ts, has_commits_ahead, prewrite_bytes, duplicates, must_sync }
+        BuiltBatch {
+            batch,
+            max_commit_ts,
+            has_commits_ahead,
+            prewrite_bytes,
+            duplicates,
+            must_sync,
+        }
     }
 
     fn add_new_prewrite(&mut self, prewrite: Prewrite) -> WriteResult {
@@ -150,18 +164,24 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
         self.pairing.knows(start_ts)
     }
 
-    /// Checks a large prewrite before its first fragment is written. Returns the number of fragments.
+    /// Checks a large prewrite before its first fragment is written. Returns the number of
+    /// fragments.
     pub(crate) fn check_large(&self, prewrite: &Prewrite) -> Result<u32, Error> {
         self.check_transaction_limit()?;
         count_fragments(prewrite, self.shared.tuning.fragment_bytes)
     }
 
     /// Adds a prewrite. Its first `written_fragments` are already in the column family `pending`.
-    pub(crate) fn add_prewrite(&mut self, prewrite: Prewrite, written_fragments: u32) -> WriteResult {
+    pub(crate) fn add_prewrite(
+        &mut self,
+        prewrite: Prewrite,
+        written_fragments: u32,
+    ) -> WriteResult {
         let fragment_bytes = self.shared.tuning.fragment_bytes.max(1);
         let fragments = count_fragments(&prewrite, fragment_bytes)?;
         let Prewrite { start_ts, schema_version, ddl, key, payload } = &prewrite;
-        let is_small = fragments == 1 && record::HEADER_LEN + key.len() + payload.len() <= MAX_BUNDLED_LEN;
+        let is_small =
+            fragments == 1 && record::HEADER_LEN + key.len() + payload.len() <= MAX_BUNDLED_LEN;
         let location = if is_small {
             PrewriteLocation::Bundle(self.bundle_for_prewrite(*start_ts))
         } else {
@@ -203,8 +223,8 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
 
     /// Returns the bundle for a small prewrite.
     ///
-    /// If the same transaction was rolled back in this batch, this starts a new bundle. Otherwise the
-    /// tombstone of the rolled back prewrite would also apply to the new one.
+    /// If the same transaction was rolled back in this batch, this starts a new bundle. Otherwise
+    /// the tombstone of the rolled back prewrite would also apply to the new one.
     fn bundle_for_prewrite(&mut self, start_ts: StartTs) -> BundleId {
         let id = self.bundle_with_room();
         if !self.shared.bundles.lock().has_tombstone(id, start_ts) {
@@ -215,7 +235,8 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
         self.bundle_with_room()
     }
 
-    /// Returns the bundle for the next small prewrite or commit. Starts a new one if the last one is full.
+    /// Returns the bundle for the next small prewrite or commit. Starts a new one if the last one
+    /// is full.
     fn bundle_with_room(&mut self) -> BundleId {
         let is_full = self.buffers.bundle_builder.bytes() >= MAX_BUNDLE_BYTES;
         if let Some(id) = self.open_bundle.take_if(|_| is_full) {
@@ -261,7 +282,10 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
         }
         let commits_ahead = self.pairing.commits_ahead();
         if commits_ahead > limit / 2 {
-            return Err(Error::TooFarAhead { commits: commits_ahead, oracle_ts: self.pairing.oracle_ts() });
+            return Err(Error::TooFarAhead {
+                commits: commits_ahead,
+                oracle_ts: self.pairing.oracle_ts(),
+            });
         }
         let oldest = self.pairing.unresolved(1, self.shared.clock.monotonic());
         // If every prewrite has an outcome, this batch moves the watermark, which makes room.
@@ -301,7 +325,9 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
                 self.shared.bundles.lock().count_entry(id);
             }
             CommitAction::AlreadyStored => self.duplicates += 1,
-            CommitAction::LookIntoLog => return self.add_old_commit(start_ts, commit_ts, &extra, if_late),
+            CommitAction::LookIntoLog => {
+                return self.add_old_commit(start_ts, commit_ts, &extra, if_late);
+            }
         }
         Ok(())
     }
@@ -317,14 +343,19 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
         let key = LogKey { commit_ts, start_ts, fragment: 0 }.encode();
         let db = self.db;
         // Unlock the pairing state during this read from the disk.
-        let is_in_log =
-            MutexGuard::unlocked(&mut self.pairing, || db.get(Cf::Log, &key).map(|value| value.is_some()))?;
-        // At or below the safe point, GC may have purged the record. If the transaction is still tracked,
-        // though, it is not treated as purged.
+        let is_in_log = MutexGuard::unlocked(&mut self.pairing, || {
+            db.get(Cf::Log, &key).map(|value| value.is_some())
+        })?;
+        // At or below the safe point, GC may have purged the record. If the transaction is still
+        // tracked, though, it is not treated as purged.
         let was_recorded =
             is_in_log || (commit_ts <= self.shared.safe_point() && !self.pairing.knows(start_ts));
         if !was_recorded && if_late == IfLate::ChangeNothing {
-            return Err(Error::LateCommit { start_ts, commit_ts, watermark: self.pairing.watermark() });
+            return Err(Error::LateCommit {
+                start_ts,
+                commit_ts,
+                watermark: self.pairing.watermark(),
+            });
         }
         match self.pairing.add_old_commit(start_ts, commit_ts, was_recorded) {
             OldCommitAction::Repeated { prewrite } => {
@@ -334,7 +365,8 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
             }
             OldCommitAction::RefuseLate => {
                 self.put_marker(start_ts, commit_ts, MarkerKind::Late, extra);
-                let error = Error::LateCommit { start_ts, commit_ts, watermark: self.pairing.watermark() };
+                let error =
+                    Error::LateCommit { start_ts, commit_ts, watermark: self.pairing.watermark() };
                 self.shared.report_late_commit(&error);
                 Err(error)
             }
@@ -357,7 +389,8 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
         match self.pairing.add_rollback(start_ts)? {
             RollbackAction::DeletePrewrite(location) => self.delete_prewrite(start_ts, location),
             RollbackAction::KeepGap => {
-                tracing::debug!(%start_ts, "a rollback of a transaction whose outcome is lost; the gap stays")
+                tracing::debug!(%start_ts, "a rollback of a transaction whose outcome is lost; the \
+                    gap stays")
             }
             RollbackAction::NoPrewrite => {
                 tracing::debug!(%start_ts, "a rollback without prewrite")
@@ -379,18 +412,35 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
         Ok(())
     }
 
-    fn put_marker(&mut self, start_ts: StartTs, commit_ts: CommitTs, kind: MarkerKind, extra: &[u8]) {
+    fn put_marker(
+        &mut self,
+        start_ts: StartTs,
+        commit_ts: CommitTs,
+        kind: MarkerKind,
+        extra: &[u8],
+    ) {
         marker::encode(commit_ts, kind, extra, &mut self.buffers.value);
         self.batch.put(Cf::Commit, &commit_key(start_ts), &self.buffers.value);
     }
 
     fn delete_prewrite(&mut self, start_ts: StartTs, location: PrewriteLocation) {
-        bundles::delete_prewrite(&mut self.shared.bundles.lock(), start_ts, location, &mut self.batch);
+        bundles::delete_prewrite(
+            &mut self.shared.bundles.lock(),
+            start_ts,
+            location,
+            &mut self.batch,
+        );
     }
 }
 
-/// Encodes the finished bundle, and adds it to the batch if any of its entries is needed. Returns its size.
-fn put_bundle(shared: &Shared, id: BundleId, buffers: &mut Buffers, batch: &mut Batch<'_>) -> usize {
+/// Encodes the finished bundle, and adds it to the batch if any of its entries is needed. Returns
+/// its size.
+fn put_bundle(
+    shared: &Shared,
+    id: BundleId,
+    buffers: &mut Buffers,
+    batch: &mut Batch<'_>,
+) -> usize {
     if !shared.bundles.lock().finish(id, batch) {
         buffers.bundle_builder.clear();
         return 0;
@@ -412,12 +462,15 @@ fn count_fragments(prewrite: &Prewrite, fragment_bytes: usize) -> Result<u32, Er
     }
     let count = payload.len().div_ceil(fragment_bytes.max(1)).max(1);
     u32::try_from(count).ok().filter(|_| count <= MAX_FRAGMENTS).ok_or_else(|| {
-        Error::invalid(format!("transaction {start_ts}: its payload is too long ({} bytes)", payload.len()))
+        Error::invalid(format!(
+            "transaction {start_ts}: its payload is too long ({} bytes)",
+            payload.len()
+        ))
     })
 }
 
-/// Timestamps are positive and have at most 63 bits, because etcd, MySQL and Go clients store them as signed
-/// numbers.
+/// Timestamps are positive and have at most 63 bits, because etcd, MySQL and Go clients store them
+/// as signed numbers.
 fn check_ts(ts: Ts) -> Result<(), Error> {
     if ts == Ts::ZERO || ts > Ts::MAX {
         return Err(Error::invalid(format!("{ts} is not a timestamp")));

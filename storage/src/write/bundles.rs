@@ -1,12 +1,12 @@
 //! Counts how many entries of each bundle are still needed, and deletes a bundle when none is.
 //!
-//! A bundle holds the small prewrites and the commits of a batch. Until it is deleted, a *tombstone* beside
-//! the bundle marks each prewrite in it that is already obsolete. Recovery treats such a prewrite as deleted.
-//! Commits need no tombstones: if a commit has no prewrite after a restart, the writer checks whether its
-//! record is already in `log`.
+//! A bundle holds the small prewrites and the commits of a batch. Until it is deleted, a
+//! *tombstone* beside the bundle marks each prewrite in it that is already obsolete. Recovery
+//! treats such a prewrite as deleted. Commits need no tombstones: if a commit has no prewrite after
+//! a restart, the writer checks whether its record is already in `log`.
 //!
-//! A tombstone applies to one bundle only. If a client repeats the prewrite of a resolved transaction, the
-//! repeated prewrite is in a later bundle, and the tombstone does not delete it.
+//! A tombstone applies to one bundle only. If a client repeats the prewrite of a resolved
+//! transaction, the repeated prewrite is in a later bundle, and the tombstone does not delete it.
 
 use std::collections::BTreeMap;
 
@@ -94,10 +94,13 @@ impl Bundles {
 
     /// Whether a prewrite of the bundle has a tombstone.
     pub(crate) fn has_tombstone(&self, id: BundleId, start_ts: StartTs) -> bool {
-        self.bundles.get(&id).is_some_and(|bundle| bundle.tombstones.binary_search(&start_ts).is_ok())
+        self.bundles
+            .get(&id)
+            .is_some_and(|bundle| bundle.tombstones.binary_search(&start_ts).is_ok())
     }
 
-    /// Closes a bundle. Returns `false` if all its entries are already obsolete, so that it need not be stored.
+    /// Closes a bundle. Returns `false` if all its entries are already obsolete, so that it need
+    /// not be stored.
     pub(crate) fn finish(&mut self, id: BundleId, batch: &mut Batch<'_>) -> bool {
         let Some(bundle) = self.bundles.get_mut(&id) else { return false };
         bundle.is_open = false;
@@ -108,8 +111,8 @@ impl Bundles {
         false
     }
 
-    /// Adds a bundle that recovery has found, or deletes it if `needed`, the number of needed entries, is 0.
-    /// `tombstones` are the prewrites with a tombstone.
+    /// Adds a bundle that recovery has found, or deletes it if `needed`, the number of needed
+    /// entries, is 0. `tombstones` are the prewrites with a tombstone.
     pub(crate) fn recover(
         &mut self,
         id: BundleId,
@@ -130,20 +133,37 @@ impl Bundles {
         self.next_id = self.next_id.max(id.next());
     }
 
-    /// Marks entries of a bundle as obsolete: puts a tombstone for each prewrite into `batch`. If no entry of
-    /// the bundle is needed any more, deletes the bundle instead. The caller must write the batch.
-    pub(crate) fn mark_obsolete(&mut self, id: BundleId, entries: ObsoleteInBundle, batch: &mut Batch<'_>) {
+    /// Marks entries of a bundle as obsolete: puts a tombstone for each prewrite into `batch`. If
+    /// no entry of the bundle is needed any more, deletes the bundle instead. The caller must write
+    /// the batch.
+    pub(crate) fn mark_obsolete(
+        &mut self,
+        id: BundleId,
+        entries: ObsoleteInBundle,
+        batch: &mut Batch<'_>,
+    ) {
         let ObsoleteInBundle { prewrites, commits } = entries;
         let Some(bundle) = self.bundles.get_mut(&id) else {
-            tracing::error!(bundle = id.0, ?prewrites, ?commits, "obsolete entries are in an unknown bundle");
+            tracing::error!(
+                bundle = id.0,
+                ?prewrites,
+                ?commits,
+                "obsolete entries are in an unknown bundle"
+            );
             return;
         };
-        // Count each entry once. Otherwise the bundle would be deleted while other entries are still needed.
+        // Count each entry once. Otherwise the bundle would be deleted while other entries are
+        // still needed.
         let given = prewrites.len() + commits.len();
         let prewrites = merge_new(prewrites, &mut bundle.tombstones);
-        let newly_obsolete = prewrites.len() + merge_new(commits, &mut bundle.obsolete_commits).len();
+        let newly_obsolete =
+            prewrites.len() + merge_new(commits, &mut bundle.obsolete_commits).len();
         if newly_obsolete < given {
-            tracing::error!(bundle = id.0, entries = given - newly_obsolete, "entries became obsolete twice");
+            tracing::error!(
+                bundle = id.0,
+                entries = given - newly_obsolete,
+                "entries became obsolete twice"
+            );
         }
         bundle.needed = bundle.needed.saturating_sub(newly_obsolete);
         if bundle.needed == 0 && !bundle.is_open {
@@ -186,7 +206,8 @@ pub(crate) fn delete_prewrite(
     match location {
         PrewriteLocation::Fragments(fragments) => delete_fragments(start_ts, fragments, batch),
         PrewriteLocation::Bundle(id) => {
-            let entries = ObsoleteInBundle { prewrites: vec![start_ts], ..ObsoleteInBundle::default() };
+            let entries =
+                ObsoleteInBundle { prewrites: vec![start_ts], ..ObsoleteInBundle::default() };
             bundles.mark_obsolete(id, entries, batch);
         }
     }
@@ -201,7 +222,8 @@ pub(crate) fn delete_marker(
     match marker_location {
         MarkerLocation::OwnKey => batch.delete(Cf::Commit, &commit_key(start_ts)),
         MarkerLocation::Bundle(id) => {
-            let entries = ObsoleteInBundle { commits: vec![start_ts], ..ObsoleteInBundle::default() };
+            let entries =
+                ObsoleteInBundle { commits: vec![start_ts], ..ObsoleteInBundle::default() };
             bundles.mark_obsolete(id, entries, batch);
         }
     }
@@ -288,7 +310,8 @@ mod tests {
         let mut bundles = Bundles::default();
         let mut batch = db.batch(64);
         let id = bundles.begin();
-        // The bundle holds the commits of transactions 1, 2 and 3, and the prewrite of transaction 1.
+        // The bundle holds the commits of transactions 1, 2 and 3, and the prewrite of
+        // transaction 1.
         (0..4).for_each(|_| bundles.count_entry(id));
         assert!(bundles.finish(id, &mut batch));
         batch.put(Cf::Bundle, &bundle_key(id), b"value");

@@ -1,13 +1,13 @@
 //! Stores batches of writes: checks them, syncs them, and acknowledges them.
 //!
-//! The store writes large prewrites one fragment at a time, and later copies large records into the column
-//! family `log` one fragment at a time. Between two fragments, it commits small writes
+//! The store writes large prewrites one fragment at a time, and later copies large records into the
+//! column family `log` one fragment at a time. Between two fragments, it commits small writes
 //! ([`Committer::commit_small_writes`]).
 //!
-//! A large prewrite is acknowledged after its last fragment is synced. If the process dies before that,
-//! recovery deletes the fragments. Until then, other writes of the same transaction wait, but the watermark may
-//! advance: TiDB fetches the commit_ts only after the acknowledgement, so the commit_ts will be above the
-//! watermark.
+//! A large prewrite is acknowledged after its last fragment is synced. If the process dies before
+//! that, recovery deletes the fragments. Until then, other writes of the same transaction wait, but
+//! the watermark may advance: TiDB fetches the commit_ts only after the acknowledgement, so the
+//! commit_ts will be above the watermark.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -71,13 +71,14 @@ impl Committer {
         prewrite.payload.len() > (tuning.batch_bytes / 2).max(tuning.fragment_bytes)
     }
 
-    /// Stores and syncs one batch, and delivers the results to the callers. An error poisons the store.
+    /// Stores and syncs one batch, and delivers the results to the callers. An error poisons the
+    /// store.
     pub(crate) fn commit_batch(&mut self, entries: &mut Vec<BatchEntry>) -> Result<(), Error> {
         let mut results = Results::default();
         let result = match self.shared.health.check() {
-            Ok(()) => {
-                self.write_batch(entries, &mut results).map_err(|error| self.shared.health.poison(&error))
-            }
+            Ok(()) => self
+                .write_batch(entries, &mut results)
+                .map_err(|error| self.shared.health.poison(&error)),
             Err(error) => {
                 for entry in entries.drain(..) {
                     let (BatchEntry::Write(ack, _) | BatchEntry::PartlyWritten(ack, ..)) = entry;
@@ -94,8 +95,8 @@ impl Committer {
         result
     }
 
-    /// Writes all fragments of a large prewrite except the last one. Returns the prewrite, and the number of
-    /// written fragments.
+    /// Writes all fragments of a large prewrite except the last one. Returns the prewrite, and the
+    /// number of written fragments.
     pub(crate) fn write_fragments(&mut self, prewrite: Prewrite) -> Result<(Prewrite, u32), Error> {
         self.shared.health.check()?;
         let db = Arc::clone(&self.db);
@@ -124,8 +125,9 @@ impl Committer {
         Ok((prewrite, fragments.saturating_sub(1)))
     }
 
-    /// Commits the small writes that have arrived while the writer handles a large one. Defers other
-    /// commands, large prewrites, and writes of the transaction `current`, whose fragments are being written.
+    /// Commits the small writes that have arrived while the writer handles a large one. Defers
+    /// other commands, large prewrites, and writes of the transaction `current`, whose fragments
+    /// are being written.
     ///
     /// If a batch fails, the callers of the remaining batches still get their results.
     pub(crate) fn commit_small_writes(&mut self, current: Option<StartTs>) -> Result<(), Error> {
@@ -165,7 +167,11 @@ impl Committer {
         is_large || self.deferred.iter().any(same_transaction)
     }
 
-    fn write_batch(&mut self, entries: &mut Vec<BatchEntry>, results: &mut Results) -> Result<(), Error> {
+    fn write_batch(
+        &mut self,
+        entries: &mut Vec<BatchEntry>,
+        results: &mut Results,
+    ) -> Result<(), Error> {
         let db = Arc::clone(&self.db);
         let mut builder = BatchBuilder::new(&self.shared, &db, &mut self.buffers, 64 << 10);
         for entry in entries.drain(..) {
@@ -176,10 +182,17 @@ impl Committer {
                 }
             }
         }
-        let BuiltBatch { mut batch, max_commit_ts, has_commits_ahead, prewrite_bytes, duplicates, must_sync } =
-            builder.finish();
+        let BuiltBatch {
+            mut batch,
+            max_commit_ts,
+            has_commits_ahead,
+            prewrite_bytes,
+            duplicates,
+            must_sync,
+        } = builder.finish();
         if has_commits_ahead {
-            // Call this before the sync, so that the pump fetches the next timestamp during the sync.
+            // Call this before the sync, so that the pump fetches the next timestamp during the
+            // sync.
             self.shared.ahead_callbacks.call_all(max_commit_ts);
         }
         self.shared.counters.duplicate_writes.add(duplicates);
@@ -191,7 +204,10 @@ impl Committer {
             self.shared.counters.batch_bytes.add(batch.bytes());
             let bytes = batch.bytes();
             let start = self.shared.clock.monotonic();
-            db.write(batch, if self.shared.sync { Durability::Synced } else { Durability::Logged })?;
+            db.write(
+                batch,
+                if self.shared.sync { Durability::Synced } else { Durability::Logged },
+            )?;
             let duration = self.shared.clock.monotonic().saturating_sub(start);
             self.last_sync_duration = duration;
             self.shared.tuning.observer.report(BatchReport { bytes, duration });
@@ -205,7 +221,11 @@ impl Committer {
         let watermark = self.shared.watermark();
         // The flusher stores the watermark of captured records, after they are in a file.
         if watermark > self.stored_watermark && !self.shared.is_captured() {
-            batch.put(Cf::Meta, meta::WATERMARK, &checked::encode(&meta::encode_number(watermark.raw())));
+            batch.put(
+                Cf::Meta,
+                meta::WATERMARK,
+                &checked::encode(&meta::encode_number(watermark.raw())),
+            );
             self.stored_watermark = watermark;
         }
     }

@@ -2,26 +2,27 @@
 //!
 //! The flusher works in cycles. Each cycle has these steps:
 //!
-//! 1. Flush the column family `log`. The records that the writer has put there before the cycle are now
-//!    durable.
-//! 2. Delete the prewrites and markers of exactly these records: first large prewrites, then entries of
-//!    bundles, then markers in `commit`. So no marker is deleted before its prewrite. This order matters after
-//!    a crash. A prewrite without a marker would look unresolved. A marker without a prewrite is harmless,
-//!    because the writer finds the record in `log`.
-//! 3. Flush the other column families, so that RocksDB can delete old write-ahead logs. The flusher skips
-//!    this step while their memtables are small: the next cycle deletes most of their entries, which then
-//!    never reach a file.
+//! 1. Flush the column family `log`. The records that the writer has put there before the cycle are
+//!    now durable.
+//! 2. Delete the prewrites and markers of exactly these records: first large prewrites, then
+//!    entries of bundles, then markers in `commit`. So no marker is deleted before its prewrite.
+//!    This order matters after a crash. A prewrite without a marker would look unresolved. A marker
+//!    without a prewrite is harmless, because the writer finds the record in `log`.
+//! 3. Flush the other column families, so that RocksDB can delete old write-ahead logs. The flusher
+//!    skips this step while their memtables are small: the next cycle deletes most of their
+//!    entries, which then never reach a file.
 //!
-//! **Invariant:** each acknowledged commit is in a flushed `log` file, or its prewrite and its marker are in
-//! the write-ahead log or in flushed files of `bundle`, `pending` and `commit`.
+//! **Invariant:** each acknowledged commit is in a flushed `log` file, or its prewrite and its
+//! marker are in the write-ahead log or in flushed files of `bundle`, `pending` and `commit`.
 //!
-//! Captured records have neither prewrites nor markers: after a crash, the pump captures them again. For them,
-//! step 1 also stores the watermark, which maintains a second invariant.
+//! Captured records have neither prewrites nor markers: after a crash, the pump captures them
+//! again. For them, step 1 also stores the watermark, which maintains a second invariant.
 //!
-//! **Invariant:** in a captured store, all records up to the stored watermark are in flushed `log` files.
+//! **Invariant:** in a captured store, all records up to the stored watermark are in flushed `log`
+//! files.
 //!
-//! The deletions need no sync. If a power failure loses them, recovery writes the same records under the same
-//! keys again. Any failure poisons the store.
+//! The deletions need no sync. If a power failure loses them, recovery writes the same records
+//! under the same keys again. Any failure poisons the store.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -61,9 +62,13 @@ pub(crate) fn run_cycle(shared: &Shared, db: &Db, cycle: &Cycle) -> Result<(), E
     failpoints.hit(FailPoint::AfterLogFlush)?;
     if let Some(watermark) = captured_through {
         let mut batch = db.batch(64);
-        batch.put(Cf::Meta, meta::WATERMARK, &checked::encode(&meta::encode_number(watermark.raw())));
-        // Sync, because once this watermark is reported, TiKV may delete the versions needed to capture these
-        // records again.
+        batch.put(
+            Cf::Meta,
+            meta::WATERMARK,
+            &checked::encode(&meta::encode_number(watermark.raw())),
+        );
+        // Sync, because once this watermark is reported, TiKV may delete the versions needed to
+        // capture these records again.
         db.write(batch, Durability::Synced)?;
         shared.set_stored_watermark(*watermark);
     }
@@ -148,8 +153,8 @@ impl Flusher {
         *self.cycle_state.is_running.lock() = true;
         let sent = self.cycles.as_ref().is_some_and(|cycles| cycles.send(cycle).is_ok());
         if !sent {
-            // The thread has ended, so it cannot reset `is_running`. Without this, `wait_until_idle` would
-            // never return.
+            // The thread has ended, so it cannot reset `is_running`. Without this,
+            // `wait_until_idle` would never return.
             *self.cycle_state.is_running.lock() = false;
         }
     }
@@ -169,7 +174,10 @@ fn run_cycles(shared: &Shared, db: &Db, cycles: &Receiver<Cycle>, cycle_state: &
         if shared.health.check().is_ok() {
             let result = catch_unwind(AssertUnwindSafe(|| run_cycle(shared, db, &cycle)));
             let result = result.unwrap_or_else(|_| {
-                Err(Error::Internal { action: "flush", message: "the flusher thread panicked".to_owned() })
+                Err(Error::Internal {
+                    action: "flush",
+                    message: "the flusher thread panicked".to_owned(),
+                })
             });
             if let Err(error) = result {
                 shared.health.poison(&error);

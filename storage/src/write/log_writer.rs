@@ -1,6 +1,6 @@
-//! Copies finished records into the column family `log`, in order and without the write-ahead log. Until `log`
-//! is flushed, the store keeps the prewrites and markers of these records, so that recovery can repeat the
-//! copy.
+//! Copies finished records into the column family `log`, in order and without the write-ahead log.
+//! Until `log` is flushed, the store keeps the prewrites and markers of these records, so that
+//! recovery can repeat the copy.
 
 use std::sync::Arc;
 
@@ -17,7 +17,8 @@ use crate::pairing::record::{FinishedRecord, PrewriteInfo, RecordKind};
 use crate::read::prewrite_reader::{self, PrewriteReader};
 use crate::rocks::{Batch, Cf, Db, Durability};
 
-/// The prewrite and the marker of a transaction, which can be deleted after the next flush of `log`.
+/// The prewrite and the marker of a transaction, which can be deleted after the next flush of
+/// `log`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct DeleteAfterFlush {
     pub(crate) start_ts: StartTs,
@@ -49,15 +50,15 @@ pub(crate) struct LogWriter {
 
 /// The size of a batch. This limits the memory, and how long small writes wait.
 ///
-/// **Invariant:** a batch never ends between two records with the same commit_ts. So if the last record in
-/// the files of `log` is complete, the files have every record with its commit_ts. `recovery::salvage` relies
-/// on this.
+/// **Invariant:** a batch never ends between two records with the same commit_ts. So if the last
+/// record in the files of `log` is complete, the files have every record with its commit_ts.
+/// `recovery::salvage` relies on this.
 const BATCH_BYTES: usize = 1 << 20;
 /// With room for the record that fills it.
 const FULL_BATCH_BYTES: usize = BATCH_BYTES + BATCH_BYTES / 8;
 
-/// A function that the log writer calls between two batches, so that small writes need not wait for large
-/// records.
+/// A function that the log writer calls between two batches, so that small writes need not wait for
+/// large records.
 pub(crate) type CommitSmallWrites<'a> = &'a mut dyn FnMut() -> Result<(), Error>;
 
 impl LogWriter {
@@ -73,8 +74,8 @@ impl LogWriter {
         }
     }
 
-    /// Writes records into `log`. Moves the markers of commits without a prewrite into the column family
-    /// `commit`.
+    /// Writes records into `log`. Moves the markers of commits without a prewrite into the column
+    /// family `commit`.
     pub(crate) fn write_records(
         &mut self,
         records: &[FinishedRecord],
@@ -95,8 +96,8 @@ impl LogWriter {
                 RecordKind::MissingPrewrite => {
                     stats.missing_prewrites += 1;
                     if marker_location != MarkerLocation::OwnKey {
-                        // Move the marker out of its bundle. Otherwise the whole bundle would have to be kept
-                        // as long as the gap.
+                        // Move the marker out of its bundle. Otherwise the whole bundle would have
+                        // to be kept as long as the gap.
                         self.put_marker(record, &mut gap_markers)?;
                         self.deletions.push(DeleteAfterFlush {
                             start_ts,
@@ -106,7 +107,8 @@ impl LogWriter {
                     }
                     tracing::error!(
                         start_ts = %record.start_ts, commit_ts = %record.commit_ts,
-                        "Matching P-binlog not found: the transaction cannot be replicated, and becomes a gap"
+                        "Matching P-binlog not found: the transaction cannot be replicated, and \
+                         becomes a gap"
                     );
                     continue;
                 }
@@ -122,7 +124,14 @@ impl LogWriter {
                         }
                         None => {
                             stats.read_back_records += 1;
-                            self.copy_record(record, info, &db, &mut batch, &mut stats, commit_small_writes)?;
+                            self.copy_record(
+                                record,
+                                info,
+                                &db,
+                                &mut batch,
+                                &mut stats,
+                                commit_small_writes,
+                            )?;
                         }
                     }
                     info.location
@@ -134,7 +143,10 @@ impl LogWriter {
                 records.get(index + 1).is_some_and(|next| next.commit_ts == record.commit_ts);
             if batch.bytes() >= BATCH_BYTES && !same_commit_ts {
                 stats.bytes += batch.bytes();
-                db.write(std::mem::replace(&mut batch, db.batch(FULL_BATCH_BYTES)), Durability::Memory)?;
+                db.write(
+                    std::mem::replace(&mut batch, db.batch(FULL_BATCH_BYTES)),
+                    Durability::Memory,
+                )?;
                 commit_small_writes()?;
             }
         }
@@ -153,8 +165,12 @@ impl LogWriter {
 
     /// Writes captured records into `log`. The caller has checked their order.
     ///
-    /// A batch may end between any two fragments: after a crash, records above the stored watermark are ignored.
-    pub(crate) fn write_captured(&mut self, fragments: &[Fragment]) -> Result<LogWriteStats, Error> {
+    /// A batch may end between any two fragments: after a crash, records above the stored watermark
+    /// are ignored.
+    pub(crate) fn write_captured(
+        &mut self,
+        fragments: &[Fragment],
+    ) -> Result<LogWriteStats, Error> {
         let mut stats = LogWriteStats::default();
         if fragments.is_empty() {
             return Ok(stats);
@@ -163,16 +179,21 @@ impl LogWriter {
         let db = Arc::clone(&self.db);
         let mut batch = db.batch(FULL_BATCH_BYTES);
         for (index, fragment) in fragments.iter().enumerate() {
-            let Fragment { commit_ts, start_ts, schema_version, ddl, sequence, last, .. } = *fragment;
+            let Fragment { commit_ts, start_ts, schema_version, ddl, sequence, last, .. } =
+                *fragment;
             let payload_checksum = record::payload_checksum(&fragment.payload);
-            let header = Header { ddl, fake: false, last, schema_version, sequence, payload_checksum };
+            let header =
+                Header { ddl, fake: false, last, schema_version, sequence, payload_checksum };
             record::encode(&header, &fragment.extra, &fragment.payload, &mut self.value_buffer);
             let key = LogKey { commit_ts, start_ts, fragment: sequence };
             batch.put(Cf::Log, &key.encode(), &self.value_buffer);
             stats.records += usize::from(last);
             if batch.bytes() >= BATCH_BYTES || index + 1 == fragments.len() {
                 stats.bytes += batch.bytes();
-                db.write(std::mem::replace(&mut batch, db.batch(FULL_BATCH_BYTES)), Durability::Memory)?;
+                db.write(
+                    std::mem::replace(&mut batch, db.batch(FULL_BATCH_BYTES)),
+                    Durability::Memory,
+                )?;
             }
         }
         self.log_bytes += stats.bytes;
@@ -180,7 +201,8 @@ impl LogWriter {
         Ok(stats)
     }
 
-    /// Returns whether `record` is already in `log`. If so, its marker will be deleted after the next flush.
+    /// Returns whether `record` is already in `log`. If so, its marker will be deleted after the
+    /// next flush.
     pub(crate) fn skip_if_in_log(&mut self, record: &FinishedRecord) -> Result<bool, Error> {
         let in_log = self.db.contains(Cf::Log, &LogKey::first_fragment_of(record.id()).encode())?;
         if in_log {
@@ -194,7 +216,8 @@ impl LogWriter {
         Ok(in_log)
     }
 
-    /// Returns the prewrites and markers that can be deleted after a flush of `log` that starts now.
+    /// Returns the prewrites and markers that can be deleted after a flush of `log` that starts
+    /// now.
     pub(crate) fn take_deletions(&mut self) -> Vec<DeleteAfterFlush> {
         self.log_bytes = 0;
         std::mem::take(&mut self.deletions)
@@ -203,7 +226,9 @@ impl LogWriter {
     fn extra_of(&mut self, record: &FinishedRecord) -> Result<Bytes, Error> {
         match &record.extra {
             Some(extra) => Ok(extra.clone()),
-            None => self.prewrite_reader.read_extra(&self.db, record.start_ts, record.marker_location),
+            None => {
+                self.prewrite_reader.read_extra(&self.db, record.start_ts, record.marker_location)
+            }
         }
     }
 
@@ -251,7 +276,8 @@ impl LogWriter {
         let extra = self.extra_of(record)?;
         let fragments = info.location.fragments();
         for fragment in 0..fragments {
-            let value = self.prewrite_reader.read_fragment(db, record.start_ts, info.location, fragment)?;
+            let value =
+                self.prewrite_reader.read_fragment(db, record.start_ts, info.location, fragment)?;
             let position = || prewrite_reader::position(record.start_ts, info.location, fragment);
             let (header, _, payload) =
                 record::verify(&value).map_err(|error| error.with_position(position))?;

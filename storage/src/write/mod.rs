@@ -1,14 +1,15 @@
 //! Stores binlogs. One thread, the writer, does this batch by batch:
 //!
-//! 1. The writer takes all writes from the `queue`. If it expects more writes soon, it waits up to 4 ms for
-//!    them.
-//! 2. `batch_builder` checks them against the pairing state. It packs small prewrites and commits into a
-//!    bundle (`bundles`).
+//! 1. The writer takes all writes from the `queue`. If it expects more writes soon, it waits up to
+//!    4 ms for them.
+//! 2. `batch_builder` checks them against the pairing state. It packs small prewrites and commits
+//!    into a bundle (`bundles`).
 //! 3. `committer` syncs the batch and acknowledges the writes (`acks`).
-//! 4. `log_writer` copies the records that the watermark can now cover into the column family `log`. Then
-//!    `writer` advances the watermark.
+//! 4. `log_writer` copies the records that the watermark can now cover into the column family
+//!    `log`. Then `writer` advances the watermark.
 //!
-//! A second thread, the `flusher`, writes memtables to files, and then deletes prewrites and commits.
+//! A second thread, the `flusher`, writes memtables to files, and then deletes prewrites and
+//! commits.
 
 pub(crate) mod acks;
 pub(crate) mod batch_builder;

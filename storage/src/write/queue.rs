@@ -1,6 +1,7 @@
 //! Passes commands to the writer thread.
 //!
-//! The writer takes all commands at once. So it locks the queue once for each batch, not for each write.
+//! The writer takes all commands at once. So it locks the queue once for each batch, not for each
+//! write.
 
 use std::collections::VecDeque;
 use std::sync::mpsc::SyncSender;
@@ -32,8 +33,8 @@ struct State {
     /// The number of writes in `commands`.
     writes: usize,
     is_closed: bool,
-    /// Set while the writer sleeps. Wake the writer once this many writes are queued, or for an urgent command.
-    /// Waking it earlier would waste a system call.
+    /// Set while the writer sleeps. Wake the writer once this many writes are queued, or for an
+    /// urgent command. Waking it earlier would waste a system call.
     wake_at_writes: Option<usize>,
 }
 
@@ -55,9 +56,12 @@ impl Queue {
                 state.writes += group.len();
                 false
             }
-            // Do not interrupt the wait for more writes: the next batch advances the watermark anyway.
+            // Do not interrupt the wait for more writes: the next batch advances the watermark
+            // anyway.
             WriterCommand::Advance => state.wake_at_writes == Some(1),
-            WriterCommand::Captured(..) | WriterCommand::ForgetGaps(_) | WriterCommand::Flush(_) => true,
+            WriterCommand::Captured(..)
+            | WriterCommand::ForgetGaps(_)
+            | WriterCommand::Flush(_) => true,
         };
         state.commands.push_back(command);
         if state.wake_at_writes.is_some_and(|writes| is_urgent || state.writes >= writes) {
@@ -68,10 +72,11 @@ impl Queue {
         Ok(())
     }
 
-    /// Waits for commands, and takes all of them. The result is empty once the queue is closed and empty.
+    /// Waits for commands, and takes all of them. The result is empty once the queue is closed and
+    /// empty.
     ///
-    /// If there are only writes, this may wait a little longer for more of them. `group_wait` decides how
-    /// long.
+    /// If there are only writes, this may wait a little longer for more of them. `group_wait`
+    /// decides how long.
     pub(crate) fn take(&self, group_wait: &mut GroupCommitWait) -> VecDeque<WriterCommand> {
         let mut state = self.state.lock();
         let (in_flight, max_wait) = group_wait.plan_wait(state.writes);
@@ -113,10 +118,10 @@ impl Queue {
 
 /// Decides how long the writer waits for more writes before it syncs a batch.
 ///
-/// Clients that were just acknowledged often write again at once. Waiting for them doubles the batch and halves
-/// the number of syncs. The writer waits until the queue holds as many writes as were last in flight. The wait
-/// is limited to the duration of two to six syncs, and to 4 ms. After repeated timeouts, the writer stops
-/// waiting for up to 62 batches.
+/// Clients that were just acknowledged often write again at once. Waiting for them doubles the
+/// batch and halves the number of syncs. The writer waits until the queue holds as many writes as
+/// were last in flight. The wait is limited to the duration of two to six syncs, and to 4 ms. After
+/// repeated timeouts, the writer stops waiting for up to 62 batches.
 #[derive(Debug, Default)]
 pub(crate) struct GroupCommitWait {
     last_batch_writes: usize,
@@ -130,8 +135,9 @@ pub(crate) struct GroupCommitWait {
 impl GroupCommitWait {
     const MAX_WAIT: Duration = Duration::from_millis(4);
 
-    /// Returns the number of writes in flight, and how long to wait for that many to be queued (`None`: do not
-    /// wait). The count is the size of the last batch plus the `queued` writes that have arrived since.
+    /// Returns the number of writes in flight, and how long to wait for that many to be queued
+    /// (`None`: do not wait). The count is the size of the last batch plus the `queued` writes that
+    /// have arrived since.
     fn plan_wait(&mut self, queued: usize) -> (usize, Option<Duration>) {
         let in_flight = self.last_batch_writes + queued;
         if in_flight < 2 {
@@ -159,7 +165,9 @@ impl GroupCommitWait {
 
 impl std::fmt::Debug for Queue {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Queue").field("commands", &self.state.lock().commands.len()).finish_non_exhaustive()
+        f.debug_struct("Queue")
+            .field("commands", &self.state.lock().commands.len())
+            .finish_non_exhaustive()
     }
 }
 
@@ -180,7 +188,9 @@ mod tests {
         assert_eq!(group_wait(30).plan_wait(10), (40, Some(4 * last_sync_duration)));
         assert_eq!(group_wait(900).plan_wait(100), (1000, Some(6 * last_sync_duration)));
         assert_eq!(
-            GroupCommitWait { last_sync_duration: 100 * last_sync_duration, ..group_wait(9) }.plan_wait(1).1,
+            GroupCommitWait { last_sync_duration: 100 * last_sync_duration, ..group_wait(9) }
+                .plan_wait(1)
+                .1,
             Some(GroupCommitWait::MAX_WAIT)
         );
         let mut group_wait = group_wait(9);

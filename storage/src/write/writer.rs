@@ -1,16 +1,17 @@
-//! The writer thread. Only this thread builds batches and advances the watermark, up to which readers see records.
+//! The writer thread. Only this thread builds batches and advances the watermark, up to which
+//! readers see records.
 //!
-//! After each batch, the writer copies the records that the watermark can now cover into the column family
-//! `log`, and then shows readers the new watermark. Another thread, the flusher, writes files. If the flusher
-//! is two files behind, the writer waits for it.
+//! After each batch, the writer copies the records that the watermark can now cover into the column
+//! family `log`, and then shows readers the new watermark. Another thread, the flusher, writes
+//! files. If the flusher is two files behind, the writer waits for it.
 //!
-//! The writer stores the watermark with the next batch. So after a crash, the store may start with a lower
-//! watermark than readers saw. That is safe:
+//! The writer stores the watermark with the next batch. So after a crash, the store may start with
+//! a lower watermark than readers saw. That is safe:
 //!
 //! - Recovery finds every record that readers saw.
 //! - The watermark passes these records again once the recovered prewrites have an outcome.
-//! - No new commit can arrive at or below the watermark that readers saw, because the oracle gives out each
-//!   commit_ts only after the prewrite is acknowledged.
+//! - No new commit can arrive at or below the watermark that readers saw, because the oracle gives
+//!   out each commit_ts only after the prewrite is acknowledged.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -31,8 +32,8 @@ use crate::write::queue::{GroupCommitWait, WriterCommand};
 use crate::{Error, Prewrite, Write};
 
 /// Even in an idle store, watermark updates slowly fill the write-ahead log. Once they add up to
-/// `prewrite_flush_bytes` divided by this number, the writer flushes everything, so that RocksDB can delete the
-/// old log. By default, this happens after 5 MiB, or about 70,000 updates.
+/// `prewrite_flush_bytes` divided by this number, the writer flushes everything, so that RocksDB
+/// can delete the old log. By default, this happens after 5 MiB, or about 70,000 updates.
 const WATERMARK_FLUSH_DIVISOR: usize = 32;
 
 pub(crate) struct Writer {
@@ -47,22 +48,28 @@ pub(crate) struct Writer {
 }
 
 impl Writer {
-    pub(crate) fn new(shared: Arc<Shared>, db: Arc<Db>, log_writer: LogWriter, flusher: Flusher) -> Self {
+    pub(crate) fn new(
+        shared: Arc<Shared>,
+        db: Arc<Db>,
+        log_writer: LogWriter,
+        flusher: Flusher,
+    ) -> Self {
         let committer = Committer::new(Arc::clone(&shared), Arc::clone(&db));
         let last_flush = shared.clock.monotonic();
         let group_wait = GroupCommitWait::default();
         Writer { shared, db, committer, log_writer, flusher, last_flush, group_wait }
     }
 
-    /// Runs until the queue is closed. If the thread panics, for example in a callback, this poisons the
-    /// store and refuses all further commands.
+    /// Runs until the queue is closed. If the thread panics, for example in a callback, this
+    /// poisons the store and refuses all further commands.
     pub(crate) fn run(self) {
         let shared = Arc::clone(&self.shared);
         if catch_unwind(AssertUnwindSafe(|| self.execute_commands())).is_ok() {
             return;
         }
-        let error =
-            shared.health.poison(&Error::Internal { action: "write", message: WRITER_PANICKED.to_owned() });
+        let error = shared
+            .health
+            .poison(&Error::Internal { action: "write", message: WRITER_PANICKED.to_owned() });
         loop {
             let commands = shared.queue.take(&mut GroupCommitWait::default());
             if commands.is_empty() {
@@ -70,7 +77,8 @@ impl Writer {
             }
             for command in commands {
                 // Dropping the other commands delivers an error to their callers.
-                if let WriterCommand::Flush(reply) | WriterCommand::Captured(_, _, reply) = command {
+                if let WriterCommand::Flush(reply) | WriterCommand::Captured(_, _, reply) = command
+                {
                     let _ = reply.send(Err(error.clone()));
                 }
             }
@@ -136,7 +144,8 @@ impl Writer {
             }
         }
         if let Err(error) = self.flush_all() {
-            tracing::warn!(error = %error, "the store closes before all binlogs are in files; the next start recovers them from the write-ahead log");
+            tracing::warn!(error = %error, "the store closes before all binlogs are in files; the \
+                next start recovers them from the write-ahead log");
         }
     }
 
@@ -163,7 +172,8 @@ impl Writer {
         }
     }
 
-    /// Runs `step`, and poisons the store if it fails. Does nothing if the store is poisoned already.
+    /// Runs `step`, and poisons the store if it fails. Does nothing if the store is poisoned
+    /// already.
     fn poison_on_error(&mut self, step: impl FnOnce(&mut Self) -> Result<(), Error>) {
         if self.shared.health.check().is_ok()
             && let Err(error) = step(self)
@@ -181,26 +191,29 @@ impl Writer {
             let has_no_records = advance.records.is_empty();
             let mut records = Vec::with_capacity(advance.records.len());
             for record in advance.records {
-                // A commit without a prewrite does not always mean lost data. The flusher deletes a prewrite
-                // before its commit marker. So after a restart, there can be a marker whose record is in
-                // `log`.
-                if record.kind == RecordKind::MissingPrewrite && self.log_writer.skip_if_in_log(&record)? {
+                // A commit without a prewrite does not always mean lost data. The flusher deletes a
+                // prewrite before its commit marker. So after a restart, there can be a marker
+                // whose record is in `log`.
+                if record.kind == RecordKind::MissingPrewrite
+                    && self.log_writer.skip_if_in_log(&record)?
+                {
                     self.shared.pairing.lock().found_in_log(record.id());
                 } else {
                     records.push(record);
                 }
             }
             let committer = &mut self.committer;
-            let stats =
-                self.log_writer.write_records(&records, &mut || committer.commit_small_writes(None))?;
+            let stats = self
+                .log_writer
+                .write_records(&records, &mut || committer.commit_small_writes(None))?;
             self.shared.counters.settled_records.add(stats.records);
             self.shared.counters.missing_prewrites.add(stats.missing_prewrites);
             self.shared.counters.settled_bytes.add(stats.bytes);
             self.shared.counters.read_back_records.add(stats.read_back_records);
             self.shared.publish_watermark(advance.watermark);
             if has_no_records {
-                // The next batch may come much later. Store the watermark now, for programs that open the
-                // directory for reading.
+                // The next batch may come much later. Store the watermark now, for programs that
+                // open the directory for reading.
                 self.committer.store_watermark(Durability::Logged)?;
             }
             self.flush_if_full()?;
@@ -208,7 +221,11 @@ impl Writer {
     }
 
     /// Writes captured records into `log`, and advances the watermark to `complete_through`.
-    fn write_captured(&mut self, fragments: &[Fragment], complete_through: CommitTs) -> Result<(), Error> {
+    fn write_captured(
+        &mut self,
+        fragments: &[Fragment],
+        complete_through: CommitTs,
+    ) -> Result<(), Error> {
         self.shared.health.check()?;
         let stats = self.log_writer.write_captured(fragments)?;
         self.shared.counters.settled_records.add(stats.records);
@@ -229,7 +246,8 @@ impl Writer {
             self.committer.watermark_bytes >= tuning.prewrite_flush_bytes / WATERMARK_FLUSH_DIVISOR;
         let is_captured = self.shared.is_captured();
         let now = self.shared.clock.monotonic();
-        let is_overdue = is_captured && now.saturating_sub(self.last_flush) >= tuning.captured_flush_interval;
+        let is_overdue =
+            is_captured && now.saturating_sub(self.last_flush) >= tuning.captured_flush_interval;
         if !many_watermarks && !has_bytes_for(1) && !is_overdue {
             return Ok(());
         }
@@ -242,8 +260,8 @@ impl Writer {
             self.shared.health.check()?;
         }
         let deletions = self.log_writer.take_deletions();
-        // Each flush of `log` begins a new write-ahead log. A captured store writes little to that log, so
-        // flush the other column families right away. RocksDB can then delete the old log.
+        // Each flush of `log` begins a new write-ahead log. A captured store writes little to that
+        // log, so flush the other column families right away. RocksDB can then delete the old log.
         let flush_others = is_captured
             || many_watermarks
             || 2 * self.committer.prewrite_bytes >= tuning.prewrite_flush_bytes;
@@ -252,8 +270,8 @@ impl Writer {
             self.committer.watermark_bytes = 0;
         }
         self.shared.pairing.lock().forget_flushed();
-        // Store the watermark before the flusher deletes prewrites. Otherwise a commit that a client repeats
-        // after a crash would look like a commit without a prewrite.
+        // Store the watermark before the flusher deletes prewrites. Otherwise a commit that a
+        // client repeats after a crash would look like a commit without a prewrite.
         self.committer.store_watermark(Durability::Logged)?;
         self.last_flush = now;
         let captured_through = is_captured.then(|| self.shared.watermark());
@@ -284,7 +302,12 @@ impl Writer {
         }
         let mut batch = self.db.batch(64 * forgotten.len());
         for gap in forgotten {
-            bundles::delete_prewrite(&mut self.shared.bundles.lock(), gap.start_ts, gap.location, &mut batch);
+            bundles::delete_prewrite(
+                &mut self.shared.bundles.lock(),
+                gap.start_ts,
+                gap.location,
+                &mut batch,
+            );
             batch.delete(Cf::Commit, &commit_key(gap.start_ts));
         }
         self.db.write(batch, Durability::Logged)

@@ -66,7 +66,9 @@ fn fragments(row: &Row) -> Vec<Fragment> {
         sequence: at as u32,
         last: at + 1 == count,
         extra: Bytes::new(),
-        payload: row.payload.slice(at * FRAGMENT_BYTES..row.payload.len().min((at + 1) * FRAGMENT_BYTES)),
+        payload: row
+            .payload
+            .slice(at * FRAGMENT_BYTES..row.payload.len().min((at + 1) * FRAGMENT_BYTES)),
     };
     (0..count).map(fragment).collect()
 }
@@ -76,13 +78,19 @@ fn new_store(dir: &std::path::Path) {
     open(dir).switch_to_capture(CommitTs::new(START)).unwrap();
 }
 
-/// Captures the history above the watermark, in random batches that also end within records. Calls `written` after
-/// each batch.
-fn capture(store: &Store, history: &[Row], seed: u64, mut written: impl FnMut()) -> Result<(), Error> {
+/// Captures the history above the watermark, in random batches that also end within records. Calls
+/// `written` after each batch.
+fn capture(
+    store: &Store,
+    history: &[Row],
+    seed: u64,
+    mut written: impl FnMut(),
+) -> Result<(), Error> {
     let mut random = StdRng::seed_from_u64(seed);
     let mut writer = store.capture_after(store.watermark())?;
     let after = writer.complete_through().raw();
-    let all: Vec<Fragment> = history.iter().filter(|row| row.commit > after).flat_map(fragments).collect();
+    let all: Vec<Fragment> =
+        history.iter().filter(|row| row.commit > after).flat_map(fragments).collect();
     let mut rest = &all[..];
     while !rest.is_empty() {
         let (now, later) = rest.split_at(random.random_range(0..=rest.len().min(9)));
@@ -147,14 +155,17 @@ fn a_crash_at_any_step_loses_nothing_that_is_not_captured_again() {
                 let reader = Arc::clone(&shared_reader);
                 move |at| {
                     if at == point && passes.fetch_add(1, Ordering::SeqCst) == pass {
-                        *image.lock().unwrap() = Some((crash_image(&dir), reader.lock().unwrap().clone()));
+                        *image.lock().unwrap() =
+                            Some((crash_image(&dir), reader.lock().unwrap().clone()));
                     }
                     None
                 }
             });
             let store = Store::open(dir.path(), hooked).unwrap();
-            capture(&store, &history, random.random(), || shared_reader.lock().unwrap().read(&store))
-                .unwrap();
+            capture(&store, &history, random.random(), || {
+                shared_reader.lock().unwrap().read(&store)
+            })
+            .unwrap();
             store.close().unwrap();
             let Some((image, seen)) = image.lock().unwrap().take() else { break };
             let name = format!("{point:?}, round {round}, pass {pass}");
@@ -227,7 +238,8 @@ fn a_failed_step_stops_the_capture_but_not_readers() {
         let passes = AtomicU64::new(0);
         let mut hooked = unsynced();
         hooked.tuning.failpoints = FailPoints::new(move |at| {
-            (at == point && passes.fetch_add(1, Ordering::SeqCst) == 1).then(|| "disk on fire".to_owned())
+            (at == point && passes.fetch_add(1, Ordering::SeqCst) == 1)
+                .then(|| "disk on fire".to_owned())
         });
         let store = Store::open(dir.path(), hooked).unwrap();
         // The flusher may notice the failure only after the last record.
@@ -311,14 +323,24 @@ fn what_cannot_be_captured_is_a_gap() {
     let dir = quick_dir();
     new_store(dir.path());
     let store = open(dir.path());
-    assert_eq!((store.watermark().raw(), gaps(&store)), (START, vec![]), "there was nothing before");
+    assert_eq!(
+        (store.watermark().raw(), gaps(&store)),
+        (START, vec![]),
+        "there was nothing before"
+    );
     assert!(matches!(store.capture_after(CommitTs::new(START - 1)), Err(Error::Invalid { .. })));
     let writer = store.capture_after(CommitTs::new(150)).unwrap();
-    assert_eq!((store.watermark(), writer.complete_through().raw()), (writer.complete_through(), 150));
+    assert_eq!(
+        (store.watermark(), writer.complete_through().raw()),
+        (writer.complete_through(), 150)
+    );
     assert_eq!(gaps(&store), [(START, 150, GapReason::NotCaptured)]);
     drop((writer, store));
     let store = open(dir.path());
-    assert_eq!((store.watermark().raw(), gaps(&store)), (150, vec![(START, 150, GapReason::NotCaptured)]));
+    assert_eq!(
+        (store.watermark().raw(), gaps(&store)),
+        (150, vec![(START, 150, GapReason::NotCaptured)])
+    );
 }
 
 #[test]

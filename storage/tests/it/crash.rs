@@ -42,7 +42,8 @@ fn child() {
 fn write_for_ever(store: &Store, tso: &AtomicU64, base: u64, seed: u64) {
     let mut random = StdRng::seed_from_u64(seed);
     let next = || tso.fetch_add(1, Ordering::SeqCst) + 1;
-    // Each line is one write to the pipe, so that a kill never leaves half a line before a later one.
+    // Each line is one write to the pipe, so that a kill never leaves half a line before a later
+    // one.
     let say = |line: String| std::io::stdout().lock().write_all(line.as_bytes()).unwrap();
     loop {
         let start = next();
@@ -154,7 +155,8 @@ fn verify(
     let store = Store::open(dir, unsynced()).unwrap();
     assert_eq!(store.watermark(), dead_w, "round {round}");
     assert_eq!(rows(&store), dead_rows, "round {round}");
-    let undecided: BTreeSet<u64> = store.unresolved(usize::MAX).iter().map(|u| u.start_ts.raw()).collect();
+    let undecided: BTreeSet<u64> =
+        store.unresolved(usize::MAX).iter().map(|u| u.start_ts.raw()).collect();
     for start in &undecided {
         // Answer as TiKV would: a transaction with a commit_ts has committed.
         match taken.get(start) {
@@ -183,8 +185,10 @@ fn verify(
         .filter(|start| taken.contains_key(start))
         .collect();
     assert!(lost.is_empty(), "round {round}: lost prewrites {lost:?}");
-    let risen: Vec<_> =
-        rolled_back.iter().filter(|start| starts.contains(start) && !taken.contains_key(start)).collect();
+    let risen: Vec<_> = rolled_back
+        .iter()
+        .filter(|start| starts.contains(start) && !taken.contains_key(start))
+        .collect();
     assert!(risen.is_empty(), "round {round}: rolled back, yet there: {risen:?}");
     // The next round expects everything that is there now, acknowledged or not.
     committed.extend(found);

@@ -27,21 +27,30 @@ pub(crate) const POINTS: [FailPoint; 12] = [
 
 /// (start_ts, commit_ts) of all acknowledged commits.
 type Acknowledged = Arc<Mutex<BTreeSet<(u64, u64)>>>;
-/// A copy of the directory as a crash would leave it, and the commits that were acknowledged before.
+/// A copy of the directory as a crash would leave it, and the commits that were acknowledged
+/// before.
 type Image = (TempDir, BTreeSet<(u64, u64)>);
 
-/// Writes transactions until `done`, out of order, with some rollbacks and with GC from time to time.
-fn work(store: &Store, acknowledged: &Acknowledged, mut done: impl FnMut() -> bool) -> Result<(), Error> {
+/// Writes transactions until `done`, out of order, with some rollbacks and with GC from time to
+/// time.
+fn work(
+    store: &Store,
+    acknowledged: &Acknowledged,
+    mut done: impl FnMut() -> bool,
+) -> Result<(), Error> {
     let mut last = None;
     for n in 0..300 {
         if done() {
             return Ok(());
         }
         let base = 100 + 10 * n;
-        let undone =
-            if n % 20 == 3 { prewrite_of(base + 2, large_payload(base)) } else { prewrite(base + 2) };
-        // One batch, so that the prewrites share a bundle. The commit belongs to a prewrite in an earlier
-        // one.
+        let undone = if n % 20 == 3 {
+            prewrite_of(base + 2, large_payload(base))
+        } else {
+            prewrite(base + 2)
+        };
+        // One batch, so that the prewrites share a bundle. The commit belongs to a prewrite in an
+        // earlier one.
         let committed = last.map(|(start, at)| commit(start, at));
         write_together(
             store,
@@ -59,12 +68,17 @@ fn work(store: &Store, acknowledged: &Acknowledged, mut done: impl FnMut() -> bo
     Ok(())
 }
 
-pub(crate) fn check(store: &Store, acknowledged: &BTreeSet<(u64, u64)>, point: impl std::fmt::Debug) {
+pub(crate) fn check(
+    store: &Store,
+    acknowledged: &BTreeSet<(u64, u64)>,
+    point: impl std::fmt::Debug,
+) {
     for undecided in store.unresolved(usize::MAX) {
         let start = undecided.start_ts.raw();
         // The rollback of `base + 2` was acknowledged before the commit of `base + 1`.
-        let over =
-            acknowledged.iter().any(|(known, _)| *known == start || known + 1 == start && start % 10 == 2);
+        let over = acknowledged
+            .iter()
+            .any(|(known, _)| *known == start || known + 1 == start && start % 10 == 2);
         assert!(!over, "{point:?}: {start} is undecided again");
         store.write(Write::Rollback(undecided.start_ts)).unwrap();
     }
@@ -77,7 +91,8 @@ pub(crate) fn check(store: &Store, acknowledged: &BTreeSet<(u64, u64)>, point: i
         })
         .collect();
     let safe_point = store.safe_point().raw();
-    let lost: Vec<_> = acknowledged.iter().filter(|r| r.1 > safe_point && !found.contains(*r)).collect();
+    let lost: Vec<_> =
+        acknowledged.iter().filter(|r| r.1 > safe_point && !found.contains(*r)).collect();
     assert!(lost.is_empty(), "{point:?}: lost {lost:?}, safe point {safe_point}");
     assert!(found.iter().all(|(start, _)| start % 10 != 2), "{point:?}: a rolled-back transaction");
     assert_eq!(store.gaps(), [], "{point:?}");
@@ -88,8 +103,8 @@ fn a_crash_at_any_step_loses_nothing() {
     for point in POINTS {
         let dir = quick_dir();
         let acknowledged = Acknowledged::default();
-        // Copies of the directory from when the step was reached, with the commits that were acknowledged
-        // before.
+        // Copies of the directory from when the step was reached, with the commits that were
+        // acknowledged before.
         let images: Arc<Mutex<Vec<Image>>> = Arc::default();
         let passes = Arc::new(Mutex::new(0));
         let mut hooked = unsynced();
@@ -127,7 +142,10 @@ fn a_crash_at_any_step_loses_nothing() {
             let seen = rows(&dead);
             drop(dead);
             let store = open(image.path());
-            assert!(store.watermark().raw() == 0 || rows(&store).starts_with(&seen[..seen.len().min(1)]));
+            assert!(
+                store.watermark().raw() == 0
+                    || rows(&store).starts_with(&seen[..seen.len().min(1)])
+            );
             check(&store, &before, point);
             drop(store);
             // Open the store again, after its own recovery.
@@ -178,7 +196,9 @@ fn a_crash_between_the_fragments_of_a_large_prewrite_leaves_nothing_of_it() {
         let images = Arc::clone(&images);
         let passes = AtomicUsize::new(0);
         move |at| {
-            if at == FailPoint::AfterFragment && [0, 7, 18].contains(&passes.fetch_add(1, Ordering::SeqCst)) {
+            if at == FailPoint::AfterFragment
+                && [0, 7, 18].contains(&passes.fetch_add(1, Ordering::SeqCst))
+            {
                 images.lock().unwrap().push(crash_image(&dir));
             }
             None
@@ -320,7 +340,9 @@ fn a_commit_repeated_after_a_crash_between_flushes_is_no_gap() {
     store.offer_ts(CommitTs::new(last + 9));
     barrier(&store);
     assert_eq!((store.gaps(), store.unresolved_count()), (vec![], 0));
-    assert!(rows(&store).into_iter().eq((10..=last).step_by(10).map(|start| Row::of(start, start + 5))));
+    assert!(
+        rows(&store).into_iter().eq((10..=last).step_by(10).map(|start| Row::of(start, start + 5)))
+    );
 }
 
 /// Collects the results of writes.
@@ -364,14 +386,16 @@ fn a_failure_between_the_fragments_of_a_large_prewrite_fails_all_waiting_writes(
                 // These writes are more than one batch. Some of them must be deferred.
                 let mut first = vec![(2, rollback(10)), (3, prewrite_of(200, large_payload(200)))];
                 first.extend((4..=63).map(|n| (n, prewrite_of(1000 + n, vec![1; 900].into()))));
-                let second = (64..=70).map(|n| (n, prewrite_of(1000 + n, vec![1; 900].into()))).collect();
+                let second =
+                    (64..=70).map(|n| (n, prewrite_of(1000 + n, vec![1; 900].into()))).collect();
                 let handle = handle.lock().unwrap();
                 let store = handle.as_ref().unwrap();
                 store.submit(first, &sink);
                 store.submit(second, &sink);
                 broken.store(1, Ordering::SeqCst);
             }
-            (at == FailPoint::BeforeBatch && broken.load(Ordering::SeqCst) == 1).then(|| "no disk".to_owned())
+            (at == FailPoint::BeforeBatch && broken.load(Ordering::SeqCst) == 1)
+                .then(|| "no disk".to_owned())
         }
     });
     let store = Store::open(dir.path(), hooked).unwrap();
@@ -409,7 +433,8 @@ fn after_a_panic_every_waiting_write_gets_a_result() {
                 store.submit(vec![(1, prewrite(20))], &bomb);
                 store.submit(vec![(1, prewrite(21)), (2, prewrite(22))], &before);
                 // The next batches.
-                let rest = (1..=40).map(|n| (n, prewrite_of(100 + n, vec![1; 900].into()))).collect();
+                let rest =
+                    (1..=40).map(|n| (n, prewrite_of(100 + n, vec![1; 900].into()))).collect();
                 store.submit(vec![(3, prewrite_of(30, vec![1; 7000].into()))], &before);
                 store.submit(vec![(4, prewrite_of(31, vec![1; 7000].into()))], &before);
                 store.submit(rest, &behind);

@@ -1,7 +1,8 @@
-//! Checks that this version reads the stores of all earlier formats: `storage/tests/fixtures/format-N`.
+//! Checks that this version reads the stores of all earlier formats:
+//! `storage/tests/fixtures/format-N`.
 //!
-//! These directories never change. A version with a new format adds one with `cargo test -p binlog-storage
-//! --test it fixture::write -- --ignored`, which refuses to replace one.
+//! These directories never change. A version with a new format adds one with `cargo test -p
+//! binlog-storage --test it fixture::write -- --ignored`, which refuses to replace one.
 
 use std::path::{Path, PathBuf};
 
@@ -71,7 +72,8 @@ pub(crate) fn check(store: &Store, format: &str) {
     assert_eq!(rows(store), expected, "{format}");
     assert_eq!((store.cluster_id().0, store.node_id().as_str()), (7, "pump-1"), "{format}");
     assert_eq!((store.safe_point().raw(), store.watermark().raw()), (SAFE_POINT, LAST), "{format}");
-    let gaps: Vec<_> = store.gaps().into_iter().map(|gap| (gap.range.through.raw(), gap.reason)).collect();
+    let gaps: Vec<_> =
+        store.gaps().into_iter().map(|gap| (gap.range.through.raw(), gap.reason)).collect();
     let known = [(MISSING + 5, GapReason::MissingPrewrite), (LATE, GapReason::LateCommit)];
     assert_eq!(gaps, known, "{format}");
     let open: Vec<_> = store.unresolved(9).into_iter().map(|open| open.start_ts.raw()).collect();
@@ -81,7 +83,11 @@ pub(crate) fn check(store: &Store, format: &str) {
     assert_eq!(store.get_meta("oracle").unwrap().unwrap(), "a value", "{format}");
     assert!(!store.lookup(Ts::new(OPEN)).unwrap().is_empty(), "{format}");
     let verified = store.verify().unwrap();
-    assert_eq!((verified.records, verified.corrupt_ranges), (expected.len() as u64, vec![]), "{format}");
+    assert_eq!(
+        (verified.records, verified.corrupt_ranges),
+        (expected.len() as u64, vec![]),
+        "{format}"
+    );
 }
 
 /// Copies a store, without the files that RocksDB creates again.
@@ -89,7 +95,9 @@ pub(crate) fn copy(from: &Path, to: &Path) {
     for file in std::fs::read_dir(from).unwrap() {
         let file = file.unwrap();
         let name = file.file_name().into_string().unwrap();
-        if !["LOCK", ".writer.lock", "LOG", "OPTIONS", "IDENTITY"].iter().any(|other| name.starts_with(other))
+        if !["LOCK", ".writer.lock", "LOG", "OPTIONS", "IDENTITY"]
+            .iter()
+            .any(|other| name.starts_with(other))
         {
             std::fs::copy(file.path(), to.join(name)).unwrap();
         }

@@ -23,7 +23,10 @@ fn a_commit_without_prewrite_is_a_gap_over_restarts_until_it_is_purged() {
     let check = |store: &Store| {
         assert_eq!(store.watermark().raw(), 21);
         assert_eq!(rows(store), [Row::of(11, 21)]);
-        assert_eq!(store.gaps(), [Gap { range: range(19, 20), reason: GapReason::MissingPrewrite }]);
+        assert_eq!(
+            store.gaps(),
+            [Gap { range: range(19, 20), reason: GapReason::MissingPrewrite }]
+        );
         for ts in [10, 20] {
             let raw = store.lookup(Ts::new(ts)).unwrap().remove(0);
             assert!(
@@ -48,7 +51,8 @@ fn a_commit_without_prewrite_is_a_gap_over_restarts_until_it_is_purged() {
 fn a_gap_does_not_keep_the_bundle_of_its_commit() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path());
-    // One bundle: a prewrite, a commit without a prewrite, and a commit whose prewrite arrives later.
+    // One bundle: a prewrite, a commit without a prewrite, and a commit whose prewrite arrives
+    // later.
     write_together(&store, vec![prewrite(10), commit(5, 20), commit(6, 21)]).unwrap();
     write_together(&store, vec![prewrite(6), commit(10, 22)]).unwrap();
     barrier(&store);
@@ -59,8 +63,8 @@ fn a_gap_does_not_keep_the_bundle_of_its_commit() {
         assert!(matches!(&raw, LookupResult::Commit(c) if c.commit_ts.raw() == 20), "{raw}");
     };
     check(&store);
-    // Here the marker of the missing prewrite is in its bundle and in `commit`, and after the flush only in
-    // `commit`.
+    // Here the marker of the missing prewrite is in its bundle and in `commit`, and after the flush
+    // only in `commit`.
     check(&open(crash_image(dir.path()).path()));
     store.flush().unwrap();
     assert_eq!(metric(&store, "bundles"), 0);
@@ -81,7 +85,10 @@ fn a_gap_survives_a_crash_at_any_step_of_a_flush() {
         let dir = dir.path().to_owned();
         let images = Arc::clone(&images);
         move |at| {
-            if !matches!(at, FailPoint::BeforeBatch | FailPoint::AfterBatch | FailPoint::BeforeLogWrite) {
+            if !matches!(
+                at,
+                FailPoint::BeforeBatch | FailPoint::AfterBatch | FailPoint::BeforeLogWrite
+            ) {
                 images.lock().unwrap().push((at, crash_image(&dir)));
             }
             None
@@ -152,11 +159,14 @@ fn a_lost_outcome_is_a_gap_over_restarts_and_frees_the_watermark() {
     store.close().unwrap();
     let store = open(dir.path());
     store.write(prewrite(40)).unwrap();
-    let open_now: Vec<_> = store.unresolved(9).iter().map(|o| (o.start_ts.raw(), o.recovered)).collect();
+    let open_now: Vec<_> =
+        store.unresolved(9).iter().map(|o| (o.start_ts.raw(), o.recovered)).collect();
     assert_eq!(open_now, [(10, true), (11, true), (40, false)]);
     store.write(commit(40, 50)).unwrap();
     for ts in [10, 11] {
-        store.write(Write::OutcomeLost { start_ts: StartTs::new(ts), through: CommitTs::new(30) }).unwrap();
+        store
+            .write(Write::OutcomeLost { start_ts: StartTs::new(ts), through: CommitTs::new(30) })
+            .unwrap();
     }
     barrier(&store);
     let check = |store: &Store, lost: &[u64]| {
@@ -198,8 +208,8 @@ fn unresolved_prewrites_of_an_abandoned_store_become_gaps() {
     let image = crash_image(dir.path());
     let dead = Store::open_read_only(image.path()).unwrap();
     assert!(dead.watermark().raw() < 30 && rows(&dead).is_empty());
-    // Transaction 10 may have committed anywhere between its start_ts and the last commit. Transaction 40
-    // began after that commit and leaves no gap.
+    // Transaction 10 may have committed anywhere between its start_ts and the last commit.
+    // Transaction 40 began after that commit and leaves no gap.
     for _ in 0..2 {
         let dead = Store::open_abandoned(image.path()).unwrap();
         assert_eq!((dead.watermark().raw(), rows(&dead)), (30, vec![Row::of(20, 30)]));
@@ -237,8 +247,8 @@ fn a_late_commit_is_an_error_and_a_gap_over_restarts() {
     assert_eq!(store.lookup(Ts::new(10)).unwrap(), []);
 }
 
-/// After a pump has asked TiKV for an outcome, it may find that the transaction belongs to another pump. So a
-/// late commit must change nothing here.
+/// After a pump has asked TiKV for an outcome, it may find that the transaction belongs to another
+/// pump. So a late commit must change nothing here.
 #[test]
 fn commit_unless_late_changes_nothing_if_it_is_late() {
     let dir = tempfile::tempdir().unwrap();
@@ -267,12 +277,15 @@ fn commit_unless_late_changes_nothing_if_it_is_late() {
 fn a_reported_rollback_changes_nothing_until_it_is_confirmed() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path());
-    let report = |store: &Store, ts| store.report_rollback(StartTs::new(ts)).map(|prewrite| prewrite.has_key);
+    let report = |store: &Store, ts| {
+        store.report_rollback(StartTs::new(ts)).map(|prewrite| prewrite.has_key)
+    };
     store.write(prewrite(10)).unwrap();
     store.write(prewrite(11)).unwrap();
     assert_eq!(report(&store, 11), Some(true));
     assert_eq!(report(&store, 12), None);
-    let told: Vec<_> = store.unresolved(9).iter().map(|u| (u.start_ts.raw(), u.rolled_back)).collect();
+    let told: Vec<_> =
+        store.unresolved(9).iter().map(|u| (u.start_ts.raw(), u.rolled_back)).collect();
     assert_eq!(told, [(10, false), (11, true)]);
     // In fact the transaction has committed.
     store.write(commit(11, 20)).unwrap();
@@ -316,7 +329,10 @@ fn too_many_gaps_stop_prewrites_until_gc() {
         assert!(matches!(store.write(commit(n, n + 100)), Err(Error::LateCommit { .. })));
     }
     let refused = store.write(prewrite(2000)).unwrap_err();
-    assert_eq!((&refused, refused.kind()), (&Error::TooManyGaps { gaps: 10 }, ErrorKind::Unavailable));
+    assert_eq!(
+        (&refused, refused.kind()),
+        (&Error::TooManyGaps { gaps: 10 }, ErrorKind::Unavailable)
+    );
     store.gc(CommitTs::new(500)).unwrap();
     barrier(&store);
     store.write(prewrite(2000)).unwrap();

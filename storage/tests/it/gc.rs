@@ -117,7 +117,8 @@ fn binlogs_purged_unread_remain_a_gap() {
     store.offer_ts(CommitTs::new(1000));
     barrier(&store);
     let gap = |after, through| Gap { range: range(after, through), reason: GapReason::Purged };
-    let collect = |target, read| store.gc_recording_gap(CommitTs::new(target), CommitTs::new(read)).unwrap();
+    let collect =
+        |target, read| store.gc_recording_gap(CommitTs::new(target), CommitTs::new(read)).unwrap();
     collect(100, 100);
     assert_eq!(store.gaps(), []);
     collect(200, 150);

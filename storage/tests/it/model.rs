@@ -1,8 +1,8 @@
-//! Compares a store with a model in memory, over random sequences of writes, repetitions, GC, restarts and
-//! crashes.
+//! Compares a store with a model in memory, over random sequences of writes, repetitions, GC,
+//! restarts and crashes.
 //!
-//! Some of the writes are large, some come from several threads at once, and some are such as only a faulty
-//! client sends.
+//! Some of the writes are large, some come from several threads at once, and some are such as only
+//! a faulty client sends.
 
 mod execution;
 mod steps;
@@ -113,7 +113,10 @@ impl World {
         if through <= after {
             return Vec::new();
         }
-        self.records.range((after + 1, 0)..=(through, through)).map(|(_, row)| row.clone()).collect()
+        self.records
+            .range((after + 1, 0)..=(through, through))
+            .map(|(_, row)| row.clone())
+            .collect()
     }
 
     fn check(&mut self) {
@@ -125,9 +128,14 @@ impl World {
         let on_the_way = self.committing.iter().find(|(_, at)| *at <= watermark);
         assert_eq!(on_the_way, None, "the watermark passed a commit");
         assert_eq!(rows(&self.store), self.expected_rows(self.store.safe_point().raw(), watermark));
-        let open: BTreeSet<_> = self.store.unresolved(usize::MAX).iter().map(|u| u.start_ts.raw()).collect();
-        let expected: BTreeSet<_> =
-            self.unresolved.iter().copied().chain(self.committing.iter().map(|(start, _)| *start)).collect();
+        let open: BTreeSet<_> =
+            self.store.unresolved(usize::MAX).iter().map(|u| u.start_ts.raw()).collect();
+        let expected: BTreeSet<_> = self
+            .unresolved
+            .iter()
+            .copied()
+            .chain(self.committing.iter().map(|(start, _)| *start))
+            .collect();
         assert_eq!(open, expected);
         if open.is_empty() {
             assert_eq!(watermark, self.tso, "nothing holds it back");

@@ -45,7 +45,10 @@ fn a_read_only_store_shows_records_that_were_only_in_memory() {
     let dead = Store::open_read_only(image.path()).unwrap();
     assert_eq!(rows(&dead), rows(&store));
     assert_eq!(dead.watermark(), store.watermark());
-    assert_eq!(rows_of(&try_scan(&dead, 100, 120).unwrap()), rows_of(&try_scan(&store, 100, 120).unwrap()));
+    assert_eq!(
+        rows_of(&try_scan(&dead, 100, 120).unwrap()),
+        rows_of(&try_scan(&store, 100, 120).unwrap())
+    );
     assert_eq!(dead.write(prewrite(900)), Err(Error::ReadOnly));
     assert_eq!(dead.gc(CommitTs::MAX), Err(Error::ReadOnly));
     assert_eq!(dead.uuid(), store.uuid());

@@ -1,6 +1,7 @@
 //! Simulates power failures: the process dies *and* loses everything that it has not synced.
 //!
-//! The process writes to a simulated disk, which also tears and reorders the writes that were not synced.
+//! The process writes to a simulated disk, which also tears and reorders the writes that were not
+//! synced.
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
@@ -27,8 +28,8 @@ pub(crate) fn store_dir(disk: &Disk) -> PathBuf {
     disk.path().join("binlog")
 }
 
-/// Opens the store in a process that dies at a step. Also returns the number `base` of [`die`]. `None`: no test has
-/// started this process to die.
+/// Opens the store in a process that dies at a step. Also returns the number `base` of [`die`].
+/// `None`: no test has started this process to die.
 pub(crate) fn open_to_die() -> Option<(Store, u64)> {
     let (Ok(dir), Ok(point)) = (std::env::var(DIR), std::env::var(POINT)) else { return None };
     let number = |name: &str| std::env::var(name).unwrap().parse::<u64>().unwrap();
@@ -56,7 +57,8 @@ fn child() {
         for start in [at, at + 1] {
             store.write(prewrite(start)).unwrap();
         }
-        let undone = if n % 20 == 3 { prewrite_of(at + 2, large_payload(at)) } else { prewrite(at + 2) };
+        let undone =
+            if n % 20 == 3 { prewrite_of(at + 2, large_payload(at)) } else { prewrite(at + 2) };
         store.write(undone).unwrap();
         store.write(rollback(at + 2)).unwrap();
         for start in [at + 1, at] {
@@ -95,7 +97,8 @@ pub(crate) fn die(
     let mut acknowledged = BTreeSet::new();
     for line in BufReader::new(child.stdout.take().unwrap()).lines() {
         let line = line.unwrap();
-        let numbers: Vec<u64> = line.split(' ').skip(1).filter_map(|word| word.parse().ok()).collect();
+        let numbers: Vec<u64> =
+            line.split(' ').skip(1).filter_map(|word| word.parse().ok()).collect();
         if let ("C", [start, at]) = (line.split(' ').next().unwrap_or(""), &numbers[..]) {
             acknowledged.insert((*start, *at));
         }
@@ -115,10 +118,15 @@ fn check_after_power_failure(
     let dead = Store::open_read_only(&store_dir(disk)).map(|dead| rows(&dead));
     let store = Store::open(&store_dir(disk), options()).expect(place);
     match dead {
-        Ok(seen) => assert!(rows(&store).starts_with(&seen), "{place}: what a reader of the dead store saw"),
+        Ok(seen) => {
+            assert!(rows(&store).starts_with(&seen), "{place}: what a reader of the dead store saw")
+        }
         // Only a pump can cut off the torn end of a MANIFEST.
         Err(error) => {
-            assert!(acknowledged.is_empty() || error.to_string().contains("MANIFEST"), "{place}: {error}")
+            assert!(
+                acknowledged.is_empty() || error.to_string().contains("MANIFEST"),
+                "{place}: {error}"
+            )
         }
     }
     check(&store, acknowledged, place);
@@ -131,19 +139,28 @@ fn a_power_failure_at_any_step_loses_nothing_acknowledged() {
     let mut random = StdRng::seed_from_u64(seed());
     for point in POINTS {
         let name = format!("{point:?}");
-        let often = matches!(name.as_str(), "BeforeBatch" | "AfterBatch" | "BeforeLogWrite" | "AfterSettle");
+        let often = matches!(
+            name.as_str(),
+            "BeforeBatch" | "AfterBatch" | "BeforeLogWrite" | "AfterSettle"
+        );
         let disk = Disk::default();
         let mut acknowledged = BTreeSet::new();
         // Twice: the second process starts from what the first one left.
         for round in 0..2_u64 {
             let pass = random.random_range(1..=if often { 300 } else { 4 });
             acknowledged.extend(die(&disk, CHILD, &name, pass, true, 1000 + 10_000 * round));
-            check_after_power_failure(&disk, &mut random, &acknowledged, &format!("{name}, pass {pass}"));
+            check_after_power_failure(
+                &disk,
+                &mut random,
+                &acknowledged,
+                &format!("{name}, pass {pass}"),
+            );
         }
     }
 }
 
-/// These syncs include those of RocksDB: while it creates and recovers the store, flushes, and compacts.
+/// These syncs include those of RocksDB: while it creates and recovers the store, flushes, and
+/// compacts.
 #[test]
 fn a_power_failure_during_any_sync_loses_nothing_acknowledged() {
     let mut random = StdRng::seed_from_u64(seed());
@@ -179,7 +196,8 @@ fn the_simulation_loses_commits_that_were_not_synced() {
         }
         barrier(&store);
         let safe_point = store.safe_point().raw();
-        let found: BTreeSet<_> = rows(&store).into_iter().map(|row| (row.start, row.commit)).collect();
+        let found: BTreeSet<_> =
+            rows(&store).into_iter().map(|row| (row.start, row.commit)).collect();
         acknowledged.iter().filter(|r| r.1 > safe_point && !found.contains(*r)).count()
     });
     assert!(lost.into_iter().any(|lost| lost > 0), "no acknowledged commit was ever lost");

@@ -4,14 +4,19 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use binlog_storage::{Commit, Error, Options, Prewrite, Store, Tuning, Write, WriteCallback, WriteResult};
-use binlog_types::{ClusterId, CommitTs, Fragment, NodeId, Range, SchemaVersion, StartTs, SystemClock};
+use binlog_storage::{
+    Commit, Error, Options, Prewrite, Store, Tuning, Write, WriteCallback, WriteResult,
+};
+use binlog_types::{
+    ClusterId, CommitTs, Fragment, NodeId, Range, SchemaVersion, StartTs, SystemClock,
+};
 use bytes::Bytes;
 use tempfile::TempDir;
 
 /// Sizes so small that every test writes several files.
 pub(crate) fn options() -> Options {
-    let mut options = Options::new(ClusterId(7), NodeId::new("pump-1").unwrap(), SystemClock::handle());
+    let mut options =
+        Options::new(ClusterId(7), NodeId::new("pump-1").unwrap(), SystemClock::handle());
     // Most tests have no oracle, so the store trusts every commit_ts.
     options.oracle_ts = CommitTs::MAX;
     options.tuning = Tuning {
@@ -25,8 +30,8 @@ pub(crate) fn options() -> Options {
     options
 }
 
-/// A directory for tests that write many files. It is in memory if possible, because these tests do not
-/// depend on the disk.
+/// A directory for tests that write many files. It is in memory if possible, because these tests do
+/// not depend on the disk.
 pub(crate) fn quick_dir() -> TempDir {
     tempfile::tempdir_in("/dev/shm").unwrap_or_else(|_| tempfile::tempdir().unwrap())
 }
@@ -43,7 +48,9 @@ pub(crate) fn open(dir: &Path) -> Store {
 /// A payload that differs from all others.
 pub(crate) fn payload(start: u64) -> Bytes {
     let length = (start.wrapping_mul(2_654_435_761) % 700) as usize;
-    Bytes::from(format!("{start}:").into_bytes().into_iter().cycle().take(length + 8).collect::<Vec<_>>())
+    Bytes::from(
+        format!("{start}:").into_bytes().into_iter().cycle().take(length + 8).collect::<Vec<_>>(),
+    )
 }
 
 pub(crate) fn prewrite(start: u64) -> Write {
@@ -109,8 +116,9 @@ pub(crate) fn key_of(store: &Store, start: u64) -> String {
 
 /// Waits until the watermark has moved as far as all earlier writes allow.
 pub(crate) fn barrier(store: &Store) {
-    // Rollbacks of unknown transactions change nothing. The first one is in the same batch as the last offer,
-    // or in a later one. The second one is acknowledged after the watermark has moved for that batch.
+    // Rollbacks of unknown transactions change nothing. The first one is in the same batch as the
+    // last offer, or in a later one. The second one is acknowledged after the watermark has moved
+    // for that batch.
     store.write(rollback(1)).unwrap();
     store.write(rollback(1)).unwrap();
 }
@@ -136,11 +144,17 @@ pub(crate) fn try_scan(store: &Store, after: u64, through: u64) -> Result<Vec<Fr
     assert_eq!(scan.complete_through(), end);
     for (read, complete_through) in batches {
         let below_next = all.get(read).map_or(end.raw(), |next| next.commit_ts.raw() - 1);
-        assert_eq!(complete_through, below_next, "complete up to the commit_ts of the next fragment");
+        assert_eq!(
+            complete_through, below_next,
+            "complete up to the commit_ts of the next fragment"
+        );
     }
     for pair in all.windows(2) {
         let record = |f: &Fragment| (f.commit_ts, f.start_ts);
-        assert!((record(&pair[0]), pair[0].sequence) < (record(&pair[1]), pair[1].sequence), "order");
+        assert!(
+            (record(&pair[0]), pair[0].sequence) < (record(&pair[1]), pair[1].sequence),
+            "order"
+        );
         assert_eq!(pair[0].last, record(&pair[0]) != record(&pair[1]), "pieces");
         assert_eq!(pair[1].sequence, if pair[0].last { 0 } else { pair[0].sequence + 1 });
     }

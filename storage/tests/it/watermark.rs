@@ -51,7 +51,8 @@ fn watermark_callbacks_run_until_their_guard_is_dropped() {
     assert_eq!((seen.load(Ordering::SeqCst), store.watermark().raw()), (50, 60));
 }
 
-/// Without writes, the watermark still moves, and the store writes each new one to the write-ahead log.
+/// Without writes, the watermark still moves, and the store writes each new one to the write-ahead
+/// log.
 #[test]
 fn an_idle_store_does_not_grow() {
     let dir = quick_dir();
@@ -74,7 +75,8 @@ fn an_idle_store_does_not_grow() {
             // All watermarks together take 900 KB.
             assert!(bytes < 300 << 10, "{bytes} bytes after {ts} watermarks");
             largest = bytes.max(largest);
-            // This loop is much faster than an oracle, and a flush may wait for those of other tests.
+            // This loop is much faster than an oracle, and a flush may wait for those of other
+            // tests.
             if bytes > 100 << 10 {
                 std::thread::sleep(Duration::from_secs(1));
             }
@@ -122,7 +124,10 @@ fn transactions_above_a_stuck_watermark_have_a_limit() {
         store.write(prewrite(start)).unwrap();
         store.write(commit(start, start + 1000)).unwrap();
     }
-    assert_eq!((metric(&store, "open_transactions"), metric(&store, "open_transactions_limit")), (50, 50));
+    assert_eq!(
+        (metric(&store, "open_transactions"), metric(&store, "open_transactions_limit")),
+        (50, 50)
+    );
     assert_eq!(metric(&store, "oldest_unresolved_ms") / 60_000, 0);
     assert!(metric(&store, "write_amplification_permille") > 0);
     let refused = store.write(prewrite(200)).unwrap_err();
@@ -136,7 +141,10 @@ fn transactions_above_a_stuck_watermark_have_a_limit() {
     assert_eq!(store.watermark().raw(), 0);
     drop(store);
     let store = Store::open(dir.path(), settings).unwrap();
-    assert!(matches!(store.write(prewrite(200)), Err(Error::WatermarkStuck { .. })), "also after a restart");
+    assert!(
+        matches!(store.write(prewrite(200)), Err(Error::WatermarkStuck { .. })),
+        "also after a restart"
+    );
     store.write(rollback(10)).unwrap();
     barrier(&store);
     assert_eq!((store.watermark().raw(), metric(&store, "open_transactions")), (1148, 0));

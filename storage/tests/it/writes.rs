@@ -39,7 +39,13 @@ fn a_callback_gets_each_token_once_in_one_call_per_batch() {
         results.iter().map(|(token, r)| (*token, r.as_ref().err().map(Error::kind))).collect();
     assert_eq!(
         kinds,
-        [(1, None), (2, None), (3, Some(ErrorKind::Corrupted)), (4, Some(ErrorKind::Invalid)), (5, None)]
+        [
+            (1, None),
+            (2, None),
+            (3, Some(ErrorKind::Corrupted)),
+            (4, Some(ErrorKind::Invalid)),
+            (5, None)
+        ]
     );
     assert_eq!(sink.calls.load(Ordering::SeqCst), 1);
     store.close().unwrap();
@@ -54,9 +60,13 @@ fn a_callback_gets_each_token_once_in_one_call_per_batch() {
 fn invalid_timestamps_are_refused() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path());
-    for write in
-        [prewrite(0), prewrite(u64::MAX), commit(9, 8), commit(9, u64::MAX), Write::Fake(CommitTs::ZERO)]
-    {
+    for write in [
+        prewrite(0),
+        prewrite(u64::MAX),
+        commit(9, 8),
+        commit(9, u64::MAX),
+        Write::Fake(CommitTs::ZERO),
+    ] {
         assert_eq!(store.write(write).unwrap_err().kind(), ErrorKind::Invalid);
     }
     barrier(&store);
@@ -69,14 +79,20 @@ fn keys_and_extras_have_a_limit() {
     let store = open(dir.path());
     let with_key = |start, length| {
         let Write::Prewrite(prewrite) = prewrite(start) else { unreachable!() };
-        store.write(Write::Prewrite(binlog_storage::Prewrite { key: vec![b'k'; length].into(), ..prewrite }))
+        store.write(Write::Prewrite(binlog_storage::Prewrite {
+            key: vec![b'k'; length].into(),
+            ..prewrite
+        }))
     };
     with_key(10, 32 << 10).unwrap();
     assert_eq!(key_of(&store, 10).len(), 32 << 10);
     assert_eq!(with_key(20, (32 << 10) + 1).unwrap_err().kind(), ErrorKind::Invalid);
     let Write::Commit(commit) = commit(10, 20) else { unreachable!() };
     let with_extra = |length| {
-        store.write(Write::Commit(binlog_storage::Commit { extra: vec![0; length].into(), ..commit.clone() }))
+        store.write(Write::Commit(binlog_storage::Commit {
+            extra: vec![0; length].into(),
+            ..commit.clone()
+        }))
     };
     assert_eq!(with_extra((64 << 10) + 1).unwrap_err().kind(), ErrorKind::Invalid);
     with_extra(64 << 10).unwrap();
@@ -143,8 +159,8 @@ fn repeated_binlogs_change_nothing_even_after_a_flush() {
     }
     assert_eq!(store.gaps(), []);
     let conflict = store.write(prewrite_of(10, Bytes::from("other")));
-    // The store has forgotten the transaction. So the prewrite is unresolved until its commit is repeated,
-    // too.
+    // The store has forgotten the transaction. So the prewrite is unresolved until its commit is
+    // repeated, too.
     assert_eq!(conflict, Ok(()));
     store.write(commit(10, 20)).unwrap();
     assert_eq!(rows(&store), [Row::of(10, 20)]);
@@ -167,7 +183,10 @@ fn fake_binlogs_are_delivered() {
     // The watermark had passed 15 before it arrived, so there is no record.
     assert_eq!(rows(&store)[..2], expected[..2]);
     drop(store);
-    assert_eq!(rows(&open(dir.path())).len(), rows(&Store::open_read_only(dir.path()).unwrap()).len());
+    assert_eq!(
+        rows(&open(dir.path())).len(),
+        rows(&Store::open_read_only(dir.path()).unwrap()).len()
+    );
 }
 
 #[test]
@@ -182,7 +201,11 @@ fn bundles_are_not_flushed_with_every_log_file() {
         expected.push(Row::of(start, start + 5));
     }
     eventually("log files are made", || metric(&store, "log_flushes") >= 5);
-    assert_eq!(metric(&store, "bundle_file_bytes"), 0, "what is written there would be deleted soon after");
+    assert_eq!(
+        metric(&store, "bundle_file_bytes"),
+        0,
+        "what is written there would be deleted soon after"
+    );
     let image = crash_image(dir.path());
     let again = open(image.path());
     assert_eq!(rows(&again), expected);

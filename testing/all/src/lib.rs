@@ -2,6 +2,7 @@
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! Cargo chooses the features of a dependency by the packages that a command selects, and compiles it again for each
-//! set of features. `./dev test CRATE` also selects this package. So the features are always those of the whole
-//! workspace, but cargo builds only what the tests of that crate need.
+//! Cargo chooses the features of a dependency by the packages that a command selects, and compiles
+//! it again for each set of features. `./dev test CRATE` also selects this package. So the features
+//! are always those of the whole workspace, but cargo builds only what the tests of that crate
+//! need.

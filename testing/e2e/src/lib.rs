@@ -1,5 +1,5 @@
-//! Starts the built programs, and drives them like a user. The programs do not link this crate, so the tests
-//! run exactly what users get.
+//! Starts the built programs, and drives them like a user. The programs do not link this crate, so
+//! the tests run exactly what users get.
 //!
 //! This crate is internal: its items may change in any release.
 

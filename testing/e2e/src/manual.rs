@@ -1,4 +1,5 @@
-//! Types the commands of the manual as a reader does: with the names that the packages install, and other addresses.
+//! Types the commands of the manual as a reader does: with the names that the packages install, and
+//! other addresses.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -40,11 +41,15 @@ impl Manual {
         let pages = root.join("docs").read_dir()?.flatten().map(|entry| entry.path());
         for page in pages.filter(|path| path.is_file()).chain([root.join("README.md")]) {
             let name = page.file_stem().unwrap_or_default().display().to_string();
-            commands
-                .extend(commands_of(&fs::read_to_string(page)?).into_iter().map(|text| (name.clone(), text)));
+            commands.extend(
+                commands_of(&fs::read_to_string(page)?)
+                    .into_iter()
+                    .map(|text| (name.clone(), text)),
+            );
         }
-        let replacements =
-            ["/data", "/backup", "/etc", "/var"].map(|path| (format!(" {path}"), format!(" .{path}"))).into();
+        let replacements = ["/data", "/backup", "/etc", "/var"]
+            .map(|path| (format!(" {path}"), format!(" .{path}")))
+            .into();
         Ok(Manual {
             commands,
             replacements,
@@ -73,8 +78,9 @@ impl Manual {
     /// Starts the next command of `page` that contains `part`, and waits until it prints `ready`.
     pub fn start(&mut self, page: &str, part: &str, ready: &str) -> Result<Process> {
         let at = self.commands.iter().position(|(name, text)| name == page && text.contains(part));
-        let (_, text) =
-            self.commands.remove(at.with_context(|| format!("{page} has no further command with {part:?}"))?);
+        let (_, text) = self
+            .commands
+            .remove(at.with_context(|| format!("{page} has no further command with {part:?}"))?);
         let text = self.replacements.iter().fold(text, |text, (old, new)| text.replace(old, new));
         ensure!(!text.contains("10.0.0."), "this command would reach another machine: {text}");
         let path = format!("{}:{}", self.programs.path().display(), std::env::var("PATH")?);
@@ -105,10 +111,13 @@ fn commands_of(page: &str) -> Vec<String> {
     let page = page.replace("\\\n", " ");
     let lines = page.split("```").skip(1).step_by(2).flat_map(|block| {
         block.lines().map(str::trim).filter_map(|line| {
-            line.strip_prefix("$ ").or(line.strip_prefix("# ")).or(block.starts_with("sh\n").then_some(line))
+            line.strip_prefix("$ ")
+                .or(line.strip_prefix("# "))
+                .or(block.starts_with("sh\n").then_some(line))
         })
     });
-    let is_ours =
-        |line: &&str| line.split(' ').next().is_some_and(|name| name == "tools" || PROGRAMS.contains(&name));
+    let is_ours = |line: &&str| {
+        line.split(' ').next().is_some_and(|name| name == "tools" || PROGRAMS.contains(&name))
+    };
     lines.filter(is_ours).map(str::to_owned).collect()
 }

@@ -7,11 +7,17 @@ use binlog_proto::binlog::pump_client::PumpClient;
 use binlog_proto::binlog::{Pos, PullBinlogReq};
 use bytes::Bytes;
 
-/// Pulls from the beginning until the stream reaches `until`. Returns the payloads, without fake binlogs.
+/// Pulls from the beginning until the stream reaches `until`. Returns the payloads, without fake
+/// binlogs.
 ///
 /// # Errors
 /// When the pump ends the stream, or does not reach `until` within `limit`.
-pub async fn pull_all(port: u16, cluster_id: u64, until: i64, limit: Duration) -> anyhow::Result<Vec<Bytes>> {
+pub async fn pull_all(
+    port: u16,
+    cluster_id: u64,
+    until: i64,
+    limit: Duration,
+) -> anyhow::Result<Vec<Bytes>> {
     let client = PumpClient::connect(format!("http://127.0.0.1:{port}")).await?;
     let mut client = client.max_decoding_message_size(usize::MAX);
     let request = PullBinlogReq { cluster_id, start_from: Some(Pos { suffix: 0, offset: 0 }) };

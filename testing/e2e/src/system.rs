@@ -37,7 +37,8 @@ struct Pump {
 }
 
 impl System {
-    /// Starts `pumps` pumps in the cluster of a capture. The schema becomes visible with the replay.
+    /// Starts `pumps` pumps in the cluster of a capture. The schema becomes visible with the
+    /// replay.
     ///
     /// # Errors
     /// When a program does not start.
@@ -132,7 +133,8 @@ impl System {
     /// # Errors
     /// When the pump ends, or takes too long.
     pub fn wait_for_pump_output(&mut self, i: usize, text: &str) -> anyhow::Result<()> {
-        let process = self.pumps.get_mut(i).and_then(|p| p.process.as_mut()).context("no such pump")?;
+        let process =
+            self.pumps.get_mut(i).and_then(|p| p.process.as_mut()).context("no such pump")?;
         process.wait_for_output(text, START_TIMEOUT)
     }
 
@@ -148,7 +150,8 @@ impl System {
     /// # Errors
     /// When the pump does not end well.
     pub fn pause_pump(&mut self, i: usize) -> anyhow::Result<()> {
-        let mut process = self.pumps.get_mut(i).and_then(|p| p.process.take()).context("no such pump")?;
+        let mut process =
+            self.pumps.get_mut(i).and_then(|p| p.process.take()).context("no such pump")?;
         ensure!(process.stop(START_TIMEOUT)?.success(), "{}", process.output());
         Ok(())
     }
@@ -158,9 +161,13 @@ impl System {
     /// # Errors
     /// When the pump does not end.
     pub fn take_pump_offline(&mut self, i: usize) -> anyhow::Result<()> {
-        let mut process = self.pumps.get_mut(i).and_then(|p| p.process.take()).context("no such pump")?;
+        let mut process =
+            self.pumps.get_mut(i).and_then(|p| p.process.take()).context("no such pump")?;
         let args = [format!("-pd-urls={}", self.cluster.url()), format!("-node-id=pump{i}")];
-        let output = Command::new(program("binlogctl")).args(["-cmd", "offline-pump"]).args(args).output()?;
+        let output = Command::new(program("binlogctl"))
+            .args(["-cmd", "offline-pump"])
+            .args(args)
+            .output()?;
         ensure!(output.status.success(), "{output:?}");
         ensure!(
             wait_until(START_TIMEOUT, || !process.is_running()),
@@ -170,7 +177,8 @@ impl System {
         Ok(())
     }
 
-    /// Starts a drainer with the destination `target`. It continues from its checkpoint, if there is one.
+    /// Starts a drainer with the destination `target`. It continues from its checkpoint, if there
+    /// is one.
     ///
     /// # Errors
     /// When the drainer ends.
@@ -196,7 +204,8 @@ impl System {
         self.start_drainer_to("file", &format!("dir = \"{}\"", dir.display()))
     }
 
-    /// Starts a drainer that writes binlog files to a bucket. `more` has further lines for `[syncer.to]`.
+    /// Starts a drainer that writes binlog files to a bucket. `more` has further lines for
+    /// `[syncer.to]`.
     ///
     /// # Errors
     /// When it does not start.
@@ -297,7 +306,8 @@ impl System {
     fn diagnosis(&mut self) -> String {
         let url = format!("http://127.0.0.1:{}/status", self.drainer_port);
         let reply = Command::new("curl").args(["-sS", "--max-time", "10", &url]).output();
-        let status = reply.map_or_else(|e| e.to_string().into_bytes(), |r| [r.stdout, r.stderr].concat());
+        let status =
+            reply.map_or_else(|e| e.to_string().into_bytes(), |r| [r.stdout, r.stderr].concat());
         let mut text = format!("the drainer's status: {}\n", String::from_utf8_lossy(&status));
         for (i, pump) in self.pumps.iter_mut().enumerate() {
             let Some(process) = &mut pump.process else { continue };
@@ -307,14 +317,18 @@ impl System {
         text
     }
 
-    /// Runs a reparo command on the pumps' binlogs, and waits for its end. `word` is the command; `None`
-    /// restores.
+    /// Runs a reparo command on the pumps' binlogs, and waits for its end. `word` is the command;
+    /// `None` restores.
     ///
     /// # Errors
     /// When reparo cannot be started.
     pub fn reparo(&self, word: Option<&str>, args: &[String]) -> anyhow::Result<Output> {
         let mut command = Command::new(program("reparo"));
-        command.args(word).arg("-from-pump").arg(format!("-pd-urls={}", self.cluster.url())).args(args);
+        command
+            .args(word)
+            .arg("-from-pump")
+            .arg(format!("-pd-urls={}", self.cluster.url()))
+            .args(args);
         command.output().context("start reparo")
     }
 
@@ -331,7 +345,10 @@ impl System {
                 target.port()
             ),
         )?;
-        self.restore_to(&["-dest-type=mysql".to_owned(), format!("-config={}", config.display())], stop)
+        self.restore_to(
+            &["-dest-type=mysql".to_owned(), format!("-config={}", config.display())],
+            stop,
+        )
     }
 
     /// Restores everything up to and including `stop` into a SQLite file.
@@ -339,7 +356,10 @@ impl System {
     /// # Errors
     /// When reparo fails.
     pub fn restore_file(&self, file: &Path, stop: u64) -> anyhow::Result<()> {
-        self.restore_to(&["-dest-type=sqlite".to_owned(), format!("-dest-path={}", file.display())], stop)
+        self.restore_to(
+            &["-dest-type=sqlite".to_owned(), format!("-dest-path={}", file.display())],
+            stop,
+        )
     }
 
     fn restore_to(&self, destination: &[String], stop: u64) -> anyhow::Result<()> {

@@ -13,17 +13,27 @@ const FORBIDDEN: &[(&str, &[&str], &str)] = &[
         "the drainer reads pumps over the network; RocksDB would double its size",
     ),
     ("binlog-arbiter", &["rocksdb"], "the arbiter reads only Kafka"),
-    ("binlog-storage", &["tonic", "sqlx", "clap"], "the engine knows neither the network, SQL nor flags"),
+    (
+        "binlog-storage",
+        &["tonic", "sqlx", "clap"],
+        "the engine knows neither the network, SQL nor flags",
+    ),
     ("binlog-types", &["tokio", "prost"], "the types do no I/O"),
     ("binlog-sink", &["rocksdb", "clap"], "the drainer links the sink"),
     ("binlog-snapshot", &["rocksdb"], "the drainer must be able to copy tables"),
     ("binlog-pull", &["rocksdb", "clap"], "the drainer links the reader of pumps"),
 ];
 
-/// Crates with a program. Only three others may import them: `tools` starts all programs for the playground, the benchmarks
-/// measure them, and the console shows the results of reparo's commands.
-const PROGRAMS: &[&str] =
-    &["binlog-server", "binlog-drainer", "binlog-arbiter", "binlog-reparo", "binlog-tools", "binlog-bench"];
+/// Crates with a program. Only three others may import them: `tools` starts all programs for the
+/// playground, the benchmarks measure them, and the console shows the results of reparo's commands.
+const PROGRAMS: &[&str] = &[
+    "binlog-server",
+    "binlog-drainer",
+    "binlog-arbiter",
+    "binlog-reparo",
+    "binlog-tools",
+    "binlog-bench",
+];
 const MAY_IMPORT_PROGRAMS: &[&str] = &["binlog-tools", "binlog-bench", "binlog-console"];
 
 /// Crates that are no part of the product.
@@ -63,7 +73,11 @@ fn crates_do_not_link_what_they_must_not_know() {
         for to in *forbidden {
             assert!(linked.contains_key(*to), "there is no crate {to}");
             let chain = chain(&linked, from, to);
-            assert!(chain.is_none(), "{from} links {to}, but {reason}: {}", chain.unwrap().join(" → "));
+            assert!(
+                chain.is_none(),
+                "{from} links {to}, but {reason}: {}",
+                chain.unwrap().join(" → ")
+            );
         }
     }
 }
@@ -108,7 +122,10 @@ fn crates_use_only_crates_below_them() {
         };
         for dependency in dependencies.iter().filter(|name| name.starts_with("binlog-")) {
             let below = place(dependency).is_some_and(|other| other > own);
-            assert!(below, "{name} uses {dependency}, which ARCHITECTURE.md does not list below it");
+            assert!(
+                below,
+                "{name} uses {dependency}, which ARCHITECTURE.md does not list below it"
+            );
         }
     }
 }

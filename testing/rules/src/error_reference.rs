@@ -17,15 +17,19 @@ fn joined(text: &str) -> String {
 fn documented_errors_exist() {
     let page = std::fs::read_to_string(sources::root().join("docs/errors.md")).unwrap();
     let files = sources::with_extension("rs");
-    let code: Vec<String> =
-        files.iter().filter(|file| file.path.contains("/src/")).map(|file| joined(&file.text)).collect();
+    let code: Vec<String> = files
+        .iter()
+        .filter(|file| file.path.contains("/src/"))
+        .map(|file| joined(&file.text))
+        .collect();
     assert!(messages(&page).count() > 10, "the page has tables of messages");
     for message in messages(&page) {
         let parts: Vec<&str> = message.split('…').collect();
         let exists = code.iter().any(|text| parts.iter().all(|part| text.contains(part)));
         assert!(
             exists,
-            "docs/errors.md names {message:?}, which no program says: use the new text, or delete the row"
+            "docs/errors.md names {message:?}, which no program says: use the new text, or delete \
+             the row"
         );
     }
 }

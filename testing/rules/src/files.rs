@@ -2,8 +2,8 @@
 
 use crate::sources;
 
-/// The only places that may name the `rocksdb` crate: the store's own module, a test that damages a store, and the baseline of
-/// a benchmark.
+/// The only places that may name the `rocksdb` crate: the store's own module, a test that damages a
+/// store, and the baseline of a benchmark.
 const ROCKSDB: &[&str] = &[
     "storage/src/rocks/",
     "storage/tests/it/corruption/",
@@ -19,7 +19,11 @@ fn only_the_store_names_the_rocksdb_crate() {
             let code = line.split("//").next().unwrap_or_default();
             code.contains("rocksdb::") || code.contains("use rocksdb")
         });
-        assert!(allowed || !names, "{} names the rocksdb crate: use storage/src/rocks", source.path);
+        assert!(
+            allowed || !names,
+            "{} names the rocksdb crate: use storage/src/rocks",
+            source.path
+        );
     }
 }
 
@@ -36,7 +40,8 @@ fn no_file_is_too_long() {
     let lines = |text: &str| text.lines().count();
     let long = sources.filter(|source| lines(&source.text) > MAX_LINES);
     let long = long.filter(|source| source.path != GENERATED && !source.path.starts_with(FROZEN));
-    let long: Vec<String> = long.map(|s| format!("{} ({} lines)", s.path, lines(&s.text))).collect();
+    let long: Vec<String> =
+        long.map(|s| format!("{} ({} lines)", s.path, lines(&s.text))).collect();
     assert!(
         long.is_empty(),
         "these files have more than {MAX_LINES} lines; split each by what it contains: {}",
@@ -45,8 +50,15 @@ fn no_file_is_too_long() {
 }
 
 /// The folders of the crates whose public items stay compatible.
-const LIBRARY: [&str; 7] =
-    ["storage", "crates/range", "crates/render", "crates/catalog", "crates/types", "crates/proto", "reparo"];
+const LIBRARY: [&str; 7] = [
+    "storage",
+    "crates/range",
+    "crates/render",
+    "crates/catalog",
+    "crates/types",
+    "crates/proto",
+    "reparo",
+];
 
 #[test]
 fn all_but_the_library_says_that_it_is_internal() {

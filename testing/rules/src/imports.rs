@@ -1,7 +1,8 @@
-//! The files of a crate must not import each other in a circle: a reader could not start with any of them.
+//! The files of a crate must not import each other in a circle: a reader could not start with any
+//! of them.
 //!
-//! This reads `use` statements and paths in the text, without a compiler. Re-exports are followed to the file that defines the
-//! name. Tests are ignored.
+//! This reads `use` statements and paths in the text, without a compiler. Re-exports are followed
+//! to the file that defines the name. Tests are ignored.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,7 +32,8 @@ fn files(folder: &str, sources: &[Source]) -> Files {
     let mut files = Files::new();
     for source in sources {
         let Some(relative) = source.path.strip_prefix(&prefix) else { continue };
-        let mut place: Path = relative.trim_end_matches(".rs").split('/').map(str::to_owned).collect();
+        let mut place: Path =
+            relative.trim_end_matches(".rs").split('/').map(str::to_owned).collect();
         if place.iter().any(|part| part == "tests" || part.ends_with("_tests") || part == "bin") {
             continue;
         }
@@ -43,8 +45,9 @@ fn files(folder: &str, sources: &[Source]) -> Files {
 
 fn parse(text: &str) -> File {
     // The tests stand at the end of a file, in a module with a body.
-    let has_body =
-        |rest: &str| rest.lines().nth(1).is_some_and(|line| line.contains("mod ") && line.ends_with('{'));
+    let has_body = |rest: &str| {
+        rest.lines().nth(1).is_some_and(|line| line.contains("mod ") && line.ends_with('{'))
+    };
     let tests = text
         .match_indices(
             "#[cfg(test)]
@@ -78,7 +81,9 @@ fn expand(tree: &str, before: &[String], add: &mut impl FnMut(Path, String)) {
     let tree = tree.trim();
     if let Some((head, list)) = tree.split_once('{') {
         let mut prefix = before.to_vec();
-        prefix.extend(head.split("::").map(str::trim).filter(|part| !part.is_empty()).map(str::to_owned));
+        prefix.extend(
+            head.split("::").map(str::trim).filter(|part| !part.is_empty()).map(str::to_owned),
+        );
         let list = list.strip_suffix('}').unwrap_or(list);
         let mut depth = 0;
         let mut start = 0;
@@ -94,12 +99,15 @@ fn expand(tree: &str, before: &[String], add: &mut impl FnMut(Path, String)) {
             }
         }
     } else if !tree.is_empty() {
-        let (path, alias) = tree.split_once(" as ").map_or((tree, None), |(path, alias)| (path, Some(alias)));
+        let (path, alias) =
+            tree.split_once(" as ").map_or((tree, None), |(path, alias)| (path, Some(alias)));
         let mut whole = before.to_vec();
         whole.extend(path.split("::").map(|part| part.trim().to_owned()));
         whole.pop_if(|last| last == "self");
-        let name =
-            alias.map_or_else(|| whole.last().cloned().unwrap_or_default(), |alias| alias.trim().to_owned());
+        let name = alias.map_or_else(
+            || whole.last().cloned().unwrap_or_default(),
+            |alias| alias.trim().to_owned(),
+        );
         add(whole, name);
     }
 }
@@ -158,7 +166,11 @@ fn imported_files(place: &Path, files: &Files) -> BTreeSet<Path> {
 }
 
 /// Finds a way from the last file of `way` back to its first.
-fn circle(way: &mut Vec<Path>, graph: &BTreeMap<Path, BTreeSet<Path>>, seen: &mut BTreeSet<Path>) -> bool {
+fn circle(
+    way: &mut Vec<Path>,
+    graph: &BTreeMap<Path, BTreeSet<Path>>,
+    seen: &mut BTreeSet<Path>,
+) -> bool {
     let Some(last) = way.last().cloned() else { return false };
     for next in &graph[&last] {
         if *next == way[0] {
@@ -184,11 +196,13 @@ fn files_do_not_import_each_other_in_a_circle() {
     assert!(folders.contains("storage") && folders.contains("crates/sink"), "{folders:?}");
     for folder in folders {
         let files = files(folder, &sources);
-        let graph = files.keys().map(|place| (place.clone(), imported_files(place, &files))).collect();
+        let graph =
+            files.keys().map(|place| (place.clone(), imported_files(place, &files))).collect();
         for place in files.keys() {
             let mut way = vec![place.clone()];
             if circle(&mut way, &graph, &mut BTreeSet::new()) && way.iter().min() == Some(place) {
-                let names: Vec<String> = way.iter().map(|place| format!("{}.rs", place.join("/"))).collect();
+                let names: Vec<String> =
+                    way.iter().map(|place| format!("{}.rs", place.join("/"))).collect();
                 circles.push(format!("{folder}: {}", names.join(" → ")));
             }
         }

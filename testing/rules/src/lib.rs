@@ -1,4 +1,5 @@
-//! Checks the repository's own rules. The tests only read files and `cargo metadata`, so they take a second.
+//! Checks the repository's own rules. The tests only read files and `cargo metadata`, so they take
+//! a second.
 //!
 //! This crate is internal: its items may change in any release.
 

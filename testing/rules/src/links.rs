@@ -15,7 +15,8 @@ fn links(text: &str) -> impl Iterator<Item = &str> {
 /// All `name.rs` and `folder/name.rs` in backquotes.
 fn source_paths(text: &str) -> impl Iterator<Item = &str> {
     text.split('`').skip(1).step_by(2).filter(|code| {
-        code.ends_with(".rs") && code.chars().all(|c| c.is_ascii_alphanumeric() || "/_-.".contains(c))
+        code.ends_with(".rs")
+            && code.chars().all(|c| c.is_ascii_alphanumeric() || "/_-.".contains(c))
     })
 }
 
@@ -35,7 +36,8 @@ fn documents_name_existing_source_files() {
     for Source { path, text } in sources::with_extension("md") {
         for named in source_paths(&text) {
             let end = format!("/{named}");
-            let found = sources.iter().any(|source| source.path == named || source.path.ends_with(&end));
+            let found =
+                sources.iter().any(|source| source.path == named || source.path.ends_with(&end));
             assert!(found, "{path} names {named}, which does not exist");
         }
     }

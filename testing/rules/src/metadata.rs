@@ -9,7 +9,8 @@ use crate::sources;
 
 /// Which crates each crate links.
 pub(crate) struct Metadata {
-    /// The crates that each crate links directly, by name. Crates that only tests and build scripts use are left out.
+    /// The crates that each crate links directly, by name. Crates that only tests and build scripts
+    /// use are left out.
     pub(crate) linked: BTreeMap<String, BTreeSet<String>>,
 }
 
@@ -34,7 +35,12 @@ impl Metadata {
             let dependencies = linked.entry(names[&text(&node["id"])].clone()).or_default();
             for dependency in node["deps"].as_array().unwrap() {
                 // Dependencies of tests and build scripts have a kind, the others have none.
-                if dependency["dep_kinds"].as_array().unwrap().iter().any(|kind| kind["kind"].is_null()) {
+                if dependency["dep_kinds"]
+                    .as_array()
+                    .unwrap()
+                    .iter()
+                    .any(|kind| kind["kind"].is_null())
+                {
                     dependencies.insert(names[&text(&dependency["pkg"])].clone());
                 }
             }

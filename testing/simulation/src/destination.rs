@@ -71,7 +71,9 @@ impl Destination {
 
     fn change_keyless(&mut self, sql: &str) {
         match numbers(sql).as_slice() {
-            [row, limit] if sql.starts_with("DELETE") => self.copies[usize::from(*row)] -= i64::from(*limit),
+            [row, limit] if sql.starts_with("DELETE") => {
+                self.copies[usize::from(*row)] -= i64::from(*limit)
+            }
             rows if sql.starts_with("INSERT") => {
                 rows.iter().for_each(|row| self.copies[usize::from(*row)] += 1)
             }
@@ -79,7 +81,8 @@ impl Destination {
         }
     }
 
-    /// Rows that have not changed since the checkpoint must equal the source. In the end, these are all rows.
+    /// Rows that have not changed since the checkpoint must equal the source. In the end, these are
+    /// all rows.
     pub(crate) fn check(&self, truth: &Truth, gaps: &[Range]) {
         let at = self.position();
         let mut is_keyless_final = true;
@@ -91,13 +94,19 @@ impl Destination {
                 let expected = truth.value_at(key, at).map(|value| rows::columns(key, value));
                 let found = self.keyed.get(&key);
                 let is_right = found == expected.as_ref() || truth.may_lack_key(key, gaps);
-                assert!(is_right, "at the checkpoint {at}, row {key} is {found:?}, not {expected:?}");
+                assert!(
+                    is_right,
+                    "at the checkpoint {at}, row {key} is {found:?}, not {expected:?}"
+                );
             }
         }
         let found = self.copies;
         let expected = truth.copies_at(at);
-        let is_right =
-            if is_keyless_final { found == expected } else { found.iter().all(|count| *count >= 0) };
+        let is_right = if is_keyless_final {
+            found == expected
+        } else {
+            found.iter().all(|count| *count >= 0)
+        };
         assert!(
             is_right || truth.may_lack_keyless(gaps),
             "at the checkpoint {at}, the keyless rows have {found:?} copies, not {expected:?}"

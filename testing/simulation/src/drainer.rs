@@ -1,6 +1,7 @@
 //! A drainer that crashes, with its destination.
 //!
-//! The position, the sink's statements and the order of its jobs are real. The loop around them is a model.
+//! The position, the sink's statements and the order of its jobs are real. The loop around them is
+//! a model.
 
 use std::time::Duration;
 
@@ -80,11 +81,15 @@ impl Drainer {
             }
             DrainerEvent::SaveCheckpoint => {
                 let checkpoint = process.position.durable();
-                assert!(checkpoint.commit_ts >= self.destination.position(), "the checkpoint goes back");
+                assert!(
+                    checkpoint.commit_ts >= self.destination.position(),
+                    "the checkpoint goes back"
+                );
                 self.destination.checkpoint = Some(checkpoint);
                 process.saved = checkpoint;
                 process.is_save_scheduled = false;
-                self.destination.check(truth, &[self.gaps.as_slice(), &process.reader.gaps].concat());
+                self.destination
+                    .check(truth, &[self.gaps.as_slice(), &process.reader.gaps].concat());
             }
         }
         if may_crash && scheduler.chance(scheduler.faults.drainer_crash) {
@@ -130,7 +135,8 @@ impl Drainer {
             "an idle drainer crashes"
         });
         self.gaps.extend(process.reader.gaps);
-        scheduler.cancel(|event| matches!(event, Event::Drainer(number, _) if *number == self.number));
+        scheduler
+            .cancel(|event| matches!(event, Event::Drainer(number, _) if *number == self.number));
         let outage = scheduler.up_to(scheduler.faults.max_delay);
         scheduler.after(outage, Event::Drainer(self.number, DrainerEvent::Start));
     }
@@ -156,12 +162,16 @@ impl Process {
             let Some(through) = batches.last().map(|last| last.complete_through) else { return };
             let transactions: Vec<_> =
                 batches.iter().flat_map(|batch| &batch.records).map(rows::decode).collect();
-            let through =
-                Checkpoint { commit_ts: through, schema_version: SchemaVersion(1), consistent: false };
+            let through = Checkpoint {
+                commit_ts: through,
+                schema_version: SchemaVersion(1),
+                consistent: false,
+            };
             if transactions.is_empty() {
                 self.position.pass(through);
             } else {
-                let ticket = self.jobs.submit(&transactions, scheduler.rng.random_range(1..=4)).unwrap();
+                let ticket =
+                    self.jobs.submit(&transactions, scheduler.rng.random_range(1..=4)).unwrap();
                 self.position.add(ticket, through, batches);
             }
         }

@@ -45,14 +45,16 @@ pub(crate) enum PumpEvent {
     Binlog(Call, Write),
     Synced,
     Flushed,
-    /// The request for a timestamp reaches PD. Has the number of the request, so that only the newest one counts.
+    /// The request for a timestamp reaches PD. Has the number of the request, so that only the
+    /// newest one counts.
     FetchTs(u64),
     OfferTs(CommitTs),
     CheckUnresolved,
     /// A query reaches TiKV. Has the pump's watermark from the time when it asked.
     TikvAsked(Query, CommitTs),
     TikvAnswered(Query, OutcomeReply),
-    /// Looks for a transaction in the other pumps. Has the seconds that the pump has waited for them.
+    /// Looks for a transaction in the other pumps. Has the seconds that the pump has waited for
+    /// them.
     AskOtherPumps(Query, Commit, u32),
 }
 

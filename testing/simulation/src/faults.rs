@@ -8,7 +8,8 @@ use rand::Rng as _;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
 
-/// The situation in which a pump records a gap because other pumps have not answered for ten minutes.
+/// The situation in which a pump records a gap because other pumps have not answered for ten
+/// minutes.
 pub(crate) const GIVES_UP: &str = "a pump gives up asking other pumps";
 
 /// Numbers are probabilities: for each message, or for each step of a program.

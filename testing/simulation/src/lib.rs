@@ -8,10 +8,12 @@
 //! capture: TiKV ──► replicas ────┘            └─► reparo
 //! ```
 //!
-//! A *schedule* is one run. Its seed decides everything: the cluster, the transactions, the faults, and the order of
-//! events. `docs/design/simulation.md` says which code is real, and what is checked.
+//! A *schedule* is one run. Its seed decides everything: the cluster, the transactions, the faults,
+//! and the order of events. `docs/design/simulation.md` says which code is real, and what is
+//! checked.
 //!
-//! Start reading at `world.rs`. `truth.rs` knows what has committed, and `tests.rs` runs the schedules.
+//! Start reading at `world.rs`. `truth.rs` knows what has committed, and `tests.rs` runs the
+//! schedules.
 #![cfg(test)]
 
 mod binlogs;

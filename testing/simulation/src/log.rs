@@ -24,7 +24,8 @@ pub(crate) struct Log {
 impl Log {
     /// Whether the log has the record, or names a gap for it.
     pub(crate) fn accounts_for(&self, id: RecordId) -> bool {
-        self.records.contains_key(&id) || self.gaps.iter().any(|gap| gap.range.contains(id.commit_ts))
+        self.records.contains_key(&id)
+            || self.gaps.iter().any(|gap| gap.range.contains(id.commit_ts))
     }
 }
 
@@ -42,7 +43,8 @@ impl Scan {
         Scan { incarnation: log.incarnation, read_through: after, unsent: VecDeque::new() }
     }
 
-    /// The next response. `None`: the scan waits for the watermark. Fails at a gap that is not accepted.
+    /// The next response. `None`: the scan waits for the watermark. Fails at a gap that is not
+    /// accepted.
     pub(crate) fn next(
         &mut self,
         log: &Log,
@@ -54,7 +56,8 @@ impl Scan {
             if range.is_empty() {
                 return Ok(None);
             }
-            let is_accepted = |gap: &Gap| accepted.iter().any(|known| known.range.covers(gap.range));
+            let is_accepted =
+                |gap: &Gap| accepted.iter().any(|known| known.range.covers(gap.range));
             let gaps = log.gaps.iter().filter(|gap| gap.range.overlaps(range) && !is_accepted(gap));
             match gaps.min_by_key(|gap| gap.range.after) {
                 Some(gap) if gap.range.after <= range.after => return Err(gap.clone()),
@@ -64,22 +67,26 @@ impl Scan {
             self.read(log, range);
         }
         let fragments = self.unsent.drain(..max_fragments.min(self.unsent.len())).collect();
-        let complete_through = self.unsent.front().map_or(self.read_through.raw(), |next| next.commit_ts - 1);
+        let complete_through =
+            self.unsent.front().map_or(self.read_through.raw(), |next| next.commit_ts - 1);
         Ok(Some(ScanResponse { fragments, complete_through, ..ScanResponse::default() }))
     }
 
     fn read(&mut self, log: &Log, range: Range) {
-        let bounds = (Excluded(RecordId::last_at(range.after)), Included(RecordId::last_at(range.through)));
+        let bounds =
+            (Excluded(RecordId::last_at(range.after)), Included(RecordId::last_at(range.through)));
         for (id, payload) in log.records.range(bounds) {
             let count = payload.len().div_ceil(FRAGMENT_BYTES);
-            self.unsent.extend(payload.chunks(FRAGMENT_BYTES).enumerate().map(|(sequence, part)| Fragment {
-                commit_ts: id.commit_ts.raw(),
-                start_ts: id.start_ts.raw(),
-                sequence: sequence as u32,
-                last: sequence + 1 == count,
-                payload: payload.slice_ref(part),
-                ..Fragment::default()
-            }));
+            self.unsent.extend(payload.chunks(FRAGMENT_BYTES).enumerate().map(
+                |(sequence, part)| Fragment {
+                    commit_ts: id.commit_ts.raw(),
+                    start_ts: id.start_ts.raw(),
+                    sequence: sequence as u32,
+                    last: sequence + 1 == count,
+                    payload: payload.slice_ref(part),
+                    ..Fragment::default()
+                },
+            ));
         }
         self.read_through = range.through;
     }

@@ -1,6 +1,7 @@
 //! Reads from all pumps, and checks the merged stream.
 //!
-//! The receiver, the memory budget, the inboxes and the merge are real. The connections are a model.
+//! The receiver, the memory budget, the inboxes and the merge are real. The connections are a
+//! model.
 
 use std::collections::BTreeSet;
 use std::pin::Pin;
@@ -73,7 +74,14 @@ impl Reader {
             let member = Member { id: id.clone(), host: String::new(), is_replica };
             let inbox = Arc::new(Inbox::new(member, after, None, Arc::default()));
             let budget = ByteBudget::new(budget_bytes);
-            PullTask { id, inbox, budget, accepted_gaps: Vec::new(), connection: None, pause: MIN_PAUSE }
+            PullTask {
+                id,
+                inbox,
+                budget,
+                accepted_gaps: Vec::new(),
+                connection: None,
+                pause: MIN_PAUSE,
+            }
         };
         let tasks = (0..source.pump_count()).map(new_task).collect();
         let gaps = Vec::new();
@@ -81,8 +89,14 @@ impl Reader {
         Reader { merge, tasks, through, max_batch_bytes, gaps, returned, checked_through: after }
     }
 
-    /// Delivers the response of a pump, and lets the pump send the next. Returns when to call this again.
-    pub(crate) fn pull(&mut self, pump: usize, source: &dyn Source, scheduler: &mut Scheduler) -> Duration {
+    /// Delivers the response of a pump, and lets the pump send the next. Returns when to call this
+    /// again.
+    pub(crate) fn pull(
+        &mut self,
+        pump: usize,
+        source: &dyn Source,
+        scheduler: &mut Scheduler,
+    ) -> Duration {
         let task = &mut self.tasks[pump];
         match task.pull(source.log(pump), self.through, scheduler) {
             Ok(true) => {
@@ -106,7 +120,11 @@ impl Reader {
         task.pause
     }
 
-    pub(crate) fn next_batch(&mut self, truth: &Truth, scheduler: &mut Scheduler) -> Option<RecordBatch> {
+    pub(crate) fn next_batch(
+        &mut self,
+        truth: &Truth,
+        scheduler: &mut Scheduler,
+    ) -> Option<RecordBatch> {
         for task in &mut self.tasks {
             task.run_receiver();
             let received = task.inbox.take_records(self.merge.position()).unwrap();
@@ -119,8 +137,9 @@ impl Reader {
             self.merge.accept_gap(&pump, gap.range.through);
         }
         let batch = self.merge.next_batch(self.max_batch_bytes).unwrap()?;
-        scheduler
-            .note(|| format!("merged {} records, through {}", batch.records.len(), batch.complete_through));
+        scheduler.note(|| {
+            format!("merged {} records, through {}", batch.records.len(), batch.complete_through)
+        });
         self.check(&batch, truth);
         if batch.records.last().is_some_and(|last| last.commit_ts > batch.complete_through) {
             scheduler.reach("a batch ends within a commit_ts");
@@ -134,7 +153,11 @@ impl Reader {
             let id = record.id();
             let is_next = id.commit_ts > self.checked_through && self.returned.last() < Some(&id);
             assert!(is_next, "the stream has the record at {id} twice, or out of order");
-            assert_eq!(Some(&record.payload), truth.records.get(&id), "the record at {id} is wrong");
+            assert_eq!(
+                Some(&record.payload),
+                truth.records.get(&id),
+                "the record at {id} is wrong"
+            );
             self.returned.insert(id);
         }
         let range = Range { after: self.checked_through, through: batch.complete_through };
@@ -169,7 +192,8 @@ impl PullTask {
             connection.sender.try_send(Ok(response)).unwrap();
             self.run_receiver();
         }
-        self.connection.take_if(|open| log.is_none_or(|log| log.incarnation != open.scan.incarnation));
+        self.connection
+            .take_if(|open| log.is_none_or(|log| log.incarnation != open.scan.incarnation));
         let Some(log) = log else { return Ok(false) };
         if self.connection.is_none() {
             if through.is_some_and(|through| self.inbox.position() >= through) {
@@ -190,7 +214,8 @@ impl PullTask {
             self.inbox.add_gap(Gap { range, reason: GapReason::NotCaptured });
         }
         let (sender, feed) = mpsc::channel(1);
-        let receiver = Box::pin(receive(feed, Arc::clone(&self.inbox), Arc::clone(&self.budget), through));
+        let receiver =
+            Box::pin(receive(feed, Arc::clone(&self.inbox), Arc::clone(&self.budget), through));
         Connection { scan: Scan::new(log, self.inbox.position()), response: None, sender, receiver }
     }
 

@@ -25,7 +25,8 @@ impl Reparo {
     pub(crate) fn start(source: &dyn Source, scheduler: &mut Scheduler, truth: &Truth) -> Self {
         // Mistakes are most likely at a commit_ts, and just before one.
         let mut bound = || {
-            let bounds = truth.records.keys().flat_map(|id| [id.commit_ts, id.commit_ts.ts().prev().into()]);
+            let bounds =
+                truth.records.keys().flat_map(|id| [id.commit_ts, id.commit_ts.ts().prev().into()]);
             bounds.choose(&mut scheduler.rng).unwrap_or(CommitTs::ZERO)
         };
         let first = bound();
@@ -72,10 +73,13 @@ impl Reparo {
                 _ => {}
             }
         }
-        for key in truth.keys().filter(|key| !rows::is_keyless(*key) && !truth.may_lack_key(*key, gaps)) {
+        for key in
+            truth.keys().filter(|key| !rows::is_keyless(*key) && !truth.may_lack_key(*key, gaps))
+        {
             let row_at = |at| truth.value_at(key, at).map(|value| rows::columns(key, value));
             let expected = [range.after, range.through].map(row_at);
-            let is_right = keyed.get(&key).map_or(expected[0] == expected[1], |found| *found == expected);
+            let is_right =
+                keyed.get(&key).map_or(expected[0] == expected[1], |found| *found == expected);
             assert!(
                 is_right,
                 "in {range}, the net change of row {key} is {:?}, not {expected:?}",
@@ -83,7 +87,11 @@ impl Reparo {
             );
         }
         if !truth.may_lack_keyless(gaps) {
-            assert_eq!(copies, truth.copies_at(range.through), "in {range}, the keyless rows differ");
+            assert_eq!(
+                copies,
+                truth.copies_at(range.through),
+                "in {range}, the keyless rows differ"
+            );
         }
     }
 }

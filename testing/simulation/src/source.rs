@@ -7,7 +7,8 @@ use crate::log::Log;
 use crate::scheduler::Scheduler;
 use crate::truth::Truth;
 
-/// Commits transactions, and tells the truth about them. Ends the faults when it has begun the last transaction.
+/// Commits transactions, and tells the truth about them. Ends the faults when it has begun the last
+/// transaction.
 pub(crate) trait Source {
     fn handle(&mut self, event: Event, scheduler: &mut Scheduler, truth: &mut Truth);
 

@@ -7,10 +7,11 @@ use std::time::Instant;
 use crate::scheduler::Scheduler;
 use crate::world::{self, Kind};
 
-/// Schedules that have found a bug. A change of the simulation gives a seed another schedule, so each bug also needs a
-/// test beside its fix.
+/// Schedules that have found a bug. A change of the simulation gives a seed another schedule, so
+/// each bug also needs a test beside its fix.
 const FOUND_SEEDS: &[(Kind, u64)] = &[
-    // A repeated report of a rollback removed the gap of a lost outcome, although the transaction had committed.
+    // A repeated report of a rollback removed the gap of a lost outcome, although the transaction
+    // had committed.
     (Kind::Binlogs, 57_251),
     // Bugs that were put in on purpose: see `docs/design/simulation.md`.
     (Kind::Binlogs, 3_083_334_354),
@@ -25,7 +26,9 @@ const FOUND_SEEDS: &[(Kind, u64)] = &[
 const LAST_EVENTS: usize = 40;
 
 fn variable(name: &str) -> Option<u64> {
-    std::env::var(name).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{name} must be a number")))
+    std::env::var(name)
+        .ok()
+        .map(|text| text.parse().unwrap_or_else(|_| panic!("{name} must be a number")))
 }
 
 /// Runs a schedule. Returns its scheduler, and whether all checks have passed.
@@ -35,7 +38,8 @@ fn run(kind: Kind, seed: u64, has_trace: bool) -> (Scheduler, bool) {
     (scheduler, has_passed)
 }
 
-/// Runs schedules, and stops at the first that fails. Returns the situations that they have reached.
+/// Runs schedules, and stops at the first that fails. Returns the situations that they have
+/// reached.
 fn check(kind: Kind, seeds: impl Iterator<Item = u64>) -> BTreeSet<&'static str> {
     let mut situations = BTreeSet::new();
     for (seed, number) in seeds.zip(1..) {
@@ -43,15 +47,19 @@ fn check(kind: Kind, seeds: impl Iterator<Item = u64>) -> BTreeSet<&'static str>
         if !has_passed {
             let trace = run(kind, seed, true).0.trace.unwrap();
             println!("{}", trace[trace.len().saturating_sub(LAST_EVENTS)..].join("\n"));
-            panic!("schedule {number} has failed. To repeat it and see all its events: BINLOG_SEED={seed}");
+            panic!(
+                "schedule {number} has failed. To repeat it and see all its events: \
+                 BINLOG_SEED={seed}"
+            );
         }
         situations.extend(scheduler.situations);
     }
     situations
 }
 
-/// Runs the schedules that the environment asks for. The usual run has fixed seeds, so that only a change can fail it.
-/// It must reach the `expected` situations: otherwise a change could turn a fault off, and all schedules would pass.
+/// Runs the schedules that the environment asks for. The usual run has fixed seeds, so that only a
+/// change can fail it. It must reach the `expected` situations: otherwise a change could turn a
+/// fault off, and all schedules would pass.
 fn check_schedules(kind: Kind, usual_count: u64, expected: &[&str]) {
     if let Some(seed) = variable("BINLOG_SEED") {
         let (scheduler, has_passed) = run(kind, seed, true);
@@ -61,14 +69,18 @@ fn check_schedules(kind: Kind, usual_count: u64, expected: &[&str]) {
     let long_count = std::env::var_os("BINLOG_TEST_LONG").map(|_| 50 * usual_count);
     let Some(count) = variable("BINLOG_SCHEDULES").or(long_count) else {
         let reached = check(kind, 0..usual_count);
-        let missed: Vec<_> = expected.iter().filter(|situation| !reached.contains(**situation)).collect();
+        let missed: Vec<_> =
+            expected.iter().filter(|situation| !reached.contains(**situation)).collect();
         return assert!(missed.is_empty(), "no schedule has reached {missed:?}");
     };
     let first = u64::from(rand::random::<u32>());
     let began = Instant::now();
     println!("{kind:?}: {count} schedules, from the seed {first}");
     check(kind, first..first + count);
-    println!("{kind:?}: {:.0} schedules a minute", count as f64 * 60.0 / began.elapsed().as_secs_f64());
+    println!(
+        "{kind:?}: {:.0} schedules a minute",
+        count as f64 * 60.0 / began.elapsed().as_secs_f64()
+    );
 }
 
 #[test]

@@ -30,7 +30,8 @@ impl Truth {
     }
 
     pub(crate) fn records_in(&self, range: Range) -> impl Iterator<Item = RecordId> {
-        let bounds = (Excluded(RecordId::last_at(range.after)), Included(RecordId::last_at(range.through)));
+        let bounds =
+            (Excluded(RecordId::last_at(range.after)), Included(RecordId::last_at(range.through)));
         self.records.range(bounds).map(|(id, _)| *id)
     }
 

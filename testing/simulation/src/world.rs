@@ -41,9 +41,13 @@ pub(crate) fn run(kind: Kind, scheduler: &mut Scheduler) {
     let time_limit = source.longest_wait() + CATCH_UP;
     loop {
         match scheduler.next_event() {
-            Event::Drainer(number, event) => drainers[number].handle(event, &*source, scheduler, &truth),
+            Event::Drainer(number, event) => {
+                drainers[number].handle(event, &*source, scheduler, &truth)
+            }
             Event::StartReparo => reparo = Some(Reparo::start(&*source, scheduler, &truth)),
-            Event::ReparoPulls(pump) => reparo.as_mut().unwrap().pull(pump, &*source, scheduler, &truth),
+            Event::ReparoPulls(pump) => {
+                reparo.as_mut().unwrap().pull(pump, &*source, scheduler, &truth)
+            }
             event => source.handle(event, scheduler, &mut truth),
         }
         let Some(faults_ended_at) = scheduler.faults_ended_at else { continue };
@@ -58,7 +62,10 @@ pub(crate) fn run(kind: Kind, scheduler: &mut Scheduler) {
             break;
         };
         let is_stuck = scheduler.now > faults_ended_at + time_limit;
-        assert!(!is_stuck, "{time_limit:?} after the last fault, {waits_for} has not reached {last}");
+        assert!(
+            !is_stuck,
+            "{time_limit:?} after the last fault, {waits_for} has not reached {last}"
+        );
     }
     source.check(&truth);
     drainers.iter().for_each(|drainer| drainer.check(&truth));

@@ -9,8 +9,8 @@ use tempfile::TempDir;
 
 use crate::image::{Image, State};
 
-/// A directory on a simulated disk. It works for processes that have the variables of [`Disk::env`]: these load a small
-/// library, `syncs.c`, which replaces `fsync` and `fdatasync`.
+/// A directory on a simulated disk. It works for processes that have the variables of
+/// [`Disk::env`]: these load a small library, `syncs.c`, which replaces `fsync` and `fdatasync`.
 #[derive(Debug)]
 pub struct Disk {
     root: PathBuf,
@@ -21,7 +21,9 @@ pub struct Disk {
 impl Default for Disk {
     fn default() -> Self {
         Disk::new_in(
-            &Some(PathBuf::from("/dev/shm")).filter(|dir| dir.is_dir()).unwrap_or_else(std::env::temp_dir),
+            &Some(PathBuf::from("/dev/shm"))
+                .filter(|dir| dir.is_dir())
+                .unwrap_or_else(std::env::temp_dir),
         )
     }
 }
@@ -31,7 +33,8 @@ impl Disk {
     pub fn new_in(parent: &Path) -> Self {
         let folder = tempfile::Builder::new().prefix("disk-").tempdir_in(parent).unwrap();
         let path = folder.path().canonicalize().unwrap();
-        let disk = Disk { root: path.join("disk"), state: State(path.join("state")), _folder: folder };
+        let disk =
+            Disk { root: path.join("disk"), state: State(path.join("state")), _folder: folder };
         fs::create_dir(&disk.root).unwrap();
         fs::create_dir(&disk.state.0).unwrap();
         disk.sync_everything();
@@ -52,7 +55,8 @@ impl Disk {
         ]
     }
 
-    /// Makes everything durable, also what the test itself has written, and ends all faults. No process may use the disk.
+    /// Makes everything durable, also what the test itself has written, and ends all faults. No
+    /// process may use the disk.
     pub fn sync_everything(&self) {
         fs::remove_dir_all(&self.state.0).unwrap();
         fs::create_dir(&self.state.0).unwrap();
@@ -97,7 +101,8 @@ impl Disk {
     ///
     /// - A directory has the names of its last sync, or the present ones.
     /// - A file has the length of its last sync, the present one, or one in between.
-    /// - Each sector of 512 bytes has the bytes of the last sync, or the present ones. A new sector may have zeros.
+    /// - Each sector of 512 bytes has the bytes of the last sync, or the present ones. A new sector
+    ///   may have zeros.
     pub fn lose_power(&self, random: &mut impl Rng) {
         self.replace(|limit| random.random_range(0..=limit));
     }
@@ -109,7 +114,11 @@ impl Disk {
 
     fn replace(&self, choose: impl FnMut(usize) -> usize) {
         let image = self.root.with_file_name("image");
-        Image { state: &self.state, choose }.copy_dir(&crate::image::inode(&self.root), &self.root, &image);
+        Image { state: &self.state, choose }.copy_dir(
+            &crate::image::inode(&self.root),
+            &self.root,
+            &image,
+        );
         fs::remove_dir_all(&self.root).unwrap();
         fs::rename(image, &self.root).unwrap();
         self.sync_everything();
@@ -134,8 +143,11 @@ mod tests {
     /// `sync FILE` calls `fsync`.
     fn after(script: &str) -> Disk {
         let disk = Disk::default();
-        let status =
-            Command::new("sh").args(["-ec", script]).current_dir(disk.path()).envs(disk.env()).status();
+        let status = Command::new("sh")
+            .args(["-ec", script])
+            .current_dir(disk.path())
+            .envs(disk.env())
+            .status();
         assert!(status.unwrap().success());
         disk
     }
@@ -155,7 +167,11 @@ mod tests {
         ] {
             let disk = after(&script);
             disk.lose_all_unsynced();
-            assert_eq!(fs::read_to_string(disk.path().join(path)).ok().as_deref(), expected, "{script}");
+            assert_eq!(
+                fs::read_to_string(disk.path().join(path)).ok().as_deref(),
+                expected,
+                "{script}"
+            );
         }
     }
 
@@ -172,6 +188,9 @@ mod tests {
             disk.lose_power(&mut random);
             seen.insert(fs::read(path).unwrap().into_iter().step_by(512).collect::<Vec<_>>());
         }
-        assert!(seen.iter().all(|sectors| sectors[0] == 1) && seen.contains(&vec![1, 0, 1]), "{seen:?}");
+        assert!(
+            seen.iter().all(|sectors| sectors[0] == 1) && seen.contains(&vec![1, 0, 1]),
+            "{seen:?}"
+        );
     }
 }

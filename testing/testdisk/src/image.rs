@@ -12,7 +12,8 @@ pub(crate) fn inode(path: &Path) -> String {
 
 /// The present entries of a directory, as `syncs.c` writes them.
 fn names(dir: &Path) -> String {
-    let mut paths: Vec<PathBuf> = dir.read_dir().unwrap().map(|entry| entry.unwrap().path()).collect();
+    let mut paths: Vec<PathBuf> =
+        dir.read_dir().unwrap().map(|entry| entry.unwrap().path()).collect();
     paths.sort();
     let line = |path: &PathBuf| {
         let kind = if path.is_dir() { 'd' } else { 'f' };
@@ -53,16 +54,22 @@ impl<F: FnMut(usize) -> usize> Image<'_, F> {
     pub(crate) fn copy_dir(&mut self, inode: &str, from: &Path, to: &Path) {
         fs::create_dir(to).unwrap();
         let is_present = from.is_dir() && (self.choose)(1) == 1;
-        let names =
-            if is_present { names(from) } else { String::from_utf8(self.state.synced(inode)).unwrap() };
+        let names = if is_present {
+            names(from)
+        } else {
+            String::from_utf8(self.state.synced(inode)).unwrap()
+        };
         for line in names.lines() {
-            let [kind, inode, name] = line.splitn(3, ' ').collect::<Vec<_>>()[..] else { panic!("{line}") };
+            let [kind, inode, name] = line.splitn(3, ' ').collect::<Vec<_>>()[..] else {
+                panic!("{line}")
+            };
             if kind == "d" {
                 self.copy_dir(inode, &from.join(name), &to.join(name));
             } else {
                 // A file that no sync has seen has no second name.
-                let present =
-                    fs::read(self.state.0.join(inode)).or_else(|_| fs::read(from.join(name))).unwrap();
+                let present = fs::read(self.state.0.join(inode))
+                    .or_else(|_| fs::read(from.join(name)))
+                    .unwrap();
                 fs::write(to.join(name), self.mix(&self.state.synced(inode), &present)).unwrap();
             }
         }
@@ -71,7 +78,10 @@ impl<F: FnMut(usize) -> usize> Image<'_, F> {
     fn mix(&mut self, synced: &[u8], present: &[u8]) -> Vec<u8> {
         let len = match (self.choose)(3) {
             0 => synced.len(),
-            1 => synced.len().min(present.len()) + (self.choose)(synced.len().abs_diff(present.len())),
+            1 => {
+                synced.len().min(present.len())
+                    + (self.choose)(synced.len().abs_diff(present.len()))
+            }
             _ => present.len(),
         };
         let mut bytes = synced.to_vec();

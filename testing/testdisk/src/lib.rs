@@ -20,15 +20,18 @@ pub use small_disk::SmallDisk;
 /// Prints and returns the seed of a random test. `BINLOG_SEED` sets it.
 #[expect(clippy::print_stdout, reason = "the test harness shows it when the test failed")]
 pub fn seed() -> u64 {
-    let seed = std::env::var("BINLOG_SEED").ok().map_or_else(rand::random, |seed| seed.parse().unwrap());
+    let seed =
+        std::env::var("BINLOG_SEED").ok().map_or_else(rand::random, |seed| seed.parse().unwrap());
     println!("to repeat: BINLOG_SEED={seed}");
     seed
 }
 
-/// How many rounds a random test makes: `usual`, times `BINLOG_DISK_FACTOR`. That is 20 in a long run.
+/// How many rounds a random test makes: `usual`, times `BINLOG_DISK_FACTOR`. That is 20 in a long
+/// run.
 pub fn rounds(usual: u64) -> u64 {
     let default = if std::env::var_os("BINLOG_TEST_LONG").is_some() { 20 } else { 1 };
-    usual * std::env::var("BINLOG_DISK_FACTOR").ok().map_or(default, |factor| factor.parse().unwrap())
+    usual
+        * std::env::var("BINLOG_DISK_FACTOR").ok().map_or(default, |factor| factor.parse().unwrap())
 }
 
 /// Flips the bit with this number in a file. A second call repairs it.

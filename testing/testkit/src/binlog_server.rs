@@ -15,7 +15,9 @@ use crate::sql_server::{Mysql, SqlServer, cache};
 /// One of MySQL's programs, logged in at a port as `repl` with the password `secret`.
 pub fn mysql_client(name: &str, port: u16) -> Command {
     let mut command = Command::new(cache().join("mysql/bin").join(name));
-    command.args(["--no-defaults", "-h127.0.0.1", "-urepl", &format!("-P{port}")]).env("MYSQL_PWD", "secret");
+    command
+        .args(["--no-defaults", "-h127.0.0.1", "-urepl", &format!("-P{port}")])
+        .env("MYSQL_PWD", "secret");
     command
 }
 
@@ -33,7 +35,8 @@ impl BinlogServer {
     pub fn new(drainer: &Path, pd_url: &str, source: &str) -> anyhow::Result<Self> {
         let mut drainer = Replica::new(drainer, pd_url, source, None)?;
         drainer.syncer =
-            "db-type = 'mysql-binlog'\nrecycle-bin = '24h'\nto.user = 'repl'\nto.password = 'secret'\n"
+            "db-type = 'mysql-binlog'\nrecycle-bin = '24h'\nto.user = 'repl'\nto.password = \
+             'secret'\n"
                 .to_owned();
         Ok(BinlogServer { drainer, port: free_port() })
     }
@@ -51,7 +54,11 @@ impl BinlogServer {
     /// Runs one of MySQL's programs. Returns its standard output. An error has its standard error.
     pub fn run(&self, name: &str, flags: &[&str]) -> anyhow::Result<String> {
         let output = mysql_client(name, self.port).args(flags).output()?;
-        ensure!(output.status.success(), "{name} {flags:?}: {}", String::from_utf8_lossy(&output.stderr));
+        ensure!(
+            output.status.success(),
+            "{name} {flags:?}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
@@ -79,9 +86,10 @@ impl BinlogServer {
     /// Lets a MySQL follow this drainer, by GTID.
     pub fn lead(&self, replica: &SqlServer) -> anyhow::Result<()> {
         let sql = format!(
-            "STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_HOST='127.0.0.1', SOURCE_PORT={}, SOURCE_USER='repl', \
-             SOURCE_PASSWORD='secret', SOURCE_AUTO_POSITION=1, SOURCE_SSL=0, SOURCE_CONNECT_RETRY=1, SOURCE_RETRY_COUNT=1000, \
-             SOURCE_HEARTBEAT_PERIOD=0.2; START REPLICA",
+            "STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_HOST='127.0.0.1', SOURCE_PORT={}, \
+             SOURCE_USER='repl', SOURCE_PASSWORD='secret', SOURCE_AUTO_POSITION=1, SOURCE_SSL=0, \
+             SOURCE_CONNECT_RETRY=1, SOURCE_RETRY_COUNT=1000, SOURCE_HEARTBEAT_PERIOD=0.2; START \
+             REPLICA",
             self.port
         );
         replica.sql(&sql).map(drop)
@@ -89,10 +97,12 @@ impl BinlogServer {
 
     /// Waits until a replica has applied everything through `position`.
     pub fn wait_for(&self, replica: &SqlServer, position: Ts) -> anyhow::Result<()> {
-        const ERRORS: &str = "USE performance_schema; SELECT last_error_message FROM replication_applier_status_by_worker \
-            UNION SELECT last_error_message FROM replication_applier_status_by_coordinator \
-            UNION SELECT last_error_message FROM replication_connection_status WHERE service_state = 'OFF'";
-        let has_all = format!("SELECT GTID_SUBSET('{}', @@gtid_executed)", self.gtids_after(position)?);
+        const ERRORS: &str = "USE performance_schema; SELECT last_error_message FROM \
+            replication_applier_status_by_worker UNION SELECT last_error_message FROM \
+            replication_applier_status_by_coordinator UNION SELECT last_error_message FROM \
+            replication_connection_status WHERE service_state = 'OFF'";
+        let has_all =
+            format!("SELECT GTID_SUBSET('{}', @@gtid_executed)", self.gtids_after(position)?);
         let is_done = || replica.sql(&has_all).is_ok_and(|answer| answer == "1\n");
         wait_until(Duration::from_secs(180), || {
             is_done() || replica.sql(ERRORS).is_ok_and(|errors| !errors.trim().is_empty())

@@ -4,7 +4,9 @@ use binlog_proto::PrewriteBody;
 use binlog_proto::binlog::pump_client::PumpClient;
 use binlog_proto::binlog::{Binlog, BinlogType, WriteBinlogReq};
 use binlog_proto::store::store_client::StoreClient;
-use binlog_proto::store::{HelloRequest, HelloResponse, PutSchemaRequest, SchemaObject, TsoRequest};
+use binlog_proto::store::{
+    HelloRequest, HelloResponse, PutSchemaRequest, SchemaObject, TsoRequest,
+};
 use prost::Message as _;
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
@@ -82,8 +84,11 @@ impl Client {
     /// # Panics
     /// When the pump refuses them.
     pub async fn put_schema(&mut self, objects: Vec<SchemaObject>, complete: i64) {
-        let request =
-            PutSchemaRequest { cluster_id: self.hello.cluster_id, objects, complete_version: complete };
+        let request = PutSchemaRequest {
+            cluster_id: self.hello.cluster_id,
+            objects,
+            complete_version: complete,
+        };
         self.store.put_schema(request).await.expect("PutSchema");
     }
 }

@@ -21,8 +21,8 @@ impl Comparison {
         Self::default()
     }
 
-    /// Compares some columns of the captures as numbers, because MariaDB prints them in another way than TiDB
-    /// (`ZEROFILL`, `FLOAT(M,D)`).
+    /// Compares some columns of the captures as numbers, because MariaDB prints them in another way
+    /// than TiDB (`ZEROFILL`, `FLOAT(M,D)`).
     pub fn with_mariadb() -> Self {
         let mut comparison = Self::default();
         for schema in ["types", "types_v1"] {
@@ -77,9 +77,14 @@ impl Comparison {
     }
 
     /// Describes the differences; `None` if there are none.
-    pub fn difference(&self, expected: &DatabaseContents, actual: &DatabaseContents) -> Option<String> {
+    pub fn difference(
+        &self,
+        expected: &DatabaseContents,
+        actual: &DatabaseContents,
+    ) -> Option<String> {
         let mut report = String::new();
-        for name @ (schema, table) in expected.tables.keys().filter(|name| !actual.tables.contains_key(*name))
+        for name @ (schema, table) in
+            expected.tables.keys().filter(|name| !actual.tables.contains_key(*name))
         {
             let _ = writeln!(
                 report,
@@ -87,10 +92,14 @@ impl Comparison {
                 expected.tables[name].rows.len()
             );
         }
-        for name @ (schema, table) in actual.tables.keys().filter(|name| !expected.tables.contains_key(*name))
+        for name @ (schema, table) in
+            actual.tables.keys().filter(|name| !expected.tables.contains_key(*name))
         {
-            let _ =
-                writeln!(report, "{schema}.{table}: not expected ({} rows)", actual.tables[name].rows.len());
+            let _ = writeln!(
+                report,
+                "{schema}.{table}: not expected ({} rows)",
+                actual.tables[name].rows.len()
+            );
         }
         for (name @ (schema, table), want) in &expected.tables {
             if let Some(have) = actual.tables.get(name) {
@@ -109,8 +118,11 @@ impl Comparison {
         have: &TableContents,
     ) {
         if want.columns != have.columns {
-            let _ =
-                writeln!(report, "{schema}.{table}: columns {:?}, expected {:?}", have.columns, want.columns);
+            let _ = writeln!(
+                report,
+                "{schema}.{table}: columns {:?}, expected {:?}",
+                have.columns, want.columns
+            );
             return;
         }
         let want_rows = self.comparable(schema, table, want);
@@ -141,7 +153,11 @@ impl Comparison {
     /// The rows as sorted TSV lines, in a form in which equal values have equal text.
     fn comparable(&self, schema: &str, table: &str, contents: &TableContents) -> Vec<Vec<u8>> {
         let is_in = |set: &BTreeSet<(String, String, String)>| -> Vec<bool> {
-            contents.columns.iter().map(|c| set.contains(&(schema.into(), table.into(), c.clone()))).collect()
+            contents
+                .columns
+                .iter()
+                .map(|c| set.contains(&(schema.into(), table.into(), c.clone())))
+                .collect()
         };
         let numeric = is_in(&self.numeric);
         let single = is_in(&self.single);
@@ -159,7 +175,9 @@ impl Comparison {
                         Some(text) if single[n] => {
                             Some(as_number(text, |number| format!("{:.5e}", number as f32)))
                         }
-                        Some(text) if numeric[n] => Some(as_number(text, |number| number.to_string())),
+                        Some(text) if numeric[n] => {
+                            Some(as_number(text, |number| number.to_string()))
+                        }
                         Some(text) if json[n] => Some(as_json(text)),
                         other => other.clone(),
                     })
@@ -174,7 +192,11 @@ impl Comparison {
 
 /// Panics with the first differences, unless both databases have the same contents.
 #[track_caller]
-pub fn assert_same(expected: &DatabaseContents, actual: &DatabaseContents, comparison: &Comparison) {
+pub fn assert_same(
+    expected: &DatabaseContents,
+    actual: &DatabaseContents,
+    comparison: &Comparison,
+) {
     if let Some(report) = comparison.difference(expected, actual) {
         panic!("the contents differ (-: expected, +: found):\n{report}");
     }
@@ -192,7 +214,8 @@ fn as_json(text: &[u8]) -> Vec<u8> {
         match value {
             // Servers print a whole double as 1 or as 1.0.
             serde_json::Value::Number(number) => {
-                if let Some(whole) = number.as_f64().filter(|n| n.fract() == 0.0 && n.abs() < 1e15) {
+                if let Some(whole) = number.as_f64().filter(|n| n.fract() == 0.0 && n.abs() < 1e15)
+                {
                     *number = (whole as i64).into();
                 }
             }
@@ -234,8 +257,9 @@ mod tests {
 
     #[test]
     fn differences_are_shown_and_repeated_rows_count() {
-        let report =
-            Comparison::exact().difference(&contents(&["1", "1", "2"]), &contents(&["1", "3"])).unwrap();
+        let report = Comparison::exact()
+            .difference(&contents(&["1", "1", "2"]), &contents(&["1", "3"]))
+            .unwrap();
         assert!(report.contains("2 missing, 1 not expected"), "{report}");
         assert!(report.contains("- 2") && report.contains("+ 3"), "{report}");
         assert_same(&contents(&["1", "2"]), &contents(&["2", "1"]), &Comparison::exact());
@@ -249,7 +273,8 @@ mod tests {
 
     #[test]
     fn missing_tables_are_named() {
-        let report = Comparison::exact().difference(&contents(&[]), &DatabaseContents::default()).unwrap();
+        let report =
+            Comparison::exact().difference(&contents(&[]), &DatabaseContents::default()).unwrap();
         assert!(report.contains("types.ints: missing"), "{report}");
     }
 }

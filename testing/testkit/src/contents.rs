@@ -1,8 +1,8 @@
 //! The contents of a database, and their TSV form.
 //!
-//! The first line has the column names. The rows follow, sorted by their bytes. `\N` is NULL, and `\\`, `\t`,
-//! `\n`, `\r`, `\0` are escapes. BLOB and BINARY types are `0x` and hex digits, BIT is an unsigned number,
-//! and all other types are as the server prints them.
+//! The first line has the column names. The rows follow, sorted by their bytes. `\N` is NULL, and
+//! `\\`, `\t`, `\n`, `\r`, `\0` are escapes. BLOB and BINARY types are `0x` and hex digits, BIT is
+//! an unsigned number, and all other types are as the server prints them.
 
 use std::collections::BTreeMap;
 
@@ -64,7 +64,8 @@ impl TableContents {
             .collect::<anyhow::Result<_>>()?;
         let mut rows = Vec::new();
         for (number, text) in lines.enumerate() {
-            let row: Row = text.split(|&b| b == b'\t').map(unescape).collect::<anyhow::Result<_>>()?;
+            let row: Row =
+                text.split(|&b| b == b'\t').map(unescape).collect::<anyhow::Result<_>>()?;
             ensure!(
                 row.len() == columns.len(),
                 "row {number} has {} values, the table {} columns",
@@ -144,9 +145,12 @@ mod tests {
 
     #[test]
     fn tsv_goes_both_ways() {
-        let row = vec![Some(b"a\tb\\N\n\r\0".to_vec()), None, Some(b"\\N".to_vec()), Some(Vec::new())];
-        let table =
-            TableContents::new(vec!["a".into(), "b".into(), "c".into(), "d".into()], vec![row.clone(), row]);
+        let row =
+            vec![Some(b"a\tb\\N\n\r\0".to_vec()), None, Some(b"\\N".to_vec()), Some(Vec::new())];
+        let table = TableContents::new(
+            vec!["a".into(), "b".into(), "c".into(), "d".into()],
+            vec![row.clone(), row],
+        );
         assert_eq!(TableContents::from_tsv(&table.to_tsv()).unwrap(), table);
     }
 

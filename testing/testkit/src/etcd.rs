@@ -65,8 +65,10 @@ impl Etcd {
     }
 
     fn try_members(count: usize, more: &[String], scheme: &str) -> anyhow::Result<Vec<Self>> {
-        let peers: Vec<String> = (0..count).map(|_| format!("http://127.0.0.1:{}", free_port())).collect();
-        let named: Vec<String> = peers.iter().enumerate().map(|(n, peer)| format!("m{n}={peer}")).collect();
+        let peers: Vec<String> =
+            (0..count).map(|_| format!("http://127.0.0.1:{}", free_port())).collect();
+        let named: Vec<String> =
+            peers.iter().enumerate().map(|(n, peer)| format!("m{n}={peer}")).collect();
         let mut members = Vec::new();
         for (n, peer) in peers.iter().enumerate() {
             let data = tempfile::tempdir()?;
@@ -98,8 +100,9 @@ impl Etcd {
 
     fn wait_for_health(&mut self) -> anyhow::Result<()> {
         let port = self.health_port;
-        self.process
-            .wait_for(Duration::from_secs(30), "sign of health", |_| is_healthy(port).unwrap_or(false))
+        self.process.wait_for(Duration::from_secs(30), "sign of health", |_| {
+            is_healthy(port).unwrap_or(false)
+        })
     }
 
     /// The URL for clients.

@@ -1,4 +1,5 @@
-//! A fake TiDB cluster: PD, TiKV and etcd at one URL. A real PD also serves its etcd at its own URL.
+//! A fake TiDB cluster: PD, TiKV and etcd at one URL. A real PD also serves its etcd at its own
+//! URL.
 
 mod etcd_proxy;
 mod feed;
@@ -41,8 +42,8 @@ use crate::{Authority, Etcd, fixtures};
 pub use self::regions::RegionFault;
 pub use self::txns::Outcome;
 
-/// A fake cluster that speaks the real protocols. It runs in its own threads, and ends when this value is
-/// dropped.
+/// A fake cluster that speaks the real protocols. It runs in its own threads, and ends when this
+/// value is dropped.
 #[derive(Debug)]
 pub struct FakeCluster {
     state: Arc<State>,
@@ -72,18 +73,19 @@ impl Member {
         let shared = Arc::clone(state);
         let own = url.clone();
         let authority = etcd.map(|etcd| format!("127.0.0.1:{}", etcd.port()));
-        let thread = std::thread::Builder::new().name("fake-cluster".to_owned()).spawn(move || {
-            let runtime = tokio::runtime::Builder::new_current_thread()
-                .enable_all()
-                .build()
-                .expect("a runtime for the fake cluster");
-            runtime.block_on(async move {
-                tokio::select! {
-                    () = serve(listener, shared, own, authority, tls) => {}
-                    _ = stopped => {}
-                }
-            });
-        })?;
+        let thread =
+            std::thread::Builder::new().name("fake-cluster".to_owned()).spawn(move || {
+                let runtime = tokio::runtime::Builder::new_current_thread()
+                    .enable_all()
+                    .build()
+                    .expect("a runtime for the fake cluster");
+                runtime.block_on(async move {
+                    tokio::select! {
+                        () = serve(listener, shared, own, authority, tls) => {}
+                        _ = stopped => {}
+                    }
+                });
+            })?;
         Ok(Member { url, stop: Some(stop), thread: Some(thread) })
     }
 }
@@ -116,8 +118,8 @@ impl FakeCluster {
 
     /// Starts the cluster of a capture.
     ///
-    /// Its schema stays invisible until [`Self::advance`], and timestamps stay below the first commit. A
-    /// [`crate::Replayer`] moves both forward.
+    /// Its schema stays invisible until [`Self::advance`], and timestamps stay below the first
+    /// commit. A [`crate::Replayer`] moves both forward.
     ///
     /// # Errors
     /// When the capture cannot be read, or etcd does not start.
@@ -125,8 +127,8 @@ impl FakeCluster {
         let first = fixtures::writes(name)?.into_iter().next().context("an empty capture")?;
         let cluster = Self::start_with(ClusterId(first.cluster_id), Some(Etcd::start()?))?;
         cluster.load_meta(name)?;
-        // The real time is after all commits of the capture. If an idle pump got such a timestamp, it would
-        // refuse these commits as late.
+        // The real time is after all commits of the capture. If an idle pump got such a timestamp,
+        // it would refuse these commits as late.
         cluster.hold_tso(Ts::new(Binlog::decode(first.payload)?.start_ts.max(1) as u64).prev());
         for answer in fixtures::mvcc(name).unwrap_or_default() {
             cluster.set_mvcc(answer.key, answer.response.info.unwrap_or_default());
@@ -224,8 +226,8 @@ impl FakeCluster {
         self.state.unistore.store(true, Ordering::Relaxed);
     }
 
-    /// Returns the requests to etcd's keys since the last call: the method, such as `/etcdserverpb.KV/Txn`,
-    /// and the message.
+    /// Returns the requests to etcd's keys since the last call: the method, such as
+    /// `/etcdserverpb.KV/Txn`, and the message.
     pub fn take_etcd_requests(&self) -> Vec<(String, Bytes)> {
         std::mem::take(&mut self.state.etcd_requests.lock())
     }
@@ -245,7 +247,8 @@ impl FakeCluster {
         self.state.oracle.set_floor(ts);
     }
 
-    /// Detaches PD's timestamps from the clock. They rise by one from the last timestamp, and stop at `ts`.
+    /// Detaches PD's timestamps from the clock. They rise by one from the last timestamp, and stop
+    /// at `ts`.
     pub fn hold_tso(&self, ts: Ts) {
         self.state.oracle.set_ceiling(Some(ts));
     }
@@ -255,7 +258,8 @@ impl FakeCluster {
         self.state.oracle.set_ceiling(None);
     }
 
-    /// Loads the schema of a capture into TiKV, and splits it into five regions. See [`Self::for_fixture`].
+    /// Loads the schema of a capture into TiKV, and splits it into five regions. See
+    /// [`Self::for_fixture`].
     ///
     /// # Errors
     /// When the capture cannot be read.
@@ -294,7 +298,8 @@ impl FakeCluster {
         self.state.locks.lock().insert(key.into(), Lock { start_ts, reads });
     }
 
-    /// Splits the key space into new regions at these keys. The regions that clients know become invalid.
+    /// Splits the key space into new regions at these keys. The regions that clients know become
+    /// invalid.
     pub fn cut_regions(&self, keys: &[&[u8]]) {
         self.state.regions.lock().cut(keys.iter().map(|key| key.to_vec()).collect());
     }
@@ -319,8 +324,8 @@ impl FakeCluster {
         self.state.faults.lock().delays.push_back(delay);
     }
 
-    /// Makes the next `n` calls to PD fail, as if another member was the leader. Requests for timestamps
-    /// count, too.
+    /// Makes the next `n` calls to PD fail, as if another member was the leader. Requests for
+    /// timestamps count, too.
     pub fn fail_pd(&self, n: u32) {
         self.state.faults.lock().pd = n;
     }
@@ -340,12 +345,14 @@ impl FakeCluster {
         self.state.txns.lock().get(primary, start_ts)
     }
 
-    /// Adds the lock of a prewrite, which `KvScanLock` finds. Its transaction's outcome is set by [`Self::set_txn`].
+    /// Adds the lock of a prewrite, which `KvScanLock` finds. Its transaction's outcome is set by
+    /// [`Self::set_txn`].
     pub fn add_prewrite_lock(&self, lock: LockInfo) {
         self.state.txns.lock().prewrites.insert(lock.key.clone(), lock);
     }
 
-    /// The commit_ts with which clients have resolved the locks of prewrites, by key. 0: rolled back.
+    /// The commit_ts with which clients have resolved the locks of prewrites, by key. 0: rolled
+    /// back.
     pub fn resolved_locks(&self) -> BTreeMap<Bytes, u64> {
         self.state.txns.lock().resolved.clone()
     }
@@ -355,15 +362,20 @@ impl FakeCluster {
         self.state.txns.lock().set_answer(key.into(), info);
     }
 
-    /// Sets the GC safe point that PD returns. Does not delete anything: simply do not set the outcomes of
-    /// older transactions.
+    /// Sets the GC safe point that PD returns. Does not delete anything: simply do not set the
+    /// outcomes of older transactions.
     pub fn set_gc_safe_point(&self, ts: Ts) {
         self.state.gc_safe_point.store(ts.raw(), Ordering::Relaxed);
     }
 
     /// The service safe points in PD, by service.
     pub fn service_safe_points(&self) -> BTreeMap<String, Ts> {
-        self.state.safe_points.lock().iter().map(|(service, (ts, _))| (service.clone(), *ts)).collect()
+        self.state
+            .safe_points
+            .lock()
+            .iter()
+            .map(|(service, (ts, _))| (service.clone(), *ts))
+            .collect()
     }
 
     /// Removes all service safe points, as PD does when their time is over.
@@ -390,18 +402,24 @@ async fn serve(
     tls: Option<Arc<ServerConfig>>,
 ) {
     let proxy = etcd_proxy::EtcdProxy::new(etcd, Arc::clone(&state));
-    let router = Routes::new(PdServer::new(pd::PdService { state: Arc::clone(&state), own: own.clone() }))
-        .add_service(ChangeDataServer::new(feed::FeedService { state: Arc::clone(&state), own }))
-        .add_service(TikvServer::new(tikv::TikvService { state }))
-        .into_axum_router()
-        .fallback(move |request| proxy.clone().pass(request));
+    let router =
+        Routes::new(PdServer::new(pd::PdService { state: Arc::clone(&state), own: own.clone() }))
+            .add_service(ChangeDataServer::new(feed::FeedService {
+                state: Arc::clone(&state),
+                own,
+            }))
+            .add_service(TikvServer::new(tikv::TikvService { state }))
+            .into_axum_router()
+            .fallback(move |request| proxy.clone().pass(request));
     let listener = listener::Listener::new(listener, tls).expect("a listener for the fake cluster");
     axum::serve(listener, router).await.expect("the fake cluster serves");
 }
 
 impl FakeCluster {
-    /// Makes PD name these URLs for its first member and for TiKV, for clients that come through a relay.
+    /// Makes PD name these URLs for its first member and for TiKV, for clients that come through a
+    /// relay.
     pub fn advertise(&self, pd: &str, tikv: &str) {
-        *self.state.advertised.lock() = Some(Advertised { pd: pd.to_owned(), tikv: tikv.to_owned() });
+        *self.state.advertised.lock() =
+            Some(Advertised { pd: pd.to_owned(), tikv: tikv.to_owned() });
     }
 }

@@ -1,5 +1,5 @@
-//! Reads captured traffic of a real TiDB: the binlogs that it wrote to pumps, its schema in TiKV, and the
-//! contents of its tables. `testdata/README.md` describes the captures.
+//! Reads captured traffic of a real TiDB: the binlogs that it wrote to pumps, its schema in TiKV,
+//! and the contents of its tables. `testdata/README.md` describes the captures.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -95,8 +95,8 @@ pub fn unpack_drainer_files(name: &str, dir: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The values of the messages that the original drainer wrote to Kafka. `file` is a path in `testdata/kafka`, such as
-/// `seed/messages`.
+/// The values of the messages that the original drainer wrote to Kafka. `file` is a path in
+/// `testdata/kafka`, such as `seed/messages`.
 ///
 /// # Errors
 /// When the file is missing or damaged.
@@ -121,8 +121,8 @@ pub fn reparo_print(name: &str) -> anyhow::Result<Bytes> {
     load(&testdata_dir().join(name).join("reparo-print.txt.zst"))
 }
 
-/// The binlogs that the original pump `pump` sent in response to `PullBinlogs`, without fake binlogs. Each is
-/// an `Entity.payload`.
+/// The binlogs that the original pump `pump` sent in response to `PullBinlogs`, without fake
+/// binlogs. Each is an `Entity.payload`.
 ///
 /// # Errors
 /// When the capture is missing or damaged.
@@ -170,21 +170,24 @@ pub fn contents(name: &str, point: &str) -> anyhow::Result<DatabaseContents> {
     let mut contents = DatabaseContents::default();
     for entry in fs::read_dir(&folder).with_context(|| folder.display().to_string())? {
         let path = entry?.path();
-        let file = path.file_name().and_then(|f| f.to_str()).context("a file name that is no text")?;
+        let file =
+            path.file_name().and_then(|f| f.to_str()).context("a file name that is no text")?;
         if file == "schema.sql" {
             contents.schema_sql = fs::read_to_string(&path)?;
         } else if let Some(stem) = file.strip_suffix(".tsv.zst") {
-            let (schema, table) = stem.split_once('.').with_context(|| format!("{stem}: no schema.table"))?;
+            let (schema, table) =
+                stem.split_once('.').with_context(|| format!("{stem}: no schema.table"))?;
             let names = (plain_name(schema)?, plain_name(table)?);
-            let table = TableContents::from_tsv(&load(&path)?).with_context(|| path.display().to_string())?;
+            let table = TableContents::from_tsv(&load(&path)?)
+                .with_context(|| path.display().to_string())?;
             contents.tables.insert(names, table);
         }
     }
     Ok(contents)
 }
 
-/// TiKV's responses about the transactions of a capture. Only the capture `crash` has them. The first three
-/// are for the transactions whose commit binlog never arrived.
+/// TiKV's responses about the transactions of a capture. Only the capture `crash` has them. The
+/// first three are for the transactions whose commit binlog never arrived.
 ///
 /// # Errors
 /// When the capture is missing or damaged.
@@ -209,8 +212,8 @@ pub fn mvcc(name: &str) -> anyhow::Result<Vec<MvccAnswer>> {
         .collect()
 }
 
-/// The messages between the original's programs and PD with its etcd (`pd`) or TiKV (`kv`), without failed
-/// calls.
+/// The messages between the original's programs and PD with its etcd (`pd`) or TiKV (`kv`), without
+/// failed calls.
 ///
 /// # Errors
 /// When the capture is missing or damaged.
@@ -227,7 +230,11 @@ pub fn conversation(name: &str) -> anyhow::Result<Vec<Message>> {
     for line in text.split(|&b| b == b'\n').filter(|line| !line.is_empty()) {
         let Line { method, dir, hex } = serde_json::from_slice(line)?;
         if dir != "error" {
-            messages.push(Message { method, is_request: dir == "request", bytes: unhex(&hex)?.into() });
+            messages.push(Message {
+                method,
+                is_request: dir == "request",
+                bytes: unhex(&hex)?.into(),
+            });
         }
     }
     Ok(messages)
@@ -317,7 +324,10 @@ mod tests {
         assert!(contents.tables.contains_key(&("types".to_owned(), "we`ird na.me-表".to_owned())));
         assert!(contents.schema_sql.contains("CREATE TABLE `bits`"));
         for table in contents.tables.values() {
-            assert_eq!(TableContents::new(table.columns.clone(), table.rows.clone()).rows, table.rows);
+            assert_eq!(
+                TableContents::new(table.columns.clone(), table.rows.clone()).rows,
+                table.rows
+            );
         }
     }
 
@@ -329,7 +339,8 @@ mod tests {
             .map(|answer| {
                 writes("crash").unwrap().iter().any(|frame| {
                     let binlog = Binlog::decode(frame.payload.clone()).unwrap();
-                    binlog.start_ts == answer.start_ts.as_i64() && binlog.tp() != BinlogType::Prewrite
+                    binlog.start_ts == answer.start_ts.as_i64()
+                        && binlog.tp() != BinlogType::Prewrite
                 })
             })
             .collect();

@@ -35,8 +35,8 @@ broker.heartbeat.interval.ms=500
 broker.session.timeout.ms=4000
 ";
 
-/// A real Kafka broker with its own data directory. It creates a topic when a producer asks for it, and ends when this value
-/// is dropped. A start takes several seconds of CPU time.
+/// A real Kafka broker with its own data directory. It creates a topic when a producer asks for it,
+/// and ends when this value is dropped. A start takes several seconds of CPU time.
 #[derive(Debug)]
 pub struct KafkaBroker {
     port: u16,
@@ -51,7 +51,8 @@ impl KafkaBroker {
     /// The password of [`Self::USER`].
     pub const PASSWORD: &str = "kafka-secret";
 
-    /// Starts a broker. `settings` are lines of its `server.properties`, such as `("message.max.bytes", "2000")`.
+    /// Starts a broker. `settings` are lines of its `server.properties`, such as
+    /// `("message.max.bytes", "2000")`.
     ///
     /// # Errors
     /// When Kafka or Java is not installed, or the broker does not start.
@@ -67,7 +68,10 @@ impl KafkaBroker {
         Self::start_with(Some(authority), settings)
     }
 
-    fn start_with(authority: Option<&Authority>, settings: &[(&str, &str)]) -> anyhow::Result<Self> {
+    fn start_with(
+        authority: Option<&Authority>,
+        settings: &[(&str, &str)],
+    ) -> anyhow::Result<Self> {
         // Try again if another process has taken a free port.
         Self::try_start(authority, settings).or_else(|_| Self::try_start(authority, settings))
     }
@@ -80,7 +84,10 @@ impl KafkaBroker {
         let data = folder.path().join("data");
         fs::create_dir(&data)?;
         // `kafka-storage format` would write this file, but needs another start of Java.
-        fs::write(data.join("meta.properties"), "version=1\nnode.id=1\ncluster.id=dGlkYi1iaW5sb2ctdGVzdA\n")?;
+        fs::write(
+            data.join("meta.properties"),
+            "version=1\nnode.id=1\ncluster.id=dGlkYi1iaW5sb2ctdGVzdA\n",
+        )?;
         let mut lines = vec![SETTINGS.to_owned(), format!("log.dirs={}", data.display())];
         let mut listeners = format!("PLAIN://127.0.0.1:{port}");
         if let Some(authority) = authority {
@@ -100,7 +107,8 @@ impl KafkaBroker {
         format!("127.0.0.1:{}", self.port)
     }
 
-    /// `HOST:PORT` for clients with TLS, a certificate of the authority, and the account [`Self::USER`].
+    /// `HOST:PORT` for clients with TLS, a certificate of the authority, and the account
+    /// [`Self::USER`].
     pub fn secure_address(&self) -> String {
         format!("localhost:{}", self.secure_port)
     }
@@ -138,7 +146,8 @@ fn secure_settings(authority: &Authority, folder: &Path) -> anyhow::Result<Strin
         "ssl.client.auth=required".to_owned(),
         "sasl.enabled.mechanisms=PLAIN".to_owned(),
         format!(
-            "plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_{}=\"{}\";",
+            "plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule \
+             required user_{}=\"{}\";",
             KafkaBroker::USER,
             KafkaBroker::PASSWORD
         ),
@@ -148,7 +157,11 @@ fn secure_settings(authority: &Authority, folder: &Path) -> anyhow::Result<Strin
 
 fn run(folder: &Path) -> anyhow::Result<Process> {
     let jars = cache().join("kafka");
-    ensure!(jars.join("jars").exists(), "there is no Kafka in {}: run `./dev setup test`", jars.display());
+    ensure!(
+        jars.join("jars").exists(),
+        "there is no Kafka in {}: run `./dev setup test`",
+        jars.display()
+    );
     let classes = jars.join("*");
     let settings = folder.join("server.properties");
     let classes = classes.to_string_lossy();

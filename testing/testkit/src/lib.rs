@@ -1,26 +1,29 @@
-//! Helpers for tests: captured traffic, fake servers, and real servers that can be killed. Only tests use
-//! this crate, so its code may panic.
+//! Helpers for tests: captured traffic, fake servers, and real servers that can be killed. Only
+//! tests use this crate, so its code may panic.
 //!
 //! This crate is internal: its items may change in any release.
 //!
 //! Captured traffic of a real TiDB:
 //!
-//! - [`fixtures`] reads the captures in `testdata/`. [`Replayer`] sends a capture to pumps as TiDB did.
-//! - [`change_feed`] plays recordings of TiKV's change feed. [`Recording`] writes new captures of both kinds.
+//! - [`fixtures`] reads the captures in `testdata/`. [`Replayer`] sends a capture to pumps as TiDB
+//!   did.
+//! - [`change_feed`] plays recordings of TiKV's change feed. [`Recording`] writes new captures of
+//!   both kinds.
 //! - [`DatabaseContents`] holds the tables of a database. [`assert_same`] compares two of them.
 //!
 //! Fake servers, which speak the real protocols:
 //!
-//! - [`FakeCluster`] is PD, TiKV and etcd at one URL. It can show the schema of a capture as it was at any
-//!   time.
-//! - [`FakePump`] is a pump that can lose binlogs, break connections and refuse writes. [`OriginalPump`]
-//!   responds like a pump of the original. [`leave_value_log`] writes the files that an original pump leaves
-//!   behind.
+//! - [`FakeCluster`] is PD, TiKV and etcd at one URL. It can show the schema of a capture as it was
+//!   at any time.
+//! - [`FakePump`] is a pump that can lose binlogs, break connections and refuse writes.
+//!   [`OriginalPump`] responds like a pump of the original. [`leave_value_log`] writes the files
+//!   that an original pump leaves behind.
 //! - [`keeps_contract`] checks that a pump, fake or real, follows the protocol.
 //!
 //! Real servers and clients:
 //!
-//! - [`SqlServer`], [`Etcd`], [`KafkaBroker`], [`S3Server`] and [`Process`] run real servers and our own programs.
+//! - [`SqlServer`], [`Etcd`], [`KafkaBroker`], [`S3Server`] and [`Process`] run real servers and
+//!   our own programs.
 //! - [`Client`] writes to a pump, as TiDB does.
 //! - [`TidbCluster`] runs a real PD, TiKV and TiDB, for the live tests.
 //! - [`TidbSnapshots`] makes several MariaDBs look like one TiDB that reads snapshots.

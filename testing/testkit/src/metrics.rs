@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-/// Returns the metrics of the original that `ours` lacks: names, types and labels, including the bounds of
-/// histograms. Ignores all values, and the version in `go_info`.
+/// Returns the metrics of the original that `ours` lacks: names, types and labels, including the
+/// bounds of histograms. Ignores all values, and the version in `go_info`.
 pub fn missing_metrics(original: &str, ours: &str) -> Vec<String> {
     let ours = shape(ours);
     shape(original).into_iter().filter(|line| !ours.contains(line)).collect()
@@ -14,7 +14,9 @@ fn shape(text: &str) -> BTreeSet<String> {
     lines
         .map(|line| match line.rsplit_once(' ') {
             _ if line.starts_with('#') => line.to_owned(),
-            Some((sample, _)) if sample.starts_with("go_info{version=") => "go_info{version}".to_owned(),
+            Some((sample, _)) if sample.starts_with("go_info{version=") => {
+                "go_info{version}".to_owned()
+            }
             Some((sample, _)) => sorted_labels(sample),
             None => line.to_owned(),
         })

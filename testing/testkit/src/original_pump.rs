@@ -8,7 +8,9 @@ use std::{fs, io};
 
 use anyhow::Context as _;
 use binlog_proto::binlog::pump_server::{Pump, PumpServer};
-use binlog_proto::binlog::{Binlog, PullBinlogReq, PullBinlogResp, WriteBinlogReq, WriteBinlogResp};
+use binlog_proto::binlog::{
+    Binlog, PullBinlogReq, PullBinlogResp, WriteBinlogReq, WriteBinlogResp,
+};
 use futures::{Stream, StreamExt as _, stream};
 use prost::Message as _;
 use tokio::net::TcpListener;
@@ -22,8 +24,8 @@ use crate::fixtures;
 /// While there are no transactions, a fake binlog is sent this often.
 const FAKE_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A pump that supports only `PullBinlogs`, with or without gzip. The stream ends after the last binlog,
-/// unless [`Self::with_fake_binlogs`] is set.
+/// A pump that supports only `PullBinlogs`, with or without gzip. The stream ends after the last
+/// binlog, unless [`Self::with_fake_binlogs`] is set.
 #[derive(Clone, Debug, Default)]
 pub struct OriginalPump {
     /// The responses by commit_ts.
@@ -69,7 +71,8 @@ impl OriginalPump {
         OriginalPump { cluster: Some(cluster), ..self }
     }
 
-    /// Ends each stream after this many binlogs, without an error. The original does this on any problem.
+    /// Ends each stream after this many binlogs, without an error. The original does this on any
+    /// problem.
     #[must_use]
     pub fn ending_after(self, binlogs: usize) -> Self {
         OriginalPump { end_after: Some(binlogs), ..self }
@@ -80,7 +83,8 @@ impl OriginalPump {
     /// # Errors
     /// When there is no free port.
     pub async fn serve(self) -> anyhow::Result<String> {
-        let listener = TcpListener::bind("127.0.0.1:0").await.context("listen as an original pump")?;
+        let listener =
+            TcpListener::bind("127.0.0.1:0").await.context("listen as an original pump")?;
         let address = listener.local_addr()?.to_string();
         let service = PumpServer::new(self)
             .accept_compressed(CompressionEncoding::Gzip)
@@ -91,8 +95,8 @@ impl OriginalPump {
     }
 }
 
-/// Writes these binlogs as a value log, as an original pump leaves it in its data directory. They must be in
-/// the order in which TiDB sent them.
+/// Writes these binlogs as a value log, as an original pump leaves it in its data directory. They
+/// must be in the order in which TiDB sent them.
 ///
 /// # Errors
 /// When the file cannot be written.
@@ -121,7 +125,10 @@ fn crc32c(bytes: &[u8]) -> u32 {
 impl Pump for OriginalPump {
     type PullBinlogsStream = Pin<Box<dyn Stream<Item = Result<PullBinlogResp, Status>> + Send>>;
 
-    async fn write_binlog(&self, _: Request<WriteBinlogReq>) -> Result<Response<WriteBinlogResp>, Status> {
+    async fn write_binlog(
+        &self,
+        _: Request<WriteBinlogReq>,
+    ) -> Result<Response<WriteBinlogResp>, Status> {
         Err(Status::unimplemented("read only"))
     }
 
@@ -129,7 +136,8 @@ impl Pump for OriginalPump {
         &self,
         request: Request<PullBinlogReq>,
     ) -> Result<Response<Self::PullBinlogsStream>, Status> {
-        let encoding = request.metadata().get("grpc-encoding").map(|value| value.as_bytes().to_vec());
+        let encoding =
+            request.metadata().get("grpc-encoding").map(|value| value.as_bytes().to_vec());
         if self.gzip_only && encoding.as_deref() != Some(b"gzip") {
             return Err(Status::internal("compressor = gzip was asked for"));
         }
@@ -138,13 +146,15 @@ impl Pump for OriginalPump {
             return Err(wrong_cluster(cluster_id, own));
         }
         let after = start_from.unwrap_or_default().offset;
-        let held = self.answers.iter().filter(|(ts, _)| *ts > after).map(|(_, answer)| answer.clone());
+        let held =
+            self.answers.iter().filter(|(ts, _)| *ts > after).map(|(_, answer)| answer.clone());
         let held: Vec<PullBinlogResp> = held.take(self.end_after.unwrap_or(usize::MAX)).collect();
-        let fakes = stream::unfold(self.fake_above.map(|newest| after.max(newest) + 1), |ts| async move {
-            let ts = ts?;
-            tokio::time::sleep(FAKE_INTERVAL).await;
-            Some((answer(&fake(ts)), Some(ts + 1)))
-        });
+        let fakes =
+            stream::unfold(self.fake_above.map(|newest| after.max(newest) + 1), |ts| async move {
+                let ts = ts?;
+                tokio::time::sleep(FAKE_INTERVAL).await;
+                Some((answer(&fake(ts)), Some(ts + 1)))
+            });
         Ok(Response::new(Box::pin(stream::iter(held).chain(fakes).map(Ok))))
     }
 }

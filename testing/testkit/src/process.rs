@@ -15,12 +15,12 @@ use tempfile::TempDir;
 
 use crate::panic_text;
 
-/// These ports are below those that Linux assigns to outgoing connections. No connection can take such a port
-/// before the program listens on it.
+/// These ports are below those that Linux assigns to outgoing connections. No connection can take
+/// such a port before the program listens on it.
 const PORTS: std::ops::Range<u16> = 10_000..32_000;
 
-/// Returns a free port of 127.0.0.1. No test process gets it again until this one ends, because programs start
-/// to listen some time later, and restart with the same port.
+/// Returns a free port of 127.0.0.1. No test process gets it again until this one ends, because
+/// programs start to listen some time later, and restart with the same port.
 ///
 /// # Panics
 /// When there is no free port.
@@ -135,7 +135,9 @@ impl Process {
     /// # Errors
     /// After `limit`, or when the program ends before.
     pub fn wait_for_output(&mut self, text: &str, limit: Duration) -> anyhow::Result<()> {
-        self.wait_for(limit, &format!("{text:?} in its output"), |process| process.output().contains(text))
+        self.wait_for(limit, &format!("{text:?} in its output"), |process| {
+            process.output().contains(text)
+        })
     }
 
     /// Waits until the program listens on a port of 127.0.0.1.
@@ -167,7 +169,12 @@ impl Process {
             if let Some(status) = ended {
                 bail!("{} ended ({status}) before {what}:\n{}", self.name, self.output());
             }
-            ensure!(start.elapsed() < limit, "{}: no {what} within {limit:?}:\n{}", self.name, self.output());
+            ensure!(
+                start.elapsed() < limit,
+                "{}: no {what} within {limit:?}:\n{}",
+                self.name,
+                self.output()
+            );
             sleep(Duration::from_millis(20));
         }
     }
@@ -242,7 +249,8 @@ mod tests {
 
     #[test]
     fn output_and_exit_code_are_returned() {
-        let mut shell = Process::start("/bin/sh", ["-c", "echo one; echo two >&2; exit 3"]).unwrap();
+        let mut shell =
+            Process::start("/bin/sh", ["-c", "echo one; echo two >&2; exit 3"]).unwrap();
         assert_eq!(shell.wait(LIMIT).unwrap().code(), Some(3));
         assert_eq!(shell.output(), "one\ntwo\n");
         assert!(shell.wait_for_output("three", LIMIT).unwrap_err().to_string().contains("ended"));

@@ -1,5 +1,5 @@
-//! Writes the files of a capture, which [`fixtures`](crate::fixtures) and [`change_feed`](crate::change_feed) read.
-//! `testdata/README.md` describes them.
+//! Writes the files of a capture, which [`fixtures`](crate::fixtures) and
+//! [`change_feed`](crate::change_feed) read. `testdata/README.md` describes them.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -47,7 +47,12 @@ impl Recording {
     ///
     /// # Errors
     /// When a file cannot be written.
-    pub fn add_point(&mut self, name: &str, tso: Ts, contents: &DatabaseContents) -> anyhow::Result<()> {
+    pub fn add_point(
+        &mut self,
+        name: &str,
+        tso: Ts,
+        contents: &DatabaseContents,
+    ) -> anyhow::Result<()> {
         self.points.insert(name.to_owned(), CapturePoint { tso, utc: utc(tso) });
         let folder = self.folder.path().join("contents").join(name);
         fs::create_dir_all(&folder)?;
@@ -64,7 +69,11 @@ impl Recording {
     ///
     /// # Errors
     /// When a file cannot be written.
-    pub fn add_binlogs(&self, writes: &[WriteFrame], meta: &[(Bytes, Bytes)]) -> anyhow::Result<()> {
+    pub fn add_binlogs(
+        &self,
+        writes: &[WriteFrame],
+        meta: &[(Bytes, Bytes)],
+    ) -> anyhow::Result<()> {
         let mut bytes = Vec::new();
         for frame in writes {
             bytes.put_u64_le(frame.at_ns);
@@ -123,7 +132,8 @@ impl Recording {
     }
 }
 
-/// Writes each special character as `@` and four hex digits. TiDB's names have no larger characters.
+/// Writes each special character as `@` and four hex digits. TiDB's names have no larger
+/// characters.
 fn file_name(name: &str) -> String {
     let escape = |c: char| match c.is_ascii_alphanumeric() || c == '_' {
         true => c.to_string(),

@@ -6,8 +6,9 @@ use anyhow::{Context as _, ensure};
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
-/// Starts a relay to `target` (`127.0.0.1:port`) and returns its address. `target` sees connections from
-/// another address of this machine. The relay runs until the process ends. `target` may start later.
+/// Starts a relay to `target` (`127.0.0.1:port`) and returns its address. `target` sees connections
+/// from another address of this machine. The relay runs until the process ends. `target` may start
+/// later.
 ///
 /// # Errors
 /// When this machine has no address besides the loopback address.
@@ -15,7 +16,9 @@ pub fn relay_from_outside(target: &str) -> anyhow::Result<SocketAddr> {
     let target: SocketAddr = target.parse()?;
     // A UDP socket sends nothing when it connects. It only shows the address that it would use.
     let probe = UdpSocket::bind("0.0.0.0:0")?;
-    probe.connect("192.0.2.1:9").context("this machine needs another address than the loopback address")?;
+    probe
+        .connect("192.0.2.1:9")
+        .context("this machine needs another address than the loopback address")?;
     let from = probe.local_addr()?.ip();
     ensure!(!from.is_loopback() && from != target.ip(), "this machine has only the address {from}");
     let listener = std::net::TcpListener::bind("127.0.0.1:0")?;

@@ -20,9 +20,9 @@ use crate::fixtures::{self, WriteFrame};
 
 /// Repeats the `WriteBinlog` calls of a capture in their order.
 ///
-/// Prewrites run in parallel, up to the chosen concurrency. A commit or rollback waits until all earlier
-/// prewrites are acknowledged, because TiDB fetches a commit_ts only after that, and pumps rely on it. Failed
-/// calls are repeated, as TiDB does.
+/// Prewrites run in parallel, up to the chosen concurrency. A commit or rollback waits until all
+/// earlier prewrites are acknowledged, because TiDB fetches a commit_ts only after that, and pumps
+/// rely on it. Failed calls are repeated, as TiDB does.
 #[derive(Debug)]
 pub struct Replayer {
     frames: Arc<Vec<WriteFrame>>,
@@ -40,13 +40,14 @@ struct Step {
     visible: Option<Ts>,
     /// PD has returned this timestamp already. New ones must be higher.
     floor: Ts,
-    /// PD must not return higher timestamps yet: this prewrite or a later one commits directly above.
+    /// PD must not return higher timestamps yet: this prewrite or a later one commits directly
+    /// above.
     ceiling: Option<Ts>,
 }
 
 impl Replayer {
-    /// Prepares the replay of a capture to `pumps` (`host:port`). The calls to pump `n` of the capture go to
-    /// `pumps[n % len]`.
+    /// Prepares the replay of a capture to `pumps` (`host:port`). The calls to pump `n` of the
+    /// capture go to `pumps[n % len]`.
     ///
     /// # Errors
     /// When the capture cannot be read, or an address is invalid.
@@ -56,7 +57,9 @@ impl Replayer {
         let visible = history::schedule(&history, &frames)?;
         let pumps = pumps
             .iter()
-            .map(|host| Ok(PumpClient::new(Endpoint::from_shared(format!("http://{host}"))?.connect_lazy())))
+            .map(|host| {
+                Ok(PumpClient::new(Endpoint::from_shared(format!("http://{host}"))?.connect_lazy()))
+            })
             .collect::<anyhow::Result<Vec<_>>>()?;
         let steps = steps(&frames, &visible)?;
         Ok(Replayer {
@@ -95,24 +98,30 @@ impl Replayer {
         &self.frames
     }
 
-    /// Sends the calls in `range`, and moves the schema and the timestamps of `cluster` with them. After the
-    /// last call of the capture, the whole schema is visible and timestamps follow the clock.
+    /// Sends the calls in `range`, and moves the schema and the timestamps of `cluster` with them.
+    /// After the last call of the capture, the whole schema is visible and timestamps follow the
+    /// clock.
     ///
     /// # Errors
     /// When a call keeps failing for too long.
-    pub async fn run(&self, range: Range<usize>, cluster: Option<&FakeCluster>) -> anyhow::Result<()> {
+    pub async fn run(
+        &self,
+        range: Range<usize>,
+        cluster: Option<&FakeCluster>,
+    ) -> anyhow::Result<()> {
         let mut under_way = FuturesUnordered::new();
         let is_end = range.end >= self.frames.len();
         for index in range {
-            let step = self.steps.get(index).with_context(|| format!("there is no frame {index}"))?;
+            let step =
+                self.steps.get(index).with_context(|| format!("there is no frame {index}"))?;
             if under_way.len() >= self.concurrency {
                 under_way.next().await.transpose()?;
             }
             if !step.is_prewrite {
                 while under_way.next().await.transpose()?.is_some() {}
             }
-            // PD must not pass the commit_ts of a prewrite that is under way. But it must reach the start_ts of
-            // this call: a pump deletes a prewrite from the future after two seconds.
+            // PD must not pass the commit_ts of a prewrite that is under way. But it must reach the
+            // start_ts of this call: a pump deletes a prewrite from the future after two seconds.
             if let (true, Some(cluster)) = (under_way.is_empty(), cluster) {
                 step.apply(cluster);
             }
@@ -139,7 +148,8 @@ impl Replayer {
         let mut pump = self.pumps[usize::from(frame.pump) % self.pumps.len()].clone();
         let start = Instant::now();
         loop {
-            let request = WriteBinlogReq { cluster_id: frame.cluster_id, payload: frame.payload.clone() };
+            let request =
+                WriteBinlogReq { cluster_id: frame.cluster_id, payload: frame.payload.clone() };
             let why = match pump.write_binlog(request).await {
                 Ok(answer) if answer.get_ref().errmsg.is_empty() => return Ok(()),
                 Ok(answer) => answer.into_inner().errmsg,
@@ -176,7 +186,8 @@ fn steps(frames: &[WriteFrame], visible: &[Option<Ts>]) -> anyhow::Result<Vec<St
         .filter(|binlog| binlog.tp() == BinlogType::Commit)
         .map(|binlog| (binlog.start_ts, binlog.commit_ts))
         .collect();
-    // Go backwards to find the lowest commit_ts among the transactions whose prewrite is not acknowledged yet.
+    // Go backwards to find the lowest commit_ts among the transactions whose prewrite is not
+    // acknowledged yet.
     let mut ceilings = vec![None; frames.len()];
     let mut smallest: Option<Ts> = None;
     for (index, binlog) in binlogs.iter().enumerate().rev() {
@@ -213,7 +224,10 @@ mod tests {
             for (index, step) in steps(&frames, &visible).unwrap().iter().enumerate() {
                 if let Some(ceiling) = step.ceiling {
                     assert!(step.floor <= ceiling, "{name} frame {index}: {step:?}");
-                    assert!(step.visible.is_none_or(|ts| ts <= ceiling), "{name} frame {index}: {step:?}");
+                    assert!(
+                        step.visible.is_none_or(|ts| ts <= ceiling),
+                        "{name} frame {index}: {step:?}"
+                    );
                 }
             }
         }
@@ -232,12 +246,19 @@ mod tests {
         let ts_at_half = cluster.now();
         replayer.run(half..replayer.len(), Some(&cluster)).await.unwrap();
 
-        let sent: Vec<Binlog> =
-            replayer.frames().iter().map(|frame| Binlog::decode(frame.payload.clone()).unwrap()).collect();
+        let sent: Vec<Binlog> = replayer
+            .frames()
+            .iter()
+            .map(|frame| Binlog::decode(frame.payload.clone()).unwrap())
+            .collect();
         let later = sent[half..].iter().filter(|binlog| binlog.tp() == BinlogType::Prewrite);
-        let commit_of = |start| sent.iter().find(|b| b.start_ts == start && b.tp() == BinlogType::Commit);
+        let commit_of =
+            |start| sent.iter().find(|b| b.start_ts == start && b.tp() == BinlogType::Commit);
         for binlog in later {
-            assert!(commit_of(binlog.start_ts).is_none_or(|commit| commit.commit_ts > ts_at_half.as_i64()));
+            assert!(
+                commit_of(binlog.start_ts)
+                    .is_none_or(|commit| commit.commit_ts > ts_at_half.as_i64())
+            );
         }
         assert!(
             cluster.now().physical() > ts_at_half.physical(),
@@ -246,13 +267,15 @@ mod tests {
 
         let seen = pump.state.lock().writes.clone();
         assert_eq!(seen.len(), replayer.len());
-        let is_prewrite =
-            |payload: &bytes::Bytes| Binlog::decode(payload.clone()).unwrap().tp() == BinlogType::Prewrite;
+        let is_prewrite = |payload: &bytes::Bytes| {
+            Binlog::decode(payload.clone()).unwrap().tp() == BinlogType::Prewrite
+        };
         for (position, frame) in replayer.frames().iter().enumerate() {
             if !is_prewrite(&frame.payload) {
                 let arrived = seen.iter().position(|payload| *payload == frame.payload).unwrap();
-                for before in
-                    replayer.frames()[..position].iter().filter(|before| is_prewrite(&before.payload))
+                for before in replayer.frames()[..position]
+                    .iter()
+                    .filter(|before| is_prewrite(&before.payload))
                 {
                     assert!(seen[..arrived].contains(&before.payload));
                 }

@@ -29,7 +29,8 @@ pub struct Replica {
 }
 
 impl Replica {
-    /// Prepares the program `drainer`. Without a server, the destination is the SQLite file [`Replica::file`].
+    /// Prepares the program `drainer`. Without a server, the destination is the SQLite file
+    /// [`Replica::file`].
     pub fn new(
         drainer: &Path,
         pd_url: &str,
@@ -69,13 +70,23 @@ impl Replica {
     /// Kills the drainer if it runs, and starts it with these flags. Does not wait for it.
     pub fn launch(&mut self, flags: &[&str]) -> anyhow::Result<&mut Process> {
         self.kill9();
-        let [config, data] =
-            ["drainer.toml", "data"].map(|name| self.folder.path().join(name).display().to_string());
+        let [config, data] = ["drainer.toml", "data"]
+            .map(|name| self.folder.path().join(name).display().to_string());
         std::fs::write(&config, format!("[syncer]\n{}", self.syncer))?;
         let address = format!("127.0.0.1:{}", self.port);
         let [pd, id] = self.cluster_flags();
-        let own =
-            [&pd, &id, "-addr", &address, "-config", &config, "-data-dir", &data, "-source", &self.source];
+        let own = [
+            &pd,
+            &id,
+            "-addr",
+            &address,
+            "-config",
+            &config,
+            "-data-dir",
+            &data,
+            "-source",
+            &self.source,
+        ];
         Ok(self.process.insert(Process::start(&self.drainer, [&own, flags].concat())?))
     }
 
@@ -123,7 +134,8 @@ impl Replica {
     /// Sends an HTTP request to the drainer, and returns the answer.
     pub fn http(&self, method: &str, path: &str) -> anyhow::Result<String> {
         let url = format!("http://127.0.0.1:{}{path}", self.port);
-        let output = Command::new("curl").args(["-fsS", "--max-time", "60", "-X", method, &url]).output()?;
+        let output =
+            Command::new("curl").args(["-fsS", "--max-time", "60", "-X", method, &url]).output()?;
         ensure!(output.status.success(), "{}\n{output:?}", self.log());
         Ok(String::from_utf8(output.stdout)?)
     }
@@ -141,11 +153,13 @@ impl Replica {
         Ok(())
     }
 
-    /// Waits until the replication has passed `position`, no table is in doubt, and no order is open.
+    /// Waits until the replication has passed `position`, no table is in doubt, and no order is
+    /// open.
     pub fn wait_for_repairs(&self, position: binlog_types::Ts) -> anyhow::Result<()> {
         self.wait_for_status(|status| {
-            let is_done =
-                |table: &Value| table["awaits_copy"] == false && table["awaits_comparison"].is_null();
+            let is_done = |table: &Value| {
+                table["awaits_copy"] == false && table["awaits_comparison"].is_null()
+            };
             status["LastTS"].as_u64() >= Some(position.raw())
                 && status["TablesInDoubt"][0].is_null()
                 && status["Tables"].as_array().is_some_and(|tables| tables.iter().all(is_done))

@@ -20,7 +20,8 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::RwLock;
 
 const BUCKET: &str = "binlog";
-const CREDENTIALS: &str = "[default]\naws_access_key_id = test\naws_secret_access_key = test-secret-key\n\
+const CREDENTIALS: &str = "[default]\naws_access_key_id = test\naws_secret_access_key = \
+    test-secret-key\n\
     [wrong]\naws_access_key_id = test\naws_secret_access_key = wrong-secret-key\n";
 
 /// What goes wrong with requests.
@@ -89,13 +90,17 @@ impl S3Server {
         let listener = std::net::TcpListener::bind("127.0.0.1:0")?;
         listener.set_nonblocking(true)?;
         let port = listener.local_addr()?.port();
-        let runtime =
-            Builder::new_multi_thread().worker_threads(1).thread_stack_size(16 << 20).enable_all().build()?;
+        let runtime = Builder::new_multi_thread()
+            .worker_threads(1)
+            .thread_stack_size(16 << 20)
+            .enable_all()
+            .build()?;
         runtime.spawn(serve(listener, Arc::clone(&state)));
         Ok(S3Server { runtime: Some(runtime), state, port, dir })
     }
 
-    /// The URL of a prefix, with the options for the endpoint and the credentials. The profile `wrong` has a wrong key.
+    /// The URL of a prefix, with the options for the endpoint and the credentials. The profile
+    /// `wrong` has a wrong key.
     pub fn url(&self, prefix: &str) -> String {
         let port = self.port;
         let credentials = self.dir.path().join("credentials");
@@ -170,7 +175,10 @@ async fn answer(state: Arc<State>, request: Request<Incoming>) -> Option<Respons
         S3Fault::ReadOnly if !is_read => return error(403, "AccessDenied"),
         S3Fault::RefusesQuotes
             if !is_read
-                && head.headers.get("if-match").is_some_and(|tag| tag.as_bytes().starts_with(b"\"")) =>
+                && head
+                    .headers
+                    .get("if-match")
+                    .is_some_and(|tag| tag.as_bytes().starts_with(b"\"")) =>
         {
             return error(412, "PreconditionFailed");
         }
@@ -182,9 +190,13 @@ async fn answer(state: Arc<State>, request: Request<Incoming>) -> Option<Respons
     if is_read && path != BUCKET && state.buckets.join(path).is_dir() {
         return error(404, "NoSuchKey");
     }
-    let _guard =
-        if is_read { Ok(state.one_writer.read().await) } else { Err(state.one_writer.write().await) };
-    let response = Box::pin(state.service.call(Request::from_parts(head, Body::from(body)))).await.ok()?;
+    let _guard = if is_read {
+        Ok(state.one_writer.read().await)
+    } else {
+        Err(state.one_writer.write().await)
+    };
+    let response =
+        Box::pin(state.service.call(Request::from_parts(head, Body::from(body)))).await.ok()?;
     if fault == S3Fault::IgnoresConditions && response.status() == 412 {
         return Response::builder().header("etag", "\"1\"").body(Body::empty()).ok();
     }
@@ -195,5 +207,8 @@ async fn answer(state: Arc<State>, request: Request<Incoming>) -> Option<Respons
 }
 
 fn error(status: u16, code: &str) -> Option<Response<Body>> {
-    Response::builder().status(status).body(Body::from(format!("<Error><Code>{code}</Code></Error>"))).ok()
+    Response::builder()
+        .status(status)
+        .body(Body::from(format!("<Error><Code>{code}</Code></Error>")))
+        .ok()
 }

@@ -36,15 +36,17 @@ impl SqlClient {
         format!("mysql://root@127.0.0.1:{}/", self.port)
     }
 
-    /// Runs statements, in UTC and without an SQL mode. Returns the selected rows, one on each line, with tabs between
-    /// the columns.
+    /// Runs statements, in UTC and without an SQL mode. Returns the selected rows, one on each
+    /// line, with tabs between the columns.
     ///
     /// # Errors
     /// The server's message about the first statement that fails.
     pub fn sql(&self, statements: &str) -> anyhow::Result<String> {
-        let snapshot = self.snapshot.map(|ts| format!(", tidb_snapshot='{ts}'")).unwrap_or_default();
+        let snapshot =
+            self.snapshot.map(|ts| format!(", tidb_snapshot='{ts}'")).unwrap_or_default();
         let session = format!("--init-command=SET time_zone='+00:00', sql_mode=''{snapshot}");
-        let options = ["--skip-column-names", "--default-character-set=utf8mb4", "--max-allowed-packet=1G"];
+        let options =
+            ["--skip-column-names", "--default-character-set=utf8mb4", "--max-allowed-packet=1G"];
         self.run(&[&options[..], &[&session]].concat(), statements)
     }
 
@@ -88,7 +90,8 @@ impl SqlClient {
         self.sql(&query)?.lines().map(text).collect()
     }
 
-    /// Database, table, name and type of each column in those databases. A type looks like `int(5) zerofill`.
+    /// Database, table, name and type of each column in those databases. A type looks like
+    /// `int(5) zerofill`.
     pub(crate) fn columns(&self) -> anyhow::Result<Vec<[String; 4]>> {
         let query = format!(
             "SELECT HEX(table_schema), HEX(table_name), HEX(column_name), HEX(column_type) \
@@ -140,7 +143,8 @@ impl SqlClient {
     /// When the server fails.
     pub fn dump_views(&self) -> anyhow::Result<BTreeMap<(String, String), Option<TableContents>>> {
         let query = format!(
-            "SELECT HEX(table_schema), HEX(table_name) FROM information_schema.tables WHERE table_type = 'VIEW' AND {}",
+            "SELECT HEX(table_schema), HEX(table_name) FROM information_schema.tables WHERE \
+             table_type = 'VIEW' AND {}",
             is_users("table_schema")
         );
         let mut views = BTreeMap::new();
@@ -172,16 +176,26 @@ impl SqlClient {
                 "binary" | "varbinary" | "tinyblob" | "blob" | "mediumblob" | "longblob" => {
                     format!("IF({quoted} IS NULL, '-', HEX(CONCAT('0x', HEX({quoted}))))")
                 }
-                "bit" => format!("IF({quoted} IS NULL, '-', HEX(CONCAT(CAST({quoted} AS UNSIGNED))))"),
-                _ => format!("IF({quoted} IS NULL, '-', HEX(CONVERT(CONCAT({quoted}) USING utf8mb4)))"),
+                "bit" => {
+                    format!("IF({quoted} IS NULL, '-', HEX(CONCAT(CAST({quoted} AS UNSIGNED))))")
+                }
+                _ => format!(
+                    "IF({quoted} IS NULL, '-', HEX(CONVERT(CONCAT({quoted}) USING utf8mb4)))"
+                ),
             });
             columns.push(name);
         }
-        let query = format!("SELECT {} FROM {}.{};", shown.join(", "), identifier(schema), identifier(table));
+        let query = format!(
+            "SELECT {} FROM {}.{};",
+            shown.join(", "),
+            identifier(schema),
+            identifier(table)
+        );
         let mut rows: Vec<Row> = Vec::new();
         for line in self.sql(&query)?.split_terminator('\n') {
-            let row =
-                line.split('\t').map(|value| if value == "-" { Ok(None) } else { unhex(value).map(Some) });
+            let row = line
+                .split('\t')
+                .map(|value| if value == "-" { Ok(None) } else { unhex(value).map(Some) });
             rows.push(row.collect::<anyhow::Result<_>>()?);
         }
         Ok(TableContents::new(columns, rows))
@@ -191,12 +205,16 @@ impl SqlClient {
 /// A condition: this column does not name a database of the server itself.
 fn is_users(column: &str) -> String {
     format!(
-        "LOWER({column}) NOT IN ('mysql', 'information_schema', 'performance_schema', 'metrics_schema', 'sys')"
+        "LOWER({column}) NOT IN ('mysql', 'information_schema', 'performance_schema', \
+         'metrics_schema', 'sys')"
     )
 }
 
 fn quote(text: &str) -> String {
-    format!("CONVERT(0x{} USING utf8mb4)", text.bytes().map(|byte| format!("{byte:02x}")).collect::<String>())
+    format!(
+        "CONVERT(0x{} USING utf8mb4)",
+        text.bytes().map(|byte| format!("{byte:02x}")).collect::<String>()
+    )
 }
 
 fn identifier(name: &str) -> String {

@@ -16,8 +16,8 @@ use crate::{Process, SqlClient, free_port};
 pub use self::kind::ServerKind;
 pub(crate) use self::kind::cache;
 
-/// A real server with its own data directory. Connect as `root` without a password. It ends when this value
-/// is dropped.
+/// A real server with its own data directory. Connect as `root` without a password. It ends when
+/// this value is dropped.
 #[derive(Debug)]
 pub struct SqlServer {
     kind: ServerKind,
@@ -52,14 +52,15 @@ impl SqlServer {
         let folder = tempfile::tempdir()?;
         let data = folder.path().join("data");
         kind::run(Command::new("cp").arg("-a").arg(kind.template()?).arg(&data))?;
-        // At its start, a server deletes all temporary tables in this directory, so servers must not share
-        // it.
+        // At its start, a server deletes all temporary tables in this directory, so servers must
+        // not share it.
         let temporary = folder.path().join("tmp");
         fs::create_dir(&temporary)?;
         let init = folder.path().join("init.sql");
         fs::write(
             &init,
-            "CREATE USER IF NOT EXISTS root@'127.0.0.1';\nGRANT ALL ON *.* TO root@'127.0.0.1' WITH GRANT OPTION;\n",
+            "CREATE USER IF NOT EXISTS root@'127.0.0.1';\nGRANT ALL ON *.* TO root@'127.0.0.1' \
+             WITH GRANT OPTION;\n",
         )?;
         let mut last = None;
         for _ in 0..3 {
@@ -78,7 +79,13 @@ impl SqlServer {
             args.extend(options.iter().map(|option| (*option).to_owned()));
             match launch(kind, port, &args) {
                 Ok(process) => {
-                    return Ok(SqlServer { kind, folder, client: SqlClient::new(port), args, process });
+                    return Ok(SqlServer {
+                        kind,
+                        folder,
+                        client: SqlClient::new(port),
+                        args,
+                        process,
+                    });
                 }
                 Err(error) => last = Some(error),
             }
@@ -145,7 +152,8 @@ fn launch(kind: ServerKind, port: u16, args: &[String]) -> anyhow::Result<Proces
 pub enum Mariadb {}
 
 impl Mariadb {
-    /// Starts a server. The programs `mariadbd`, `mariadb-install-db` and `mariadb` must be installed.
+    /// Starts a server. The programs `mariadbd`, `mariadb-install-db` and `mariadb` must be
+    /// installed.
     ///
     /// # Errors
     /// When the server does not start.
@@ -202,18 +210,21 @@ mod tests {
     fn contents_survive_a_crash_and_have_the_form_of_the_captures() {
         for mut server in SqlServer::both().unwrap() {
             server
-            .sql(
-                "CREATE DATABASE `d``b`; USE `d``b`;
-                 CREATE TABLE `t 表` (id int primary key, s varchar(20), b varbinary(9), n bit(9), z int(5) zerofill, c datetime(3));
-                 INSERT INTO `t 表` VALUES (1, 'a\\tb\\\\ü', 0x00ff, b'101', 7, '2026-01-02 03:04:05.678');
+                .sql(
+                    "CREATE DATABASE `d``b`; USE `d``b`;
+                 CREATE TABLE `t 表` (id int primary key, s varchar(20), b varbinary(9), n bit(9), \
+                 z int(5) zerofill, c datetime(3));
+                 INSERT INTO `t 表` VALUES (1, 'a\\tb\\\\ü', 0x00ff, b'101', 7, '2026-01-02 \
+                 03:04:05.678');
                  INSERT INTO `t 表` VALUES (2, '', '', NULL, NULL, NULL);",
-            )
-            .unwrap();
+                )
+                .unwrap();
             server.kill9();
             server.restart().unwrap();
             let dump = server.dump_all().unwrap();
             let table = &dump.tables[&("d`b".to_owned(), "t 表".to_owned())];
-            let tsv = "id\ts\tb\tn\tz\tc\n1\ta\\tb\\\\ü\t0x00FF\t5\t00007\t2026-01-02 03:04:05.678\n2\t\t0x\t\\N\t\\N\t\\N\n";
+            let tsv = "id\ts\tb\tn\tz\tc\n1\ta\\tb\\\\ü\t0x00FF\t5\t00007\t2026-01-02 \
+                       03:04:05.678\n2\t\t0x\t\\N\t\\N\t\\N\n";
             assert_eq!(String::from_utf8(table.to_tsv()).unwrap(), tsv);
             assert!(server.sql("SELEC 1").unwrap_err().to_string().contains("syntax"));
         }

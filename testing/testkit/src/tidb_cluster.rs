@@ -12,7 +12,8 @@ use tempfile::TempDir;
 
 use crate::{Process, SqlClient, free_port};
 
-/// TiDB creates its own tables at its first start. With an unoptimised TiKV on a busy machine, that takes minutes.
+/// TiDB creates its own tables at its first start. With an unoptimised TiKV on a busy machine, that
+/// takes minutes.
 const START_TIMEOUT: Duration = Duration::from_secs(600);
 
 const PD_CONFIG: &str = "
@@ -22,8 +23,8 @@ max-replicas = 1
 enable-telemetry = false
 ";
 
-/// By default, TiKV takes almost half of the memory, reserves 5 % of the disk, and needs 80 000 open files. Some
-/// versions compress their answers although the client does not ask for it.
+/// By default, TiKV takes almost half of the memory, reserves 5 % of the disk, and needs 80 000
+/// open files. Some versions compress their answers although the client does not ask for it.
 const TIKV_CONFIG: &str = r#"
 [server]
 grpc-compression-type = "gzip"
@@ -64,7 +65,8 @@ impl FromStr for TidbVersion {
     }
 }
 
-/// The directory with `pd-server`, `tikv-server` and `tidb-server`, and perhaps `dumpling` and `br`.
+/// The directory with `pd-server`, `tikv-server` and `tidb-server`, and perhaps `dumpling` and
+/// `br`.
 #[derive(Clone, Debug)]
 pub struct TidbPrograms {
     dir: PathBuf,
@@ -78,13 +80,17 @@ impl TidbPrograms {
     /// # Errors
     /// When `tidb-server` does not tell its version.
     pub fn given() -> anyhow::Result<Option<Self>> {
-        let Some(dir) = std::env::var_os("BINLOG_CLUSTER").map(PathBuf::from) else { return Ok(None) };
+        let Some(dir) = std::env::var_os("BINLOG_CLUSTER").map(PathBuf::from) else {
+            return Ok(None);
+        };
         let tidb = dir.join("tidb-server");
-        let output = Command::new(&tidb).arg("-V").output().with_context(|| tidb.display().to_string())?;
+        let output =
+            Command::new(&tidb).arg("-V").output().with_context(|| tidb.display().to_string())?;
         let text = String::from_utf8_lossy(&output.stdout);
         let release = text.lines().find_map(|line| line.strip_prefix("Release Version:"));
-        let version =
-            release.with_context(|| format!("tidb-server -V names no release:\n{text}"))?.parse()?;
+        let version = release
+            .with_context(|| format!("tidb-server -V names no release:\n{text}"))?
+            .parse()?;
         Ok(Some(TidbPrograms { dir, version }))
     }
 
@@ -111,7 +117,8 @@ pub enum TidbPart {
     Tidb,
 }
 
-/// A TiDB that keeps its rows by itself, in unistore. It is a real destination, and needs no PD and no TiKV.
+/// A TiDB that keeps its rows by itself, in unistore. It is a real destination, and needs no PD and
+/// no TiKV.
 #[derive(Debug)]
 pub struct LoneTidb {
     /// Its client.
@@ -154,7 +161,8 @@ fn tidb_flags(sql_port: u16) -> Vec<String> {
     ]
 }
 
-/// One PD, one TiKV and one TiDB, which listen only on 127.0.0.1. They end when this value is dropped.
+/// One PD, one TiKV and one TiDB, which listen only on 127.0.0.1. They end when this value is
+/// dropped.
 #[derive(Debug)]
 pub struct TidbCluster {
     /// By [`TidbPart`]. `None`: not started yet.
@@ -168,7 +176,8 @@ pub struct TidbCluster {
 }
 
 impl TidbCluster {
-    /// Starts PD and TiKV. If TiDB `sends_binlogs`, it needs a pump. So the caller starts it later, with [`Self::start`].
+    /// Starts PD and TiKV. If TiDB `sends_binlogs`, it needs a pump. So the caller starts it later,
+    /// with [`Self::start`].
     ///
     /// # Errors
     /// When a server does not start.
@@ -220,7 +229,8 @@ impl TidbCluster {
         Ok(cluster)
     }
 
-    /// Starts a server with its existing data, and waits until it serves. If it runs, it is killed first.
+    /// Starts a server with its existing data, and waits until it serves. If it runs, it is killed
+    /// first.
     ///
     /// # Errors
     /// When the server does not start.
@@ -237,7 +247,8 @@ impl TidbCluster {
                 self.client.sql("SET GLOBAL tidb_gc_life_time = '24h'")?;
                 // TiDB refuses snapshots and FLASHBACK until its GC has saved a safe point.
                 let saved = "SELECT 1 FROM mysql.tidb WHERE variable_name = 'tikv_gc_safe_point'";
-                let has_safe_point = |_: &Process| self.client.sql(saved).is_ok_and(|rows| !rows.is_empty());
+                let has_safe_point =
+                    |_: &Process| self.client.sql(saved).is_ok_and(|rows| !rows.is_empty());
                 process.wait_for(START_TIMEOUT, "safe point of GC", has_safe_point)?;
             }
         }
@@ -276,7 +287,8 @@ impl TidbCluster {
     /// When TiDB does not answer.
     pub fn now(&self) -> anyhow::Result<Ts> {
         let answer = self.client.sql("BEGIN; SELECT @@tidb_current_ts; ROLLBACK")?;
-        let ts: u64 = answer.trim().parse().with_context(|| format!("{answer:?} is no timestamp"))?;
+        let ts: u64 =
+            answer.trim().parse().with_context(|| format!("{answer:?} is no timestamp"))?;
         ensure!(ts > 0, "TiDB has begun no transaction");
         Ok(Ts::new(ts))
     }
@@ -288,7 +300,12 @@ impl TidbCluster {
     pub fn run_tool(program: &Path, args: &[String]) -> anyhow::Result<String> {
         let mut process = Process::start(program, args)?;
         let status = process.wait(START_TIMEOUT)?;
-        ensure!(status.success(), "{} ended with {status}:\n{}", program.display(), process.output());
+        ensure!(
+            status.success(),
+            "{} ended with {status}:\n{}",
+            program.display(),
+            process.output()
+        );
         Ok(process.output())
     }
 }

@@ -19,11 +19,13 @@ const COM_QUERY: u8 = 3;
 /// What such a TiDB has.
 #[derive(Clone, Copy, Debug)]
 pub struct TidbSnapshots<'a> {
-    /// The rows at these timestamps. A snapshot at any other one is an error, so a reader cannot be wrong by a tick.
-    /// A moment at `Ts::MAX` has the rows of all snapshots from `present` on.
-    /// A session without a snapshot sees the last server. Start each with [`Self::VERSION`], and the same accounts.
+    /// The rows at these timestamps. A snapshot at any other one is an error, so a reader cannot be
+    /// wrong by a tick. A moment at `Ts::MAX` has the rows of all snapshots from `present` on. A
+    /// session without a snapshot sees the last server. Start each with [`Self::VERSION`], and the
+    /// same accounts.
     pub moments: &'a [(Ts, &'a SqlServer)],
-    /// The timestamp of each new transaction. If a later moment exists, its rows were committed just afterwards.
+    /// The timestamp of each new transaction. If a later moment exists, its rows were committed
+    /// just afterwards.
     pub present: Ts,
     /// Snapshots below it are too old.
     pub safe_point: Ts,
@@ -33,7 +35,8 @@ impl TidbSnapshots<'_> {
     /// The option with which a MariaDB says that it is a TiDB.
     pub const VERSION: &'static str = "--version=8.0.11-TiDB-v8.5.3";
 
-    /// Starts a proxy in front of the servers, and returns its port. It runs until the process ends.
+    /// Starts a proxy in front of the servers, and returns its port. It runs until the process
+    /// ends.
     ///
     /// # Errors
     /// When there is no moment, or no free port.
@@ -65,8 +68,9 @@ struct Proxy {
 }
 
 impl Proxy {
-    /// Until the client chooses its snapshot, each server gets its requests, so that all have the same session. Only the
-    /// last server answers. If a connection fails, it is closed, and the client notices that.
+    /// Until the client chooses its snapshot, each server gets its requests, so that all have the
+    /// same session. Only the last server answers. If a connection fails, it is closed, and the
+    /// client notices that.
     async fn pass_on(self: Arc<Self>, mut client: TcpStream) -> io::Result<()> {
         client.set_nodelay(true)?;
         let mut servers = Vec::new();
@@ -111,13 +115,15 @@ impl Proxy {
         }
     }
 
-    /// Keeps only the server of a snapshot. Returns a statement for MariaDB that has the effect of TiDB's.
+    /// Keeps only the server of a snapshot. Returns a statement for MariaDB that has the effect of
+    /// TiDB's.
     async fn choose(&self, snapshot: Ts, servers: &mut Vec<(Ts, TcpStream)>) -> io::Result<String> {
         if snapshot < self.safe_point {
             return Ok("SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 8055".to_owned());
         }
-        let Some(index) =
-            servers.iter().position(|(ts, _)| *ts == snapshot || *ts == Ts::MAX && snapshot >= self.present)
+        let Some(index) = servers
+            .iter()
+            .position(|(ts, _)| *ts == snapshot || *ts == Ts::MAX && snapshot >= self.present)
         else {
             return Ok(signal(&format!("the test expects no snapshot at {snapshot}")));
         };
@@ -148,7 +154,8 @@ fn signal(message: &str) -> String {
     format!("SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = '{message}'")
 }
 
-/// The packet of a short statement: three bytes of length, the sequence number 0, the command, and the text.
+/// The packet of a short statement: three bytes of length, the sequence number 0, the command, and
+/// the text.
 fn query(sql: &str) -> Vec<u8> {
     [&(sql.len() as u32 + 1).to_le_bytes()[..], &[COM_QUERY], sql.as_bytes()].concat()
 }

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rcgen::{
-    BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair,
-    KeyUsagePurpose,
+    BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa,
+    KeyPair, KeyUsagePurpose,
 };
 use tempfile::TempDir;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
@@ -47,8 +47,8 @@ impl Authority {
         self.folder.path().join("ca.pem")
     }
 
-    /// Issues a certificate for `localhost`, for servers and clients, in the files `FILE.pem` and `FILE.key`.
-    /// Overwrites existing files, as a renewal does.
+    /// Issues a certificate for `localhost`, for servers and clients, in the files `FILE.pem` and
+    /// `FILE.key`. Overwrites existing files, as a renewal does.
     ///
     /// # Errors
     /// When the files cannot be written.
@@ -78,8 +78,14 @@ impl Authority {
     ///
     /// # Errors
     /// When the files cannot be written.
-    pub fn issue_through(&self, file: &str, between: &str, name: &str) -> anyhow::Result<CertFiles> {
-        let issuer = CertifiedIssuer::signed_by(issuer_of(between)?, KeyPair::generate()?, &*self.root)?;
+    pub fn issue_through(
+        &self,
+        file: &str,
+        between: &str,
+        name: &str,
+    ) -> anyhow::Result<CertFiles> {
+        let issuer =
+            CertifiedIssuer::signed_by(issuer_of(between)?, KeyPair::generate()?, &*self.root)?;
         let key = KeyPair::generate()?;
         let certificate = leaf_of(name)?.signed_by(&key, &*issuer)?;
         self.write(file, certificate.pem() + &issuer.pem(), &key)
@@ -93,15 +99,16 @@ impl Authority {
         Ok(files)
     }
 
-    /// The TLS settings of a server that requires clients to have a certificate of this authority. Offers no
-    /// ALPN, like the original's programs.
+    /// The TLS settings of a server that requires clients to have a certificate of this authority.
+    /// Offers no ALPN, like the original's programs.
     pub(crate) fn server(&self) -> anyhow::Result<Arc<ServerConfig>> {
         let own = self.issue("server", "server")?;
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from_pem_file(self.ca())?)?;
         let provider = Arc::new(tokio_rustls::rustls::crypto::ring::default_provider());
         let clients =
-            WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider)).build()?;
+            WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider))
+                .build()?;
         let config = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()?
             .with_client_cert_verifier(clients)

@@ -12,12 +12,14 @@ fn main() -> ExitCode {
     binlog_tools::run_as_called(std::env::args_os())
 }
 
-/// A static glibc would load the modules that `/etc/nsswitch.conf` names. Those of another version of glibc crash it.
-/// `files` and `dns` are built in since 2.34. See `nss.h` of glibc.
+/// A static glibc would load the modules that `/etc/nsswitch.conf` names. Those of another version
+/// of glibc crash it. `files` and `dns` are built in since 2.34. See `nss.h` of glibc.
 #[allow(unsafe_code, reason = "no crate wraps this function")]
 fn use_built_in_name_services() {
     #[cfg(target_env = "gnu")]
-    for (database, services) in [(c"hosts", c"files dns"), (c"services", c"files"), (c"passwd", c"files")] {
+    for (database, services) in
+        [(c"hosts", c"files dns"), (c"services", c"files"), (c"passwd", c"files")]
+    {
         unsafe extern "C" {
             fn __nss_configure_lookup(
                 database: *const std::ffi::c_char,

@@ -1,4 +1,5 @@
-//! `actions`: shows the action log of the cluster. All commands that change the cluster write into it.
+//! `actions`: shows the action log of the cluster. All commands that change the cluster write into
+//! it.
 
 use std::io::Write as _;
 use std::time::Duration;
@@ -13,8 +14,8 @@ use super::Config;
 /// A command never waits longer than this for the log.
 const LOG_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Runs a command that changes the cluster, and records its start and result in the action log. If the log cannot be
-/// written, the command still runs, and a warning goes to standard error.
+/// Runs a command that changes the cluster, and records its start and result in the action log. If
+/// the log cannot be written, the command still runs, and a warning goes to standard error.
 pub(super) async fn run_logged(
     registry: &Registry,
     config: &Config,

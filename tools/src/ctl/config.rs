@@ -33,26 +33,45 @@ pub const PROGRAM: Program = Program {
         ),
     ],
     commands: &[
-        ("console", "Find an accident and take it back, in a browser. `console -help` lists its flags."),
+        (
+            "console",
+            "Find an accident and take it back, in a browser. `console -help` lists its flags.",
+        ),
         ("pumps, drainers", "List the nodes."),
         (
             "pause-pump, pause-drainer",
             "Stop the node. It keeps its place in the cluster, and can start again.",
         ),
-        ("offline-pump, offline-drainer", "Stop the node for good. A pump first waits for all drainers."),
+        (
+            "offline-pump, offline-drainer",
+            "Stop the node for good. A pump first waits for all drainers.",
+        ),
         (
             "update-pump, update-drainer",
             "Correct the state in the registry, for example of a node that was killed.",
         ),
         ("doctor", "Check the cluster, and say what to do. Exit code 1: warnings. 2: problems."),
-        ("skip", "Let a drainer skip one transaction or DDL. A stopped one does so at its next start."),
-        ("compare", "Compare a drainer's tables with the source. Exit code 1: not possible. 3: they differ."),
+        (
+            "skip",
+            "Let a drainer skip one transaction or DDL. A stopped one does so at its next start.",
+        ),
+        (
+            "compare",
+            "Compare a drainer's tables with the source. Exit code 1: not possible. 3: they \
+             differ.",
+        ),
         ("copy-table", "Let a drainer copy a table from the source again."),
-        ("locate", "Convert between a commit_ts or time, and a GTID or position of MySQL's binlog."),
+        (
+            "locate",
+            "Convert between a commit_ts or time, and a GTID or position of MySQL's binlog.",
+        ),
         ("trust", "Tell a drainer that a table in doubt equals the source again."),
         ("hold", "Keep all binlogs and TiKV's old versions for the time -for."),
         ("release", "End your hold."),
-        ("actions", "Show who changed the cluster with these commands, and what drainers left out."),
+        (
+            "actions",
+            "Show who changed the cluster with these commands, and what drainers left out.",
+        ),
         ("generate_meta", "Write the current TSO into a savepoint file."),
         ("encrypt", "Encrypt a password for the drainer's configuration file."),
     ],
@@ -100,37 +119,37 @@ binlog_cli::settings! {
             node_id: String = text("NAME"),
             /// For pumps and drainers: also list nodes that are offline.
             show_offline_nodes: bool = switch(),
-            /// For offline-pump: do not wait for drainers. They lose the binlogs that they have not read. For
-            /// release: also end the holds of others.
+            /// For offline-pump: do not wait for drainers. They lose the binlogs that they have not
+            /// read. For release: also end the holds of others.
             force: bool = switch(),
             /// For skip: the transaction or DDL.
             commit_ts: String = text("COMMIT_TS"),
-            /// For trust: the table, as the doctor names it. For compare and copy-table: tables of the source,
-            /// with commas between them.
+            /// For trust: the table, as the doctor names it. For compare and copy-table: tables of
+            /// the source, with commas between them.
             table: String = text("DB.TABLE"),
             /// For locate: a commit_ts, a time, a GTID, or FILE:POSITION.
             at: String = text("PLACE"),
             /// For hold: how long it lasts.
             hold_length as "for": String = text("DURATION").default("24h"),
-            /// For hold: also pause all drainers. They still apply the binlogs that they have already
-            /// fetched.
+            /// For hold: also pause all drainers. They still apply the binlogs that they have
+            /// already fetched.
             pause_drainers: bool = switch(),
             /// For update-pump and update-drainer: online, pausing, paused, closing or offline.
             state: String = text("STATE"),
             /// For generate_meta: the directory of the savepoint file.
             data_dir: String = text("DIR").default("binlog_position"),
-            /// The zone of all times that people read, for example Asia/Shanghai. For generate_meta: also
-            /// write the time in this zone. Default: the zone of this machine.
+            /// The zone of all times that people read, for example Asia/Shanghai. For
+            /// generate_meta: also write the time in this zone. Default: the zone of this machine.
             time_zone: String = text("ZONE"),
             /// For actions and doctor: json writes one object a line.
             format: String = text("text|json").default("text"),
             /// For doctor: how long to wait for an answer.
             timeout: String = text("DURATION").default("5s"),
-            /// For encrypt: the password. `-`: read it from standard input, so that the list of processes
-            /// does not show it.
+            /// For encrypt: the password. `-`: read it from standard input, so that the list of
+            /// processes does not show it.
             text: String = text("TEXT"),
-            /// For skip, trust, compare, copy-table, locate, -force and doctor from another machine: the token
-            /// in the node's http-token-file.
+            /// For skip, trust, compare, copy-table, locate, -force and doctor from another
+            /// machine: the token in the node's http-token-file.
             http_token_file: String = text("FILE"),
         }
         TLS => {
@@ -146,12 +165,19 @@ binlog_cli::settings! {
 /// # Errors
 /// The text to show, if there is no such command.
 pub fn expand_command(args: &mut Vec<OsString>) -> Result<(), EarlyExit> {
-    let Some(word) = args.first().and_then(|word| word.to_str()).filter(|word| !word.starts_with('-')) else {
+    let Some(word) =
+        args.first().and_then(|word| word.to_str()).filter(|word| !word.starts_with('-'))
+    else {
         return Ok(());
     };
     if word == "help" {
         *args = vec!["-help".into()];
-    } else if PROGRAM.commands.iter().flat_map(|(names, _)| names.split(", ")).any(|name| name == word) {
+    } else if PROGRAM
+        .commands
+        .iter()
+        .flat_map(|(names, _)| names.split(", "))
+        .any(|name| name == word)
+    {
         args.insert(0, "-cmd".into());
     } else {
         let text = format!("binlogctl: there is no command {word}. `binlogctl help` lists all");
@@ -169,21 +195,26 @@ impl Config {
     /// Finds out which cluster the flags name, and checks the addresses and the TLS files.
     ///
     /// # Errors
-    /// A message for the user. It uses the original's wording where the original has the same check.
+    /// A message for the user. It uses the original's wording where the original has the same
+    /// check.
     pub fn resolve_cluster(&mut self) -> Result<(), String> {
         if !self.from.is_empty() {
             if !(self.pd_urls.is_empty() && self.cluster_dir.is_empty()) {
-                return Err("-from, -pd-urls and -cluster-dir set the same: give one of them".to_owned());
+                return Err(
+                    "-from, -pd-urls and -cluster-dir set the same: give one of them".to_owned()
+                );
             }
             let mut named = NamedSources::parse(&self.from).map_err(|error| error.to_string())?;
-            if !(named.pumps.is_empty() && named.stores.is_empty() && named.binlog_files.is_empty()) {
+            if !(named.pumps.is_empty() && named.stores.is_empty() && named.binlog_files.is_empty())
+            {
                 return Err(format!(
                     "-from {}: write pd://HOST:PORT, or the directory of a cluster without PD",
                     self.from.join(",")
                 ));
             }
             self.pd_urls = named.pd;
-            self.cluster_dir = named.clusters.pop().map(|dir| dir.display().to_string()).unwrap_or_default();
+            self.cluster_dir =
+                named.clusters.pop().map(|dir| dir.display().to_string()).unwrap_or_default();
         } else if self.pd_urls.is_empty() {
             self.pd_urls = vec![DEFAULT_PD.to_owned()];
         }

@@ -26,8 +26,9 @@ pub(crate) fn run(config: &Config, clock: ClockHandle, runtime: Runtime) -> anyh
         other => bail!("-format {other} is not known: use text or json"),
     };
     let timeout = parse_retention(&config.timeout).ok().filter(|timeout| *timeout <= MAX_TIMEOUT);
-    let timeout = timeout
-        .with_context(|| format!("-timeout {:?}: write a duration up to 1h, such as 5s", config.timeout))?;
+    let timeout = timeout.with_context(|| {
+        format!("-timeout {:?}: write a duration up to 1h, such as 5s", config.timeout)
+    })?;
     let pd_urls = if config.cluster_dir.is_empty() { config.urls() } else { Ok(Vec::new()) };
     let cluster = ClusterAccess {
         pd_urls: pd_urls.map_err(anyhow::Error::msg)?,

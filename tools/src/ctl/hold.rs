@@ -1,4 +1,5 @@
-//! `hold` suspends GC in the pumps and in TiKV, to keep everything that a recovery may need. `release` ends the hold.
+//! `hold` suspends GC in the pumps and in TiKV, to keep everything that a recovery may need.
+//! `release` ends the hold.
 
 use std::io::Write as _;
 use std::time::Duration;
@@ -50,12 +51,16 @@ impl Report {
 pub(super) fn length(config: &Config) -> anyhow::Result<Duration> {
     let length = parse_retention(&config.hold_length).ok().filter(|length| length.as_secs() > 0);
     length.with_context(|| {
-        format!("-for {:?} is not a duration; write 24h for 24 hours, or 7 for 7 days", config.hold_length)
+        format!(
+            "-for {:?} is not a duration; write 24h for 24 hours, or 7 for 7 days",
+            config.hold_length
+        )
     })
 }
 
-/// Keeps all binlogs and TiKV's old versions for the time `-for`. With `-pause-drainers`, also pauses the drainers. If
-/// one step fails, the others still run. An existing hold is never shortened, whoever owns it.
+/// Keeps all binlogs and TiKV's old versions for the time `-for`. With `-pause-drainers`, also
+/// pauses the drainers. If one step fails, the others still run. An existing hold is never
+/// shortened, whoever owns it.
 pub(super) async fn hold(
     registry: &Registry,
     config: &Config,
@@ -63,8 +68,8 @@ pub(super) async fn hold(
 ) -> anyhow::Result<Report> {
     let length = length(config)?;
     let mut report = Report::default();
-    // The most urgent part comes first: the accident reaches a replica within seconds, TiKV deletes old versions after minutes, and pumps delete
-    // binlogs after days.
+    // The most urgent part comes first: the accident reaches a replica within seconds, TiKV deletes
+    // old versions after minutes, and pumps delete binlogs after days.
     let paused_drainers = match config.pause_drainers {
         true => pause_drainers(registry, config, &mut report).await,
         false => Vec::new(),
@@ -85,9 +90,15 @@ pub(super) async fn hold(
         Hold { paused_drainers, start_ts: Some(now), ..Hold::new(&operator_name(), requested_end) };
     let hold = match registry.extend_hold(requested.clone()).await {
         Ok(hold) => {
-            let reason =
-                if hold.end_ts > requested_end { ", because an earlier hold lasts longer" } else { "" };
-            report.done.push(format!("No pump deletes binlogs until {}{reason}.", local_time(hold.end_ts)));
+            let reason = if hold.end_ts > requested_end {
+                ", because an earlier hold lasts longer"
+            } else {
+                ""
+            };
+            report.done.push(format!(
+                "No pump deletes binlogs until {}{reason}.",
+                local_time(hold.end_ts)
+            ));
             hold
         }
         Err(error) => {
@@ -106,7 +117,9 @@ pub(super) async fn hold(
                 let end = local_time(hold.end_ts);
                 report.done.push(format!("TiKV keeps all versions of rows{since} until {end}."));
             }
-            Err(error) => report.failures.push(format!("TiKV deletes old versions as usual: {error}")),
+            Err(error) => {
+                report.failures.push(format!("TiKV deletes old versions as usual: {error}"))
+            }
         }
     }
     let mut source = cluster_flags(config);
@@ -115,10 +128,13 @@ pub(super) async fn hold(
             if pumps.iter().all(|pump| pump.state == NodeState::Offline) {
                 source = source.replacen("-from pd://", "-from tikv://", 1);
             }
-            let deaf = pumps.iter().filter(|pump| pump.state != NodeState::Offline && pump.owner().is_none());
+            let deaf = pumps
+                .iter()
+                .filter(|pump| pump.state != NodeState::Offline && pump.owner().is_none());
             report.failures.extend(deaf.map(|pump| {
                 format!(
-                    "pump {} at {} belongs to TiDB Binlog's Go version, which knows no hold; restart it with a longer -gc",
+                    "pump {} at {} belongs to TiDB Binlog's Go version, which knows no hold; \
+                     restart it with a longer -gc",
                     pump.node_id, pump.host
                 )
             }));
@@ -139,14 +155,16 @@ fn time_left(hold: &Hold, now: Ts) -> Duration {
     Duration::from_millis(hold.end_ts.physical().saturating_sub(now.physical()))
 }
 
-/// Ends the current user's hold, or all holds with `-force`. Reports the drainers that are still paused.
+/// Ends the current user's hold, or all holds with `-force`. Reports the drainers that are still
+/// paused.
 pub(super) async fn release(
     registry: &Registry,
     config: &Config,
     clock: &ClockHandle,
 ) -> anyhow::Result<Report> {
     let mut report = Report::default();
-    // The release also removes the holds that are over. If this machine's clock is wrong, those could be the holds of others.
+    // The release also removes the holds that are over. If this machine's clock is wrong, those
+    // could be the holds of others.
     let now = match config.cluster_dir.is_empty() {
         true => pd_time(config).await.context("the hold stays until its end")?,
         false => Ts::compose(clock.unix_millis(), 0),
@@ -161,8 +179,11 @@ pub(super) async fn release(
     let hold = registry.release_hold((!config.force).then_some(name.as_str()), now).await;
     let hold = hold.context("the hold stays until its end")?;
     if hold.is_active(now) {
-        let others: Vec<String> =
-            hold.holders.iter().map(|(name, end)| format!("{name} until {}", local_time(*end))).collect();
+        let others: Vec<String> = hold
+            .holders
+            .iter()
+            .map(|(name, end)| format!("{name} until {}", local_time(*end)))
+            .collect();
         let reason = format!("others still need all old data: {}", others.join(", "));
         match earlier.holders.contains_key(&name) {
             true => report.done.push(format!("Your hold has ended, but {reason}.")),
@@ -175,24 +196,32 @@ pub(super) async fn release(
     }
     match release_old_versions(config, &hold, now).await {
         Ok(true) => report.done.push(
-            "TiKV deletes old versions again. After `reparo -from tikv://`, it still waits 30 minutes."
+            "TiKV deletes old versions again. After `reparo -from tikv://`, it still waits 30 \
+             minutes."
                 .to_owned(),
         ),
         Ok(false) => {}
         Err(error) => {
-            report.failures.push(format!("TiKV keeps old versions until the end of the hold: {error:#}"));
+            report
+                .failures
+                .push(format!("TiKV keeps old versions until the end of the hold: {error:#}"));
         }
     }
     // While other holds are active, do not suggest restarting the drainers.
     let paused_drainers = if hold.is_active(now) { Vec::new() } else { hold.paused_drainers };
     for id in paused_drainers {
         let place = match registry.get(NodeKind::Drainer, &id).await {
-            Ok(Some(drainer)) if matches!(drainer.state, NodeState::Online | NodeState::Offline) => continue,
+            Ok(Some(drainer))
+                if matches!(drainer.state, NodeState::Online | NodeState::Offline) =>
+            {
+                continue;
+            }
             Ok(Some(drainer)) => format!(" on {}", drainer.host),
             Ok(None) | Err(_) => String::new(),
         };
         report.next_steps.push(format!(
-            "Drainer {id}{place} is still paused. Start it there again, for example with: systemctl start tidb-drainer"
+            "Drainer {id}{place} is still paused. Start it there again, for example with: \
+             systemctl start tidb-drainer"
         ));
     }
     Ok(report)
@@ -211,7 +240,8 @@ async fn pd_time(config: &Config) -> anyhow::Result<Ts> {
     Ok(connect(config).await?.0.now().await?)
 }
 
-/// Shortens TiKV's service safe point to the end of `hold`. If the hold has ended, removes it and returns true.
+/// Shortens TiKV's service safe point to the end of `hold`. If the hold has ended, removes it and
+/// returns true.
 async fn release_old_versions(config: &Config, hold: &Hold, now: Ts) -> anyhow::Result<bool> {
     if !config.cluster_dir.is_empty() {
         return Ok(false);
@@ -225,19 +255,21 @@ async fn release_old_versions(config: &Config, hold: &Hold, now: Ts) -> anyhow::
     Ok(true)
 }
 
-/// Pauses all drainers that are online. Returns them together with the drainers that were already paused or pausing.
+/// Pauses all drainers that are online. Returns them together with the drainers that were already
+/// paused or pausing.
 async fn pause_drainers(registry: &Registry, config: &Config, report: &mut Report) -> Vec<NodeId> {
     let drainers = match registry.list_readable(NodeKind::Drainer).await {
         Ok(drainers) => drainers,
         Err(error) => {
-            report
-                .failures
-                .push(format!("no drainer is paused, because the registry cannot be read: {error}"));
+            report.failures.push(format!(
+                "no drainer is paused, because the registry cannot be read: {error}"
+            ));
             return Vec::new();
         }
     };
     // An earlier run may have paused some drainers, and ended before it recorded them.
-    let is_pausing = |drainer: &NodeStatus| matches!(drainer.state, NodeState::Pausing | NodeState::Paused);
+    let is_pausing =
+        |drainer: &NodeStatus| matches!(drainer.state, NodeState::Pausing | NodeState::Paused);
     let mut paused: Vec<NodeId> = drainers
         .iter()
         .filter(|drainer| is_pausing(drainer))
@@ -257,12 +289,14 @@ async fn pause_drainers(registry: &Registry, config: &Config, report: &mut Repor
     for (drainer, reply) in replies {
         match reply {
             Ok(_) => {
-                report.done.push(format!("Drainer {} at {} pauses.", drainer.node_id, drainer.host));
+                report
+                    .done
+                    .push(format!("Drainer {} at {} pauses.", drainer.node_id, drainer.host));
                 paused.push(drainer.node_id);
             }
-            Err(error) => {
-                report.failures.push(format!("drainer {} is not paused: {error:#}", drainer.node_id))
-            }
+            Err(error) => report
+                .failures
+                .push(format!("drainer {} is not paused: {error:#}", drainer.node_id)),
         }
     }
     paused
@@ -282,8 +316,10 @@ fn cluster_flags(config: &Config) -> String {
         return format!("-from {}", shell_word(&config.cluster_dir));
     }
     let urls = config.urls().unwrap_or_default();
-    let hosts: Vec<&str> =
-        urls.iter().map(|url| url.split_once("://").map_or(url.as_str(), |(_, host)| host)).collect();
+    let hosts: Vec<&str> = urls
+        .iter()
+        .map(|url| url.split_once("://").map_or(url.as_str(), |(_, host)| host))
+        .collect();
     format!("-from pd://{}{}", hosts.join(","), tls_flags(config))
 }
 
@@ -343,18 +379,25 @@ mod tests {
         assert_eq!(cluster.service_safe_point_ttl(SERVICE), Some(DAY_SECONDS));
         let first = registry.hold().await.unwrap().unwrap();
         let seconds_left = (first.end_ts.physical() - cluster.now().physical()) / 1000;
-        assert!((DAY_SECONDS as u64 - 60..=DAY_SECONDS as u64).contains(&seconds_left), "{seconds_left}");
+        assert!(
+            (DAY_SECONDS as u64 - 60..=DAY_SECONDS as u64).contains(&seconds_left),
+            "{seconds_left}"
+        );
         assert_eq!(first.paused_drainers, [NodeId::new("d1").unwrap()]);
 
         // An earlier run has paused this drainer, and ended before it recorded that.
         let d2 = NodeStatus { state: NodeState::Paused, ..node("d2", "127.0.0.1:4") };
         registry.put(NodeKind::Drainer, &d2).await.unwrap();
-        // A shorter hold does not shorten the first one. Nobody answers at the drainer's address any more, and a pump of the original has joined.
+        // A shorter hold does not shorten the first one. Nobody answers at the drainer's address
+        // any more, and a pump of the original has joined.
         registry.put(NodeKind::Pump, &node("old", "127.0.0.1:2")).await.unwrap();
         let config = Config { hold_length: "1h".to_owned(), ..config };
         let report = hold(&registry, &config, &clock).await.unwrap();
         assert_eq!(report.failures.len(), 2, "{report:?}");
-        assert!(report.failures[0].contains("d1") && report.failures[1].contains("old"), "{report:?}");
+        assert!(
+            report.failures[0].contains("d1") && report.failures[1].contains("old"),
+            "{report:?}"
+        );
         assert!(report.print().is_err());
         let second = registry.hold().await.unwrap().unwrap();
         assert_eq!((second.end_ts, second.paused_drainers.len()), (first.end_ts, 2));
@@ -362,7 +405,10 @@ mod tests {
 
         let paused = NodeStatus { state: NodeState::Paused, ..node("d1", "127.0.0.1:3") };
         registry.put(NodeKind::Drainer, &paused).await.unwrap();
-        registry.put(NodeKind::Drainer, &NodeStatus { state: NodeState::Offline, ..d2 }).await.unwrap();
+        registry
+            .put(NodeKind::Drainer, &NodeStatus { state: NodeState::Offline, ..d2 })
+            .await
+            .unwrap();
         let report = release(&registry, &config, &clock).await.unwrap();
         assert_eq!((report.next_steps.len(), report.failures.len()), (1, 0), "{report:?}");
         assert!(report.next_steps[0].contains("d1 on 127.0.0.1:3"), "{report:?}");
@@ -375,14 +421,19 @@ mod tests {
         let cluster = FakeCluster::start().unwrap();
         let registry = Registry::etcd(&[cluster.url()], &TlsConfig::default()).await.unwrap();
         let clock = SystemClock::handle();
-        let mut config =
-            Config { pd_urls: vec![cluster.url()], hold_length: "24h".to_owned(), ..Config::default() };
+        let mut config = Config {
+            pd_urls: vec![cluster.url()],
+            hold_length: "24h".to_owned(),
+            ..Config::default()
+        };
         let end = Ts::compose(clock.unix_millis() + 3_600_000, 0);
         registry.extend_hold(Hold::new("carl on db2", end)).await.unwrap();
         assert!(hold(&registry, &config, &clock).await.unwrap().failures.is_empty());
         let report = release(&registry, &config, &clock).await.unwrap();
         assert!(report.failures.is_empty() && report.done.len() == 1, "{report:?}");
-        assert!(report.done[0].contains("carl on db2 until") && report.next_steps[1].contains("-force"));
+        assert!(
+            report.done[0].contains("carl on db2 until") && report.next_steps[1].contains("-force")
+        );
         assert_eq!(registry.hold().await.unwrap().unwrap().end_ts, end);
         assert!((3500..=3600).contains(&cluster.service_safe_point_ttl(SERVICE).unwrap()));
         // There is nothing left that this person could end.
@@ -405,7 +456,8 @@ mod tests {
     async fn an_embedded_cluster_is_held_without_a_running_pump() {
         let dir = tempfile::tempdir().unwrap();
         let cluster = EmbeddedCluster::open_or_create(dir.path()).unwrap();
-        let mut config = Config { cluster_dir: dir.path().display().to_string(), ..Config::default() };
+        let mut config =
+            Config { cluster_dir: dir.path().display().to_string(), ..Config::default() };
         let report = hold(&cluster.registry(), &config, &SystemClock::handle()).await.unwrap();
         assert!(report.failures.is_empty() && report.done.len() == 1, "{report:?}");
         assert!(cluster.registry().hold().await.unwrap().is_some());

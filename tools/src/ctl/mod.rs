@@ -1,5 +1,6 @@
-//! `binlogctl`: lists nodes, pauses them or takes them offline, lets a drainer skip a transaction, edits the registry, writes a savepoint,
-//! encrypts a password, holds everything that a recovery may need, shows who changed the cluster, and checks its health.
+//! `binlogctl`: lists nodes, pauses them or takes them offline, lets a drainer skip a transaction,
+//! edits the registry, writes a savepoint, encrypts a password, holds everything that a recovery
+//! may need, shows who changed the cluster, and checks its health.
 
 mod actions;
 mod config;
@@ -27,14 +28,22 @@ pub async fn run(config: &Config, clock: &ClockHandle) -> anyhow::Result<()> {
     }
     match config.cmd.as_str() {
         "pumps" => {
-            nodes::list(&registry(config).await?, NodeKind::Pump, config.show_offline_nodes, clock).await
+            nodes::list(&registry(config).await?, NodeKind::Pump, config.show_offline_nodes, clock)
+                .await
         }
         "drainers" => {
-            nodes::list(&registry(config).await?, NodeKind::Drainer, config.show_offline_nodes, clock).await
+            nodes::list(
+                &registry(config).await?,
+                NodeKind::Drainer,
+                config.show_offline_nodes,
+                clock,
+            )
+            .await
         }
         "actions" => actions::print(&registry(config).await?, config).await,
         "generate_meta" => {
-            let pd = PdClient::connect(&config.urls().map_err(anyhow::Error::msg)?, &config.tls).await?;
+            let pd =
+                PdClient::connect(&config.urls().map_err(anyhow::Error::msg)?, &config.tls).await?;
             savepoint::generate(config, pd.ts().await?, clock)
         }
         "compare" => tables::compare(&registry(config).await?, config).await,
@@ -55,7 +64,11 @@ pub async fn run(config: &Config, clock: &ClockHandle) -> anyhow::Result<()> {
 }
 
 /// Runs a command that changes the cluster.
-async fn change_cluster(registry: &Registry, config: &Config, clock: &ClockHandle) -> anyhow::Result<()> {
+async fn change_cluster(
+    registry: &Registry,
+    config: &Config,
+    clock: &ClockHandle,
+) -> anyhow::Result<()> {
     match config.cmd.as_str() {
         "update-pump" => nodes::update(registry, NodeKind::Pump, config).await,
         "update-drainer" => nodes::update(registry, NodeKind::Drainer, config).await,

@@ -32,11 +32,13 @@ pub(super) async fn list(
     nodes.sort_by(|a, b| a.node_id.cmp(&b.node_id));
     for node in nodes.iter().filter(|n| offline_too || n.state != NodeState::Offline) {
         tracing::info!(r#type = kind_name(kind), node = describe(node), "query node");
-        if let Some(seconds) = silent_for(node, clock.unix_millis()).map(|silence| silence.as_secs()) {
+        if let Some(seconds) =
+            silent_for(node, clock.unix_millis()).map(|silence| silence.as_secs())
+        {
             tracing::warn!(
                 NodeID = %node.node_id, seconds,
-                "the node has not updated its entry in the registry for `seconds`; if it is dead, start it again, or correct its state with update-pump or \
-                 update-drainer"
+                "the node has not updated its entry in the registry for `seconds`; if it is dead, \
+                 start it again, or correct its state with update-pump or update-drainer"
             );
         }
     }
@@ -46,7 +48,8 @@ pub(super) async fn list(
 /// Describes a node as the original does, because scripts read this text.
 fn describe(node: &NodeStatus) -> String {
     let updated = Ts::new(node.update_ts as u64).physical() / 1000;
-    let time = jiff::Timestamp::from_second(i64::try_from(updated).unwrap_or(0)).unwrap_or_default();
+    let time =
+        jiff::Timestamp::from_second(i64::try_from(updated).unwrap_or(0)).unwrap_or_default();
     let local = time.to_zoned(jiff::tz::TimeZone::system());
     format!(
         "{{NodeID: {}, Addr: {}, State: {}, MaxCommitTS: {}, UpdateTime: {}}}",
@@ -58,16 +61,25 @@ fn describe(node: &NodeStatus) -> String {
     )
 }
 
-pub(super) async fn find(registry: &Registry, kind: NodeKind, id: &str) -> anyhow::Result<NodeStatus> {
+pub(super) async fn find(
+    registry: &Registry,
+    kind: NodeKind,
+    id: &str,
+) -> anyhow::Result<NodeStatus> {
     let node_id = NodeId::new(id)?;
     let found = registry.get(kind, &node_id).await?;
-    found.with_context(|| format!("key /tidb-binlog/v1/{}s/{id} in etcd not found", kind_name(kind)))
+    found
+        .with_context(|| format!("key /tidb-binlog/v1/{}s/{id} in etcd not found", kind_name(kind)))
 }
 
 /// Changes the state in the registry. The node does not learn of it.
 ///
 /// Setting a pump that captures offline also removes its service safe point.
-pub(super) async fn update(registry: &Registry, kind: NodeKind, config: &Config) -> anyhow::Result<()> {
+pub(super) async fn update(
+    registry: &Registry,
+    kind: NodeKind,
+    config: &Config,
+) -> anyhow::Result<()> {
     let mut node = find(registry, kind, &config.node_id).await?;
     node.state = match config.state.as_str() {
         "online" => NodeState::Online,
@@ -79,9 +91,11 @@ pub(super) async fn update(registry: &Registry, kind: NodeKind, config: &Config)
     };
     registry.put(kind, &node).await?;
     if node.state == NodeState::Offline && node.captures() {
-        let pd = PdClient::connect(&config.urls().map_err(anyhow::Error::msg)?, &config.tls).await?;
-        let removed =
-            pd.update_service_safe_point(&capture_service(&node.node_id), Duration::ZERO, Ts::ZERO).await;
+        let pd =
+            PdClient::connect(&config.urls().map_err(anyhow::Error::msg)?, &config.tls).await?;
+        let removed = pd
+            .update_service_safe_point(&capture_service(&node.node_id), Duration::ZERO, Ts::ZERO)
+            .await;
         removed.context(
             "the pump is offline, but TiKV still keeps old versions for it; run the command again",
         )?;
@@ -97,7 +111,8 @@ pub(super) struct Answer {
     pub(super) data: serde_json::Value,
 }
 
-/// Asks a node to pause or close. Fails if the node refuses. The original ignores the node's answer.
+/// Asks a node to pause or close. Fails if the node refuses. The original ignores the node's
+/// answer.
 pub(super) async fn act(
     registry: &Registry,
     kind: NodeKind,
@@ -118,7 +133,8 @@ pub(super) async fn skip(registry: &Registry, config: &Config) -> anyhow::Result
         .parse()
         .with_context(|| format!("-commit-ts {:?} is not a commit_ts", config.commit_ts))?;
     let node = find(registry, NodeKind::Drainer, &config.node_id).await?;
-    // A drainer that an error has stopped is paused. One that was killed is still online, but nothing listens at its port.
+    // A drainer that an error has stopped is paused. One that was killed is still online, but
+    // nothing listens at its port.
     let is_running = node.state == NodeState::Online && !refuses_connections(&node.host).await;
     let message = if is_running {
         put(config, &node, &format!("/skip/{commit_ts}")).await?
@@ -126,11 +142,13 @@ pub(super) async fn skip(registry: &Registry, config: &Config) -> anyhow::Result
         let checkpoint = node.max_commit_ts.unsigned_abs();
         ensure!(
             commit_ts > checkpoint,
-            "cannot skip commit_ts {commit_ts}: the checkpoint is {checkpoint}, so it is already applied"
+            "cannot skip commit_ts {commit_ts}: the checkpoint is {checkpoint}, so it is already \
+             applied"
         );
         registry.order_skip(&node.node_id, CommitTs::new(commit_ts)).await?;
         format!(
-            "the drainer does not run. After its next start, it will skip the transaction or DDL at {commit_ts}"
+            "the drainer does not run. After its next start, it will skip the transaction or DDL \
+             at {commit_ts}"
         )
     };
     tracing::info!(NodeID = %node.node_id, "{message}");
@@ -171,13 +189,15 @@ pub(super) async fn request(
 ) -> anyhow::Result<Answer> {
     let url = format!("{}://{}{path}", config.tls.scheme(), node.host);
     let http = HttpClient { tls: config.tls.clone(), token: config.token()? };
-    let body = tokio::time::timeout(ANSWER_WITHIN, Box::pin(http.send(method.clone(), &node.host, path)))
-        .await
-        .with_context(|| format!("{url} did not answer within {} s", ANSWER_WITHIN.as_secs()))?
-        .with_context(|| format!("{method} {url}"))?
-        .body;
-    let answer: Answer = serde_json::from_slice(&body)
-        .with_context(|| format!("{url} sent an unexpected answer: {}", String::from_utf8_lossy(&body)))?;
+    let body =
+        tokio::time::timeout(ANSWER_WITHIN, Box::pin(http.send(method.clone(), &node.host, path)))
+            .await
+            .with_context(|| format!("{url} did not answer within {} s", ANSWER_WITHIN.as_secs()))?
+            .with_context(|| format!("{method} {url}"))?
+            .body;
+    let answer: Answer = serde_json::from_slice(&body).with_context(|| {
+        format!("{url} sent an unexpected answer: {}", String::from_utf8_lossy(&body))
+    })?;
     if answer.code != 200 {
         bail!("{} refused: {}", node.node_id, answer.message);
     }
@@ -201,7 +221,8 @@ mod tests {
             update_ts: 470_641_433_616_318_465,
         };
         let text = describe(&node);
-        let head = "{NodeID: pump0, Addr: 127.0.0.1:18250, State: online, MaxCommitTS: 470641433616318465, UpdateTime: 2026-11-2";
+        let head = "{NodeID: pump0, Addr: 127.0.0.1:18250, State: online, MaxCommitTS: \
+                    470641433616318465, UpdateTime: 2026-11-2";
         assert!(text.starts_with(head), "{text}");
         assert!(text.ends_with('}'), "{text}");
         let updated = Ts::new(470_641_433_616_318_465).physical();

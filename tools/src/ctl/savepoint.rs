@@ -39,8 +39,9 @@ fn zone(name: &str) -> Result<TimeZone, jiff::Error> {
 fn times(ts: Ts, zone: &TimeZone, clock: &ClockHandle) -> String {
     let millis = i64::try_from(ts.physical()).unwrap_or_else(|_| clock.unix_millis() as i64);
     let instant = jiff::Timestamp::from_millisecond(millis).unwrap_or_default();
-    let show =
-        |zone: &TimeZone| instant.to_zoned(zone.clone()).strftime("# %Y-%m-%d %H:%M:%S %z %Z\n").to_string();
+    let show = |zone: &TimeZone| {
+        instant.to_zoned(zone.clone()).strftime("# %Y-%m-%d %H:%M:%S %z %Z\n").to_string()
+    };
     format!("{}{}", show(&TimeZone::UTC), show(zone))
 }
 
@@ -62,7 +63,8 @@ mod tests {
         let text = fs::read_to_string(dir.path().join("deep/er/savepoint")).unwrap();
         assert_eq!(
             text,
-            "commitTS = 408012454863044609\n# 2019-04-28 09:33:15 +0000 UTC\n# 2019-04-28 17:33:15 +0800 CST\n"
+            "commitTS = 408012454863044609\n# 2019-04-28 09:33:15 +0000 UTC\n# 2019-04-28 17:33:15 \
+             +0800 CST\n"
         );
     }
 }

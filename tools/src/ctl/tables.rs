@@ -1,4 +1,5 @@
-//! `copy-table` and `compare`: gives a drainer the order, and waits for the result. The drainer goes on without us.
+//! `copy-table` and `compare`: gives a drainer the order, and waits for the result. The drainer
+//! goes on without us.
 
 use std::collections::HashMap;
 use std::io::Write as _;
@@ -53,7 +54,11 @@ pub(super) async fn compare(registry: &Registry, config: &Config) -> anyhow::Res
         let result = match (&table.problem, table.differs_as_of) {
             (Some(problem), _) => problem.clone(),
             (None, Some(at)) => {
-                format!("differs as of {}\n  {}", local_time(at.ts()), table.differences.join("\n  "))
+                format!(
+                    "differs as of {}\n  {}",
+                    local_time(at.ts()),
+                    table.differences.join("\n  ")
+                )
             }
             (None, None) => table.result(),
         };
@@ -70,7 +75,9 @@ pub(super) async fn compare(registry: &Registry, config: &Config) -> anyhow::Res
 async fn order(config: &Config, node: &NodeStatus, endpoint: &str) -> anyhow::Result<Vec<String>> {
     let paths = match config.table.as_str() {
         "" => vec![format!("/{endpoint}")],
-        list => binlog_cli::split_list(list).iter().map(|table| table_path(endpoint, table)).collect(),
+        list => {
+            binlog_cli::split_list(list).iter().map(|table| table_path(endpoint, table)).collect()
+        }
     };
     let mut names = Vec::new();
     for path in paths {
@@ -99,7 +106,8 @@ async fn wait(
         let tables: Vec<TableReport> = serde_json::from_value(answer.data)?;
         let by_name: HashMap<String, &TableReport> =
             tables.iter().map(|table| (table.table.to_lowercase(), table)).collect();
-        for (name, result) in names.iter().zip(&mut results).filter(|(_, result)| result.is_none()) {
+        for (name, result) in names.iter().zip(&mut results).filter(|(_, result)| result.is_none())
+        {
             *result = match by_name.get(&name.to_lowercase()) {
                 Some(table) => (!is_open(table)).then(|| TableReport::clone(table)),
                 None => Some(TableReport {

@@ -1,4 +1,5 @@
-//! `tools dump-range`: prints the records of a range, decoded or raw, from running pumps or from stores.
+//! `tools dump-range`: prints the records of a range, decoded or raw, from running pumps or from
+//! stores.
 
 mod raw;
 
@@ -40,7 +41,8 @@ pub struct DumpOptions {
 /// Prints the records to stdout.
 ///
 /// # Errors
-/// If the range cannot be read or the output cannot be written. A broken pipe (`| head`) is not an error.
+/// If the range cannot be read or the output cannot be written. A broken pipe (`| head`) is not an
+/// error.
 pub async fn run(options: &DumpOptions) -> anyhow::Result<()> {
     let mut printer = Printer::new(BufWriter::new(io::stdout()), options.style, options.limit);
     let dumped = dump(options, &mut printer).await;
@@ -52,9 +54,9 @@ pub async fn run(options: &DumpOptions) -> anyhow::Result<()> {
 }
 
 fn is_broken_pipe(error: &anyhow::Error) -> bool {
-    error
-        .chain()
-        .any(|e| e.downcast_ref::<io::Error>().is_some_and(|e| e.kind() == io::ErrorKind::BrokenPipe))
+    error.chain().any(|e| {
+        e.downcast_ref::<io::Error>().is_some_and(|e| e.kind() == io::ErrorKind::BrokenPipe)
+    })
 }
 
 async fn dump<W: Write>(options: &DumpOptions, printer: &mut Printer<W>) -> anyhow::Result<()> {
@@ -62,8 +64,10 @@ async fn dump<W: Write>(options: &DumpOptions, printer: &mut Printer<W>) -> anyh
     let bounds = &settings.bounds;
     bounds.notes.iter().for_each(|note| say(note));
     let input = RangeFeed::open(settings).await?;
-    let asked =
-        Range { after: bounds.after, through: bounds.through.unwrap_or_else(|| input.newest_commit_ts()) };
+    let asked = Range {
+        after: bounds.after,
+        through: bounds.through.unwrap_or_else(|| input.newest_commit_ts()),
+    };
     input.notes(asked).iter().for_each(|note| say(note));
     // Without a start, the user wants everything there is, so purged binlogs are not an error.
     let (range, gaps) = input.check(asked, settings.allow_gaps || bounds.after.raw() == 0)?;
@@ -71,7 +75,10 @@ async fn dump<W: Write>(options: &DumpOptions, printer: &mut Printer<W>) -> anyh
         say(&format!("GAP: {gap}"));
     }
     if range.is_empty() {
-        say(&format!("nothing to show: the range {range} is empty, up to {}", utc(range.through.ts())));
+        say(&format!(
+            "nothing to show: the range {range} is empty, up to {}",
+            utc(range.through.ts())
+        ));
         return Ok(());
     }
     input.wait_for_watermark(range.through).await?;
@@ -79,7 +86,9 @@ async fn dump<W: Write>(options: &DumpOptions, printer: &mut Printer<W>) -> anyh
         (Style::Decoded { .. }, input) => {
             decoded(input.open_reader(range, settings.tables.clone()).await?, printer).await
         }
-        (Style::Raw { .. }, RangeFeed::Pumps(pumps)) => raw(pumps.open_records(range), printer).await,
+        (Style::Raw { .. }, RangeFeed::Pumps(pumps)) => {
+            raw(pumps.open_records(range), printer).await
+        }
         (Style::Raw { .. }, RangeFeed::Files(_)) => anyhow::bail!("--raw cannot show binlog files"),
     }
 }
@@ -89,12 +98,17 @@ fn say(note: &str) {
     let _ = writeln!(io::stderr(), "{note}");
 }
 
-async fn decoded<W: Write>(mut reading: RangeReader, printer: &mut Printer<W>) -> anyhow::Result<()> {
+async fn decoded<W: Write>(
+    mut reading: RangeReader,
+    printer: &mut Printer<W>,
+) -> anyhow::Result<()> {
     loop {
         let batch = reading.next().await?;
         // An early index drop is not a record of its own: it comes before the record of its DDL.
-        for event in
-            batch.events.iter().filter(|event| !matches!(event, Event::Ddl(ddl) if ddl.early_index_drop))
+        for event in batch
+            .events
+            .iter()
+            .filter(|event| !matches!(event, Event::Ddl(ddl) if ddl.early_index_drop))
         {
             if printer.event(event)?.is_done() {
                 return Ok(());
@@ -167,11 +181,13 @@ impl<W: Write> Printer<W> {
     /// Prints an event.
     pub(crate) fn event(&mut self, event: &Event) -> anyhow::Result<Flow> {
         let id = match event {
-            Event::Transaction(txn) => Some(RecordId { commit_ts: txn.commit_ts, start_ts: txn.start_ts }),
+            Event::Transaction(txn) => {
+                Some(RecordId { commit_ts: txn.commit_ts, start_ts: txn.start_ts })
+            }
             Event::Ddl(_) => None,
         };
-        // The filter may remove a transaction's last chunk. In that case, count the transaction when a different event
-        // arrives.
+        // The filter may remove a transaction's last chunk. In that case, count the transaction
+        // when a different event arrives.
         let unfinished = self.unfinished.take();
         if unfinished.is_some() && unfinished != id && self.count().is_done() {
             return Ok(Flow::Done);

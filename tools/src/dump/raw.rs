@@ -12,7 +12,8 @@ use serde_json::{Value as Json, json};
 
 /// Writes one record.
 pub(crate) fn write(out: &mut impl Write, record: &Record, as_json: bool) -> anyhow::Result<()> {
-    let described = describe(record).with_context(|| format!("record at commit_ts {}", record.commit_ts))?;
+    let described =
+        describe(record).with_context(|| format!("record at commit_ts {}", record.commit_ts))?;
     if as_json {
         writeln!(out, "{described}")?;
         return Ok(());

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use binlog_catalog::{ChangeKind, Chunk, ColumnType, RowChange, TableBuilder, TableRef, Transaction, Value};
+use binlog_catalog::{
+    ChangeKind, Chunk, ColumnType, RowChange, TableBuilder, TableRef, Transaction, Value,
+};
 use binlog_proto::PrewriteBody;
 use binlog_proto::binlog::{PrewriteValue, TableMutation};
 use binlog_types::{CommitTs, SchemaVersion, StartTs, TableId};
@@ -14,7 +16,9 @@ const COMMIT: CommitTs = CommitTs::new(405_367_742_791_680_000);
 
 /// A transaction with one row, which comes in two events.
 fn events() -> [Event; 2] {
-    let table = TableBuilder::new(TableId(1), "t", SchemaVersion(1)).column("id", ColumnType::int()).build();
+    let table = TableBuilder::new(TableId(1), "t", SchemaVersion(1))
+        .column("id", ColumnType::int())
+        .build();
     let table = TableRef { schema: "a".into(), table: Arc::new(table) };
     let event = |chunk| {
         let kind = ChangeKind::Insert(vec![Some(Value::Int(1))]);
@@ -69,7 +73,10 @@ fn raw_records_need_no_schema() {
             ..TableMutation::default()
         }],
     };
-    let body = PrewriteBody { prewrite_value: Some(value.encode_to_vec().into()), ..PrewriteBody::default() };
+    let body = PrewriteBody {
+        prewrite_value: Some(value.encode_to_vec().into()),
+        ..PrewriteBody::default()
+    };
     let record = Record {
         start_ts: StartTs::new(5),
         commit_ts: COMMIT,

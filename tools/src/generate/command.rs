@@ -8,7 +8,8 @@ pub(super) fn command(name: &str, program: &Program, help: impl Fn(&Flag) -> Str
     let mut command = Command::new(name.to_owned()).about(first_sentence(program.about).to_owned());
     for (group, flags) in program.accepted_groups() {
         let flags = flags.into_iter().filter(|flag| !flag.name.is_empty());
-        command = command.args(flags.map(|flag| arg(flag).help(help(flag)).help_heading(group.title)));
+        command =
+            command.args(flags.map(|flag| arg(flag).help(help(flag)).help_heading(group.title)));
     }
     command.disable_help_flag(true).disable_help_subcommand(true)
 }
@@ -47,7 +48,8 @@ pub(super) mod tests {
             Group::new(
                 "Source",
                 &[
-                    Flag::list("from", "HOST:PORT", "It's $HOME: [a\\b] `c`. Repeat it.").repeatable(),
+                    Flag::list("from", "HOST:PORT", "It's $HOME: [a\\b] `c`. Repeat it.")
+                        .repeatable(),
                     Flag::switch("dry-run", ".toml files stay as they are. See mysqldump --from."),
                     Flag::in_file("storage.sync-log", "BOOL", "Sync."),
                 ],

@@ -1,4 +1,5 @@
-//! Writes shell scripts that complete commands and flags. Clap writes them with two dashes, and this takes one away.
+//! Writes shell scripts that complete commands and flags. Clap writes them with two dashes, and
+//! this takes one away.
 
 use binlog_cli::{Flag, Program};
 use clap_complete::Shell;
@@ -6,7 +7,11 @@ use clap_complete::Shell;
 use super::command::{command, first_sentence};
 
 /// The script for `program`. `commands` are its commands that have flags of their own.
-pub(super) fn completion_script(shell: Shell, program: &Program, commands: &[(&str, &Program)]) -> String {
+pub(super) fn completion_script(
+    shell: Shell,
+    program: &Program,
+    commands: &[(&str, &Program)],
+) -> String {
     let help = |flag: &Flag| first_sentence(flag.help).to_owned();
     let subcommands = commands.iter().map(|(name, program)| command(name, program, help));
     let mut script = Vec::new();
@@ -54,11 +59,13 @@ mod tests {
     /// What a real bash offers for the last word.
     fn offers(line: &str) -> String {
         let call = format!(
-            "COMP_WORDS=({line}); COMP_CWORD=$((${{#COMP_WORDS[@]}} - 1)); \
-             _restore restore \"${{COMP_WORDS[-1]}}\" \"${{COMP_WORDS[-2]}}\"; echo \"${{COMPREPLY[@]}}\""
+            "COMP_WORDS=({line}); COMP_CWORD=$((${{#COMP_WORDS[@]}} - 1)); _restore restore \
+             \"${{COMP_WORDS[-1]}}\" \"${{COMP_WORDS[-2]}}\"; echo \"${{COMPREPLY[@]}}\""
         );
-        let output =
-            std::process::Command::new("bash").args(["-c", &(script(Shell::Bash) + &call)]).output().unwrap();
+        let output = std::process::Command::new("bash")
+            .args(["-c", &(script(Shell::Bash) + &call)])
+            .output()
+            .unwrap();
         String::from_utf8(output.stdout).unwrap().trim().to_owned()
     }
 
@@ -77,9 +84,9 @@ mod tests {
         for (flag, commands) in
             [("from", 2), ("dry-run", 1), ("log-rotate", 2), ("config-check", 2), ("storage", 0)]
         {
-            let in_zsh = zsh
-                .lines()
-                .filter(|line| line.trim_start_matches(['\'', '*']).starts_with(&format!("-{flag}")));
+            let in_zsh = zsh.lines().filter(|line| {
+                line.trim_start_matches(['\'', '*']).starts_with(&format!("-{flag}"))
+            });
             assert_eq!(in_zsh.count(), commands, "{flag}:\n{zsh}");
             assert_eq!(fish.matches(&format!(" -o {flag}")).count(), commands, "{flag}:\n{fish}");
         }

@@ -1,4 +1,5 @@
-//! Writes the manual page of a program. Clap writes the flags, and this adds the parts that clap does not know.
+//! Writes the manual page of a program. Clap writes the flags, and this adds the parts that clap
+//! does not know.
 
 use binlog_cli::{Flag, Program};
 use clap_mangen::Man;
@@ -40,10 +41,12 @@ fn introduction(program: &Program) -> Roff {
 
 fn notes_and_keys(program: &Program) -> Roff {
     let mut roff = Roff::new();
-    let keys = program.accepted_groups().flat_map(|(_, flags)| flags).filter(|flag| flag.name.is_empty());
+    let keys =
+        program.accepted_groups().flat_map(|(_, flags)| flags).filter(|flag| flag.name.is_empty());
     add_list(&mut roff, "ONLY IN THE FILE", keys.map(|flag| (flag.key, flag.help_with_default())));
-    let groups =
-        program.accepted_groups().filter(|(group, flags)| !group.note.is_empty() && !flags.is_empty());
+    let groups = program
+        .accepted_groups()
+        .filter(|(group, flags)| !group.note.is_empty() && !flags.is_empty());
     add_list(
         &mut roff,
         "NOTES",
@@ -71,10 +74,17 @@ mod tests {
     fn the_page_has_every_setting_and_no_unescaped_text() {
         let page = manual_page(&PROGRAM).unwrap();
         for flag in PROGRAM.accepted_groups().flat_map(|(_, flags)| flags) {
-            let name = if flag.name.is_empty() { flag.key.to_owned() } else { format!("-{}", flag.name) };
-            assert!(page.contains(&format!("\\fB{}\\fR", name.replace('-', "\\-"))), "{name}:\n{page}");
+            let name =
+                if flag.name.is_empty() { flag.key.to_owned() } else { format!("-{}", flag.name) };
+            assert!(
+                page.contains(&format!("\\fB{}\\fR", name.replace('-', "\\-"))),
+                "{name}:\n{page}"
+            );
         }
-        assert!(page.contains("s $HOME: [a\\\\b] `c`") && page.contains("mysqldump \\-\\-from"), "{page}");
+        assert!(
+            page.contains("s $HOME: [a\\\\b] `c`") && page.contains("mysqldump \\-\\-from"),
+            "{page}"
+        );
         assert!(page.contains("\n\\&.toml files"), "{page}");
     }
 }

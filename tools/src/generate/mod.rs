@@ -1,4 +1,5 @@
-//! `tools generate`: prints the manual pages and the shell completions of all programs, for packages.
+//! `tools generate`: prints the manual pages and the shell completions of all programs, for
+//! packages.
 //!
 //! - `tools generate` lists the available files, one `KIND NAME` per line;
 //! - `tools generate KIND NAME` prints one file, for example `tools generate man reparo-undo` or
@@ -22,7 +23,8 @@ struct ProgramWithCommands {
     commands: Vec<(&'static str, &'static Program)>,
 }
 
-const SHELLS: [(&str, Shell); 3] = [("bash", Shell::Bash), ("zsh", Shell::Zsh), ("fish", Shell::Fish)];
+const SHELLS: [(&str, Shell); 3] =
+    [("bash", Shell::Bash), ("zsh", Shell::Zsh), ("fish", Shell::Fish)];
 
 fn all_programs() -> Vec<ProgramWithCommands> {
     let reparo_commands = binlog_reparo::shown_commands();
@@ -67,9 +69,12 @@ fn file(kind: &str, name: &str) -> anyhow::Result<String> {
     let unknown_name = || format!("there is no {kind} {name}: `tools generate` lists all");
     let mut programs = all_programs().into_iter();
     if kind == "man" {
-        let mut pages = programs
-            .flat_map(|known| known.commands.into_iter().map(|(_, program)| program).chain([known.program]));
-        return manual_page(pages.find(|program| page_name(program) == name).with_context(unknown_name)?);
+        let mut pages = programs.flat_map(|known| {
+            known.commands.into_iter().map(|(_, program)| program).chain([known.program])
+        });
+        return manual_page(
+            pages.find(|program| page_name(program) == name).with_context(unknown_name)?,
+        );
     }
     let (_, shell) = SHELLS.iter().find(|(shell, _)| *shell == kind).with_context(unknown_name)?;
     let known = programs.find(|known| known.program.name == name).with_context(unknown_name)?;

@@ -55,13 +55,15 @@ pub(crate) async fn compare(path: &Path, snapshot: &Snapshot) -> anyhow::Result<
         .create_if_missing(false)
         .busy_timeout(Duration::from_secs(30))
         .disable_statement_logging();
-    let mut connection = options.connect().await.with_context(|| format!("open {}", path.display()))?;
+    let mut connection =
+        options.connect().await.with_context(|| format!("open {}", path.display()))?;
     // Read all tables in one transaction, because the drainer may write meanwhile.
     let mut reading = connection.begin().await?;
     let mut tables = Vec::new();
     for (name, expected) in &snapshot.tables {
-        let found =
-            digest(&mut reading, name).await.with_context(|| format!("read {name} of {}", path.display()))?;
+        let found = digest(&mut reading, name)
+            .await
+            .with_context(|| format!("read {name} of {}", path.display()))?;
         tables.push(TableResult { name: name.clone(), expected: *expected, found });
     }
     reading.rollback().await?;
@@ -73,11 +75,15 @@ fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 
-async fn digest(connection: &mut SqliteConnection, table: &str) -> anyhow::Result<Option<TableDigest>> {
-    let columns: Vec<String> = sqlx::query_scalar("SELECT name FROM pragma_table_info(?) ORDER BY cid")
-        .bind(table)
-        .fetch_all(&mut *connection)
-        .await?;
+async fn digest(
+    connection: &mut SqliteConnection,
+    table: &str,
+) -> anyhow::Result<Option<TableDigest>> {
+    let columns: Vec<String> =
+        sqlx::query_scalar("SELECT name FROM pragma_table_info(?) ORDER BY cid")
+            .bind(table)
+            .fetch_all(&mut *connection)
+            .await?;
     if columns.is_empty() {
         return Ok(None);
     }
@@ -136,10 +142,14 @@ mod tests {
             ],
         )
         .await;
-        let equal = compare(&path, &snapshot(&[&[Some("2"), None], &[Some("1"), Some("x")]])).await.unwrap();
+        let equal = compare(&path, &snapshot(&[&[Some("2"), None], &[Some("1"), Some("x")]]))
+            .await
+            .unwrap();
         assert!(equal.equal() && !equal.gone(), "{equal}");
         let different =
-            compare(&path, &snapshot(&[&[Some("2"), Some("")], &[Some("1"), Some("x")]])).await.unwrap();
+            compare(&path, &snapshot(&[&[Some("2"), Some("")], &[Some("1"), Some("x")]]))
+                .await
+                .unwrap();
         assert!(!different.equal() && different.to_string().contains("DIFFERENT"), "{different}");
         file(&path, &["DROP TABLE \"a.t\""]).await;
         let gone = compare(&path, &snapshot(&[])).await.unwrap();

@@ -2,10 +2,13 @@
 //!
 //! 1. Two pumps store the binlogs of a made-up bank. A drainer replicates them to SQLite.
 //! 2. Somebody deletes all accounts and drops the database. The drainer replicates that, too.
-//! 3. `reparo` writes an undo script, and restores the state before the accident. Row checksums verify the restore.
-//! 4. With `-keep`, a second accident happens, and the console starts, so that the user can take it back.
+//! 3. `reparo` writes an undo script, and restores the state before the accident. Row checksums
+//!    verify the restore.
+//! 4. With `-keep`, a second accident happens, and the console starts, so that the user can take it
+//!    back.
 //!
-//! The programs run as child processes. They are stopped when the playground exits, unless `-keep` is given.
+//! The programs run as child processes. They are stopped when the playground exits, unless `-keep`
+//! is given.
 
 mod compare;
 mod nodes;
@@ -23,7 +26,8 @@ pub use self::options::PlaygroundOptions;
 /// Plays the demo, and stops all its programs at the end, also after an error or a signal.
 ///
 /// # Errors
-/// If a program fails, if a step takes too long, or if a restored table differs from the expected rows.
+/// If a program fails, if a step takes too long, or if a restored table differs from the expected
+/// rows.
 pub async fn run(options: PlaygroundOptions) -> anyhow::Result<()> {
     let paths = PlaygroundPaths::prepare(&options)?;
     let mut nodes = Nodes::default();
@@ -45,9 +49,10 @@ pub async fn run(options: PlaygroundOptions) -> anyhow::Result<()> {
         nodes.stop().await;
         match played {
             Ok(_) => steps::print_next_steps(&paths, None),
-            Err(error) => {
-                Err(error.context(format!("the playground's files and logs are in {}", paths.dir.display())))
-            }
+            Err(error) => Err(error.context(format!(
+                "the playground's files and logs are in {}",
+                paths.dir.display()
+            ))),
         }
     }
 }

@@ -43,8 +43,8 @@ impl Nodes {
             .stdin(Stdio::null())
             .stdout(out)
             .stderr(err)
-            // Use a separate process group, so that Ctrl-C reaches only the playground. It then stops the children in
-            // order.
+            // Use a separate process group, so that Ctrl-C reaches only the playground. It then
+            // stops the children in order.
             .process_group(0)
             .kill_on_drop(true)
             .spawn()
@@ -67,8 +67,11 @@ impl Nodes {
     /// Stops all programs, the last one first, and waits for each.
     pub(crate) async fn stop(&mut self) {
         while let Some(mut node) = self.0.pop() {
-            let asked =
-                node.child.id().and_then(pid).is_some_and(|pid| kill_process(pid, Signal::TERM).is_ok());
+            let asked = node
+                .child
+                .id()
+                .and_then(pid)
+                .is_some_and(|pid| kill_process(pid, Signal::TERM).is_ok());
             if asked && tokio::time::timeout(STOP_TIMEOUT, node.child.wait()).await.is_ok() {
                 continue;
             }

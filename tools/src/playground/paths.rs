@@ -20,7 +20,8 @@ pub(crate) struct PlaygroundPaths {
     pub(crate) pumps: Vec<String>,
     /// `host:port` of the drainer.
     pub(crate) drainer: String,
-    /// This executable, which is also pump, drainer and reparo: the first argument names the program.
+    /// This executable, which is also pump, drainer and reparo: the first argument names the
+    /// program.
     pub(crate) executable: PathBuf,
 }
 
@@ -56,7 +57,8 @@ impl PlaygroundPaths {
 
 fn empty_dir(dir: &Path) -> anyhow::Result<PathBuf> {
     fs::create_dir_all(dir).with_context(|| format!("create {}", dir.display()))?;
-    let used = fs::read_dir(dir).with_context(|| format!("read {}", dir.display()))?.next().is_some();
+    let used =
+        fs::read_dir(dir).with_context(|| format!("read {}", dir.display()))?.next().is_some();
     if used {
         bail!("{} is not empty: name another directory", dir.display());
     }
@@ -64,7 +66,8 @@ fn empty_dir(dir: &Path) -> anyhow::Result<PathBuf> {
     dir.canonicalize().with_context(|| format!("resolve {}", dir.display()))
 }
 
-/// Finds ports that are free now. Keeps all listeners open until the end, so that the ports are distinct.
+/// Finds ports that are free now. Keeps all listeners open until the end, so that the ports are
+/// distinct.
 fn free_ports(count: usize) -> anyhow::Result<Vec<u16>> {
     let listeners: Vec<TcpListener> = (0..count)
         .map(|_| TcpListener::bind("127.0.0.1:0"))

@@ -28,28 +28,34 @@ fn say(text: &str) -> anyhow::Result<()> {
     writeln!(std::io::stdout().lock(), "{text}").context("write to stdout")
 }
 
-/// Plays all steps. Returns Ok only if the restored database has exactly the rows that it should have.
+/// Plays all steps. Returns Ok only if the restored database has exactly the rows that it should
+/// have.
 pub(crate) async fn run(
     paths: &PlaygroundPaths,
     options: &PlaygroundOptions,
     nodes: &mut Nodes,
 ) -> anyhow::Result<()> {
-    say("This demo replicates a database, destroys it, and gets it back. It needs no TiDB: it writes")?;
-    say("the binlogs itself, as TiDB does. It runs the commands that start with a $ in this directory:")?;
+    say("This demo replicates a database, destroys it, and gets it back. It needs no TiDB: it \
+         writes")?;
+    say("the binlogs itself, as TiDB does. It runs the commands that start with a $ in this \
+         directory:")?;
     say(&format!("   {}", paths.dir.display()))?;
 
     say("\n1. Start two pumps and a drainer")?;
-    say("   The pumps store the binlogs of every transaction. The drainer applies them to a replica,")?;
+    say("   The pumps store the binlogs of every transaction. The drainer applies them to a \
+         replica,")?;
     say("   here a SQLite file.")?;
     start_pumps(paths, nodes).await?;
     start_drainer(paths, nodes)?;
 
     say(&format!(
-        "\n2. Write transactions\n   {} clients move money between the accounts of a bank for {} seconds.",
+        "\n2. Write transactions\n   {} clients move money between the accounts of a bank for {} \
+         seconds.",
         options.sessions, options.seconds
     ))?;
     let cluster = EmbeddedCluster::open(&paths.cluster())?;
-    let settings = Options { seed: options.seed, database: DATABASE.to_owned(), ..Options::default() };
+    let settings =
+        Options { seed: options.seed, database: DATABASE.to_owned(), ..Options::default() };
     let mut bank = Workload::connect(&cluster, settings).await?;
     bank.create_schema().await?;
     let started = Instant::now();
@@ -61,10 +67,15 @@ pub(crate) async fn run(
         done.committed, done.rows
     ))?;
     if bank.total_cents() != bank.expected_cents() {
-        bail!("the accounts hold {} cents in total, not {}", bank.total_cents(), bank.expected_cents());
+        bail!(
+            "the accounts hold {} cents in total, not {}",
+            bank.total_cents(),
+            bank.expected_cents()
+        );
     }
     let replica = paths.replica();
-    let equal = wait(nodes, &replica, &before, "the replica to be complete", Comparison::equal).await?;
+    let equal =
+        wait(nodes, &replica, &before, "the replica to be complete", Comparison::equal).await?;
     say(&format!("   The replica has the same rows:\n{equal}"))?;
 
     say("\n3. The accident: somebody forgets a WHERE")?;
@@ -84,8 +95,11 @@ pub(crate) async fn run(
     run_command(paths, &diff).await?;
 
     say("\n6. Undo the mistake, and keep everything else")?;
-    run_command(paths, &["reparo", "undo", "-from", "cluster", "-txn", &mistake_ts, "-out", "undo.sql"])
-        .await?;
+    run_command(
+        paths,
+        &["reparo", "undo", "-from", "cluster", "-txn", &mistake_ts, "-out", "undo.sql"],
+    )
+    .await?;
     say("   In a TiDB, the script undo.sql now brings the rows back.")?;
 
     say("\n7. Restore to the moment before")?;
@@ -111,7 +125,8 @@ pub(crate) async fn run(
     say("\nDone. The restored database has exactly the rows that were written before the accident.")
 }
 
-/// Leaves a second accident to the user, in a database that still exists. Starts the console, and returns its address.
+/// Leaves a second accident to the user, in a database that still exists. Starts the console, and
+/// returns its address.
 pub(crate) async fn open_console(
     paths: &PlaygroundPaths,
     options: &PlaygroundOptions,
@@ -123,13 +138,15 @@ pub(crate) async fn open_console(
         options.seconds
     ))?;
     let cluster = EmbeddedCluster::open(&paths.cluster())?;
-    let settings = Options { seed: options.seed, database: BRANCH.to_owned(), accounts: BRANCH_ACCOUNTS };
+    let settings =
+        Options { seed: options.seed, database: BRANCH.to_owned(), accounts: BRANCH_ACCOUNTS };
     let mut branch = Workload::connect(&cluster, settings).await?;
     branch.create_schema().await?;
     work(&mut branch, options).await?;
     branch.delete_all("accounts").await?;
     let after = branch.snapshot().await?;
-    wait(nodes, &paths.replica(), &after, "the replica to lose the rows", Comparison::equal).await?;
+    wait(nodes, &paths.replica(), &after, "the replica to lose the rows", Comparison::equal)
+        .await?;
 
     let args = ["binlogctl", "console", "-from", "cluster"];
     show(&args)?;
@@ -139,7 +156,8 @@ pub(crate) async fn open_console(
     loop {
         nodes.check()?;
         let log = std::fs::read_to_string(paths.file("console.log"))?;
-        let mut whole_lines = log.split_inclusive('\n').filter(|line| line.ends_with('\n')).map(str::trim);
+        let mut whole_lines =
+            log.split_inclusive('\n').filter(|line| line.ends_with('\n')).map(str::trim);
         if let Some(address) = whole_lines.find(|line| line.starts_with("http://")) {
             return Ok(address.to_owned());
         }
@@ -166,7 +184,11 @@ async fn start_pumps(paths: &PlaygroundPaths, nodes: &mut Nodes) -> anyhow::Resu
     Ok(())
 }
 
-async fn wait_online(paths: &PlaygroundPaths, nodes: &mut Nodes, count: usize) -> anyhow::Result<()> {
+async fn wait_online(
+    paths: &PlaygroundPaths,
+    nodes: &mut Nodes,
+    count: usize,
+) -> anyhow::Result<()> {
     let deadline = Instant::now() + START_TIMEOUT;
     loop {
         nodes.check()?;
@@ -188,7 +210,8 @@ fn start_drainer(paths: &PlaygroundPaths, nodes: &mut Nodes) -> anyhow::Result<(
     let flags = ["-data-dir", "drainer", "-cluster-dir", "cluster", "-initial-commit-ts", "0"];
     let destination = ["-dest-db-type", "sqlite", "-dest-path", "replica.sqlite"];
     let args =
-        [&["drainer", "-node-id", "drainer-1", "-addr", &paths.drainer], &flags[..], &destination].concat();
+        [&["drainer", "-node-id", "drainer-1", "-addr", &paths.drainer], &flags[..], &destination]
+            .concat();
     show(&args)?;
     nodes.start("drainer", &paths.executable, &args, &paths.dir).map(drop)
 }
@@ -224,8 +247,8 @@ async fn run_command(paths: &PlaygroundPaths, args: &[&str]) -> anyhow::Result<(
 async fn work(bank: &mut Workload, options: &PlaygroundOptions) -> anyhow::Result<Progress> {
     let time = Duration::from_secs(options.seconds);
     let bar = ProgressBar::new(time.as_millis() as u64);
-    let style =
-        ProgressStyle::with_template("   [{bar:30}] {msg}").unwrap_or_else(|_| ProgressStyle::default_bar());
+    let style = ProgressStyle::with_template("   [{bar:30}] {msg}")
+        .unwrap_or_else(|_| ProgressStyle::default_bar());
     bar.set_style(style);
     let started = Instant::now();
     let done = bank
@@ -262,14 +285,20 @@ async fn wait(
                 bail!("waited {} s for {what}; it has:\n{comparison}", CATCH_UP_TIMEOUT.as_secs())
             }
             Err(error) => {
-                return Err(error.context(format!("waited {} s for {what}", CATCH_UP_TIMEOUT.as_secs())));
+                return Err(
+                    error.context(format!("waited {} s for {what}", CATCH_UP_TIMEOUT.as_secs()))
+                );
             }
         }
     }
 }
 
-/// Prints where the files are, and commands to try next. `running`: the ids of the processes that `--keep` left running.
-pub(crate) fn print_next_steps(paths: &PlaygroundPaths, running: Option<&[u32]>) -> anyhow::Result<()> {
+/// Prints where the files are, and commands to try next. `running`: the ids of the processes that
+/// `--keep` left running.
+pub(crate) fn print_next_steps(
+    paths: &PlaygroundPaths,
+    running: Option<&[u32]>,
+) -> anyhow::Result<()> {
     let tools = paths.executable.display();
     let source = match running {
         Some(_) => "-from cluster",
@@ -278,7 +307,9 @@ pub(crate) fn print_next_steps(paths: &PlaygroundPaths, running: Option<&[u32]>)
     say("\nLook around:")?;
     say(&format!("  cd {}", paths.dir.display()))?;
     say(&format!("  alias tools={tools}"))?;
-    say(&format!("  tools dump-range {source} -table {DATABASE}.transfers -limit 5    # binlogs, decoded"))?;
+    say(&format!(
+        "  tools dump-range {source} -table {DATABASE}.transfers -limit 5    # binlogs, decoded"
+    ))?;
     say(&format!("  tools reparo activity {source}    # what changed when"))?;
     say(&format!(
         "  tools reparo look {source} -table {DATABASE}.accounts -key 1    # the history of a row"
@@ -296,5 +327,7 @@ pub(crate) fn print_next_steps(paths: &PlaygroundPaths, running: Option<&[u32]>)
 
 /// Invites the user to the console at `address`.
 pub(crate) fn print_console(address: &str) -> anyhow::Result<()> {
-    say(&format!("\nFind the mistake in the branch, and take it back. This address works once:\n  {address}"))
+    say(&format!(
+        "\nFind the mistake in the branch, and take it back. This address works once:\n  {address}"
+    ))
 }

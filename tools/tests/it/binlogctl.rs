@@ -1,5 +1,5 @@
-//! Every command of `binlogctl`, against a pump, PD and etcd that ask for a certificate. The texts are those of the original's
-//! program, which scripts match on.
+//! Every command of `binlogctl`, against a pump, PD and etcd that ask for a certificate. The texts
+//! are those of the original's program, which scripts match on.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -46,7 +46,8 @@ impl SecureCluster {
     /// Only who has the certificate's name may connect to it.
     fn pump(&self, name: &str) -> Pump {
         let toml = format!(
-            "[security]\nssl-ca = {:?}\nssl-cert = {:?}\nssl-key = {:?}\ncert-allowed-cn = [\"binlog\"]\n[storage]\nstop-write-at-available-space = \"0\"\n",
+            "[security]\nssl-ca = {:?}\nssl-cert = {:?}\nssl-key = {:?}\ncert-allowed-cn = \
+             [\"binlog\"]\n[storage]\nstop-write-at-available-space = \"0\"\n",
             self.authority.ca(),
             self.own.cert,
             self.own.key
@@ -74,7 +75,8 @@ impl SecureCluster {
         let ca = shown(&self.authority.ca());
         let cert = shown(&self.own.cert);
         let key = shown(&self.own.key);
-        run(&[&["-pd-urls", &url, "-ssl-ca", &ca, "-ssl-cert", &cert, "-ssl-key", &key], args].concat())
+        run(&[&["-pd-urls", &url, "-ssl-ca", &ca, "-ssl-cert", &cert, "-ssl-key", &key], args]
+            .concat())
     }
 
     fn until(&self, done: impl FnMut() -> bool) {
@@ -115,8 +117,13 @@ fn nodes_are_listed_paused_and_taken_offline() {
     let lines: Vec<String> = said.lines().map(without_time).collect();
     assert_eq!(lines.len(), 2, "{said}");
     for (line, name) in lines.iter().zip(["pump-1", "pump-2"]) {
-        let head = format!("[INFO] [\"query node\"] [type=pump] [node=\"{{NodeID: {name}, Addr: 127.0.0.1:");
-        assert!(line.starts_with(&head) && line.contains(", State: online, MaxCommitTS: "), "{line}");
+        let head = format!(
+            "[INFO] [\"query node\"] [type=pump] [node=\"{{NodeID: {name}, Addr: 127.0.0.1:"
+        );
+        assert!(
+            line.starts_with(&head) && line.contains(", State: online, MaxCommitTS: "),
+            "{line}"
+        );
         assert!(line.ends_with("}\"]"), "{line}");
     }
 
@@ -145,17 +152,23 @@ fn nodes_are_listed_paused_and_taken_offline() {
     let gone = Instant::now();
     assert_eq!(site.ctl(&["-cmd", "offline-pump", "-node-id", "pump-1"]).0, Some(1));
     assert!(gone.elapsed() < PATIENCE);
-    let update = |state: &str| site.ctl(&["-cmd", "update-pump", "-node-id", "pump-1", "-state", state]);
+    let update =
+        |state: &str| site.ctl(&["-cmd", "update-pump", "-node-id", "pump-1", "-state", state]);
     let before = site.ctl(&["-cmd", "pumps"]).1;
     let (code, said) = update("closing");
     assert_eq!((code, said.as_str()), (Some(0), ""), "silent as the original's");
     let after = site.ctl(&["-cmd", "pumps"]).1;
     let node = |said: &str| without_time(said.lines().next().unwrap());
-    assert_eq!(node(&after), node(&before).replace("paused", "closing"), "nothing but the state changes");
+    assert_eq!(
+        node(&after),
+        node(&before).replace("paused", "closing"),
+        "nothing but the state changes"
+    );
     fails(
         update("asleep"),
         1,
-        "[FATAL] [\"fail to execute command\"] [command=update-pump] [error=\"state asleep is illegal\"]",
+        "[FATAL] [\"fail to execute command\"] [command=update-pump] [error=\"state asleep is \
+         illegal\"]",
     );
     for (command, kind) in
         [("pause-pump", "pumps"), ("update-drainer", "drainers"), ("offline-drainer", "drainers")]
@@ -163,7 +176,8 @@ fn nodes_are_listed_paused_and_taken_offline() {
         // The node is looked for before the state.
         let answer = site.ctl(&["-cmd", command, "-node-id", "nosuch", "-state", "asleep"]);
         let line = format!(
-            "[FATAL] [\"fail to execute command\"] [command={command}] [error=\"key /tidb-binlog/v1/{kind}/nosuch in etcd not found\"]"
+            "[FATAL] [\"fail to execute command\"] [command={command}] [error=\"key \
+             /tidb-binlog/v1/{kind}/nosuch in etcd not found\"]"
         );
         fails(answer, 1, &line);
     }
@@ -182,7 +196,8 @@ fn a_savepoint_is_made_of_a_timestamp() {
     let last = without_time(said.lines().last().unwrap());
     assert_eq!(last, format!("[INFO] [\"save meta\"] [meta=\"commitTS: {ts}\"]"));
     // A zone that is none is said, and the savepoint made all the same.
-    let (code, said) = site.ctl(&["-cmd", "generate_meta", "-data-dir", &dir, "-time-zone", "Nowhere"]);
+    let (code, said) =
+        site.ctl(&["-cmd", "generate_meta", "-data-dir", &dir, "-time-zone", "Nowhere"]);
     assert_eq!(code, Some(0));
     assert!(said.contains("[WARN]") && said.contains("fail to load location"), "{said}");
 }
@@ -191,8 +206,11 @@ fn a_savepoint_is_made_of_a_timestamp() {
 fn a_password_is_encrypted_as_a_drainer_reads_it() {
     let key = "00112233445566778899aabbccddeeff";
     let mut command = Command::new(sibling("binlogctl"));
-    let output =
-        command.args(["-cmd", "encrypt", "-text", "p@ss"]).env("BINLOG_SECRET_KEY", key).output().unwrap();
+    let output = command
+        .args(["-cmd", "encrypt", "-text", "p@ss"])
+        .env("BINLOG_SECRET_KEY", key)
+        .output()
+        .unwrap();
     let said = text(&output.stdout);
     assert!(output.status.success(), "{said}");
     let (_, cipher) = said.split_once("[\"encrypt text\"] [encrypted=").unwrap();
@@ -205,7 +223,8 @@ fn a_password_is_encrypted_as_a_drainer_reads_it() {
     fails(
         run(&["-cmd", "encrypt"]),
         1,
-        "[FATAL] [\"fail to execute command\"] [command=encrypt] [error=\"need to specify the text to be encrypt\"]",
+        "[FATAL] [\"fail to execute command\"] [command=encrypt] [error=\"need to specify the text \
+         to be encrypt\"]",
     );
 }
 
@@ -228,12 +247,16 @@ fn command_lines_end_with_the_originals_codes() {
     ] {
         let (code, said) = run(&args);
         assert_eq!(code, Some(2), "{args:?}: {said}");
-        assert!(said.contains("[ERROR]") && said.contains("[\"parse cmd flags\"] [error="), "{said}");
+        assert!(
+            said.contains("[ERROR]") && said.contains("[\"parse cmd flags\"] [error="),
+            "{said}"
+        );
     }
     fails(
         run(&["-cmd", "resume-pump"]),
         1,
-        "[FATAL] [\"fail to execute command\"] [command=resume-pump] [error=\"cmd resume-pump not supported\"]",
+        "[FATAL] [\"fail to execute command\"] [command=resume-pump] [error=\"cmd resume-pump not \
+         supported\"]",
     );
 }
 
@@ -242,8 +265,9 @@ fn command_lines_end_with_the_originals_codes() {
 async fn lines_are_the_originals() {
     use binlog_cluster::{NodeKind, NodeStatus, Registry};
 
-    let original =
-        |name: &str| std::fs::read_to_string(fixtures::testdata_dir().join("surface").join(name)).unwrap();
+    let original = |name: &str| {
+        std::fs::read_to_string(fixtures::testdata_dir().join("surface").join(name)).unwrap()
+    };
     let cluster = FakeCluster::start().unwrap();
     let registry = Registry::etcd(&[cluster.url()], &TlsConfig::default()).await.unwrap();
     let keys = original("etcd-keys.txt");
@@ -253,7 +277,8 @@ async fn lines_are_the_originals() {
         let status: NodeStatus = serde_json::from_str(value).unwrap();
         registry.put(kind, &status).await.unwrap();
     }
-    // The original lists in no order, and a node may have given a sign of life between the look at its key and the listing.
+    // The original lists in no order, and a node may have given a sign of life between the look at
+    // its key and the listing.
     let sorted = |said: &str| {
         let lines = said.lines().filter(|line| line.starts_with('[')).map(without_time);
         let steady = |line: String| match line.split_once(", UpdateTime: 2026-11-22 13:3") {
@@ -268,7 +293,12 @@ async fn lines_are_the_originals() {
         (&["-cmd", "pause-pump", "-node-id", "nosuch"][..], "binlogctl-pause-unknown.txt"),
     ] {
         let mut command = Command::new(sibling("binlogctl"));
-        let output = command.args(["-pd-urls", &cluster.url()]).args(args).env("TZ", "UTC").output().unwrap();
+        let output = command
+            .args(["-pd-urls", &cluster.url()])
+            .args(args)
+            .env("TZ", "UTC")
+            .output()
+            .unwrap();
         let expected = original(file);
         // Ours says more: that a node gives no sign of life, for one.
         let said = sorted(&text(&output.stdout));
@@ -290,7 +320,14 @@ fn an_operator_elsewhere_needs_the_token_to_force() {
     let outside = relay_from_outside(&addr).unwrap().to_string();
     let child = Command::new(sibling("pump"))
         .args(["-addr", &addr, "-advertise-addr", &outside, "-node-id", "pump-1"])
-        .args(["-cluster-dir", &path("cluster"), "-data-dir", &path("pump"), "-log-file", &path("log")])
+        .args([
+            "-cluster-dir",
+            &path("cluster"),
+            "-data-dir",
+            &path("pump"),
+            "-log-file",
+            &path("log"),
+        ])
         .args(["-http-token-file", &path("token")])
         .stdout(Stdio::null())
         .spawn()
@@ -324,9 +361,13 @@ fn the_cluster_knows_who_changed_it() {
     assert_eq!(code, Some(0), "{shown}");
     let actions: Vec<serde_json::Value> =
         shown.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-    let results: Vec<&str> = actions.iter().map(|action| action["result"].as_str().unwrap()).collect();
+    let results: Vec<&str> =
+        actions.iter().map(|action| action["result"].as_str().unwrap()).collect();
     assert_eq!(results, ["done", "failed"], "{shown}");
-    assert!(actions[0]["command"].as_str().unwrap().starts_with("binlogctl hold -for 2h"), "{shown}");
+    assert!(
+        actions[0]["command"].as_str().unwrap().starts_with("binlogctl hold -for 2h"),
+        "{shown}"
+    );
     assert_eq!(actions[1]["through"], "470641433747128323");
     let (_, text) = ctl(&["actions", "-time-zone=Europe/Berlin"]);
     assert!(text.contains(": FAILED, after 0 s") && text.contains("etcd not found"), "{text}");

@@ -3,7 +3,9 @@
 use std::path::Path;
 
 use binlog_catalog::Database;
-use binlog_catalog::meta::{JobSpec, database_json, database_object, job_json, job_type, objects_of_job};
+use binlog_catalog::meta::{
+    JobSpec, database_json, database_object, job_json, job_type, objects_of_job,
+};
 use binlog_proto::PrewriteBody;
 use binlog_proto::store::SchemaObject;
 use binlog_storage::{Commit, Options, Prewrite, SchemaEntry, Store, Write};
@@ -18,7 +20,8 @@ const BEGIN: u64 = 405_367_742_791_680_000;
 
 /// Writes CREATE DATABASE, by a job that made schema version 5, and closes the store.
 fn fill(dir: &Path) {
-    let mut options = Options::new(ClusterId(7), NodeId::new("pump-1").unwrap(), SystemClock::handle());
+    let mut options =
+        Options::new(ClusterId(7), NodeId::new("pump-1").unwrap(), SystemClock::handle());
     options.oracle_ts = CommitTs::MAX;
     let store = Store::open(dir, options).unwrap();
     let database =
@@ -69,11 +72,13 @@ fn a_create_is_shown_and_restored_all_the_same() {
     let dir = tempfile::tempdir().unwrap();
     fill(dir.path());
     let start = BEGIN.to_string();
-    let dumped = succeed(tools().args(["dump-range", "--start", &start, "--store"]).arg(dir.path()));
+    let dumped =
+        succeed(tools().args(["dump-range", "--start", &start, "--store"]).arg(dir.path()));
     assert!(text(&dumped.stdout).contains(QUERY), "{}", text(&dumped.stdout));
     let mut reparo = std::process::Command::new(sibling("reparo"));
-    let restored =
-        succeed(reparo.args(["-start-tso", &start, "-dest-type", "sql", "-from-store"]).arg(dir.path()));
+    let restored = succeed(
+        reparo.args(["-start-tso", &start, "-dest-type", "sql", "-from-store"]).arg(dir.path()),
+    );
     let restored = text(&restored.stdout);
     assert!(restored.contains("CREATE DATABASE") && restored.contains("churn"), "{restored}");
 }

@@ -1,5 +1,5 @@
-//! `binlogctl doctor` and the console's page Now, with real pumps, drainers and etcd. TiDB and the original's nodes are servers that repeat their
-//! answers.
+//! `binlogctl doctor` and the console's page Now, with real pumps, drainers and etcd. TiDB and the
+//! original's nodes are servers that repeat their answers.
 
 use std::io::Write as _;
 use std::net::TcpStream;
@@ -11,7 +11,9 @@ use axum::extract::Request;
 use axum::response::IntoResponse as _;
 use binlog_cluster::{NodeKind, NodeState, NodeStatus, Registry};
 use binlog_proto::binlog::{Binlog, BinlogType};
-use binlog_testkit::{Authority, CertFiles, Client, Etcd, FakeCluster, Process, free_port, wait_until};
+use binlog_testkit::{
+    Authority, CertFiles, Client, Etcd, FakeCluster, Process, free_port, wait_until,
+};
 use binlog_types::{NodeId, TlsConfig};
 use parking_lot::Mutex;
 use rustix::process::Signal;
@@ -61,13 +63,15 @@ impl Site {
     }
 
     fn doctor(&self, flags: &[&str]) -> (Option<i32>, String) {
-        let output = tools().args(["binlogctl", "doctor", &self.cluster]).args(flags).output().unwrap();
+        let output =
+            tools().args(["binlogctl", "doctor", &self.cluster]).args(flags).output().unwrap();
         assert_eq!(text(&output.stderr), "");
         (output.status.code(), text(&output.stdout))
     }
 
-    /// Runs the doctor until it gives this verdict and exactly these findings, each as `severity check subject`.
-    /// Returns the JSON. The disk of the machine that runs the test may be nearly full, so `disk` does not count.
+    /// Runs the doctor until it gives this verdict and exactly these findings, each as
+    /// `severity check subject`. Returns the JSON. The disk of the machine that runs the test may
+    /// be nearly full, so `disk` does not count.
     #[track_caller]
     fn expect(&self, flags: &[&str], verdict: &str, expected: &[&str]) -> String {
         let mut output = String::new();
@@ -76,8 +80,13 @@ impl Site {
             (code, output) = self.doctor(&[flags, &["-format=json"]].concat());
             let report: Value = serde_json::from_str(&output).expect(&output);
             let findings = report["findings"].as_array().unwrap();
-            let has = |severity: &str| findings.iter().any(|finding| finding["severity"] == severity);
-            assert_eq!(code, Some(if has("problem") { 2 } else { i32::from(has("warning")) }), "{output}");
+            let has =
+                |severity: &str| findings.iter().any(|finding| finding["severity"] == severity);
+            assert_eq!(
+                code,
+                Some(if has("problem") { 2 } else { i32::from(has("warning")) }),
+                "{output}"
+            );
             let line = |found: &Value| {
                 ["severity", "check", "subject"].map(|key| found[key].as_str().unwrap()).join(" ")
             };
@@ -104,7 +113,8 @@ fn console(source: &Path) -> impl Fn(&[&str]) + use<> {
         write!(stream, "GET {path} HTTP/1.0\r\nHost: {host}\r\nCookie: {cookie}\r\n\r\n").unwrap();
         std::io::read_to_string(stream).unwrap()
     };
-    let cookie = get(path, "").split("set-cookie: ").nth(1).unwrap().split(';').next().unwrap().to_owned();
+    let cookie =
+        get(path, "").split("set-cookie: ").nth(1).unwrap().split(';').next().unwrap().to_owned();
     move |texts| {
         let mut page = String::new();
         let has_all = wait_until(PATIENCE, || {
@@ -126,7 +136,13 @@ async fn an_embedded_cluster_is_checked_while_it_breaks() {
     assert!(wait_until(PATIENCE, || site.doctor(&[]).1.contains("2 pumps and 1 drainer")));
     site.expect(&[], "yes", &[]);
     let page_shows = console(&site.root.path().join("cluster"));
-    page_shows(&["You can restore now.", "0 transactions/s", "gc 7.0 days", "14.0 days", "binlog files in "]);
+    page_shows(&[
+        "You can restore now.",
+        "0 transactions/s",
+        "gc 7.0 days",
+        "14.0 days",
+        "binlog files in ",
+    ]);
     let older_form = tools().args(["binlogctl", "-cmd", "doctor", &site.cluster]).output().unwrap();
     assert!(text(&older_form.stdout).contains("\nChecked 0 TiDB servers, 2 pumps and 1 drainer: "));
     for flag in ["-format=yaml", "-timeout=5"] {
@@ -163,9 +179,15 @@ async fn an_embedded_cluster_is_checked_while_it_breaks() {
     site.expect(&[], "partly", &["problem gap pump p1", "warning paused drainer d1"]);
 
     second.kill9();
-    let expected = ["problem gap pump p1", "problem unreachable pump p2", "warning paused drainer d1"];
+    let expected =
+        ["problem gap pump p1", "problem unreachable pump p2", "warning paused drainer d1"];
     assert!(site.expect(&[], "no", &expected).contains("Connection refused"));
-    page_shows(&["You cannot restore now.", "no answer · problem", "paused · warning", "It has 1 gap."]);
+    page_shows(&[
+        "You cannot restore now.",
+        "no answer · problem",
+        "paused · warning",
+        "It has 1 gap.",
+    ]);
     console(&site.root.path().join("p2"))(&["This source names no cluster", "<th>Begins</th>"]);
 }
 
@@ -175,14 +197,20 @@ fn an_offline_pump_takes_its_history_with_it() {
     let _first = site.pump("p1", "");
     let (mut second, _) = site.pump("p2", "");
     site.expect(&[], "yes", &[]);
-    let offline = tools().args(["binlogctl", "offline-pump", "-node-id=p2", &site.cluster]).output().unwrap();
+    let offline =
+        tools().args(["binlogctl", "offline-pump", "-node-id=p2", &site.cluster]).output().unwrap();
     assert!(offline.status.success() && second.wait(PATIENCE).unwrap().success(), "{offline:?}");
-    assert!(site.expect(&[], "partly", &[]).contains("the store or the archive of offline pump p2"));
+    assert!(
+        site.expect(&[], "partly", &[]).contains("the store or the archive of offline pump p2")
+    );
 }
 
-/// Answers each path with its text, and gRPC with `Unimplemented`. Its clock is `ahead` of this machine's. Returns its
-/// port, and the requests that it gets.
-async fn serve(answers: Vec<(&'static str, String)>, ahead: Duration) -> (u16, Arc<Mutex<Vec<String>>>) {
+/// Answers each path with its text, and gRPC with `Unimplemented`. Its clock is `ahead` of this
+/// machine's. Returns its port, and the requests that it gets.
+async fn serve(
+    answers: Vec<(&'static str, String)>,
+    ahead: Duration,
+) -> (u16, Arc<Mutex<Vec<String>>>) {
     let requests = Arc::new(Mutex::new(Vec::new()));
     let seen = Arc::clone(&requests);
     let answer = move |request: Request| {
@@ -212,8 +240,7 @@ async fn tidb_and_the_originals_nodes_are_checked_and_nothing_is_changed() {
     let soon = cluster.now().physical() + PATIENCE.as_millis() as u64;
     let pump_metrics = include_str!("../../../testdata/surface/pump-metrics.txt").to_owned();
     let drainer_metrics = include_str!("../../../testdata/surface/drainer-metrics.txt").to_owned();
-    let status =
-        r#"{"PumpPos":{"pump0":470641314812657704},"Synced":false,"LastTS":470641326871281705,"TsMap":""}"#;
+    let status = r#"{"PumpPos":{"pump0":470641314812657704},"Synced":false,"LastTS":470641326871281705,"TsMap":""}"#;
     for (kind, name, answers, ahead) in [
         (NodeKind::Pump, "go-pump", vec![("/metrics", pump_metrics)], 0),
         (
@@ -224,44 +251,67 @@ async fn tidb_and_the_originals_nodes_are_checked_and_nothing_is_changed() {
         ),
     ] {
         let (port, _) = serve(answers, Duration::from_secs(ahead)).await;
-        let entry =
-            NodeStatus::new(NodeId::new(name).unwrap(), format!("127.0.0.1:{port}"), NodeState::Online);
+        let entry = NodeStatus::new(
+            NodeId::new(name).unwrap(),
+            format!("127.0.0.1:{port}"),
+            NodeState::Online,
+        );
         let now = binlog_types::Ts::compose(soon, 0).as_i64();
-        registry.put(kind, &NodeStatus { max_commit_ts: now, update_ts: now, ..entry }).await.unwrap();
+        registry
+            .put(kind, &NodeStatus { max_commit_ts: now, update_ts: now, ..entry })
+            .await
+            .unwrap();
     }
-    let mixed = ["warning clock drainer go-drainer", "note versions cluster", "note original pump go-pump"];
+    let mixed =
+        ["warning clock drainer go-drainer", "note versions cluster", "note original pump go-pump"];
     let output = site.expect(&[], "yes", &mixed);
     assert!(output.contains(concat!("v", env!("CARGO_PKG_VERSION"), " (p1)")), "{output}");
 
     let settings = json!({ "binlog": { "enable": true, "ignore-error": true } }).to_string();
-    let answers =
-        vec![("/settings", settings), ("/metrics", "tidb_server_critical_error_total 12\n".to_owned())];
+    let answers = vec![
+        ("/settings", settings),
+        ("/metrics", "tidb_server_critical_error_total 12\n".to_owned()),
+    ];
     let (status_port, requests) = serve(answers, Duration::ZERO).await;
     let mut etcd = etcd_client::Client::connect([cluster.url()], None).await.unwrap();
     let br = json!({ "ip": "<nil>", "listening_port": 4000, "status_port": 10080, "binlog_status": "Off" });
     etcd.put("/tidb/server/info/br", br.to_string(), None).await.unwrap();
-    for (binlog_status, finding) in [("Skipping", "problem tidb-skipping"), ("On", "warning tidb-skipped")] {
+    for (binlog_status, finding) in
+        [("Skipping", "problem tidb-skipping"), ("On", "warning tidb-skipped")]
+    {
         let entry = json!({ "ip": "127.0.0.1", "listening_port": 4000, "status_port": status_port, "binlog_status": binlog_status });
         etcd.put("/tidb/server/info/1", entry.to_string(), None).await.unwrap();
-        let of_tidb =
-            [&format!("{finding} TiDB 127.0.0.1:4000"), "warning tidb-ignore-error TiDB 127.0.0.1:4000"];
+        let of_tidb = [
+            &format!("{finding} TiDB 127.0.0.1:4000"),
+            "warning tidb-ignore-error TiDB 127.0.0.1:4000",
+        ];
         site.expect(&[], "partly", &[&of_tidb[..], &mixed].concat());
     }
     assert!(
-        requests.lock().iter().all(|request| ["GET /settings", "GET /metrics"].contains(&request.as_str()))
+        requests
+            .lock()
+            .iter()
+            .all(|request| ["GET /settings", "GET /metrics"].contains(&request.as_str()))
     );
 
     // With the pump gone, only the doctor could write.
     pump.kill9();
     etcd.put("/tidb-binlog/v1/pumps/junk", "[1,", None).await.unwrap();
     let lost = r#"{"nodeId":"lost","host":"no address","state":"online","maxCommitTS":-1}"#;
-    let revision =
-        etcd.put("/tidb-binlog/v1/drainers/lost", lost, None).await.unwrap().header().unwrap().revision();
+    let revision = etcd
+        .put("/tidb-binlog/v1/drainers/lost", lost, None)
+        .await
+        .unwrap()
+        .header()
+        .unwrap()
+        .revision();
     let safe_points = cluster.service_safe_points();
     let (code, output) = site.doctor(&[]);
-    for part in
-        ["pumps/junk of the registry is invalid", "pump p1: It should run", "update-drainer -node-id lost"]
-    {
+    for part in [
+        "pumps/junk of the registry is invalid",
+        "pump p1: It should run",
+        "update-drainer -node-id lost",
+    ] {
         assert!(code == Some(2) && output.contains(part), "{part}: {output}");
     }
     let since = etcd_client::GetOptions::new().with_all_keys().with_min_mod_revision(revision + 1);
@@ -298,11 +348,14 @@ fn one_pump_that_captures_is_enough() {
 fn a_pump_with_a_full_disk_records_nothing() {
     let site = Site::embedded();
     let disk = rustix::fs::statvfs(site.root.path()).unwrap();
-    let config =
-        format!("[storage]\nstop-write-at-available-space = \"{}\"", disk.f_blocks * disk.f_frsize - 1);
+    let config = format!(
+        "[storage]\nstop-write-at-available-space = \"{}\"",
+        disk.f_blocks * disk.f_frsize - 1
+    );
     let (mut pump, _) = site.start("pump", "p1", &config);
     pump.wait_for_output("pump is online", PATIENCE).unwrap();
-    let output = site.expect(&[], "yes", &["problem no-pump cluster", "problem not-recording pump p1"]);
+    let output =
+        site.expect(&[], "yes", &["problem no-pump cluster", "problem not-recording pump p1"]);
     assert!(output.contains("no available space"), "{output}");
 }
 
@@ -320,15 +373,20 @@ fn mistakes_with_tls_are_told_apart() {
     let cert = own.cert;
     let key = own.key;
     let config = format!(
-        "[security]\nssl-ca = {ca:?}\nssl-cert = {cert:?}\nssl-key = {key:?}\ncert-allowed-cn = [\"binlog\"]"
+        "[security]\nssl-ca = {ca:?}\nssl-cert = {cert:?}\nssl-key = {key:?}\ncert-allowed-cn = \
+         [\"binlog\"]"
     );
     let _pump = site.pump("p1", &config);
-    let expect =
-        |site: &Site, authority: &Authority, files: &CertFiles, more: &str, verdict, expected: &[&str]| {
-            let flags = [("ca", &authority.ca()), ("cert", &files.cert), ("key", &files.key)]
-                .map(|(name, path)| format!("-ssl-{name}={}", path.display()));
-            site.expect(&[&flags[0], &flags[1], &flags[2], more], verdict, expected)
-        };
+    let expect = |site: &Site,
+                  authority: &Authority,
+                  files: &CertFiles,
+                  more: &str,
+                  verdict,
+                  expected: &[&str]| {
+        let flags = [("ca", &authority.ca()), ("cert", &files.cert), ("key", &files.key)]
+            .map(|(name, path)| format!("-ssl-{name}={}", path.display()));
+        site.expect(&[&flags[0], &flags[1], &flags[2], more], verdict, expected)
+    };
     let long = "-timeout=5s";
     let short = "-timeout=1s";
     let client = authority.issue("client", "binlog").unwrap();
@@ -343,9 +401,14 @@ fn mistakes_with_tls_are_told_apart() {
 
     let refused = ["problem no-pump cluster", "problem tls pump p1"];
     let other_name = authority.issue("guest", "guest").unwrap();
-    assert!(expect(&site, &authority, &other_name, long, "no", &refused).contains("cert-allowed-cn"));
+    assert!(
+        expect(&site, &authority, &other_name, long, "no", &refused).contains("cert-allowed-cn")
+    );
     authority.issue_until("pump", "binlog", (2020, 1, 1)).unwrap();
-    assert!(expect(&site, &authority, &client, long, "no", &refused).contains("its certificate has expired"));
+    assert!(
+        expect(&site, &authority, &client, long, "no", &refused)
+            .contains("its certificate has expired")
+    );
 
     let no_pd = [&format!("problem tls PD {address}"), "problem registry cluster"];
     assert!(expect(&site, &stranger, &client, short, "no", &no_pd).contains("UnknownIssuer"));

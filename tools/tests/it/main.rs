@@ -52,7 +52,11 @@ fn closed_pipe() -> PipeWriter {
 fn help_and_version_may_be_cut_off() {
     for args in [["reparo", "-help"], ["binlogctl", "-V"], ["help", "stat"]] {
         let output = tools().args(args).stdout(closed_pipe()).output().unwrap();
-        assert_eq!((output.status.code(), text(&output.stderr)), (Some(0), String::new()), "{args:?}");
+        assert_eq!(
+            (output.status.code(), text(&output.stderr)),
+            (Some(0), String::new()),
+            "{args:?}"
+        );
     }
 }
 

@@ -13,6 +13,9 @@ fn a_link_is_the_program_whose_name_it_has() {
         std::os::unix::fs::symlink(tools, &link).unwrap();
         let shown = help(&mut Command::new(link));
         assert_eq!(shown == own_help, name.ends_with("tools"), "{name}");
-        assert!(name.ends_with("tools") || shown == help(Command::new(tools).arg(name)), "{name}: {shown:?}");
+        assert!(
+            name.ends_with("tools") || shown == help(Command::new(tools).arg(name)),
+            "{name}: {shown:?}"
+        );
     }
 }

@@ -9,7 +9,9 @@ fn the_accident_is_undone_and_the_stores_can_be_read() {
     let parent = tempfile::tempdir().unwrap();
     let dir = parent.path().join("playground");
     let told = succeed(
-        tools().args(["playground", "--seconds", "3", "--sessions", "4", "--seed", "7", "--dir"]).arg(&dir),
+        tools()
+            .args(["playground", "--seconds", "3", "--sessions", "4", "--seed", "7", "--dir"])
+            .arg(&dir),
     );
     let told = text(&told.stdout);
     assert!(told.contains("The restored database has exactly the rows"), "{told}");
@@ -32,7 +34,8 @@ fn the_accident_is_undone_and_the_stores_can_be_read() {
     let queries: Vec<&str> = lines.iter().filter_map(|line| line["query"].as_str()).collect();
     assert_eq!(queries.len(), 5, "{queries:?}");
     assert_eq!(queries.last(), Some(&"DROP DATABASE `bank`;"));
-    let deleted = lines.iter().filter(|l| l["type"] == "delete" && l["table"] == "accounts").count();
+    let deleted =
+        lines.iter().filter(|l| l["type"] == "delete" && l["table"] == "accounts").count();
     assert_eq!(deleted, 500, "the mistaken DELETE");
 
     assert!(dump(&["--limit", "1"]).contains("CREATE DATABASE `bank`;"));
@@ -55,10 +58,18 @@ fn reparo_refuses_what_it_cannot_do() {
     assert_eq!(output.status.code(), Some(2));
     let output = reparo().args(["-data-dir", "not/there"]).output().unwrap();
     assert_eq!(output.status.code(), Some(1));
-    assert!(text(&output.stderr).contains("cannot read not/there: No such file"), "{}", text(&output.stderr));
+    assert!(
+        text(&output.stderr).contains("cannot read not/there: No such file"),
+        "{}",
+        text(&output.stderr)
+    );
     let to_sqlite = ["-data-dir", "x", "-dest-type", "sqlite", "-dest-path", "y.db"];
     let output = reparo().args(to_sqlite).output().unwrap();
     assert_eq!(output.status.code(), Some(1));
-    assert!(text(&output.stderr).contains("cannot read x: No such file"), "{}", text(&output.stderr));
+    assert!(
+        text(&output.stderr).contains("cannot read x: No such file"),
+        "{}",
+        text(&output.stderr)
+    );
     assert!(!std::path::Path::new("y.db").exists(), "the destination is not created");
 }

@@ -1,30 +1,48 @@
-//! The examples and the public items of the released library. This module has no test: it must compile.
+//! The examples and the public items of the released library. This module has no test: it must
+//! compile.
 
-#![allow(warnings, clippy::all, reason = "frozen code never changes, whatever later compilers think of it")]
+#![allow(
+    warnings,
+    clippy::all,
+    reason = "frozen code never changes, whatever later compilers think of it"
+)]
 
+#[rustfmt::skip]
 #[path = "../../../testdata/released/75773d9e/library/doc_catalog.rs"]
 mod doc_catalog;
+#[rustfmt::skip]
 #[path = "../../../testdata/released/75773d9e/library/doc_range.rs"]
 mod doc_range;
+#[rustfmt::skip]
 #[path = "../../../testdata/released/75773d9e/library/doc_render.rs"]
 mod doc_render;
+#[rustfmt::skip]
 #[path = "../../../testdata/released/75773d9e/library/doc_storage.rs"]
 mod doc_storage;
+#[rustfmt::skip]
 #[path = "../../../testdata/released/75773d9e/library/example_print_binlogs.rs"]
 mod example_print_binlogs;
+#[rustfmt::skip]
 #[path = "../../../testdata/released/75773d9e/library/example_store.rs"]
 mod example_store;
+#[rustfmt::skip]
 #[path = "../../../testdata/released/75773d9e/library/items_catalog.rs"]
 mod items_catalog;
+#[rustfmt::skip]
 #[path = "../../../testdata/released/75773d9e/library/items_proto.rs"]
 mod items_proto;
+#[rustfmt::skip]
 #[path = "../../../testdata/released/75773d9e/library/items_range.rs"]
 mod items_range;
+#[rustfmt::skip]
 #[path = "../../../testdata/released/75773d9e/library/items_render.rs"]
 mod items_render;
+#[rustfmt::skip]
 #[path = "../../../testdata/released/75773d9e/library/items_reparo.rs"]
 mod items_reparo;
+#[rustfmt::skip]
 #[path = "../../../testdata/released/75773d9e/library/items_storage.rs"]
 mod items_storage;
+#[rustfmt::skip]
 #[path = "../../../testdata/released/75773d9e/library/items_types.rs"]
 mod items_types;

@@ -10,9 +10,11 @@ use crate::{text, tools};
 const RECORDS: u64 = 40;
 const PAYLOAD: usize = 5000;
 
-/// A store with records at 11, 21, …, and a commit at 1001 whose prewrite never came, if `gap` says so.
+/// A store with records at 11, 21, …, and a commit at 1001 whose prewrite never came, if `gap` says
+/// so.
 fn fill(dir: &Path, gap: bool) {
-    let mut options = Options::new(ClusterId(7), NodeId::new("pump-1").unwrap(), SystemClock::handle());
+    let mut options =
+        Options::new(ClusterId(7), NodeId::new("pump-1").unwrap(), SystemClock::handle());
     options.oracle_ts = CommitTs::MAX;
     let store = Store::open(dir, options).unwrap();
     let mut random = 1_u64;
@@ -23,7 +25,9 @@ fn fill(dir: &Path, gap: bool) {
     let commit = |start: u64| {
         let start_ts = StartTs::new(start);
         let commit_ts = CommitTs::new(start + 1);
-        store.write(Write::Commit(Commit { start_ts, commit_ts, extra: Default::default() })).unwrap();
+        store
+            .write(Write::Commit(Commit { start_ts, commit_ts, extra: Default::default() }))
+            .unwrap();
     };
     for n in 1..=RECORDS {
         let payload: Vec<u8> = (0..PAYLOAD).map(|_| noise()).collect();
@@ -53,17 +57,30 @@ fn verify(dir: &Path) -> (Option<i32>, String, String) {
 fn a_whole_store_is_told_in_one_line() {
     let dir = tempfile::tempdir().unwrap();
     fill(dir.path(), false);
-    let line =
-        format!("{}: pump pump-1, (0, 401]: 40 records, 200000 bytes of payload\n", dir.path().display());
+    let line = format!(
+        "{}: pump pump-1, (0, 401]: 40 records, 200000 bytes of payload\n",
+        dir.path().display()
+    );
     let (code, out, err) = verify(dir.path());
     assert_eq!((code, out.as_str()), (Some(0), line.as_str()), "{err}");
-    let cut_off =
-        tools().arg("stat").arg("--store").arg(dir.path()).stdout(crate::closed_pipe()).output().unwrap();
+    let cut_off = tools()
+        .arg("stat")
+        .arg("--store")
+        .arg(dir.path())
+        .stdout(crate::closed_pipe())
+        .output()
+        .unwrap();
     assert_eq!((cut_off.status.code(), text(&cut_off.stderr)), (Some(0), String::new()));
     let output = crate::succeed(tools().arg("stat").arg("--store").arg(dir.path()));
     let out = text(&output.stdout);
-    assert!(out.starts_with(&format!("pump pump-1 in {}, cluster ", dir.path().display())), "{out}");
-    assert!(out.contains("watermark                    401 (") && out.contains("0 prewrite(s)"), "{out}");
+    assert!(
+        out.starts_with(&format!("pump pump-1 in {}, cluster ", dir.path().display())),
+        "{out}"
+    );
+    assert!(
+        out.contains("watermark                    401 (") && out.contains("0 prewrite(s)"),
+        "{out}"
+    );
 }
 
 #[test]
@@ -71,14 +88,16 @@ fn a_gap_is_told_with_its_place_and_fails() {
     let dir = tempfile::tempdir().unwrap();
     fill(dir.path(), true);
     let expected = format!(
-        "{}: pump pump-1, (0, 1001]: 40 records, 200000 bytes of payload\nGAP (1000, 1001] commit without prewrite\n",
+        "{}: pump pump-1, (0, 1001]: 40 records, 200000 bytes of payload\nGAP (1000, 1001] commit \
+         without prewrite\n",
         dir.path().display()
     );
     let (code, out, err) = verify(dir.path());
     assert_eq!((code, out), (Some(1), expected));
     assert!(
         err.contains(
-            "1 range(s) of binlogs are corrupt or missing. Use a copy of the data directory if you have one"
+            "1 range(s) of binlogs are corrupt or missing. Use a copy of the data directory if you \
+             have one"
         ),
         "{err}"
     );
@@ -103,7 +122,8 @@ fn a_corrupt_range_is_named_and_fails() {
     let (after, through) = place.split_once(", ").unwrap();
     let after: u64 = after.parse().unwrap();
     let through: u64 = through.parse().unwrap();
-    // A block of 32 KiB holds seven of them. The range begins with the last commit before the block.
+    // A block of 32 KiB holds seven of them. The range begins with the last commit before the
+    // block.
     assert!(after % 10 == 0 && through > after && through - after < 100, "{place}");
     assert!(what.contains(dir.path().to_str().unwrap()) && what.contains(".sst"), "{what}");
     assert!(err.contains("1 range(s) of binlogs are corrupt or missing"), "{err}");

@@ -1,4 +1,5 @@
-//! The programs work in a fake cluster with many tables of ten columns. Each table has the job that has created it.
+//! The programs work in a fake cluster with many tables of ten columns. Each table has the job that
+//! has created it.
 
 use std::ffi::OsStr;
 use std::process::Command;
@@ -49,7 +50,8 @@ fn with_binlogs(
 ) -> anyhow::Result<Vec<(&'static str, f64)>> {
     let dir = session.create_dir(&format!("tables-{tables}"))?;
     let url = cluster.url();
-    let pump = Pump::start_with(&session.program("pump")?, &dir, &["-pd-urls", &url].map(OsStr::new))?;
+    let pump =
+        Pump::start_with(&session.program("pump")?, &dir, &["-pd-urls", &url].map(OsStr::new))?;
     let flags = [
         format!("-pd-urls={url}"),
         format!("-addr=127.0.0.1:{}", free_port()),
@@ -66,14 +68,22 @@ fn with_binlogs(
         let row = insert_row(&table, 7, &vec![Some(Value::Int(7)); 10])?;
         let prewrite_value = Some(prewrite_value(table.version, vec![(table.id, vec![row])]));
         commit(cluster, &pump, [ddl, Binlog { prewrite_value, ..Binlog::default() }])?;
-        let query = format!(r#"SELECT id FROM "db{}.{}""#, number / TABLES_PER_DATABASE, table.name);
+        let query =
+            format!(r#"SELECT id FROM "db{}.{}""#, number / TABLES_PER_DATABASE, table.name);
         let runtime = rpc::runtime()?;
         let replica = SqliteConnectOptions::new().filename(dir.join("replica.db")).read_only(true);
         let read = async || {
-            sqlx::raw_sql(AssertSqlSafe(query.clone())).fetch_one(&mut replica.connect().await?).await
+            sqlx::raw_sql(AssertSqlSafe(query.clone()))
+                .fetch_one(&mut replica.connect().await?)
+                .await
         };
-        let has_ended = wait_until(LIMIT, || runtime.block_on(read()).is_ok() || !drainer.is_running());
-        ensure!(has_ended && drainer.is_running(), "the row does not arrive:\n{}", drainer.output());
+        let has_ended =
+            wait_until(LIMIT, || runtime.block_on(read()).is_ok() || !drainer.is_running());
+        ensure!(
+            has_ended && drainer.is_running(),
+            "the row does not arrive:\n{}",
+            drainer.output()
+        );
         Ok(())
     };
     replicate(tables)?;
@@ -86,8 +96,9 @@ fn with_binlogs(
     let mut look_seconds = [0.0; 5];
     for seconds in &mut look_seconds {
         let begun = Instant::now();
-        let look =
-            Command::new(session.program("reparo")?).args(["look", &from, &table, "-key=7"]).output()?;
+        let look = Command::new(session.program("reparo")?)
+            .args(["look", &from, &table, "-key=7"])
+            .output()?;
         *seconds = begun.elapsed().as_secs_f64();
         ensure!(
             String::from_utf8_lossy(&look.stdout).contains("INSERT"),
@@ -118,12 +129,15 @@ fn create(cluster: &FakeCluster, number: u64, at: Ts) -> (Table, Binlog) {
     };
     let [database, next] = [0, 1].map(|step| database(number / TABLES_PER_DATABASE + step));
     // The database of the measured DDLs must exist at the start.
-    for database in [&database, &next].into_iter().filter(|_| number.is_multiple_of(TABLES_PER_DATABASE)) {
+    for database in
+        [&database, &next].into_iter().filter(|_| number.is_multiple_of(TABLES_PER_DATABASE))
+    {
         cluster.put(meta::database_key(database.id), at, Some(&meta::database_json(database)));
     }
+    let table = TableBuilder::new(TableId(id), format!("table{number}"), version)
+        .column("id", ColumnType::bigint());
     let table =
-        TableBuilder::new(TableId(id), format!("table{number}"), version).column("id", ColumnType::bigint());
-    let table = (1..10).fold(table, |table, at| table.column(format!("column_{at}"), ColumnType::int()));
+        (1..10).fold(table, |table, at| table.column(format!("column_{at}"), ColumnType::int()));
     let table = table.primary_key(&["id"]).build();
     let query = format!("CREATE TABLE {} (…)", table.name);
     let job = JobSpec {
@@ -163,12 +177,17 @@ fn commit(cluster: &FakeCluster, pump: &Pump, binlogs: [Binlog; 2]) -> anyhow::R
             payload: binlog.encode_to_vec().into(),
         };
         for binlog in binlogs {
-            let prewrite =
-                Binlog { start_ts: cluster.now().raw() as i64, prewrite_key: Some("k".into()), ..binlog };
+            let prewrite = Binlog {
+                start_ts: cluster.now().raw() as i64,
+                prewrite_key: Some("k".into()),
+                ..binlog
+            };
             client.write_binlog(request(&prewrite)).await?;
             let tp = BinlogType::Commit as i32;
             let commit_ts = cluster.now().raw() as i64;
-            client.write_binlog(request(&Binlog { tp, commit_ts, prewrite_value: None, ..prewrite })).await?;
+            client
+                .write_binlog(request(&Binlog { tp, commit_ts, prewrite_value: None, ..prewrite }))
+                .await?;
         }
         Ok(())
     })

@@ -56,10 +56,15 @@ fn a_wrong_key_and_any_damage_are_errors() {
     let piece = PIECE + 16;
     let mut flipped = stored.clone();
     flipped[header + piece] ^= 1;
-    let swapped = [&stored[..header], &stored[header + piece..], &stored[header..header + piece]].concat();
-    for damaged in
-        [&flipped, &swapped, &stored[..header + 2 * piece], &stored[..header + 3], &stored[..header]]
-    {
+    let swapped =
+        [&stored[..header], &stored[header + piece..], &stored[header..header + piece]].concat();
+    for damaged in [
+        &flipped,
+        &swapped,
+        &stored[..header + 2 * piece],
+        &stored[..header + 3],
+        &stored[..header],
+    ] {
         fs::write(server.dir().join("x"), damaged).unwrap();
         assert!(problem(&bucket, "x").contains("damaged"));
     }

@@ -19,7 +19,10 @@ fn objects_are_listed_read_and_deleted() {
     }
     let listed: Vec<_> =
         bucket.list().unwrap().into_iter().map(|object| (object.name, object.size)).collect();
-    assert_eq!(listed, [("day=1/x y%2F".into(), 5), ("empty".into(), 0), ("medium".into(), 1 << 20)]);
+    assert_eq!(
+        listed,
+        [("day=1/x y%2F".into(), 5), ("empty".into(), 0), ("medium".into(), 1 << 20)]
+    );
     assert_eq!(bucket.folders().unwrap(), ["day=1"]);
     bucket.delete("empty").unwrap();
     bucket.delete("empty").unwrap();
@@ -51,7 +54,8 @@ fn an_object_is_never_replaced() {
 fn single_failures_and_lost_answers_do_no_harm() {
     let server = S3Server::start();
     let bucket = open(&server.url("x"));
-    let faults = [S3Fault::FailEvery(2), S3Fault::LoseEvery(3), S3Fault::Slow(Duration::from_millis(30))];
+    let faults =
+        [S3Fault::FailEvery(2), S3Fault::LoseEvery(3), S3Fault::Slow(Duration::from_millis(30))];
     for (number, fault) in faults.into_iter().enumerate() {
         server.set_fault(fault);
         for len in [1, 2, 3, 9 << 20] {
@@ -88,7 +92,8 @@ fn errors_say_whether_to_try_again() {
 fn settings_that_fit_no_request_are_errors() {
     let server = S3Server::start();
     let keys = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&keys, "[default]\naws_access_key_id = a\u{7}b\naws_secret_access_key = c\n").unwrap();
+    std::fs::write(&keys, "[default]\naws_access_key_id = a\u{7}b\naws_secret_access_key = c\n")
+        .unwrap();
     let url = format!("{}&credentials-file={}", server.url("x"), keys.path().display());
     assert!(matches!(binlog_bucket::Bucket::open(&url.parse().unwrap()), Err(Error::Url { .. })));
     // The bucket's name cannot be put before this host.

@@ -1,10 +1,12 @@
-//! Decides which regions to subscribe, when, and from which timestamp. Does no I/O: it returns [`Action`]s.
+//! Decides which regions to subscribe, when, and from which timestamp. Does no I/O: it returns
+//! [`Action`]s.
 //!
-//! **Invariant:** every wanted key belongs to a subscription, or waits for one. Both have a resolved timestamp, and
-//! the lowest of them is that of the whole capture. So it never passes a key that has no subscription.
+//! **Invariant:** every wanted key belongs to a subscription, or waits for one. Both have a
+//! resolved timestamp, and the lowest of them is that of the whole capture. So it never passes a
+//! key that has no subscription.
 //!
-//! A region that splits, merges or moves ends its subscription. Its keys then wait until PD has named their
-//! region. The next subscription starts at the resolved timestamp of the last one.
+//! A region that splits, merges or moves ends its subscription. Its keys then wait until PD has
+//! named their region. The next subscription starts at the resolved timestamp of the last one.
 
 mod pause;
 mod pieces;
@@ -27,9 +29,11 @@ use self::subscription::{LockCheck, State, Subscription};
 use self::tally::Tally;
 use crate::key_range::KeyRange;
 
-/// How many scans to request from a store at once. TiKV runs six at a time, and refuses them if too many wait.
+/// How many scans to request from a store at once. TiKV runs six at a time, and refuses them if too
+/// many wait.
 const MAX_SCANS: usize = 32;
-/// After this time without progress, a subscription counts as lost. After failures, wait up to six times as long.
+/// After this time without progress, a subscription counts as lost. After failures, wait up to six
+/// times as long.
 const SILENCE: Duration = Duration::from_secs(60);
 /// The same while a scan waits or runs. A new request would have to wait again, so be patient.
 const SCAN_SILENCE: Duration = Duration::from_secs(600);
@@ -42,7 +46,8 @@ const MAX_LOCK_CHECKS: usize = 16;
 
 /// How often to look for new actions.
 const PLAN_INTERVAL: Duration = Duration::from_millis(20);
-/// The search for silent regions and for locks visits all regions. It then pauses this long for each.
+/// The search for silent regions and for locks visits all regions. It then pauses this long for
+/// each.
 const SWEEP_PAUSE: Duration = Duration::from_micros(10);
 
 /// What the caller must do.
@@ -85,8 +90,8 @@ pub struct Request {
     pub epoch: RegionEpoch,
     /// The wanted keys.
     pub range: KeyRange,
-    /// Distinguishes this subscription from earlier ones of the region. Many regions share the same id, so that
-    /// TiKV sends one resolved timestamp for all of them.
+    /// Distinguishes this subscription from earlier ones of the region. Many regions share the same
+    /// id, so that TiKV sends one resolved timestamp for all of them.
     pub request_id: u64,
     /// Changes at or below this are known.
     pub after: CommitTs,
@@ -137,7 +142,8 @@ impl Coverage {
         coverage
     }
 
-    /// Also wants these sorted ranges, from `after` on. A region has one subscription, so theirs begin again.
+    /// Also wants these sorted ranges, from `after` on. A region has one subscription, so theirs
+    /// begin again.
     pub(crate) fn add(&mut self, ranges: Vec<KeyRange>, after: CommitTs, now: Duration) {
         let has_new_keys = |region: &&Region| {
             let next = ranges.partition_point(|range| range.end <= region.range.start);
@@ -164,8 +170,8 @@ impl Coverage {
             State::Planned { .. } => "is not subscribed yet",
             State::Scanning => "is being scanned for older changes",
             State::Live if slowest.has_open_transaction => {
-                "has the lock of a transaction that may still commit. If its TiDB is dead, the transaction is rolled back \
-                 when the lock has been expired for `rollback-after`"
+                "has the lock of a transaction that may still commit. If its TiDB is dead, the \
+                 transaction is rolled back when the lock has been expired for `rollback-after`"
             }
             State::Live => "probably has an open transaction",
         };
@@ -186,7 +192,8 @@ impl Coverage {
                 self.plan(region, range, waiting, now);
             }
         }
-        // PD may have old information: then keys are missing, or belong to a region that still has a subscription.
+        // PD may have old information: then keys are missing, or belong to a region that still has
+        // a subscription.
         self.pieces.postpone(&answered, now);
         self.plan_at = now;
     }
@@ -212,8 +219,8 @@ impl Coverage {
 
     /// TiKV has sent changes of the region, some of them by the transaction `start_ts`.
     ///
-    /// Outside a scan, only an old transaction counts as progress: the resolved timestamp follows its last row.
-    /// New transactions also arrive from a region whose resolved timestamp is stuck.
+    /// Outside a scan, only an old transaction counts as progress: the resolved timestamp follows
+    /// its last row. New transactions also arrive from a region whose resolved timestamp is stuck.
     pub(crate) fn changes_arrived(&mut self, region: u64, start_ts: StartTs, now: Duration) {
         let Some(subscription) = self.subscriptions.get_mut(&region) else { return };
         let ahead = start_ts.ts().physical().saturating_sub(subscription.resolved.ts().physical());
@@ -291,10 +298,13 @@ impl Coverage {
         }
     }
 
-    /// The stream to a store has ended, or could not be opened. Returns the regions that have lost their subscription.
+    /// The stream to a store has ended, or could not be opened. Returns the regions that have lost
+    /// their subscription.
     pub(crate) fn store_failed(&mut self, store: u64, now: Duration) -> Vec<u64> {
-        // This includes planned subscriptions. If the store is down, PD will soon name other leaders for all of them.
-        let lost = self.subscriptions.values().filter(|subscription| subscription.region.store == store);
+        // This includes planned subscriptions. If the store is down, PD will soon name other
+        // leaders for all of them.
+        let lost =
+            self.subscriptions.values().filter(|subscription| subscription.region.store == store);
         let lost: Vec<u64> = lost.map(|subscription| subscription.region.id).collect();
         for region in &lost {
             self.ended(*region, End::Moved, now);
@@ -324,9 +334,13 @@ impl Coverage {
         if now < self.sweep_at {
             return self.subscribe(now);
         }
-        self.sweep_at = now + SWEEP_PAUSE * u32::try_from(self.subscriptions.len()).unwrap_or(u32::MAX);
+        self.sweep_at =
+            now + SWEEP_PAUSE * u32::try_from(self.subscriptions.len()).unwrap_or(u32::MAX);
         for region in self.silent(now) {
-            tracing::info!(region, "a region has sent nothing for a long time; subscribing it again");
+            tracing::info!(
+                region,
+                "a region has sent nothing for a long time; subscribing it again"
+            );
             self.renew(region, now);
         }
         self.subscribe(now);
@@ -340,17 +354,25 @@ impl Coverage {
                 State::Scanning => SCAN_SILENCE,
                 State::Live => SILENCE,
             };
-            // A message may be on its way for longer than the limit. Then each new request would only delay the next one.
+            // A message may be on its way for longer than the limit. Then each new request would
+            // only delay the next one.
             now.saturating_sub(subscription.alive_at) >= limit * (1 + subscription.failures.min(5))
         };
-        self.subscriptions.values().filter(is_silent).map(|subscription| subscription.region.id).collect()
+        self.subscriptions
+            .values()
+            .filter(is_silent)
+            .map(|subscription| subscription.region.id)
+            .collect()
     }
 
     fn subscribe(&mut self, now: Duration) {
         for scans in self.scans.values_mut() {
-            while scans.running < MAX_SCANS && scans.planned.first().is_some_and(|(at, _)| *at <= now) {
+            while scans.running < MAX_SCANS
+                && scans.planned.first().is_some_and(|(at, _)| *at <= now)
+            {
                 let due = scans.planned.pop_first();
-                let Some(subscription) = due.and_then(|(_, id)| self.subscriptions.get_mut(&id)) else {
+                let Some(subscription) = due.and_then(|(_, id)| self.subscriptions.get_mut(&id))
+                else {
                     continue;
                 };
                 let Subscription { region, range, request_id, resolved, .. } = subscription;
@@ -376,7 +398,8 @@ impl Coverage {
             let is_due = matches!(subscription.locks, LockCheck::Due { at } if at <= now);
             subscription.state == State::Live && is_due
         };
-        let mut due: Vec<&mut Subscription> = self.subscriptions.values_mut().filter(is_due).collect();
+        let mut due: Vec<&mut Subscription> =
+            self.subscriptions.values_mut().filter(is_due).collect();
         due.sort_by_key(|subscription| subscription.resolved);
         for subscription in due.into_iter().take(MAX_LOCK_CHECKS.saturating_sub(running)) {
             subscription.locks = LockCheck::Running;

@@ -7,10 +7,11 @@ use binlog_types::Backoff;
 const FIRST: Duration = Duration::from_millis(50);
 const MAX: Duration = Duration::from_secs(2);
 
-/// Returns how long to wait after a number of failures: 50 ms, then twice as long after each, up to 2 s.
+/// Returns how long to wait after a number of failures: 50 ms, then twice as long after each, up to
+/// 2 s.
 ///
-/// The pause is shorter by up to a half, depending on `region`. So regions that failed together do not all
-/// return at the same moment.
+/// The pause is shorter by up to a half, depending on `region`. So regions that failed together do
+/// not all return at the same moment.
 pub(super) fn pause(failures: u32, region: u64) -> Duration {
     let mut backoff = Backoff::new(FIRST, MAX);
     let full = (0..failures.min(10)).fold(FIRST, |_, _| backoff.next_pause());
@@ -26,7 +27,9 @@ mod tests {
     #[test]
     fn pauses_grow_and_differ_between_regions() {
         for region in 0..1000 {
-            for (failures, full) in [(1, 50), (2, 100), (5, 800), (6, 1600), (7, 2000), (u32::MAX, 2000)] {
+            for (failures, full) in
+                [(1, 50), (2, 100), (5, 800), (6, 1600), (7, 2000), (u32::MAX, 2000)]
+            {
                 let full = Duration::from_millis(full);
                 assert!((full / 2..=full).contains(&pause(failures, region)));
             }

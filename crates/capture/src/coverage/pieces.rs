@@ -1,4 +1,5 @@
-//! Divides the wanted key ranges into pieces. Each piece belongs to one subscription, or waits for one.
+//! Divides the wanted key ranges into pieces. Each piece belongs to one subscription, or waits for
+//! one.
 //!
 //! Regions split and merge, so pieces are cut and joined when a region takes them.
 
@@ -65,9 +66,9 @@ impl Pieces {
         Some(KeyRange { start: start.clone(), end: last.end.clone() })
     }
 
-    /// Gives all pieces in `region` to one subscription, and returns the range from the first to the last of them.
-    /// `None` if there are none, or if a piece still has a subscription: that one has not noticed yet that its
-    /// region has changed.
+    /// Gives all pieces in `region` to one subscription, and returns the range from the first to
+    /// the last of them. `None` if there are none, or if a piece still has a subscription: that one
+    /// has not noticed yet that its region has changed.
     pub(super) fn take(&mut self, region: &KeyRange) -> Option<(KeyRange, Waiting)> {
         if self.starts_in(region).iter().any(|start| self.by_start[start].waiting.is_none()) {
             return None;
@@ -77,20 +78,25 @@ impl Pieces {
         let mut together: Option<Waiting> = None;
         let mut ranges: Vec<KeyRange> = Vec::new();
         for start in self.starts_in(region) {
-            let Some(Piece { end, waiting: Some(waiting) }) = self.by_start.remove(&start) else { continue };
+            let Some(Piece { end, waiting: Some(waiting) }) = self.by_start.remove(&start) else {
+                continue;
+            };
             self.waiting.remove(&start);
             let together = together.get_or_insert(waiting);
             together.resolved = together.resolved.min(waiting.resolved);
             together.failures = together.failures.max(waiting.failures);
             match ranges.last_mut() {
-                // Join pieces that touch. Otherwise, each split of a region would add a piece for good.
+                // Join pieces that touch. Otherwise, each split of a region would add a piece for
+                // good.
                 Some(last) if last.end == start => last.end = end,
                 _ => ranges.push(KeyRange { start, end }),
             }
         }
-        let range = KeyRange { start: ranges.first()?.start.clone(), end: ranges.last()?.end.clone() };
-        self.by_start
-            .extend(ranges.into_iter().map(|range| (range.start, Piece { end: range.end, waiting: None })));
+        let range =
+            KeyRange { start: ranges.first()?.start.clone(), end: ranges.last()?.end.clone() };
+        self.by_start.extend(
+            ranges.into_iter().map(|range| (range.start, Piece { end: range.end, waiting: None })),
+        );
         Some((range, together?))
     }
 
@@ -132,7 +138,8 @@ impl Pieces {
     /// Cuts the piece that contains `key` and does not start with it.
     fn cut(&mut self, key: &Bytes) {
         let Some(piece) = self.last_before(key).filter(|piece| piece.end > *key) else { return };
-        let rest = Piece { end: std::mem::replace(&mut piece.end, key.clone()), waiting: piece.waiting };
+        let rest =
+            Piece { end: std::mem::replace(&mut piece.end, key.clone()), waiting: piece.waiting };
         self.waiting.extend(rest.waiting.map(|_| key.clone()));
         self.by_start.insert(key.clone(), rest);
     }

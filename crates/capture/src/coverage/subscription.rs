@@ -23,9 +23,11 @@ pub struct Region {
 impl Region {
     /// Takes a region from PD's answer. `None` if it has no peers.
     ///
-    /// During an election, PD names no leader. Then the region's first store is asked. It may know the leader.
+    /// During an election, PD names no leader. Then the region's first store is asked. It may know
+    /// the leader.
     pub fn new(region: &metapb::Region, leader: Option<metapb::Peer>) -> Option<Self> {
-        let leader = leader.filter(|peer| peer.store_id != 0).or_else(|| region.peers.first().copied())?;
+        let leader =
+            leader.filter(|peer| peer.store_id != 0).or_else(|| region.peers.first().copied())?;
         Some(Region {
             id: region.id,
             epoch: region.region_epoch.unwrap_or_default(),
@@ -59,7 +61,8 @@ pub(super) struct Subscription {
     /// The last time when TiKV has shown that the subscription works.
     pub(super) alive_at: Duration,
     pub(super) locks: LockCheck,
-    /// The last look for locks has found a transaction that may still commit, and `resolved` has not advanced since.
+    /// The last look for locks has found a transaction that may still commit, and `resolved` has
+    /// not advanced since.
     pub(super) has_open_transaction: bool,
 }
 

@@ -1,4 +1,5 @@
-//! Counts the subscriptions by their resolved timestamp, so that the lowest one is known without a search.
+//! Counts the subscriptions by their resolved timestamp, so that the lowest one is known without a
+//! search.
 
 use std::collections::btree_map::{BTreeMap, Entry};
 

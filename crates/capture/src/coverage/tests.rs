@@ -18,7 +18,10 @@ fn ts(ts: u64) -> CommitTs {
 }
 
 fn range(start: &'static str, end: &'static str) -> KeyRange {
-    KeyRange { start: Bytes::from_static(start.as_bytes()), end: Bytes::from_static(end.as_bytes()) }
+    KeyRange {
+        start: Bytes::from_static(start.as_bytes()),
+        end: Bytes::from_static(end.as_bytes()),
+    }
 }
 
 fn region(id: u64, start: &'static str, end: &'static str) -> Region {
@@ -53,7 +56,8 @@ fn subscribed(wanted: Vec<KeyRange>, regions: Vec<Region>) -> Coverage {
 
 #[test]
 fn a_region_that_splits_and_merges_keeps_its_resolved_timestamp() {
-    let mut coverage = subscribed(vec![range("b", "y")], vec![region(1, "", "k"), region(2, "k", "z")]);
+    let mut coverage =
+        subscribed(vec![range("b", "y")], vec![region(1, "", "k"), region(2, "k", "z")]);
     coverage.advance(1, ts(50), seconds(1));
     coverage.advance(2, ts(40), seconds(1));
     assert_eq!(coverage.resolved(), ts(40));
@@ -111,7 +115,11 @@ fn regions_without_the_requested_keys_do_not_cause_requests_without_a_pause() {
         coverage.regions_found(vec![wrong.clone()], seconds(0));
         assert_eq!(actions(&mut coverage, seconds(0)), [], "{wrong:?}");
         coverage.regions_found(Vec::new(), seconds(0));
-        assert_eq!(actions(&mut coverage, seconds(1)), [Action::FindRegions(range("b", "y"))], "{wrong:?}");
+        assert_eq!(
+            actions(&mut coverage, seconds(1)),
+            [Action::FindRegions(range("b", "y"))],
+            "{wrong:?}"
+        );
         // An answer with the same region twice.
         coverage.regions_found(vec![region(1, "", "z"), region(1, "", "z")], seconds(1));
         assert_eq!(requests(&mut coverage, seconds(1)), [(1, 1, "b".into(), "y".into(), 10)]);
@@ -136,7 +144,8 @@ fn a_busy_store_and_a_new_leader_get_the_same_region() {
 fn a_silent_region_is_searched_for_locks_and_then_subscribed_again() {
     let mut coverage = subscribed(vec![range("b", "y")], vec![region(1, "", "z")]);
     assert_eq!(actions(&mut coverage, seconds(3)), []);
-    let is_lock_check = |actions: &[Action]| matches!(actions, [Action::ResolveLocks { region: 1, .. }]);
+    let is_lock_check =
+        |actions: &[Action]| matches!(actions, [Action::ResolveLocks { region: 1, .. }]);
     assert!(is_lock_check(&actions(&mut coverage, seconds(4))));
     assert_eq!(actions(&mut coverage, seconds(30)), [], "the check still runs");
     coverage.locks_resolved(1, true, seconds(30));
@@ -164,7 +173,8 @@ fn a_large_transaction_keeps_its_subscription_but_new_ones_do_not() {
     assert_eq!(ends_at(|now| now), Some(119));
 }
 
-/// If messages take longer than the limit, a new subscription must not end before the first one arrives.
+/// If messages take longer than the limit, a new subscription must not end before the first one
+/// arrives.
 #[test]
 fn a_region_that_was_silent_gets_more_time() {
     let mut coverage = subscribed(vec![range("b", "y")], vec![region(1, "", "z")]);

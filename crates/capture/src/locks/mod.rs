@@ -1,17 +1,20 @@
 //! Finds the outcome of a transaction that has left a lock behind. Does no I/O.
 //!
-//! If a TiDB dies between prewrite and commit, its locks hold back the resolved timestamp until somebody resolves them.
-//! TiDB's readers only resolve the locks that they meet. So the capture does it, too.
+//! If a TiDB dies between prewrite and commit, its locks hold back the resolved timestamp until
+//! somebody resolves them. TiDB's readers only resolve the locks that they meet. So the capture
+//! does it, too.
 //!
 //! The primary key decides:
 //!
-//! - Usually, the transaction has committed if its primary key has. If the primary key's lock expired long enough ago,
-//!   TiKV rolls the transaction back.
-//! - With async commit, the transaction has committed as soon as all its keys have a prewrite. So all of them are checked.
-//!   TiKV then makes sure that no missing prewrite can still succeed, so an earlier check only reads.
+//! - Usually, the transaction has committed if its primary key has. If the primary key's lock
+//!   expired long enough ago, TiKV rolls the transaction back.
+//! - With async commit, the transaction has committed as soon as all its keys have a prewrite. So
+//!   all of them are checked. TiKV then makes sure that no missing prewrite can still succeed, so
+//!   an earlier check only reads.
 //!
-//! **Invariant:** no transaction is rolled back until its lock has been expired for `rollback_after`. A living TiDB may
-//! still commit it: see [`ROLLBACK_AFTER`](binlog_cluster::ROLLBACK_AFTER).
+//! **Invariant:** no transaction is rolled back until its lock has been expired for
+//! `rollback_after`. A living TiDB may still commit it: see
+//! [`ROLLBACK_AFTER`](binlog_cluster::ROLLBACK_AFTER).
 //!
 //! Pessimistic locks do not hold back the resolved timestamp. Do not pass them here.
 
@@ -38,16 +41,16 @@ pub struct Lock {
 /// What to ask TiKV.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Question {
-    /// `KvCheckTxnStatus` for the primary key, with the `current_ts` of [`LockResolution::expiry_time`]. Pass the answer to
-    /// [`LockResolution::primary_checked`].
+    /// `KvCheckTxnStatus` for the primary key, with the `current_ts` of
+    /// [`LockResolution::expiry_time`]. Pass the answer to [`LockResolution::primary_checked`].
     Primary {
         /// Roll the transaction back if the primary key has neither a lock nor an outcome.
         rollback_if_not_exist: bool,
         /// Treat an async commit like any other transaction.
         force_sync_commit: bool,
     },
-    /// Read whether each of these keys has a prewrite or an outcome of the transaction. Pass the answer to
-    /// [`LockResolution::prewrites_checked`].
+    /// Read whether each of these keys has a prewrite or an outcome of the transaction. Pass the
+    /// answer to [`LockResolution::prewrites_checked`].
     Prewrites(Vec<Bytes>),
     /// `KvCheckSecondaryLocks` for these keys. Pass the answers of all regions to
     /// [`LockResolution::secondaries_checked`].
@@ -86,7 +89,8 @@ pub struct AsyncCommit {
 pub enum SecondaryStatus {
     /// All of them have locks.
     Locked {
-        /// The highest `min_commit_ts` of the locks; `None` if a lock is not one of an async commit.
+        /// The highest `min_commit_ts` of the locks; `None` if a lock is not one of an async
+        /// commit.
         min_commit_ts: Option<CommitTs>,
     },
     /// At least one has no lock. It was committed.
@@ -132,10 +136,12 @@ impl LockResolution {
         &self.question
     }
 
-    /// Takes the answer to [`Question::Primary`]. `now` is the oracle's time at the question. `None`: there is
-    /// another question.
+    /// Takes the answer to [`Question::Primary`]. `now` is the oracle's time at the question.
+    /// `None`: there is another question.
     pub fn primary_checked(&mut self, status: PrimaryStatus, now: Ts) -> Option<Outcome> {
-        let Question::Primary { force_sync_commit, .. } = self.question else { return Some(Outcome::Alive) };
+        let Question::Primary { force_sync_commit, .. } = self.question else {
+            return Some(Outcome::Alive);
+        };
         match status {
             PrimaryStatus::Committed(commit_ts) => return Some(Outcome::Committed(commit_ts)),
             PrimaryStatus::RolledBack => return Some(Outcome::RolledBack),
@@ -151,11 +157,14 @@ impl LockResolution {
             }
             PrimaryStatus::Locked { .. } => return Some(Outcome::Alive),
             // The transaction may still be about to lock its primary key.
-            PrimaryStatus::NotFound if !self.has_expired(self.lock.ttl_ms, self.expiry_time(now)) => {
+            PrimaryStatus::NotFound
+                if !self.has_expired(self.lock.ttl_ms, self.expiry_time(now)) =>
+            {
                 return Some(Outcome::Alive);
             }
             PrimaryStatus::NotFound => {
-                self.question = Question::Primary { rollback_if_not_exist: true, force_sync_commit };
+                self.question =
+                    Question::Primary { rollback_if_not_exist: true, force_sync_commit };
             }
         }
         None
@@ -164,7 +173,8 @@ impl LockResolution {
     /// Takes the answer to [`Question::Prewrites`]. `None`: there is another question.
     pub fn prewrites_checked(&mut self, all_exist: bool) -> Option<Outcome> {
         match &mut self.question {
-            // A prewrite or an outcome never disappears, so the next question can roll nothing back.
+            // A prewrite or an outcome never disappears, so the next question can roll nothing
+            // back.
             Question::Prewrites(keys) if all_exist => {
                 self.question = Question::Secondaries(std::mem::take(keys))
             }
@@ -173,14 +183,15 @@ impl LockResolution {
         None
     }
 
-    /// Takes the answers to [`Question::Secondaries`]: one for each region that has some of the keys. `None`: there is
-    /// another question.
+    /// Takes the answers to [`Question::Secondaries`]: one for each region that has some of the
+    /// keys. `None`: there is another question.
     pub fn secondaries_checked(&mut self, regions: &[SecondaryStatus]) -> Option<Outcome> {
         let mut min_commit_ts = self.min_commit_ts;
         let mut ended = None;
         for status in regions {
             let outcome = match status {
-                // The transaction has changed from async commit to the usual one, so the primary key decides.
+                // The transaction has changed from async commit to the usual one, so the primary
+                // key decides.
                 SecondaryStatus::Locked { min_commit_ts: None } => {
                     self.question =
                         Question::Primary { rollback_if_not_exist: false, force_sync_commit: true };
@@ -195,7 +206,8 @@ impl LockResolution {
             };
             // Never guess: a wrong outcome destroys data.
             if ended.is_some_and(|ended| ended != outcome) {
-                tracing::error!(start_ts = %self.lock.start_ts, "the keys of a transaction have different outcomes");
+                tracing::error!(start_ts = %self.lock.start_ts, "the keys of a transaction have \
+                    different outcomes");
                 return Some(Outcome::Alive);
             }
             ended = Some(outcome);

@@ -1,5 +1,5 @@
-//! A transaction and several resolvers, whose steps are mixed at random. Whatever happens, all keys of the transaction must get
-//! the same outcome, and it must be what TiDB has told its client.
+//! A transaction and several resolvers, whose steps are mixed at random. Whatever happens, all keys
+//! of the transaction must get the same outcome, and it must be what TiDB has told its client.
 
 use std::time::Duration;
 
@@ -39,7 +39,8 @@ impl Tikv {
         self.last_ts
     }
 
-    /// Locks a key. Returns its `min_commit_ts`, which an async commit needs; or `None` if the transaction was rolled back.
+    /// Locks a key. Returns its `min_commit_ts`, which an async commit needs; or `None` if the
+    /// transaction was rolled back.
     fn prewrite(&mut self, key: usize, is_async: bool) -> Option<CommitTs> {
         let min_commit_ts = CommitTs::from(self.last_ts.next());
         if self.keys[key] != Key::Free {
@@ -56,7 +57,9 @@ impl Tikv {
                 assert!(min_commit_ts.is_none_or(|min| commit_ts >= min));
                 self.keys[key] = Key::Ended(outcome);
             }
-            (Key::Locked { .. } | Key::Free, Outcome::RolledBack) => self.keys[key] = Key::Ended(outcome),
+            (Key::Locked { .. } | Key::Free, Outcome::RolledBack) => {
+                self.keys[key] = Key::Ended(outcome)
+            }
             _ => {}
         }
         self.keys[key] == Key::Ended(outcome)
@@ -73,7 +76,8 @@ impl Tikv {
             Key::Locked { min_commit_ts }
                 if (min_commit_ts.is_some() && !force_sync_commit) || !has_expired =>
             {
-                let secondaries = (1..self.keys.len()).map(|key| Bytes::from(vec![key as u8])).collect();
+                let secondaries =
+                    (1..self.keys.len()).map(|key| Bytes::from(vec![key as u8])).collect();
                 let async_commit =
                     min_commit_ts.map(|min_commit_ts| AsyncCommit { min_commit_ts, secondaries });
                 PrimaryStatus::Locked { ttl_ms: TTL_MS, async_commit }
@@ -95,7 +99,9 @@ impl Tikv {
                 Key::Locked { min_commit_ts } => {
                     lowest = lowest.zip(min_commit_ts).map(|(highest, min)| highest.max(min));
                 }
-                Key::Ended(Outcome::Committed(commit_ts)) => return SecondaryStatus::Committed(commit_ts),
+                Key::Ended(Outcome::Committed(commit_ts)) => {
+                    return SecondaryStatus::Committed(commit_ts);
+                }
                 Key::Free | Key::Ended(_) => {
                     self.end(key, Outcome::RolledBack);
                     return SecondaryStatus::RolledBack;
@@ -182,12 +188,16 @@ impl Resolver {
         self.outcome = match resolution.question().clone() {
             Question::Primary { rollback_if_not_exist, force_sync_commit } => {
                 let now = tikv.next_ts(rng);
-                let status =
-                    tikv.check_primary(rollback_if_not_exist, force_sync_commit, resolution.expiry_time(now));
+                let status = tikv.check_primary(
+                    rollback_if_not_exist,
+                    force_sync_commit,
+                    resolution.expiry_time(now),
+                );
                 resolution.primary_checked(status, now)
             }
-            Question::Prewrites(keys) => resolution
-                .prewrites_checked(keys.iter().all(|key| tikv.keys[usize::from(key[0])] != Key::Free)),
+            Question::Prewrites(keys) => resolution.prewrites_checked(
+                keys.iter().all(|key| tikv.keys[usize::from(key[0])] != Key::Free),
+            ),
             Question::Secondaries(mut keys) => {
                 keys.shuffle(rng);
                 let (one, other) = keys.split_at(rng.random_range(0..=keys.len()));
@@ -206,7 +216,8 @@ impl Resolver {
 fn run(seed: u64) -> Option<Outcome> {
     let mut rng = SmallRng::seed_from_u64(seed);
     let start_ts = Ts::compose(1_000, 0);
-    let mut tikv = Tikv { keys: vec![Key::Free; rng.random_range(1..5)], start_ts, last_ts: start_ts };
+    let mut tikv =
+        Tikv { keys: vec![Key::Free; rng.random_range(1..5)], start_ts, last_ts: start_ts };
     let mut todo: Vec<usize> = (0..tikv.keys.len()).collect();
     todo.shuffle(&mut rng);
     let min_commit_ts = CommitTs::ZERO;
@@ -214,7 +225,8 @@ fn run(seed: u64) -> Option<Outcome> {
     let mut resolvers = [Resolver::default(), Resolver::default()];
     let dies_at = rng.random_range(0..60);
     for step in 0..1000 {
-        let is_new = tidb.outcome.is_none() && tikv.last_ts.physical() < start_ts.physical() + TTL_MS;
+        let is_new =
+            tidb.outcome.is_none() && tikv.last_ts.physical() < start_ts.physical() + TTL_MS;
         match rng.random_range(0..3) {
             0 if step < dies_at => tidb.step(&mut tikv, &mut rng),
             0 => _ = tikv.next_ts(&mut rng),
@@ -222,8 +234,12 @@ fn run(seed: u64) -> Option<Outcome> {
         }
         let has_expired = tikv.last_ts.physical() >= start_ts.physical() + TTL_MS;
         let any_ended = tikv.keys.iter().any(|key| matches!(key, Key::Ended(_)));
-        assert!(!is_new || has_expired || !any_ended, "a transaction was ended while it was alive: {tikv:?}");
-        let may_roll_back = tikv.last_ts.physical() >= start_ts.physical() + TTL_MS + ROLLBACK_AFTER_MS;
+        assert!(
+            !is_new || has_expired || !any_ended,
+            "a transaction was ended while it was alive: {tikv:?}"
+        );
+        let may_roll_back =
+            tikv.last_ts.physical() >= start_ts.physical() + TTL_MS + ROLLBACK_AFTER_MS;
         let is_rolled_back = tikv.keys.contains(&Key::Ended(Outcome::RolledBack));
         assert!(
             may_roll_back || !is_rolled_back,
@@ -240,7 +256,10 @@ fn run(seed: u64) -> Option<Outcome> {
     assert!(outcomes.len() <= 1, "the keys have different outcomes: {tikv:?}");
     let outcome = outcomes.first().copied();
     assert!(tidb.told.is_none() || outcome.is_none() || tidb.told == outcome, "{tidb:?} {tikv:?}");
-    assert!(!matches!(outcome, Some(Outcome::Committed(_))) || !tikv.keys.contains(&Key::Free), "{tikv:?}");
+    assert!(
+        !matches!(outcome, Some(Outcome::Committed(_))) || !tikv.keys.contains(&Key::Free),
+        "{tikv:?}"
+    );
     outcome
 }
 
@@ -252,7 +271,12 @@ fn all_keys_of_a_transaction_get_the_outcome_that_tidb_has_reported() {
     };
     println!("to repeat: BINLOG_SEED={first}");
     let outcomes: Vec<_> = (0..20_000).map(|number| run(first.wrapping_add(number))).collect();
-    let committed = outcomes.iter().filter(|outcome| matches!(outcome, Some(Outcome::Committed(_)))).count();
-    let rolled_back = outcomes.iter().filter(|outcome| **outcome == Some(Outcome::RolledBack)).count();
-    assert!(committed > 1000 && rolled_back > 1000, "{committed} committed, {rolled_back} rolled back");
+    let committed =
+        outcomes.iter().filter(|outcome| matches!(outcome, Some(Outcome::Committed(_)))).count();
+    let rolled_back =
+        outcomes.iter().filter(|outcome| **outcome == Some(Outcome::RolledBack)).count();
+    assert!(
+        committed > 1000 && rolled_back > 1000,
+        "{committed} committed, {rolled_back} rolled back"
+    );
 }

@@ -1,13 +1,16 @@
 //! Joins prewrites and commits of one subscription.
 //!
-//! TiKV sends the images of a row with its prewrite, and the commit_ts later with the commit. A subscription starts
-//! with a scan, which returns finished changes and open prewrites. New prewrites, commits and rollbacks arrive at
-//! the same time. So until the scan has ended, a commit or a rollback may arrive before its prewrite.
+//! TiKV sends the images of a row with its prewrite, and the commit_ts later with the commit. A
+//! subscription starts with a scan, which returns finished changes and open prewrites. New
+//! prewrites, commits and rollbacks arrive at the same time. So until the scan has ended, a commit
+//! or a rollback may arrive before its prewrite.
 //!
-//! The next subscription of a region gets all open prewrites again. So this state ends with its subscription.
+//! The next subscription of a region gets all open prewrites again. So this state ends with its
+//! subscription.
 //!
-//! Prewrites of large transactions go to temporary files. They cannot be found there by their keys. But a transaction
-//! commits all its keys or none. So the first commit of such a transaction commits all its prewrites.
+//! Prewrites of large transactions go to temporary files. They cannot be found there by their keys.
+//! But a transaction commits all its keys or none. So the first commit of such a transaction
+//! commits all its prewrites.
 
 #[cfg(test)]
 mod tests;
@@ -103,7 +106,8 @@ impl Matching {
     /// Sets the resolved timestamp.
     pub(crate) fn resolve(&mut self, resolved: CommitTs) {
         self.resolved = self.resolved.max(resolved);
-        // Keep an open transaction if unsure: it may be one that TiKV lets the resolved timestamp pass before it commits.
+        // Keep an open transaction if unsure: it may be one that TiKV lets the resolved timestamp
+        // pass before it commits.
         self.spooled.retain(|start_ts, spooled| match spooled {
             Spooled::Open { has_rollback, .. } => !*has_rollback || start_ts.ts() >= resolved.ts(),
             Spooled::Committed(commit_ts) => *commit_ts > resolved,
@@ -127,13 +131,16 @@ impl Matching {
                 }
                 Ok(())
             }
-            // Only imported rows have equal timestamps. A scan returns them, but the live feed does not. So no pump
-            // stores them, and replicas stay equal. One key with an empty row makes the recorder write a notice. See `put` in
+            // Only imported rows have equal timestamps. A scan returns them, but the live feed does
+            // not. So no pump stores them, and replicas stay equal. One key with an empty row makes
+            // the recorder write a notice. See `put` in
             // <https://github.com/tikv/tikv/blob/v8.5.0/components/sst_importer/src/sst_writer.rs>.
             LogType::Committed if row.start_ts == row.commit_ts => {
                 let import = split_row_key(&key).map(|(id, _)| (id, row.commit_ts));
                 let is_ahead = transaction.commit_ts > self.after.max(self.resolved);
-                if import.is_some() && is_ahead && std::mem::replace(&mut self.last_import, import) != import
+                if import.is_some()
+                    && is_ahead
+                    && std::mem::replace(&mut self.last_import, import) != import
                 {
                     let images = Images { new: Some(Box::default()), old: None };
                     assembly.add(Change { transaction, key, images });
@@ -178,11 +185,16 @@ impl Matching {
 
     /// Moves the prewrites of the largest transaction to a temporary file.
     pub(crate) fn spool_largest(&mut self, file: &mut SpoolFile) -> io::Result<()> {
-        let memory = |rows: &Prewrites| rows.iter().map(|(key, images)| images.memory(key)).sum::<usize>();
+        let memory =
+            |rows: &Prewrites| rows.iter().map(|(key, images)| images.memory(key)).sum::<usize>();
         let largest = self.open.iter().map(|(start_ts, rows)| (memory(rows), *start_ts)).max();
         let Some((_, start_ts)) = largest else { return Ok(()) };
-        let (incomplete, complete): (Prewrites, Prewrites) =
-            self.open.remove(&start_ts).into_iter().flatten().partition(|(_, images)| lacks_value(images));
+        let (incomplete, complete): (Prewrites, Prewrites) = self
+            .open
+            .remove(&start_ts)
+            .into_iter()
+            .flatten()
+            .partition(|(_, images)| lacks_value(images));
         self.memory -= memory(&complete);
         if !incomplete.is_empty() {
             self.open.insert(start_ts, incomplete);
@@ -256,7 +268,11 @@ impl Matching {
     }
 
     /// Commits all prewrites of a transaction that has some in files.
-    fn commit_spooled(&mut self, transaction: RecordId, assembly: &mut Assembly) -> Result<(), Mismatch> {
+    fn commit_spooled(
+        &mut self,
+        transaction: RecordId,
+        assembly: &mut Assembly,
+    ) -> Result<(), Mismatch> {
         let RecordId { commit_ts, start_ts } = transaction;
         let before = self.spooled.insert(start_ts, Spooled::Committed(commit_ts));
         let Some(Spooled::Open { runs, .. }) = before else { return Ok(()) };
@@ -308,7 +324,8 @@ fn images(row: &Row) -> Images {
     Images { new, old }
 }
 
-/// Whether these are the images of a repeated prewrite without its value. TiDB writes no empty values.
+/// Whether these are the images of a repeated prewrite without its value. TiDB writes no empty
+/// values.
 fn lacks_value(images: &Images) -> bool {
     images.new.as_ref().is_some_and(|new| new.is_empty())
 }

@@ -44,7 +44,11 @@ fn run(scan: &[Row], live: &[Row]) -> Result<Vec<(u64, String)>, Mismatch> {
 }
 
 /// Moves all prewrites to a file before row `number` and each later one.
-fn run_with_files(scan: &[Row], live: &[Row], number: usize) -> Result<Vec<(u64, String)>, Mismatch> {
+fn run_with_files(
+    scan: &[Row],
+    live: &[Row],
+    number: usize,
+) -> Result<Vec<(u64, String)>, Mismatch> {
     let mut matching = Matching::new(CommitTs::new(10));
     let mut assembly = Assembly::default();
     let mut file = SpoolFile::create(&std::env::temp_dir()).unwrap();
@@ -180,10 +184,16 @@ fn prewrites_in_files_are_committed_together() {
         key(&put, "c"),
     ];
     for number in 0..mixed.len() {
-        assert_eq!(run_with_files(&mixed, &[], number), Ok(vec![(20, "new".to_owned()); 3]), "from {number}");
+        assert_eq!(
+            run_with_files(&mixed, &[], number),
+            Ok(vec![(20, "new".to_owned()); 3]),
+            "from {number}"
+        );
     }
-    let old = [key(&prewrite(8, Some("new")), "a"), key(&row(LogType::Commit, 8, 10, Some("")), "a")];
+    let old =
+        [key(&prewrite(8, Some("new")), "a"), key(&row(LogType::Commit, 8, 10, Some("")), "a")];
     assert_eq!(run_with_files(&old, &[], 0), Ok(Vec::new()));
-    let rolled_back = [key(&put, "a"), key(&put, "b"), key(&row(LogType::Rollback, 12, 0, None), "a")];
+    let rolled_back =
+        [key(&put, "a"), key(&put, "b"), key(&row(LogType::Rollback, 12, 0, None), "a")];
     assert_eq!(run_with_files(&rolled_back, &[], 2), Ok(Vec::new()));
 }

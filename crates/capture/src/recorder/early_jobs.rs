@@ -1,7 +1,8 @@
 //! Knows which running DDL jobs have their record already, so that each job gets exactly one.
 //!
-//! A job that [cleans up](JobStep::is_cleaning_up) got its record when it took effect. That may have been before a
-//! restart. But earlier versions of the pump waited for the job's end, so after an upgrade the record may be missing.
+//! A job that [cleans up](JobStep::is_cleaning_up) got its record when it took effect. That may
+//! have been before a restart. But earlier versions of the pump waited for the job's end, so after
+//! an upgrade the record may be missing.
 
 use std::collections::HashSet;
 
@@ -30,14 +31,16 @@ impl EarlyJobs {
 
     /// Whether a job that has cleaned up still needs its record. Ask once for each job.
     pub(super) fn needs_record(&mut self, job: &JobStep) -> Result<bool, Error> {
-        let first_position = self.store.as_ref().and_then(Store::captured_after).unwrap_or(self.after);
+        let first_position =
+            self.store.as_ref().and_then(Store::captured_after).unwrap_or(self.after);
         // A job from before the stream has taken effect before it, or has got its record since.
         if self.recorded.remove(&job.id) || job.start_ts() <= first_position.ts() {
             return Ok(false);
         }
         let Some(store) = &self.store else { return Ok(true) };
         let stored = store.schema_object(ObjectKind::Job as u8, job.id)?;
-        let mut stored = stored.into_iter().filter_map(|entry| SchemaObject::decode(entry.value).ok());
+        let mut stored =
+            stored.into_iter().filter_map(|entry| SchemaObject::decode(entry.value).ok());
         // Objects are stored before their records. So after a crash, the store may have later ones.
         Ok(!stored.any(|object| object.finished_ts <= self.after.raw()))
     }

@@ -1,4 +1,5 @@
-//! Converts the committed changes to records and schema objects. Does no I/O, except for temporary files.
+//! Converts the committed changes to records and schema objects. Does no I/O, except for temporary
+//! files.
 //!
 //! **Invariant:** a record depends only on what TiKV has, not on when or by whom it was captured.
 
@@ -58,7 +59,8 @@ pub(crate) struct Recorder {
     ready: VecDeque<ReadyRecord>,
     /// The identity of the last finished record.
     last_id: Option<RecordId>,
-    /// The last transaction that has made new keys to subscribe. The feed repeats the changes with its commit_ts.
+    /// The last transaction that has made new keys to subscribe. The feed repeats the changes with
+    /// its commit_ts.
     widened_by: Option<RecordId>,
     /// The first change after that transaction. Changes of the new keys may come before it.
     early_change: Option<Change>,
@@ -103,9 +105,13 @@ impl Recorder {
         self.complete_through
     }
 
-    /// Converts the next changes at or below `resolved`. Stops before the commit_ts at which the schema
-    /// [gets new keys](Schema::has_new_ids).
-    pub(crate) fn next_batch(&mut self, feed: &mut ChangeFeed, resolved: CommitTs) -> Result<Batch, Error> {
+    /// Converts the next changes at or below `resolved`. Stops before the commit_ts at which the
+    /// schema [gets new keys](Schema::has_new_ids).
+    pub(crate) fn next_batch(
+        &mut self,
+        feed: &mut ChangeFeed,
+        resolved: CommitTs,
+    ) -> Result<Batch, Error> {
         let batch = self.convert(|| feed.next_change(resolved), resolved)?;
         if let Some(change) = self.early_change.take() {
             feed.put_back(change);
@@ -121,7 +127,9 @@ impl Recorder {
         let mut batch = Batch::default();
         let mut bytes = 0;
         while bytes < BATCH_BYTES && !self.schema.has_new_ids() {
-            if let Some(fragment) = self.next_fragment().map_err(|source| self.file_error(source))? {
+            if let Some(fragment) =
+                self.next_fragment().map_err(|source| self.file_error(source))?
+            {
                 bytes += fragment.size();
                 batch.fragments.push(fragment);
             } else if let Some(change) = next_change()? {
@@ -146,7 +154,11 @@ impl Recorder {
         if let Some(id) = unfinished.or(self.widened_by.filter(|_| self.schema.has_new_ids())) {
             self.complete_through = id.commit_ts.ts().prev().into();
         }
-        Ok(Batch { schema_version: self.schema.version(), complete_through: self.complete_through, ..batch })
+        Ok(Batch {
+            schema_version: self.schema.version(),
+            complete_through: self.complete_through,
+            ..batch
+        })
     }
 
     fn add(&mut self, change: Change) -> Result<(), Error> {
@@ -161,24 +173,38 @@ impl Recorder {
         match split_row_key(&key) {
             None => {
                 let value = || str::from_utf8(images.new.as_deref()?).ok()?.parse::<i64>().ok();
-                open.notice.sequences.extend(sequence_of_key(&key).and_then(|id| Some((id, value()?))));
-                open.schema_writes.add_key(&key, images.new).map_err(error("a change of the schema"))
+                open.notice
+                    .sequences
+                    .extend(sequence_of_key(&key).and_then(|id| Some((id, value()?))));
+                open.schema_writes
+                    .add_key(&key, images.new)
+                    .map_err(error("a change of the schema"))
             }
             Some((key_id, _)) if id.start_ts.raw() == id.commit_ts.raw() => {
-                tracing::warn!(table_id = key_id, commit_ts = %id.commit_ts, "rows were imported as files, which the capture lacks: readers have the table in doubt");
+                tracing::warn!(table_id = key_id, commit_ts = %id.commit_ts, "rows were imported \
+                    as files, which the capture lacks: readers have the table in doubt");
                 open.notice.imported_tables.extend(self.schema.table_with(key_id));
                 Ok(())
             }
-            Some((JOB_TABLE_ID, _)) => open.schema_writes.add_job_row(images).map_err(error("a DDL job")),
+            Some((JOB_TABLE_ID, _)) => {
+                open.schema_writes.add_job_row(images).map_err(error("a DDL job"))
+            }
             Some((key_id, handle)) => {
                 let Some(target) = self.schema.target(key_id) else {
                     let notice = &mut open.notice;
-                    // An import may wait and sort for hours. So each step of its job counts, most of all the last one.
+                    // An import may wait and sort for hours. So each step of its job counts, most
+                    // of all the last one.
                     if let Some(row) = images.new {
-                        notice.imported_tables.extend(self.schema.imported_table(key_id, handle, row.into()));
+                        notice.imported_tables.extend(self.schema.imported_table(
+                            key_id,
+                            handle,
+                            row.into(),
+                        ));
                     }
-                    let is_unknown = key_id <= MAX_GLOBAL_ID && self.schema.table_with(key_id).is_none();
-                    // Which dropped tables are still subscribed depends on when the pump has started.
+                    let is_unknown =
+                        key_id <= MAX_GLOBAL_ID && self.schema.table_with(key_id).is_none();
+                    // Which dropped tables are still subscribed depends on when the pump has
+                    // started.
                     if is_unknown
                         && self.schema.captures_all()
                         && notice.unknown_tables.last() != Some(&key_id)
@@ -192,17 +218,26 @@ impl Recorder {
                     images.old.map(Bytes::from),
                     images.new.map(Bytes::from),
                 );
-                let row =
-                    row.map_err(Error::undecodable(|| format!("a row of {}", target.name), id.commit_ts))?;
-                let added = row.map_or(Ok(()), |row| open.rows.add(target.id, row, &self.directory));
+                let row = row.map_err(Error::undecodable(
+                    || format!("a row of {}", target.name),
+                    id.commit_ts,
+                ))?;
+                let added =
+                    row.map_or(Ok(()), |row| open.rows.add(target.id, row, &self.directory));
                 added.map_err(|source| self.file_error(source))
             }
         }
     }
 
-    /// Makes the records of the open transaction. `next` is the transaction after it, if that may have the same commit_ts.
-    fn finish_transaction(&mut self, batch: &mut Batch, next: Option<RecordId>) -> Result<(), Error> {
-        let Some(OpenTransaction { mut id, rows, mut schema_writes, notice }) = self.open.take() else {
+    /// Makes the records of the open transaction. `next` is the transaction after it, if that may
+    /// have the same commit_ts.
+    fn finish_transaction(
+        &mut self,
+        batch: &mut Batch,
+        next: Option<RecordId>,
+    ) -> Result<(), Error> {
+        let Some(OpenTransaction { mut id, rows, mut schema_writes, notice }) = self.open.take()
+        else {
             return Ok(());
         };
         let version = self.schema.version();
@@ -214,7 +249,8 @@ impl Recorder {
             self.push(&mut id, payload, Some(version));
         }
         if schema_writes.is_empty() {
-            // An async commit may leave no identity for a second record. A later write then gives the notice.
+            // An async commit may leave no identity for a second record. A later write then gives
+            // the notice.
             let is_free = id.start_ts.raw() < commit_ts.raw()
                 && self.last_id < Some(id)
                 && next.is_none_or(|next| id < next);
@@ -230,7 +266,8 @@ impl Recorder {
             }
         }
         let update = self.schema.apply(schema_writes, commit_ts);
-        let update = update.map_err(Error::undecodable(|| "a change of the schema".to_owned(), commit_ts))?;
+        let update = update
+            .map_err(Error::undecodable(|| "a change of the schema".to_owned(), commit_ts))?;
         if self.schema.has_new_ids() {
             self.widened_by = Some(transaction);
         }
@@ -250,7 +287,8 @@ impl Recorder {
         Ok(())
     }
 
-    /// Adds a record. Changes `id`, because each record of a transaction needs an identity of its own.
+    /// Adds a record. Changes `id`, because each record of a transaction needs an identity of its
+    /// own.
     fn push(&mut self, id: &mut RecordId, payload: Payload, row_version: Option<SchemaVersion>) {
         self.ready.push_back(ReadyRecord { id: *id, row_version, payload, next_sequence: 0 });
         self.last_id = Some(*id);

@@ -1,7 +1,7 @@
 //! Collects the rows of one transaction, and encodes them as TiDB's `PrewriteValue`.
 //!
-//! The order of the statements is lost. So the rows of each table get an order in which a destination accepts them:
-//! deletes, then updates, then inserts.
+//! The order of the statements is lost. So the rows of each table get an order in which a
+//! destination accepts them: deletes, then updates, then inserts.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -18,7 +18,8 @@ use super::payload::Payload;
 
 /// Above this many bytes, the rows move to a temporary file.
 const MEMORY_BYTES: usize = 8 << 20;
-/// The kinds of changes, in the order in which they are applied, and the fields of `TableMutation` that have their rows.
+/// The kinds of changes, in the order in which they are applied, and the fields of `TableMutation`
+/// that have their rows.
 const KINDS: [(MutationType, u32); 3] =
     [(MutationType::DeleteRow, 6), (MutationType::Update, 3), (MutationType::Insert, 2)];
 /// `ddl_job_id` and `ddl_schema_state` of a `PrewriteBody`, both 0.
@@ -44,8 +45,8 @@ struct TableRows {
 
 /// The updates of a table that change a unique value.
 ///
-/// One of two such rows may take the value of the other, and they may even swap their values. Then no order of updates
-/// works. So if there are several, each becomes a delete and an insert.
+/// One of two such rows may take the value of the other, and they may even swap their values. Then
+/// no order of updates works. So if there are several, each becomes a delete and an insert.
 #[derive(Debug, Default)]
 enum UniqueUpdates {
     #[default]
@@ -58,20 +59,27 @@ enum UniqueUpdates {
 }
 
 impl TransactionRows {
-    pub(super) fn add(&mut self, table: TableId, row: ConvertedRow, directory: &Path) -> io::Result<()> {
+    pub(super) fn add(
+        &mut self,
+        table: TableId,
+        row: ConvertedRow,
+        directory: &Path,
+    ) -> io::Result<()> {
         let rows = self.tables.entry(table).or_default();
         let before = rows.recent.len();
         match row.split {
             None => rows.push(&row.mutation),
-            Some(split) => match std::mem::replace(&mut rows.unique_updates, UniqueUpdates::Several) {
-                UniqueUpdates::None => {
-                    rows.unique_updates = UniqueUpdates::One { update: row.mutation, split }
+            Some(split) => {
+                match std::mem::replace(&mut rows.unique_updates, UniqueUpdates::Several) {
+                    UniqueUpdates::None => {
+                        rows.unique_updates = UniqueUpdates::One { update: row.mutation, split }
+                    }
+                    UniqueUpdates::One { split: first, .. } => {
+                        first.iter().chain(&split).for_each(|row| rows.push(row))
+                    }
+                    UniqueUpdates::Several => split.iter().for_each(|row| rows.push(row)),
                 }
-                UniqueUpdates::One { split: first, .. } => {
-                    first.iter().chain(&split).for_each(|row| rows.push(row))
-                }
-                UniqueUpdates::Several => split.iter().for_each(|row| rows.push(row)),
-            },
+            }
         }
         self.memory += rows.recent.len() - before;
         if self.memory > MEMORY_BYTES { self.spool(directory) } else { Ok(()) }

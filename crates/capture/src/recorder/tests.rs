@@ -70,21 +70,24 @@ fn done_job(job_type: u8, schema_version: i64, table: &Table) -> Write {
     (row_key(JOB_TABLE_ID, 90), Images { old: None, new: Some(row) })
 }
 
-/// Converts the transactions, and describes each event: the kinds of its changes, or that it is a DDL.
+/// Converts the transactions, and describes each event: the kinds of its changes, or that it is a
+/// DDL.
 fn events(transactions: Vec<Vec<Write>>) -> Vec<String> {
     events_after(None, transactions)
 }
 
 /// The schema at the timestamp 5, with the table 10.
 fn snapshot() -> SchemaSnapshot {
-    let database = meta::database_json(&Database { id: 2, name: "d".into(), ..Database::default() });
+    let database =
+        meta::database_json(&Database { id: 2, name: "d".into(), ..Database::default() });
     let first = meta::table_object(
         &meta::table_key(2, TableId(10)),
         2,
         &meta::table_json(&table(10)),
         SchemaVersion(0),
     );
-    let objects = vec![meta::database_object(&database, SchemaVersion(0)).unwrap(), first.unwrap().unwrap()];
+    let objects =
+        vec![meta::database_object(&database, SchemaVersion(0)).unwrap(), first.unwrap().unwrap()];
     SchemaSnapshot { ts: Ts::new(5), version: SchemaVersion(1), objects }
 }
 
@@ -93,7 +96,10 @@ fn recorder(snapshot: &SchemaSnapshot) -> Recorder {
 }
 
 /// Like [`events`], for a capture that continues a store.
-fn events_after(store: Option<binlog_storage::Store>, transactions: Vec<Vec<Write>>) -> Vec<String> {
+fn events_after(
+    store: Option<binlog_storage::Store>,
+    transactions: Vec<Vec<Write>>,
+) -> Vec<String> {
     events_from(snapshot(), store, transactions)
 }
 
@@ -132,7 +138,12 @@ fn events_from(
     events
 }
 
-fn describe(reader: &mut Interpreter, record: &Fragment, body: &PrewriteBody, events: &mut Vec<String>) {
+fn describe(
+    reader: &mut Interpreter,
+    record: &Fragment,
+    body: &PrewriteBody,
+    events: &mut Vec<String>,
+) {
     match reader.interpret(record.start_ts, record.commit_ts, body).unwrap() {
         Interpreted::Event(Event::Ddl(_)) => events.push("ddl".to_owned()),
         Interpreted::Event(Event::Transaction(transaction)) => {
@@ -148,7 +159,9 @@ fn describe(reader: &mut Interpreter, record: &Fragment, body: &PrewriteBody, ev
             describe(reader, record, body, events);
         }
         Interpreted::Skipped(_) if body.ddl_query.is_none() => {
-            events.extend(reader.take_remarks().doubts.iter().map(|doubt| format!("doubt {}", doubt.name())));
+            events.extend(
+                reader.take_remarks().doubts.iter().map(|doubt| format!("doubt {}", doubt.name())),
+            );
         }
         other => panic!("{other:?}"),
     }
@@ -168,17 +181,28 @@ fn a_large_transaction_goes_through_a_file() {
     let row = |id| {
         (
             row_key(10, id),
-            if id % 2 == 0 { Images { old: None, new: note() } } else { Images { old: note(), new: None } },
+            if id % 2 == 0 {
+                Images { old: None, new: note() }
+            } else {
+                Images { old: note(), new: None }
+            },
         )
     };
     let expected = ["D".repeat(100) + &"I".repeat(100), "I".to_owned()];
-    assert_eq!(events(vec![(0..200).map(row).collect(), vec![code(10, 1, None, Some(1))]]), expected);
+    assert_eq!(
+        events(vec![(0..200).map(row).collect(), vec![code(10, 1, None, Some(1))]]),
+        expected
+    );
 }
 
 #[test]
 fn a_unique_index_is_dropped_before_the_rows_that_violate_it() {
     let mut dropping = table(10);
-    dropping.indexes.iter_mut().filter(|index| !index.primary).for_each(|index| index.public = false);
+    dropping
+        .indexes
+        .iter_mut()
+        .filter(|index| !index.primary)
+        .for_each(|index| index.public = false);
     let mut dropped = table(10);
     dropped.indexes.retain(|index| index.primary);
     let duplicates = vec![code(10, 1, None, Some(7)), code(10, 2, None, Some(7))];
@@ -222,7 +246,8 @@ fn partitions_are_truncated_before_their_first_new_rows() {
     assert_eq!(events(transactions), ["D", "ddl", "I", "I"]);
 }
 
-/// A step of a job that began at the timestamp 3. Each side has the job's state, and further fields.
+/// A step of a job that began at the timestamp 3. Each side has the job's state, and further
+/// fields.
 fn job_step(kind: u8, version: i64, table: &Table, old: (u8, &str), new: (u8, &str)) -> Vec<Write> {
     let row = |(state, more): (u8, &str)| {
         let result = format!(
@@ -234,8 +259,11 @@ fn job_step(kind: u8, version: i64, table: &Table, old: (u8, &str), new: (u8, &s
         );
         Some(stored(&[(5, Datum::Bytes(job.into()))]))
     };
-    [step(version, table), vec![(row_key(JOB_TABLE_ID, 90), Images { old: row(old), new: row(new) })]]
-        .concat()
+    [
+        step(version, table),
+        vec![(row_key(JOB_TABLE_ID, 90), Images { old: row(old), new: row(new) })],
+    ]
+    .concat()
 }
 
 const REVERTIBLE: &str = r#""multi_schema_info":{"revertible":true}"#;
@@ -264,7 +292,8 @@ fn a_ddl_comes_when_it_takes_effect_and_only_then() {
 
 #[test]
 fn a_restart_or_an_upgrade_during_a_ddl_neither_repeats_nor_loses_it() {
-    let last_step = || vec![job_step(job_type::MULTI_SCHEMA_CHANGE, 4, &table(10), (1, FINAL), (4, FINAL))];
+    let last_step =
+        || vec![job_step(job_type::MULTI_SCHEMA_CHANGE, 4, &table(10), (1, FINAL), (4, FINAL))];
     assert_eq!(events(last_step()), [""; 0], "the first snapshot has its effect");
     // The capture continues after the timestamp 5.
     for (stored_at, expected) in [(None, 1), (Some(4), 0), (Some(10), 1)] {
@@ -296,10 +325,13 @@ fn a_restart_or_an_upgrade_during_a_ddl_neither_repeats_nor_loses_it() {
 #[test]
 fn copies_under_the_own_id_of_a_partitioned_table_are_skipped() {
     let json = String::from_utf8(meta::table_json(&table(10))).unwrap();
-    let json =
-        json.replace(r#""partition":null"#, r#""partition":{"enable":true,"definitions":[{"id":21}]}"#);
+    let json = json
+        .replace(r#""partition":null"#, r#""partition":{"enable":true,"definitions":[{"id":21}]}"#);
     let switch = vec![put(meta::table_key(2, TableId(10)), Some(json.into()))];
-    assert_eq!(events(vec![switch, vec![code(10, 1, None, Some(1)), code(21, 1, None, Some(1))]]), ["I"]);
+    assert_eq!(
+        events(vec![switch, vec![code(10, 1, None, Some(1)), code(21, 1, None, Some(1))]]),
+        ["I"]
+    );
 }
 
 #[test]
@@ -309,7 +341,8 @@ fn imported_rows_put_their_table_in_doubt() {
     assert_eq!(events(vec![insert(1), vec![imported], insert(3)]), ["I", "doubt d.t", "I"]);
 }
 
-/// The columns are the first ones of `CreateImportJobs` in <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/session/bootstrap.go>.
+/// The columns are the first ones of `CreateImportJobs` in
+/// <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/session/bootstrap.go>.
 #[test]
 fn each_step_of_import_into_puts_its_table_in_doubt() {
     let mut snapshot = snapshot();
@@ -318,15 +351,24 @@ fn each_step_of_import_into_puts_its_table_in_doubt() {
         .column("table_id", ColumnType::bigint().not_null())
         .primary_key(&["id"])
         .build();
-    let system = meta::database_json(&Database { id: 1, name: "mysql".into(), ..Database::default() });
-    let jobs =
-        meta::table_object(&meta::table_key(1, jobs.id), 1, &meta::table_json(&jobs), SchemaVersion(0));
-    snapshot
-        .objects
-        .extend([meta::database_object(&system, SchemaVersion(0)).unwrap(), jobs.unwrap().unwrap()]);
+    let system =
+        meta::database_json(&Database { id: 1, name: "mysql".into(), ..Database::default() });
+    let jobs = meta::table_object(
+        &meta::table_key(1, jobs.id),
+        1,
+        &meta::table_json(&jobs),
+        SchemaVersion(0),
+    );
+    snapshot.objects.extend([
+        meta::database_object(&system, SchemaVersion(0)).unwrap(),
+        jobs.unwrap().unwrap(),
+    ]);
     let new_job = code(50, 1, None, Some(10));
     let later_step = code(50, 1, Some(10), Some(10));
-    assert_eq!(events_from(snapshot, None, vec![vec![new_job], vec![later_step]]), ["doubt d.t"; 2]);
+    assert_eq!(
+        events_from(snapshot, None, vec![vec![new_job], vec![later_step]]),
+        ["doubt d.t"; 2]
+    );
 }
 
 #[test]
@@ -337,7 +379,8 @@ fn rows_of_a_table_that_no_ddl_has_created_put_every_table_in_doubt() {
     );
 }
 
-/// With async commit, a transaction can commit at its start_ts plus one, and share that commit_ts with others.
+/// With async commit, a transaction can commit at its start_ts plus one, and share that commit_ts
+/// with others.
 #[test]
 fn a_notice_never_takes_the_identity_of_another_record() {
     let mut recorder = recorder(&snapshot());
@@ -345,7 +388,8 @@ fn a_notice_never_takes_the_identity_of_another_record() {
     let imported = vec![(row_key(10, 9), Images { old: None, new: Some(Box::default()) })];
     let transactions = [(16, both(1)), (18, both(2)), (19, both(3)), (20, imported)];
     let mut changes = transactions.into_iter().flat_map(|(start_ts, writes)| {
-        let transaction = RecordId { commit_ts: CommitTs::new(20), start_ts: StartTs::new(start_ts) };
+        let transaction =
+            RecordId { commit_ts: CommitTs::new(20), start_ts: StartTs::new(start_ts) };
         writes.into_iter().map(move |(key, images)| Change { transaction, key, images })
     });
     let batch = recorder.convert(|| Ok(changes.next()), CommitTs::MAX).unwrap();

@@ -1,8 +1,9 @@
-//! Tracks TiDB's databases and tables through the changes of their keys, and finds the moment of each DDL.
+//! Tracks TiDB's databases and tables through the changes of their keys, and finds the moment of
+//! each DDL.
 //!
-//! Each step of a DDL is one transaction. It writes the changed tables, a schema diff with a new version, and the
-//! job's row. Readers learn of the DDL with the step in which statements first see its result. For most jobs, that is
-//! the step that marks them as done.
+//! Each step of a DDL is one transaction. It writes the changed tables, a schema diff with a new
+//! version, and the job's row. Readers learn of the DDL with the step in which statements first see
+//! its result. For most jobs, that is the step that marks them as done.
 
 mod only_tables;
 mod tables;
@@ -40,7 +41,10 @@ pub(crate) struct SchemaUpdate {
 
 impl Schema {
     /// Starts with a snapshot. With a `selection`, also collects [`Schema::selected_ids`].
-    pub(crate) fn new(snapshot: &SchemaSnapshot, selection: Option<TableFilter>) -> Result<Self, Error> {
+    pub(crate) fn new(
+        snapshot: &SchemaSnapshot,
+        selection: Option<TableFilter>,
+    ) -> Result<Self, Error> {
         Self::fill(Tables::new(selection), snapshot)
     }
 
@@ -87,7 +91,8 @@ impl Schema {
         self.version
     }
 
-    /// The table to which the rows under a table or partition id belong. `None`: they are not captured.
+    /// The table to which the rows under a table or partition id belong. `None`: they are not
+    /// captured.
     pub(crate) fn target(&mut self, id: i64) -> Option<&RowTarget> {
         self.tables.target(id)
     }
@@ -130,8 +135,9 @@ impl Schema {
         }
         for mut job in ended_jobs {
             self.tables.end_ddl(job.table_id);
-            let table =
-                written.iter().find(|object| (object.kind(), object.id) == (ObjectKind::Table, job.table_id));
+            let table = written
+                .iter()
+                .find(|object| (object.kind(), object.id) == (ObjectKind::Table, job.table_id));
             // Readers must change the table before they get the first rows of its new shape.
             if let Some(table) = table.filter(|_| job.is_cleaning_up()) {
                 update.early_jobs.push(job.id);
@@ -149,15 +155,23 @@ impl Schema {
                 continue;
             }
             let json = meta::with_finished_ts(&job.json, commit_ts)?;
-            // An unreadable job must not stop the capture. A reader that reaches it reports the error.
-            let mut objects =
-                meta::objects_of_job(&json).unwrap_or_else(|_| vec![meta::unreadable_job(job.id, &json)]);
+            // An unreadable job must not stop the capture. A reader that reaches it reports the
+            // error.
+            let mut objects = meta::objects_of_job(&json)
+                .unwrap_or_else(|_| vec![meta::unreadable_job(job.id, &json)]);
             let job_version = objects.last().map_or(0, |job| job.schema_version);
             // Some jobs omit a changed table, or the database to which a table has moved.
-            for table in written.iter().filter(|object| object.kind() == ObjectKind::Table && job_version > 0)
+            for table in written
+                .iter()
+                .filter(|object| object.kind() == ObjectKind::Table && job_version > 0)
             {
-                match objects.iter_mut().find(|object| (object.kind, object.id) == (table.kind, table.id)) {
-                    Some(described) if described.parent_id == 0 => described.parent_id = table.parent_id,
+                match objects
+                    .iter_mut()
+                    .find(|object| (object.kind, object.id) == (table.kind, table.id))
+                {
+                    Some(described) if described.parent_id == 0 => {
+                        described.parent_id = table.parent_id
+                    }
                     Some(_) => {}
                     None => objects.push(stamped(table, job_version)),
                 }

@@ -1,6 +1,7 @@
 //! Finds the keys that a capture of some tables must subscribe.
 //!
-//! Only the name that a table has at a commit counts. So replicas make equal records, whenever each has started.
+//! Only the name that a table has at a commit counts. So replicas make equal records, whenever each
+//! has started.
 
 use std::collections::{BTreeSet, HashSet};
 

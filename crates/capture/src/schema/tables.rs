@@ -12,9 +12,11 @@ use bytes::Bytes;
 
 use super::only_tables::OnlyTables;
 
-/// TiDB writes to this database all the time, for example statistics. Its binlogs never had these rows.
+/// TiDB writes to this database all the time, for example statistics. Its binlogs never had these
+/// rows.
 const SYSTEM_DATABASE: &str = "mysql";
-/// Its table that gets a row for each `IMPORT INTO`: <https://docs.pingcap.com/tidb/stable/sql-statement-show-import-job/>.
+/// Its table that gets a row for each `IMPORT INTO`:
+/// <https://docs.pingcap.com/tidb/stable/sql-statement-show-import-job/>.
 const IMPORT_JOBS: &str = "tidb_import_jobs";
 
 #[derive(Debug, Default)]
@@ -27,8 +29,8 @@ pub(super) struct Tables {
     targets: HashMap<TableId, RowTarget>,
     /// The table of each id that occurs in the keys of rows.
     ///
-    /// A partition counts only while it is one of the table's definitions. Before and after that, its rows are copies
-    /// that a DDL makes.
+    /// A partition counts only while it is one of the table's definitions. Before and after that,
+    /// its rows are copies that a DDL makes.
     by_key_id: HashMap<i64, TableId>,
     /// The table of each id whose rows are such copies.
     by_copy_id: HashMap<i64, TableId>,
@@ -69,8 +71,11 @@ struct Selection {
 
 impl Tables {
     pub(super) fn new(selection: Option<TableFilter>) -> Self {
-        let selection =
-            selection.map(|filter| Selection { filter, tables: HashSet::new(), key_ids: BTreeSet::new() });
+        let selection = selection.map(|filter| Selection {
+            filter,
+            tables: HashSet::new(),
+            key_ids: BTreeSet::new(),
+        });
         Tables { selection, ..Tables::default() }
     }
 
@@ -150,8 +155,9 @@ impl Tables {
             let database = object.parent_id;
             let table = Arc::new(PackedTable::parse(&object.json, SchemaVersion(0))?);
             // PARTITION BY gives the table a new id, possibly some steps before its job is done.
-            let by_name =
-                || previous.iter().find(|old| old.database == database && old.table.name == table.name);
+            let by_name = || {
+                previous.iter().find(|old| old.database == database && old.table.name == table.name)
+            };
             let old = previous.iter().find(|old| old.table.id == table.id).or_else(by_name);
             if old.is_some_and(|old| {
                 !unique_indexes(&old.table.unpack()).is_subset(&unique_indexes(&table.unpack()))
@@ -172,20 +178,23 @@ impl Tables {
         Ok(lost_unique_index)
     }
 
-    /// Adds the keys of the selected tables that later DDLs write. Each new subscription takes a second, so many DDLs
-    /// in a row should share one. What this misses is found when its DDL is applied.
+    /// Adds the keys of the selected tables that later DDLs write. Each new subscription takes a
+    /// second, so many DDLs in a row should share one. What this misses is found when its DDL is
+    /// applied.
     pub(super) fn foresee<'a>(&mut self, writes: impl Iterator<Item = (&'a [u8], &'a [u8])>) {
         let (Some(only), mut new_databases) = (&mut self.only, HashMap::new()) else { return };
         for (key, json) in writes {
             match MetaKey::parse(key) {
                 Some(MetaKey::Database(id)) => {
-                    new_databases
-                        .extend(meta::parse_database(json, SchemaVersion(0)).map(|new| (id, new.name)));
+                    new_databases.extend(
+                        meta::parse_database(json, SchemaVersion(0)).map(|new| (id, new.name)),
+                    );
                 }
                 Some(MetaKey::Table { database, .. }) => {
                     if let Some(database) =
                         self.database_names.get(&database).or(new_databases.get(&database))
-                        && let Ok(table) = PackedTable::parse(&Bytes::copy_from_slice(json), SchemaVersion(0))
+                        && let Ok(table) =
+                            PackedTable::parse(&Bytes::copy_from_slice(json), SchemaVersion(0))
                         && is_needed(only, database, &table)
                     {
                         only.add(&key_ids_of(&table));
@@ -209,7 +218,8 @@ impl Tables {
 
     fn insert(&mut self, entry: Entry) {
         let id = entry.table.id;
-        if let (Some(only), Some(database)) = (&mut self.only, self.database_names.get(&entry.database))
+        if let (Some(only), Some(database)) =
+            (&mut self.only, self.database_names.get(&entry.database))
             && is_needed(only, database, &entry.table)
         {
             only.add(&entry.key_ids);
@@ -240,21 +250,30 @@ impl Tables {
     }
 }
 
-/// After PARTITION BY has switched to the new partitions, TiDB also writes copies under the table's own id. So that id
-/// counts only without partitions.
+/// After PARTITION BY has switched to the new partitions, TiDB also writes copies under the table's
+/// own id. So that id counts only without partitions.
 fn key_ids_of(table: &PackedTable) -> Vec<i64> {
-    let partitions = if table.partitioned { meta::partition_ids(&table.unpack().json) } else { Vec::new() };
+    let partitions =
+        if table.partitioned { meta::partition_ids(&table.unpack().json) } else { Vec::new() };
     if partitions.is_empty() { vec![table.id.0] } else { partitions }
 }
 
 fn is_needed(only: &OnlyTables, database: &str, table: &PackedTable) -> bool {
     match database {
         SYSTEM_DATABASE => &*table.name == IMPORT_JOBS,
-        _ => table.kind == binlog_catalog::TableKind::Table && only.filter.allows(database, &table.name),
+        _ => {
+            table.kind == binlog_catalog::TableKind::Table
+                && only.filter.allows(database, &table.name)
+        }
     }
 }
 
 /// The ids of the unique indexes that TiDB enforces for sure.
 fn unique_indexes(table: &Table) -> BTreeSet<i64> {
-    table.indexes.iter().filter(|index| index.unique && index.public).map(|index| index.id).collect()
+    table
+        .indexes
+        .iter()
+        .filter(|index| index.unique && index.public)
+        .map(|index| index.id)
+        .collect()
 }

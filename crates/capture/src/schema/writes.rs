@@ -44,7 +44,8 @@ impl SchemaWrites {
             }
             (MetaKey::Diff(version), Some(_)) => self.version = self.version.max(version),
             (MetaKey::FinishedJob(_), Some(json)) => {
-                self.ended_jobs.extend(Some(JobStep::parse(json.into())?).filter(|job| job.local_mode));
+                self.ended_jobs
+                    .extend(Some(JobStep::parse(json.into())?).filter(|job| job.local_mode));
             }
             (MetaKey::Diff(_) | MetaKey::FinishedJob(_), None) => {}
         }
@@ -53,12 +54,15 @@ impl SchemaWrites {
 
     /// Adds the change of a row of the job table.
     pub(crate) fn add_job_row(&mut self, images: Images) -> Result<(), Error> {
-        let parse = |row: Option<Box<[u8]>>| row.map(|row| JobStep::of_row(&row.into())).transpose();
+        let parse =
+            |row: Option<Box<[u8]>>| row.map(|row| JobStep::of_row(&row.into())).transpose();
         let is_of_interest = |job: &JobStep| job.has_ended() || job.is_cleaning_up();
         let Some(job) = parse(images.new)?.filter(is_of_interest) else { return Ok(()) };
         match parse(images.old)?.filter(is_of_interest) {
             None => self.ended_jobs.push(job),
-            Some(before) if before.is_cleaning_up() && job.has_ended() => self.cleaned_up_jobs.push(job),
+            Some(before) if before.is_cleaning_up() && job.has_ended() => {
+                self.cleaned_up_jobs.push(job)
+            }
             // TiDB may write the row again after the job has ended.
             Some(_) => {}
         }

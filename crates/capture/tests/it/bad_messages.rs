@@ -19,7 +19,9 @@ fn subscribed(limit: MemoryLimit) -> ChangeFeed {
     let region = metapb::Region { id: 5, ..metapb::Region::default() };
     let leader = metapb::Peer { id: 6, store_id: 1 };
     client.regions_found(vec![Region::new(&region, Some(leader)).unwrap()], NOW);
-    assert!(matches!(client.next_action(NOW), Some(Action::Subscribe(request)) if request.request_id == 1));
+    assert!(
+        matches!(client.next_action(NOW), Some(Action::Subscribe(request)) if request.request_id == 1)
+    );
     client
 }
 
@@ -48,7 +50,11 @@ fn message(region_id: u64, request_id: u64, entries: Vec<Row>) -> ChangeDataEven
 #[test]
 fn changes_of_an_unknown_kind_are_not_skipped() {
     for (kind, operation) in [(6, OpType::Put as i32), (-1, 0), (LogType::Prewrite as i32, 3)] {
-        let result = subscribed(limit(1000)).receive(1, message(5, 1, vec![row(kind, operation, b"1")]), NOW);
+        let result = subscribed(limit(1000)).receive(
+            1,
+            message(5, 1, vec![row(kind, operation, b"1")]),
+            NOW,
+        );
         let expected = (5, kind, operation);
         assert!(
             matches!(result, Err(Error::UnknownChange { region, kind, operation }) if (region, kind, operation) == expected),

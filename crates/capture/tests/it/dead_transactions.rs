@@ -37,13 +37,15 @@ async fn expired_transactions_get_their_true_outcome_and_live_ones_stay() {
     cluster.add_prewrite_lock(lock("ta1", "x1", committed, SHORT));
     set("x2", expired, Outcome::Locked { ttl_ms: SHORT });
     cluster.add_prewrite_lock(lock("ta2", "x2", expired, SHORT));
-    // An async commit has committed if all its keys have a lock, at the highest of their timestamps.
-    let async_lock = |key, primary, start_ts, min_commit_ts: u64, secondaries: &[&'static str]| LockInfo {
-        use_async_commit: true,
-        min_commit_ts: commit_ts.raw() + min_commit_ts,
-        secondaries: secondaries.iter().map(|key| (*key).into()).collect(),
-        ..lock(key, primary, start_ts, SHORT)
-    };
+    // An async commit has committed if all its keys have a lock, at the highest of their
+    // timestamps.
+    let async_lock =
+        |key, primary, start_ts, min_commit_ts: u64, secondaries: &[&'static str]| LockInfo {
+            use_async_commit: true,
+            min_commit_ts: commit_ts.raw() + min_commit_ts,
+            secondaries: secondaries.iter().map(|key| (*key).into()).collect(),
+            ..lock(key, primary, start_ts, SHORT)
+        };
     set("ta3", complete, Outcome::Locked { ttl_ms: SHORT });
     cluster.add_prewrite_lock(async_lock("ta3", "ta3", complete, 1, &["tb3", "z3"]));
     cluster.add_prewrite_lock(async_lock("tb3", "ta3", complete, 2, &[]));
@@ -61,23 +63,34 @@ async fn expired_transactions_get_their_true_outcome_and_live_ones_stay() {
     cluster.add_prewrite_lock(lock("tc7", "x7", ts(7), LONG));
     let tikv = TikvClient::new(pd.clone());
     let range = |start, end| KeyRange::between(start, end);
-    let resolve =
-        async |start, end, wait| resolve_locks(&pd, &tikv, &range(start, end), Ts::MAX, wait).await.unwrap();
+    let resolve = async |start, end, wait| {
+        resolve_locks(&pd, &tikv, &range(start, end), Ts::MAX, wait).await.unwrap()
+    };
     let at = commit_ts.raw();
 
-    // The locks expired less than a minute ago, so their TiDB may be alive. Only what has committed is finished.
+    // The locks expired less than a minute ago, so their TiDB may be alive. Only what has committed
+    // is finished.
     assert!(resolve(b"t", b"tb", ROLLBACK_AFTER).await);
     // After the primary lock is gone, TiKV reports the outcome.
     set("ta3", complete, Outcome::Committed(CommitTs::new(at + 7)));
     assert!(resolve(b"tb", b"u", ROLLBACK_AFTER).await);
     let expected = [("ta1", at), ("ta3", at + 7), ("tb3", at + 7)];
-    assert_eq!(cluster.resolved_locks(), expected.map(|(key, commit_ts)| (key.into(), commit_ts)).into());
-    assert_eq!(cluster.txn(b"x2", StartTs::new(expired.raw())), Some(Outcome::Locked { ttl_ms: SHORT }));
+    assert_eq!(
+        cluster.resolved_locks(),
+        expected.map(|(key, commit_ts)| (key.into(), commit_ts)).into()
+    );
+    assert_eq!(
+        cluster.txn(b"x2", StartTs::new(expired.raw())),
+        Some(Outcome::Locked { ttl_ms: SHORT })
+    );
 
     let half_a_minute = Duration::from_secs(30);
     assert!(!resolve(b"t", b"tb", half_a_minute).await);
     assert!(resolve(b"t", b"u", half_a_minute).await);
     let expected = [("ta1", at), ("ta2", 0), ("ta3", at + 7), ("tb3", at + 7), ("tb4", 0)];
-    assert_eq!(cluster.resolved_locks(), expected.map(|(key, commit_ts)| (key.into(), commit_ts)).into());
+    assert_eq!(
+        cluster.resolved_locks(),
+        expected.map(|(key, commit_ts)| (key.into(), commit_ts)).into()
+    );
     assert_eq!(cluster.txn(b"x7", StartTs::new(ts(7).raw())), None);
 }

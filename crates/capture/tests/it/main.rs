@@ -1,4 +1,5 @@
-//! Reads the change feed of a fake TiKV, and recordings of a real one. `testing/simulation` has the random schedules.
+//! Reads the change feed of a fake TiKV, and recordings of a real one. `testing/simulation` has the
+//! random schedules.
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "helpers of tests")]
 
 mod bad_messages;

@@ -3,7 +3,9 @@
 use binlog_capture::{Action, ChangeFeed, Images, Region, everything};
 use binlog_proto::cdcpb::ChangeDataRequest;
 use binlog_proto::cdcpb::event::LogType;
-use binlog_testkit::change_feed::{Delivery, Frame, Player, changes_with_values, first_checkpoint, read};
+use binlog_testkit::change_feed::{
+    Delivery, Frame, Player, changes_with_values, first_checkpoint, read,
+};
 use binlog_types::{CommitTs, RecordId, StartTs};
 use bytes::Bytes;
 use rand::rngs::SmallRng;
@@ -17,7 +19,9 @@ fn play_frame(player: &mut Player, frame: &Frame, client: &mut ChangeFeed) {
     let now = frame.time;
     for delivery in player.play(frame) {
         match delivery {
-            Delivery::Message { store, message, .. } => client.receive(store, message, now).unwrap(),
+            Delivery::Message { store, message, .. } => {
+                client.receive(store, message, now).unwrap()
+            }
             Delivery::StreamsEnd(store) => client.store_failed(store, now),
         }
     }
@@ -62,21 +66,24 @@ fn all_transactions(frames: &[Frame]) -> Transactions {
         let is_committed = matches!(row.r#type(), LogType::Commit | LogType::Committed);
         let is_schema_or_row = row.key.starts_with(b"m") || row.key.get(9..11) == Some(b"_r");
         let with_values = values.get(&(row.start_ts, row.key.clone()));
-        let images = with_values.map(|row| Images { new: image(&row.value), old: image(&row.old_value) });
+        let images =
+            with_values.map(|row| Images { new: image(&row.value), old: image(&row.old_value) });
         if let Some(images) = images.filter(|images| images.new.is_some() || images.old.is_some())
             && is_committed
             && is_schema_or_row
         {
-            let id =
-                RecordId { commit_ts: CommitTs::new(row.commit_ts), start_ts: StartTs::new(row.start_ts) };
+            let id = RecordId {
+                commit_ts: CommitTs::new(row.commit_ts),
+                start_ts: StartTs::new(row.start_ts),
+            };
             transactions.entry(id).or_default().insert(row.key.as_ref().into(), images);
         }
     }
     transactions
 }
 
-/// Plays a recording, and compares all transactions. Starts a new client before each of the frames in `restarts`. Returns
-/// the transactions, and the commit_ts up to which the clients have read.
+/// Plays a recording, and compares all transactions. Starts a new client before each of the frames
+/// in `restarts`. Returns the transactions, and the commit_ts up to which the clients have read.
 fn play(frames: &[Frame], max_memory: usize, restarts: &[usize]) -> (Transactions, CommitTs) {
     let mut resolved = first_checkpoint(frames);
     let mut expected = all_transactions(frames);

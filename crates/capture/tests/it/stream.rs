@@ -31,7 +31,8 @@ async fn answer(call: Call<Streaming<ChangeDataRequest>>) -> Result<Response<Ans
     let first = requests.message().await?.unwrap();
     let requests = futures::stream::once(async { Ok(first) }).chain(requests);
     Ok(Response::new(Box::pin(requests.map(|request| {
-        let ChangeDataRequest { header, region_id, request_id, checkpoint_ts, request, .. } = request?;
+        let ChangeDataRequest { header, region_id, request_id, checkpoint_ts, request, .. } =
+            request?;
         assert_eq!(header.unwrap().cluster_id, 7);
         let ts = if matches!(request, Some(Kind::Deregister(_))) { 0 } else { checkpoint_ts };
         let resolved_ts = Some(ResolvedTs { regions: vec![region_id], ts, request_id });
@@ -85,14 +86,16 @@ fn request() -> Request {
 async fn next(
     messages: &mut (impl Stream<Item = Result<ChangeDataEvent, Status>> + Unpin),
 ) -> Result<(Vec<u64>, u64, u64), Code> {
-    let message = tokio::time::timeout(Duration::from_secs(20), messages.next()).await.unwrap().unwrap();
+    let message =
+        tokio::time::timeout(Duration::from_secs(20), messages.next()).await.unwrap().unwrap();
     let resolved = message.map_err(|status| status.code())?.resolved_ts.unwrap();
     Ok((resolved.regions, resolved.request_id, resolved.ts))
 }
 
 #[tokio::test]
 async fn a_subscription_begins_and_ends() {
-    let (stream, messages) = StoreStream::open(ready(Ok(start(true).await)), ClusterId(7), Method::V2);
+    let (stream, messages) =
+        StoreStream::open(ready(Ok(start(true).await)), ClusterId(7), Method::V2);
     let mut messages = Box::pin(messages);
     stream.subscribe(&request());
     assert_eq!(next(&mut messages).await, Ok((vec![5], 3, 40)));

@@ -14,7 +14,10 @@ pub(crate) fn take(client: &mut ChangeFeed, resolved: CommitTs) -> Transactions 
     let mut last = None;
     while let Some(change) = client.next_change(resolved).unwrap() {
         let order = (change.transaction, change.key.clone());
-        assert!(last.replace(order.clone()).is_none_or(|last| last < order), "{change:?} is out of order");
+        assert!(
+            last.replace(order.clone()).is_none_or(|last| last < order),
+            "{change:?} is out of order"
+        );
         transactions.entry(change.transaction).or_default().insert(change.key, change.images);
     }
     transactions

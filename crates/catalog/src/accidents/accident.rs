@@ -55,7 +55,8 @@ pub struct Accident {
 }
 
 impl Accident {
-    /// The command that writes the undo, or that says how to get the data back. `source` has reparo's flags for the binlogs.
+    /// The command that writes the undo, or that says how to get the data back. `source` has
+    /// reparo's flags for the binlogs.
     pub fn command(&self, source: &str) -> String {
         let RecordId { commit_ts, start_ts } = self.record;
         let undo = format!("reparo undo {source} -start {commit_ts} -txn {commit_ts}-{start_ts}");
@@ -63,7 +64,9 @@ impl Accident {
             AccidentKind::Delete => format!("{undo} > undo-{commit_ts}.sql"),
             AccidentKind::Update => format!("{undo} -by-column > undo-{commit_ts}.sql"),
             AccidentKind::DropColumn => {
-                format!("reparo restore {source} -before {commit_ts} -into sqlite:before-{commit_ts}.db")
+                format!(
+                    "reparo restore {source} -before {commit_ts} -into sqlite:before-{commit_ts}.db"
+                )
             }
             _ => format!("{undo} -dry-run"),
         }

@@ -1,9 +1,11 @@
-//! Notices what may be an accident. The pump's metric, `reparo activity` and the console all use this.
+//! Notices what may be an accident. The pump's metric, `reparo activity` and the console all use
+//! this.
 //!
 //! This module is internal: its items may change in any release.
 //!
-//! An accident is a DDL that deletes data, or a transaction that deletes or updates far more rows than is *usual* for its
-//! table. Usual is the size of the table's fifth largest such transaction, so a regular job is no accident.
+//! An accident is a DDL that deletes data, or a transaction that deletes or updates far more rows
+//! than is *usual* for its table. Usual is the size of the table's fifth largest such transaction,
+//! so a regular job is no accident.
 
 mod accident;
 mod sample;
@@ -58,7 +60,8 @@ impl Ranking {
     }
 
     fn accident_count(&self) -> usize {
-        self.largest.partition_point(|candidate| candidate.rows >= MIN_ROWS.max(self.usual() * MIN_FACTOR))
+        self.largest
+            .partition_point(|candidate| candidate.rows >= MIN_ROWS.max(self.usual() * MIN_FACTOR))
     }
 }
 
@@ -68,11 +71,13 @@ struct OpenTransaction {
     record: RecordId,
     candidates: HashMap<(TableId, AccidentKind), Candidate>,
     is_of_reparo: bool,
-    /// How many sampled rows of earlier accidents it brings back, minus those that it changes in another way.
+    /// How many sampled rows of earlier accidents it brings back, minus those that it changes in
+    /// another way.
     restored_rows: i64,
 }
 
-/// Finds the accidents in a stream. It needs the DDLs, and the transactions that [`Detector::needs`] names.
+/// Finds the accidents in a stream. It needs the DDLs, and the transactions that
+/// [`Detector::needs`] names.
 #[derive(Debug, Default)]
 pub struct Detector {
     rankings: HashMap<(TableId, AccidentKind), Ranking>,
@@ -93,7 +98,8 @@ impl Detector {
         self.rankings.entry((table, kind)).or_default().usual_before = rows;
     }
 
-    /// Forgets the transactions before `start`. What was usual among them counts until the next call.
+    /// Forgets the transactions before `start`. What was usual among them counts until the next
+    /// call.
     pub fn begin_period(&mut self, start: CommitTs) {
         self.rankings.retain(|_, ranking| {
             ranking.usual_before = ranking.usual_now();
@@ -115,16 +121,18 @@ impl Detector {
         for change in &ddl.changes {
             match change {
                 SchemaChange::RecoverTable(recovered) => {
-                    for (accident, tables) in
-                        self.statements.iter_mut().filter(|(_, tables)| tables.contains(&recovered.table.id))
+                    for (accident, tables) in self
+                        .statements
+                        .iter_mut()
+                        .filter(|(_, tables)| tables.contains(&recovered.table.id))
                     {
                         tables.retain(|id| *id != recovered.table.id);
-                        accident.undone = if tables.is_empty() { Undone::Yes } else { Undone::Partly };
+                        accident.undone =
+                            if tables.is_empty() { Undone::Yes } else { Undone::Partly };
                     }
                 }
-                SchemaChange::DropTable(table) | SchemaChange::TruncateTable { before: table, .. } => {
-                    lost.push(table.table.id)
-                }
+                SchemaChange::DropTable(table)
+                | SchemaChange::TruncateTable { before: table, .. } => lost.push(table.table.id),
                 SchemaChange::DropDatabase { tables, .. } => {
                     lost.extend(tables.iter().map(|table| table.table.id))
                 }
@@ -139,19 +147,39 @@ impl Detector {
         );
     }
 
-    /// Adds a DDL by its text and its default database. `lost` has the tables that it drops or truncates, if they are known.
-    pub fn add_statement(&mut self, record: RecordId, database: &str, query: &str, lost: &[TableId]) {
-        for (kind, database, table) in
-            statements::losses(database, query).into_iter().filter(|(_, database, _)| !is_system(database))
+    /// Adds a DDL by its text and its default database. `lost` has the tables that it drops or
+    /// truncates, if they are known.
+    pub fn add_statement(
+        &mut self,
+        record: RecordId,
+        database: &str,
+        query: &str,
+        lost: &[TableId],
+    ) {
+        for (kind, database, table) in statements::losses(database, query)
+            .into_iter()
+            .filter(|(_, database, _)| !is_system(database))
         {
-            let statement =
-                query.split_whitespace().collect::<Vec<_>>().join(" ").trim_end_matches(';').to_owned();
+            let statement = query
+                .split_whitespace()
+                .collect::<Vec<_>>()
+                .join(" ")
+                .trim_end_matches(';')
+                .to_owned();
             let table = format!("{database}.{table}");
             if self.statements.len() == MAX_STATEMENTS {
                 self.statements.pop_front();
             }
             self.statements.push_back((
-                Accident { record, kind, table, rows: 0, usual_rows: 0, statement, undone: Undone::No },
+                Accident {
+                    record,
+                    kind,
+                    table,
+                    rows: 0,
+                    usual_rows: 0,
+                    statement,
+                    undone: Undone::No,
+                },
                 lost.to_vec(),
             ));
         }
@@ -168,8 +196,8 @@ impl Detector {
         for changes in txn.changes.chunk_by(|one, next| one.table.table.id == next.table.table.id) {
             let table = &changes[0].table;
             self.open.is_of_reparo |= *table.schema == *REPARO_SCHEMA;
-            let is_small =
-                txn.chunk == crate::Chunk::WHOLE && (txn.changes.len() as u64) < MIN_ROWS / MIN_FACTOR;
+            let is_small = txn.chunk == crate::Chunk::WHOLE
+                && (txn.changes.len() as u64) < MIN_ROWS / MIN_FACTOR;
             if is_small || is_system(&table.schema) {
                 continue;
             }
@@ -180,8 +208,11 @@ impl Detector {
                     ChangeKind::Update { .. } => AccidentKind::Update,
                 };
                 let candidate = self.open.candidates.entry((table.table.id, kind));
-                let candidate =
-                    candidate.or_insert_with(|| Candidate { record, rows: 0, sample: Sample::new(table) });
+                let candidate = candidate.or_insert_with(|| Candidate {
+                    record,
+                    rows: 0,
+                    sample: Sample::new(table),
+                });
                 candidate.sample.add(candidate.rows, &change.kind);
                 candidate.rows += 1;
             }
@@ -191,9 +222,11 @@ impl Detector {
         }
     }
 
-    /// Ranks the last transaction. Call this at the end of the stream, because a filter may have removed its last chunk.
+    /// Ranks the last transaction. Call this at the end of the stream, because a filter may have
+    /// removed its last chunk.
     pub fn end_transaction(&mut self) {
-        let OpenTransaction { candidates, is_of_reparo, restored_rows, .. } = std::mem::take(&mut self.open);
+        let OpenTransaction { candidates, is_of_reparo, restored_rows, .. } =
+            std::mem::take(&mut self.open);
         // An undo is as large as its accident.
         if is_of_reparo || restored_rows > 0 {
             return;
@@ -201,18 +234,23 @@ impl Detector {
         for ((table, kind), candidate) in candidates {
             if self.needs(table, kind, candidate.rows) {
                 let largest = &mut self.rankings.entry((table, kind)).or_default().largest;
-                largest.insert(largest.partition_point(|other| other.rows >= candidate.rows), candidate);
+                largest.insert(
+                    largest.partition_point(|other| other.rows >= candidate.rows),
+                    candidate,
+                );
                 largest.truncate(USUAL_RANK);
             }
         }
     }
 
-    /// Only looks whether a transaction brings sampled rows back. Returns how many, minus those that it changes otherwise.
+    /// Only looks whether a transaction brings sampled rows back. Returns how many, minus those
+    /// that it changes otherwise.
     pub fn follow(&mut self, txn: &Transaction) -> i64 {
         let mut restored = 0;
         for changes in txn.changes.chunk_by(|one, next| one.table.table.id == next.table.table.id) {
             for kind in [AccidentKind::Delete, AccidentKind::Update] {
-                let Some(ranking) = self.rankings.get_mut(&(changes[0].table.table.id, kind)) else {
+                let Some(ranking) = self.rankings.get_mut(&(changes[0].table.table.id, kind))
+                else {
                     continue;
                 };
                 let count = ranking.accident_count();
@@ -227,12 +265,14 @@ impl Detector {
         restored
     }
 
-    /// The sampled rows that have not come back, for each accident that has some. The rows have their earlier values.
+    /// The sampled rows that have not come back, for each accident that has some. The rows have
+    /// their earlier values.
     pub fn lost_rows(&self) -> impl Iterator<Item = (CommitTs, &TableRef, Vec<&Row>)> {
         let accidents =
             self.rankings.values().flat_map(|ranking| &ranking.largest[..ranking.accident_count()]);
-        let lost = accidents
-            .map(|accident| (accident.record.commit_ts, &accident.sample.table, accident.sample.lost_rows()));
+        let lost = accidents.map(|accident| {
+            (accident.record.commit_ts, &accident.sample.table, accident.sample.lost_rows())
+        });
         lost.filter(|(.., rows)| !rows.is_empty())
     }
 

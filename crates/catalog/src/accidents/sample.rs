@@ -34,7 +34,9 @@ impl Sample {
     pub(super) fn add(&mut self, number: u64, change: &ChangeKind) {
         let (before, after) = match change {
             _ if !number.is_multiple_of(self.distance) => return,
-            ChangeKind::Update { before, after } => (before, Some(after).filter(|_| !self.key.is_empty())),
+            ChangeKind::Update { before, after } => {
+                (before, Some(after).filter(|_| !self.key.is_empty()))
+            }
             ChangeKind::Delete(row) | ChangeKind::Insert(row) => (row, None),
         };
         let mut row = vec![None; before.len()];
@@ -57,9 +59,12 @@ impl Sample {
         }
     }
 
-    /// Looks at later changes of the table. Returns how many rows they bring back, minus those that they change otherwise.
+    /// Looks at later changes of the table. Returns how many rows they bring back, minus those that
+    /// they change otherwise.
     pub(super) fn follow(&mut self, changes: &[RowChange]) -> i64 {
-        let Some(first) = changes.first().filter(|_| self.undone() != Undone::Yes) else { return 0 };
+        let Some(first) = changes.first().filter(|_| self.undone() != Undone::Yes) else {
+            return 0;
+        };
         let present = &first.table.table.columns;
         let places = self.table.table.columns.iter().enumerate().map(|(offset, old)| {
             (offset..present.len())
@@ -69,7 +74,8 @@ impl Sample {
         let places: Vec<Option<usize>> = places.collect();
         let mut restored = 0;
         for change in changes {
-            let (ChangeKind::Insert(now) | ChangeKind::Update { after: now, .. }) = &change.kind else {
+            let (ChangeKind::Insert(now) | ChangeKind::Update { after: now, .. }) = &change.kind
+            else {
                 continue;
             };
             for (row, is_back) in self.rows.iter_mut().filter(|(_, is_back)| !is_back) {
@@ -102,8 +108,9 @@ impl Sample {
 /// A value of the stream would keep the whole buffer of its transaction in memory.
 fn short_copy(value: &Value) -> Option<Value> {
     let mut copy = value.clone();
-    if let Value::Text(bytes) | Value::Bytes(bytes) | Value::Json(crate::JsonBinary { body: bytes, .. }) =
-        &mut copy
+    if let Value::Text(bytes)
+    | Value::Bytes(bytes)
+    | Value::Json(crate::JsonBinary { body: bytes, .. }) = &mut copy
     {
         *bytes = (bytes.len() <= MAX_VALUE_BYTES).then(|| Bytes::copy_from_slice(bytes))?;
     }

@@ -1,4 +1,5 @@
-//! Recognises the DDLs that delete data, by their text. A pump and binlog files have no more than that.
+//! Recognises the DDLs that delete data, by their text. A pump and binlog files have no more than
+//! that.
 
 use super::accident::AccidentKind;
 use crate::cursor::Cursor;

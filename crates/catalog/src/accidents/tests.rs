@@ -18,9 +18,12 @@ fn change(
     let table = TableBuilder::new(TableId(1), "t", SchemaVersion(1))
         .column("id", ColumnType::int())
         .column("price", ColumnType::int());
-    let table = TableRef { schema: "d".into(), table: Arc::new(table.primary_key(&["id"]).build()) };
+    let table =
+        TableRef { schema: "d".into(), table: Arc::new(table.primary_key(&["id"]).build()) };
     let kinds = ids.map(|id| {
-        match [before, after].map(|price| Some(vec![Some(Value::Int(id)), Some(Value::Int(price?))])) {
+        match [before, after]
+            .map(|price| Some(vec![Some(Value::Int(id)), Some(Value::Int(price?))]))
+        {
             [Some(before), Some(after)] => ChangeKind::Update { before, after },
             [Some(before), None] => ChangeKind::Delete(before),
             [None, after] => ChangeKind::Insert(after.unwrap()),
@@ -36,7 +39,11 @@ fn change(
 }
 
 fn found(detector: &Detector) -> Vec<(AccidentKind, u64, Undone)> {
-    detector.accidents().iter().map(|accident| (accident.kind, accident.rows, accident.undone)).collect()
+    detector
+        .accidents()
+        .iter()
+        .map(|accident| (accident.kind, accident.rows, accident.undone))
+        .collect()
 }
 
 #[test]
@@ -76,7 +83,10 @@ fn only_statements_that_delete_data_are_accidents() {
         ("ALTER TABLE e.t DROP COLUMN c", "drop_column e.t"),
         ("ALTER TABLE t DROP PARTITION p0, p1", "drop_partition d.t"),
         ("ALTER TABLE t TRUNCATE PARTITION p0", "truncate d.t"),
-        ("ALTER TABLE t DROP INDEX i, ALTER c DROP DEFAULT, MODIFY `drop` INT COMMENT 'drop it'", ""),
+        (
+            "ALTER TABLE t DROP INDEX i, ALTER c DROP DEFAULT, MODIFY `drop` INT COMMENT 'drop it'",
+            "",
+        ),
         ("DROP VIEW v", ""),
         ("DROP INDEX i ON t", ""),
         ("DROP TABLE tidb_binlog_reparo.restore", ""),

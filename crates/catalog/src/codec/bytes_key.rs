@@ -1,7 +1,7 @@
 //! Encodes bytes for TiKV's keys, so that encoded keys sort like the original bytes.
 //!
-//! The bytes are split into groups of eight, and the last group is padded with zeros. Each group is followed
-//! by the byte `0xff - N`, where N is the number of these zeros.
+//! The bytes are split into groups of eight, and the last group is padded with zeros. Each group is
+//! followed by the byte `0xff - N`, where N is the number of these zeros.
 
 use bytes::BufMut;
 
@@ -31,7 +31,9 @@ pub fn decode_bytes_key(reader: &mut Reader) -> Result<Vec<u8>, CodecError> {
     loop {
         let group: [u8; GROUP + 1] = reader.array()?;
         let pad = usize::from(0xff - group[GROUP]);
-        let bad = || CodecError::invalid(format!("bad padding before offset {} of a key", reader.position()));
+        let bad = || {
+            CodecError::invalid(format!("bad padding before offset {} of a key", reader.position()))
+        };
         let used = GROUP.checked_sub(pad).ok_or_else(bad)?;
         let (data, zeros) = group[..GROUP].split_at(used);
         if zeros.iter().any(|b| *b != 0) {
@@ -59,7 +61,9 @@ mod tests {
     fn groups_end_with_the_length_of_the_padding() {
         assert_eq!(encoded(b""), [0, 0, 0, 0, 0, 0, 0, 0, 247]);
         assert_eq!(encoded(b"12345678"), b"12345678\xff\0\0\0\0\0\0\0\0\xf7");
-        for bad in [&b"12345678\xff"[..], b"1234567", b"1\0\0\0\0\0\0\x01\xf8", b"\0\0\0\0\0\0\0\0\x01"] {
+        for bad in
+            [&b"12345678\xff"[..], b"1234567", b"1\0\0\0\0\0\0\x01\xf8", b"\0\0\0\0\0\0\0\0\x01"]
+        {
             assert!(
                 decode_bytes_key(&mut Reader::new(bytes::Bytes::copy_from_slice(bad))).is_err(),
                 "{bad:?}"

@@ -40,7 +40,8 @@ pub enum Datum {
         /// The digits in MySQL's binary form, see [`decode_decimal`](super::decode_decimal).
         digits: Bytes,
     },
-    /// TIME in nanoseconds, if TiDB wrote it with the `DURATION` flag. Otherwise a TIME decodes as `Int`.
+    /// TIME in nanoseconds, if TiDB wrote it with the `DURATION` flag. Otherwise a TIME decodes as
+    /// `Int`.
     Duration(i64),
     /// Text or bytes.
     Bytes(Bytes),
@@ -94,7 +95,8 @@ impl Datum {
         Self::decode(reader).map(drop)
     }
 
-    /// Encodes the datum in the row encoding, which differs from the order-preserving encoding of keys.
+    /// Encodes the datum in the row encoding, which differs from the order-preserving encoding of
+    /// keys.
     pub fn encode(&self, out: &mut impl BufMut) {
         match self {
             Datum::Null => out.put_u8(NIL),
@@ -175,7 +177,9 @@ mod tests {
             Just(Datum::Null),
             any::<i64>().prop_map(Datum::Int),
             any::<u64>().prop_map(Datum::UInt),
-            any::<f64>().prop_filter("-0 is encoded as 0", |f| f.is_normal()).prop_map(Datum::Float),
+            any::<f64>()
+                .prop_filter("-0 is encoded as 0", |f| f.is_normal())
+                .prop_map(Datum::Float),
             any::<i64>().prop_map(Datum::Duration),
             any::<Vec<u8>>().prop_map(|v| Datum::Bytes(v.into())),
         ]

@@ -1,8 +1,8 @@
 //! Converts MySQL's binary decimals from and to text.
 //!
-//! Each group of nine digits takes four bytes. Groups are counted from the decimal point, and an incomplete
-//! group takes fewer bytes. To make the bytes sort like the numbers, the first bit is flipped, and a negative
-//! number has all its bits inverted.
+//! Each group of nine digits takes four bytes. Groups are counted from the decimal point, and an
+//! incomplete group takes fewer bytes. To make the bytes sort like the numbers, the first bit is
+//! flipped, and a negative number has all its bits inverted.
 
 use bytes::Bytes;
 
@@ -26,7 +26,8 @@ pub(crate) fn binary_size(precision: u8, scale: u8) -> Result<usize, CodecError>
     Ok(part(precision - scale) + part(scale))
 }
 
-/// Converts a binary decimal to text, without leading zeros and with exactly `scale` digits after the point.
+/// Converts a binary decimal to text, without leading zeros and with exactly `scale` digits after
+/// the point.
 ///
 /// # Errors
 /// When `digits` has the wrong length, or a group has a value with too many digits.
@@ -52,10 +53,9 @@ pub fn decode_decimal(precision: u8, scale: u8, digits: &[u8]) -> Result<Box<str
     let mut nonzero = false;
     let mut fill = |group: &mut [u8]| {
         let width = group.len();
-        let value = bytes
-            .by_ref()
-            .take(GROUP_BYTES[width])
-            .fold(0u32, |value, byte| value << 8 | u32::from(byte ^ mask ^ std::mem::take(&mut flip)));
+        let value = bytes.by_ref().take(GROUP_BYTES[width]).fold(0u32, |value, byte| {
+            value << 8 | u32::from(byte ^ mask ^ std::mem::take(&mut flip))
+        });
         nonzero |= value != 0;
         let mut higher = value;
         for digit in group.iter_mut().rev() {
@@ -64,10 +64,14 @@ pub fn decode_decimal(precision: u8, scale: u8, digits: &[u8]) -> Result<Box<str
         }
         if higher > 0 { Err((width, value)) } else { Ok(()) }
     };
-    let too_large =
-        |(width, value)| CodecError::invalid(format!("a decimal's group of {width} digits holds {value}"));
+    let too_large = |(width, value)| {
+        CodecError::invalid(format!("a decimal's group of {width} digits holds {value}"))
+    };
     text[2..point].rchunks_mut(GROUP_DIGITS).rev().try_for_each(&mut fill).map_err(too_large)?;
-    text[point + 1..][..scale].chunks_mut(GROUP_DIGITS).try_for_each(&mut fill).map_err(too_large)?;
+    text[point + 1..][..scale]
+        .chunks_mut(GROUP_DIGITS)
+        .try_for_each(&mut fill)
+        .map_err(too_large)?;
     text[point] = b'.';
     let mut start = text[..point].iter().position(|digit| *digit != b'0').unwrap_or(point - 1);
     // Print negative zero as 0.
@@ -85,7 +89,9 @@ pub fn decode_decimal(precision: u8, scale: u8, digits: &[u8]) -> Result<Box<str
 /// When the text is not a plain decimal, or has too many digits for the type.
 pub fn encode_decimal(text: &str, precision: u8, scale: u8) -> Result<Bytes, CodecError> {
     let size = binary_size(precision, scale)?;
-    let bad = |why: &str| CodecError::invalid(format!("{text:?} is no decimal({precision},{scale}): {why}"));
+    let bad = |why: &str| {
+        CodecError::invalid(format!("{text:?} is no decimal({precision},{scale}): {why}"))
+    };
     let (negative, unsigned) = match text.strip_prefix('-') {
         Some(rest) => (true, rest),
         None => (false, text.strip_prefix('+').unwrap_or(text)),

@@ -1,7 +1,7 @@
 //! Prints floating-point numbers as MySQL does, and as TiDB does in JSON.
 
-/// Picks the notation as MySQL does: `plain` for 0 and for magnitudes from 1e-15 to below 1e15, otherwise `shortest`,
-/// the scientific notation (`1.5e20`).
+/// Picks the notation as MySQL does: `plain` for 0 and for magnitudes from 1e-15 to below 1e15,
+/// otherwise `shortest`, the scientific notation (`1.5e20`).
 fn plain_or_scientific(magnitude: f64, shortest: String, plain: impl Fn() -> String) -> String {
     if magnitude != 0.0 && !(1e-15..1e15).contains(&magnitude) { shortest } else { plain() }
 }
@@ -22,7 +22,8 @@ pub fn float_text(value: f64, single: bool, decimals: Option<u8>) -> String {
     }
 }
 
-/// Prints a JSON number. Magnitudes outside `1e-6..1e21`, except 0, use scientific notation, such as `1e+21`.
+/// Prints a JSON number. Magnitudes outside `1e-6..1e21`, except 0, use scientific notation, such
+/// as `1e+21`.
 pub fn json_number_text(value: f64) -> String {
     let magnitude = value.abs();
     if magnitude == 0.0 || (1e-6..1e21).contains(&magnitude) {
@@ -30,7 +31,9 @@ pub fn json_number_text(value: f64) -> String {
     }
     let text = format!("{value:e}");
     match text.split_once('e') {
-        Some((mantissa, exponent)) if !exponent.starts_with('-') => format!("{mantissa}e+{exponent}"),
+        Some((mantissa, exponent)) if !exponent.starts_with('-') => {
+            format!("{mantissa}e+{exponent}")
+        }
         _ => text,
     }
 }

@@ -64,8 +64,8 @@ impl JsonBinary {
         self.print(false)
     }
 
-    /// Like [`JsonBinary::text`], but prints whole doubles as `1.0`, so that they stay doubles when the text
-    /// is parsed.
+    /// Like [`JsonBinary::text`], but prints whole doubles as `1.0`, so that they stay doubles when
+    /// the text is parsed.
     ///
     /// # Errors
     /// As [`JsonBinary::text`].
@@ -214,7 +214,12 @@ fn write(type_code: u8, body: &[u8], depth: usize, out: &mut Out<'_>) -> Result<
     Ok(())
 }
 
-fn write_container(type_code: u8, body: &[u8], depth: usize, out: &mut Out<'_>) -> Result<(), CodecError> {
+fn write_container(
+    type_code: u8,
+    body: &[u8],
+    depth: usize,
+    out: &mut Out<'_>,
+) -> Result<(), CodecError> {
     put(out, if type_code == OBJECT { "{" } else { "[" });
     for_each_element(type_code, body, |index, key, tp, value| {
         // `for_each_element` has checked the length, and there is no more to check in these types.
@@ -234,7 +239,8 @@ fn write_container(type_code: u8, body: &[u8], depth: usize, out: &mut Out<'_>) 
     Ok(())
 }
 
-/// Calls `each` with the index, the key, the type and the body of each element. Elements of an array have no key.
+/// Calls `each` with the index, the key, the type and the body of each element. Elements of an
+/// array have no key.
 pub(super) fn for_each_element<'a>(
     type_code: u8,
     body: &'a [u8],
@@ -243,9 +249,15 @@ pub(super) fn for_each_element<'a>(
     let object = type_code == OBJECT;
     let count = u32_at(body, 0)?;
     let keys = if object { KEY_ENTRY } else { 0 };
-    let values =
-        count.checked_mul(keys).and_then(|n| n.checked_add(HEADER)).ok_or_else(|| invalid("cut off"))?;
-    if count.checked_mul(VALUE_ENTRY).and_then(|n| n.checked_add(values)).is_none_or(|end| end > body.len()) {
+    let values = count
+        .checked_mul(keys)
+        .and_then(|n| n.checked_add(HEADER))
+        .ok_or_else(|| invalid("cut off"))?;
+    if count
+        .checked_mul(VALUE_ENTRY)
+        .and_then(|n| n.checked_add(values))
+        .is_none_or(|end| end > body.len())
+    {
         return Err(invalid("more elements than the body can hold"));
     }
     for i in 0..count {
@@ -253,8 +265,9 @@ pub(super) fn for_each_element<'a>(
         if object {
             let entry = HEADER + i * KEY_ENTRY;
             let start = u32_at(body, entry)?;
-            let len =
-                body.get(entry + 4..entry + 6).map_or(0, |b| usize::from(b[0]) | usize::from(b[1]) << 8);
+            let len = body
+                .get(entry + 4..entry + 6)
+                .map_or(0, |b| usize::from(b[0]) | usize::from(b[1]) << 8);
             let bytes = body.get(start..start.saturating_add(len));
             key = Some(bytes.ok_or_else(|| invalid("a key is outside the body"))?);
         }
@@ -262,12 +275,14 @@ pub(super) fn for_each_element<'a>(
         let tp = *body.get(entry).ok_or_else(|| invalid("cut off"))?;
         let start = if tp == LITERAL { entry + 1 } else { u32_at(body, entry + 1)? };
         let value = body.get(start..).ok_or_else(|| invalid("a value starts outside the body"))?;
-        // Values must start after the entries. This check also prevents cycles through corrupt offsets.
+        // Values must start after the entries. This check also prevents cycles through corrupt
+        // offsets.
         if tp != LITERAL && start < values + count * VALUE_ENTRY {
             return Err(invalid("a value overlaps the entries"));
         }
-        let value =
-            value.get(..body_len(tp, value)?).ok_or_else(|| invalid("a value ends outside the body"))?;
+        let value = value
+            .get(..body_len(tp, value)?)
+            .ok_or_else(|| invalid("a value ends outside the body"))?;
         each(i, key, tp, value)?;
     }
     Ok(())
@@ -275,7 +290,8 @@ pub(super) fn for_each_element<'a>(
 
 pub(super) fn string_bytes(body: &[u8]) -> Result<&[u8], CodecError> {
     let (start, len) = string_len(body)?;
-    body.get(start..start.saturating_add(len)).ok_or_else(|| invalid("a string ends outside the body"))
+    body.get(start..start.saturating_add(len))
+        .ok_or_else(|| invalid("a string ends outside the body"))
 }
 
 fn write_string(bytes: &[u8], out: &mut Out<'_>) {
@@ -305,8 +321,8 @@ fn write_string(bytes: &[u8], out: &mut Out<'_>) {
     out.push('"');
 }
 
-/// Unpacks a time inside JSON. Its layout differs from that in columns: year (14 bits), month (4), day (5),
-/// hour (5), minute (6), second (6), microseconds (20), and 4 bits that are not needed.
+/// Unpacks a time inside JSON. Its layout differs from that in columns: year (14 bits), month (4),
+/// day (5), hour (5), minute (6), second (6), microseconds (20), and 4 bits that are not needed.
 pub(super) fn core_time(bits: u64) -> PackedTime {
     let part = |shift: u32, width: u32| bits >> shift & ((1 << width) - 1);
     PackedTime {
@@ -327,7 +343,8 @@ mod tests {
 
     #[test]
     fn typed_text_distinguishes_doubles_from_integers() {
-        let json = JsonBinary::try_from(&serde_json::json!({ "a": [1.0, 1, 1.5, -0.0, 1e30] })).unwrap();
+        let json =
+            JsonBinary::try_from(&serde_json::json!({ "a": [1.0, 1, 1.5, -0.0, 1e30] })).unwrap();
         assert_eq!(json.text().unwrap(), r#"{"a": [1, 1, 1.5, -0, 1e+30]}"#);
         assert_eq!(json.typed_text().unwrap(), r#"{"a": [1.0, 1, 1.5, -0.0, 1e+30]}"#);
     }
@@ -340,7 +357,11 @@ mod tests {
         for (type_code, body, text) in [
             (DATE, dt(2024, 0).to_le_bytes().to_vec(), "\"2024-02-29\""),
             (DATETIME, dt(2024, 123_456).to_le_bytes().to_vec(), "\"2024-02-29 12:34:56.123456\""),
-            (DURATION, [&45_296_000_000_000u64.to_le_bytes()[..], &[0; 4]].concat(), "\"12:34:56.000000\""),
+            (
+                DURATION,
+                [&45_296_000_000_000u64.to_le_bytes()[..], &[0; 4]].concat(),
+                "\"12:34:56.000000\"",
+            ),
             (OPAQUE, vec![253, 2, 0, 0xff], "\"base64:type253:AP8=\""),
             (UINT, u64::MAX.to_le_bytes().to_vec(), "18446744073709551615"),
             (LITERAL, vec![2], "false"),

@@ -72,7 +72,8 @@ fn container<'a>(
     let values = HEADER + entries + count * VALUE_ENTRY;
     let mut key_at = values;
     for key in keys.unwrap_or(&[]) {
-        let len = u16::try_from(key.len()).map_err(|_| CodecError::invalid("a JSON key beyond 64 KiB"))?;
+        let len = u16::try_from(key.len())
+            .map_err(|_| CodecError::invalid("a JSON key beyond 64 KiB"))?;
         out.extend(size(key_at)?.to_le_bytes());
         out.extend(len.to_le_bytes());
         key_at += key.len();
@@ -147,7 +148,9 @@ mod tests {
                 _ => Value::Number(n),
             },
             Value::Array(items) => items.into_iter().map(numbers).collect(),
-            Value::Object(map) => Value::Object(map.into_iter().map(|(k, v)| (k, numbers(v))).collect()),
+            Value::Object(map) => {
+                Value::Object(map.into_iter().map(|(k, v)| (k, numbers(v))).collect())
+            }
             other => other,
         }
     }

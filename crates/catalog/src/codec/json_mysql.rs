@@ -1,10 +1,12 @@
-//! Converts TiDB's binary JSON to MySQL's: <https://dev.mysql.com/doc/dev/mysql-server/latest/json__binary_8h.html>.
+//! Converts TiDB's binary JSON to MySQL's:
+//! <https://dev.mysql.com/doc/dev/mysql-server/latest/json__binary_8h.html>.
 //!
-//! It chooses the smallest forms, as MySQL does. A replica finds the rows of a keyless table by these bytes.
+//! It chooses the smallest forms, as MySQL does. A replica finds the rows of a keyless table by
+//! these bytes.
 
 use super::json::{
-    ARRAY, DATE, DATETIME, DURATION, INT, JsonBinary, LITERAL, OBJECT, OPAQUE, TIMESTAMP, UINT, core_time,
-    for_each_element, u64_of,
+    ARRAY, DATE, DATETIME, DURATION, INT, JsonBinary, LITERAL, OBJECT, OPAQUE, TIMESTAMP, UINT,
+    core_time, for_each_element, u64_of,
 };
 use super::{CodecError, Duration};
 use crate::model::tp;
@@ -49,7 +51,8 @@ fn convert(type_code: u8, body: &[u8]) -> Result<(u8, Vec<u8>), CodecError> {
         OBJECT | ARRAY => {
             let mut elements: Vec<Element<'_>> = Vec::new();
             for_each_element(type_code, body, |_, key, type_code, body| {
-                convert(type_code, body).map(|(type_code, body)| elements.push((key, type_code, body)))
+                convert(type_code, body)
+                    .map(|(type_code, body)| elements.push((key, type_code, body)))
             })?;
             elements.sort_by_key(|(key, ..)| key.map(|key| (key.len(), key)));
             match container(&elements, 2) {

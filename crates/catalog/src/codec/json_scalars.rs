@@ -10,7 +10,8 @@ use super::json::{
 };
 use super::{CodecError, JsonBinary};
 
-/// A type that shares its text with another one. `1` can be three kinds of number, and the others print as strings.
+/// A type that shares its text with another one. `1` can be three kinds of number, and the others
+/// print as strings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ScalarType {
@@ -45,7 +46,8 @@ pub struct JsonScalar {
 }
 
 impl JsonBinary {
-    /// Returns the values for whose type `is_wanted` is true. Of invalid JSON, it returns those before the damage.
+    /// Returns the values for whose type `is_wanted` is true. Of invalid JSON, it returns those
+    /// before the damage.
     pub fn scalars(&self, is_wanted: impl Fn(ScalarType) -> bool) -> Vec<JsonScalar> {
         let mut search = Search { is_wanted: &is_wanted, path: Vec::new(), found: Vec::new() };
         let _ = search.visit(self.type_code, &self.body);
@@ -73,11 +75,15 @@ impl<'a> Search<'a> {
             }
             (INT, _) => (ScalarType::Integer, None),
             (UINT, _) if i64::try_from(u64_of(body)?).is_ok() => (ScalarType::Unsigned, None),
-            (DOUBLE, _) if f64::from_bits(u64_of(body)?).fract() == 0.0 => (ScalarType::WholeDouble, None),
+            (DOUBLE, _) if f64::from_bits(u64_of(body)?).fract() == 0.0 => {
+                (ScalarType::WholeDouble, None)
+            }
             (DATE, _) => (ScalarType::Date, None),
             (DATETIME | TIMESTAMP, _) => (ScalarType::DateTime, None),
             (DURATION, _) => (ScalarType::Time, None),
-            (OPAQUE, [origin, rest @ ..]) => (ScalarType::Opaque(*origin), Some(string_bytes(rest)?)),
+            (OPAQUE, [origin, rest @ ..]) => {
+                (ScalarType::Opaque(*origin), Some(string_bytes(rest)?))
+            }
             _ => return Ok(()),
         };
         if (self.is_wanted)(ty) {
@@ -93,7 +99,9 @@ impl<'a> Search<'a> {
         let mut text = String::from("$");
         for (index, key) in &self.path {
             let _ = match key {
-                Some(key) => write!(text, ".{}", serde_json::Value::from(String::from_utf8_lossy(key))),
+                Some(key) => {
+                    write!(text, ".{}", serde_json::Value::from(String::from_utf8_lossy(key)))
+                }
                 None => write!(text, "[{index}]"),
             };
         }
@@ -107,8 +115,11 @@ mod tests {
 
     #[test]
     fn a_scalar_has_its_path() {
-        let json = JsonBinary::try_from(&serde_json::json!({ "a\"b": [1, 1.5, { "": 2.0 }] })).unwrap();
-        let [scalar] = &json.scalars(|ty| ty == ScalarType::WholeDouble)[..] else { panic!("one is whole") };
+        let json =
+            JsonBinary::try_from(&serde_json::json!({ "a\"b": [1, 1.5, { "": 2.0 }] })).unwrap();
+        let [scalar] = &json.scalars(|ty| ty == ScalarType::WholeDouble)[..] else {
+            panic!("one is whole")
+        };
         assert_eq!((scalar.path.as_str(), scalar.text.as_str()), (r#"$."a\"b"[2]."""#, "2"));
     }
 }

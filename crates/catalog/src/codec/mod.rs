@@ -1,5 +1,5 @@
-//! TiDB's encodings of single values: datums, decimals, times, binary JSON, and bytes in keys. Checks every
-//! length before using it.
+//! TiDB's encodings of single values: datums, decimals, times, binary JSON, and bytes in keys.
+//! Checks every length before using it.
 
 mod bytes_key;
 pub(crate) mod datum;

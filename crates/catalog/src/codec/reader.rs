@@ -53,7 +53,9 @@ impl Reader {
     /// [`CodecError::Truncated`].
     #[inline]
     pub fn byte(&mut self) -> Result<u8, CodecError> {
-        let Some(byte) = self.peek() else { return Err(CodecError::Truncated { at: self.at, wanted: 1 }) };
+        let Some(byte) = self.peek() else {
+            return Err(CodecError::Truncated { at: self.at, wanted: 1 });
+        };
         self.at += 1;
         Ok(byte)
     }
@@ -110,7 +112,10 @@ impl Reader {
         let number = varint::read(|| rest.next().copied().ok_or(()));
         self.at = self.bytes.len() - rest.len();
         number.map_err(|()| CodecError::Truncated { at: self.at, wanted: 1 })?.ok_or_else(|| {
-            CodecError::invalid(format!("a varint before offset {} does not fit into 64 bits", self.at))
+            CodecError::invalid(format!(
+                "a varint before offset {} does not fit into 64 bits",
+                self.at
+            ))
         })
     }
 
@@ -158,7 +163,10 @@ mod tests {
         let mut reader = Reader::new(Bytes::from_static(&[0xff; 11]));
         assert!(matches!(reader.uvarint(), Err(CodecError::Invalid(_))));
         let mut reader = Reader::new(Bytes::from_static(&[1, 2]));
-        assert_eq!(reader.take(usize::MAX), Err(CodecError::Truncated { at: 0, wanted: usize::MAX }));
+        assert_eq!(
+            reader.take(usize::MAX),
+            Err(CodecError::Truncated { at: 0, wanted: usize::MAX })
+        );
         assert_eq!(reader.array::<3>(), Err(CodecError::Truncated { at: 0, wanted: 3 }));
         assert_eq!(reader.take(2).unwrap(), [1, 2][..]);
         assert_eq!(reader.byte(), Err(CodecError::Truncated { at: 2, wanted: 1 }));

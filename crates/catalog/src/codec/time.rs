@@ -13,7 +13,8 @@ pub enum TimeKind {
     Timestamp,
 }
 
-/// The parts of a date or time, which [`PackedTime::pack`] packs into 64 bits. Any part may be zero.
+/// The parts of a date or time, which [`PackedTime::pack`] packs into 64 bits. Any part may be
+/// zero.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[allow(missing_docs, reason = "the names say it")]
 pub struct PackedTime {
@@ -31,8 +32,8 @@ const DAYS_TO_1970: i64 = 719_468;
 const DAYS_OF_400_YEARS: i64 = 146_097;
 
 impl PackedTime {
-    /// Unpacks a time: `(((year * 13 + month) << 5 | day) << 17 | hour << 12 | minute << 6 | second) << 24 |
-    /// micros`.
+    /// Unpacks a time: `(((year * 13 + month) << 5 | day) << 17 | hour << 12 | minute << 6 |
+    /// second) << 24 | micros`.
     ///
     /// # Errors
     /// When a part is out of range.
@@ -49,7 +50,11 @@ impl PackedTime {
             second: bits(24, 6) as u8,
             micros: bits(0, 24) as u32,
         };
-        if time.year > 9999 || time.hour > 23 || time.minute > 59 || time.second > 59 || time.micros > 999_999
+        if time.year > 9999
+            || time.hour > 23
+            || time.minute > 59
+            || time.second > 59
+            || time.micros > 999_999
         {
             return Err(CodecError::invalid(format!("{packed:#x} is not a packed time")));
         }
@@ -59,7 +64,8 @@ impl PackedTime {
     /// Packs the time. All parts must be in range.
     pub fn pack(&self) -> u64 {
         let date = (u64::from(self.year) * 13 + u64::from(self.month)) << 5 | u64::from(self.day);
-        let time = u64::from(self.hour) << 12 | u64::from(self.minute) << 6 | u64::from(self.second);
+        let time =
+            u64::from(self.hour) << 12 | u64::from(self.minute) << 6 | u64::from(self.second);
         (date << 17 | time) << 24 | u64::from(self.micros)
     }
 
@@ -82,7 +88,8 @@ impl PackedTime {
                 second: whole.2,
                 micros: fraction,
             };
-            let valid = parsed.year <= 9999 && parsed.month <= 12 && parsed.day <= 31 && parsed.hour <= 23;
+            let valid =
+                parsed.year <= 9999 && parsed.month <= 12 && parsed.day <= 31 && parsed.hour <= 23;
             valid.then_some(parsed)
         };
         parse().ok_or_else(|| CodecError::invalid(format!("{text:?} is not a date or datetime")))
@@ -132,8 +139,8 @@ impl PackedTime {
         })
     }
 
-    /// Rounds to `fsp` decimals of a second. Halves are rounded up, as in TiDB. `None` if the result is after
-    /// the year 9999.
+    /// Rounds to `fsp` decimals of a second. Halves are rounded up, as in TiDB. `None` if the
+    /// result is after the year 9999.
     pub fn rounded(self, fsp: u8) -> Option<Self> {
         let unit = 10u32.pow(6 - u32::from(fsp.min(6)));
         let micros = (self.micros + unit / 2) / unit * unit;
@@ -143,7 +150,8 @@ impl PackedTime {
         Self::of_seconds(self.seconds()? + 1, 0)
     }
 
-    /// Prints `YYYY-MM-DD` for a DATE, otherwise `YYYY-MM-DD hh:mm:ss` with `fsp` fractional digits.
+    /// Prints `YYYY-MM-DD` for a DATE, otherwise `YYYY-MM-DD hh:mm:ss` with `fsp` fractional
+    /// digits.
     pub fn text(&self, kind: TimeKind, fsp: u8) -> String {
         let mut text = format!("{:04}-{:02}-{:02}", self.year, self.month, self.day);
         if kind != TimeKind::Date {
@@ -191,7 +199,8 @@ impl Duration {
         let micros = self.nanos.unsigned_abs() / 1000;
         let seconds = micros / 1_000_000;
         let sign = if self.nanos < 0 { "-" } else { "" };
-        let mut text = format!("{sign}{:02}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60);
+        let mut text =
+            format!("{sign}{:02}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60);
         push_fraction(&mut text, (micros % 1_000_000) as u32, fsp);
         text
     }
@@ -231,9 +240,14 @@ mod tests {
         assert_eq!(time.text(TimeKind::Date, 0), "2024-02-29");
         assert_eq!(PackedTime::default().text(TimeKind::Timestamp, 0), "0000-00-00 00:00:00");
         assert_eq!(PackedTime::default().pack(), 0);
-        for bad in
-            ["", "2024", "2024-1", "2024-01-01 25:00:00", "2024-01-01 00:60:00", "2024-01-01 00:00:00.x"]
-        {
+        for bad in [
+            "",
+            "2024",
+            "2024-1",
+            "2024-01-01 25:00:00",
+            "2024-01-01 00:60:00",
+            "2024-01-01 00:00:00.x",
+        ] {
             assert!(PackedTime::parse(bad).is_err(), "{bad:?}");
         }
         for text in ["-838:59:59.000000", "00:00:00.000001", "12:00:00.500000"] {
@@ -244,8 +258,14 @@ mod tests {
     #[test]
     fn rounding_may_change_the_day() {
         let time = PackedTime::parse("2024-02-28 23:59:59.999950").unwrap();
-        assert_eq!(time.rounded(4).unwrap().text(TimeKind::DateTime, 6), "2024-02-29 00:00:00.000000");
-        assert_eq!(time.rounded(5).unwrap().text(TimeKind::DateTime, 6), "2024-02-28 23:59:59.999950");
+        assert_eq!(
+            time.rounded(4).unwrap().text(TimeKind::DateTime, 6),
+            "2024-02-29 00:00:00.000000"
+        );
+        assert_eq!(
+            time.rounded(5).unwrap().text(TimeKind::DateTime, 6),
+            "2024-02-28 23:59:59.999950"
+        );
         assert_eq!(PackedTime::parse("9999-12-31 23:59:59.5").unwrap().rounded(0), None);
         assert_eq!(PackedTime::default().rounded(0), Some(PackedTime::default()));
         let duration = |text: &str, fsp| Duration::parse(text).unwrap().rounded(fsp).text(6);

@@ -1,7 +1,8 @@
 //! Splits a DDL job that creates several tables into one DDL for each of them.
 //!
-//! BR restores tables and views like this, in any order. Since 8.5, TiDB also merges the CREATE TABLE statements of
-//! several sessions: <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/ddl/job_submitter.go>.
+//! BR restores tables and views like this, in any order. Since 8.5, TiDB also merges the CREATE
+//! TABLE statements of several sessions:
+//! <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/ddl/job_submitter.go>.
 
 use std::collections::HashMap;
 
@@ -25,7 +26,8 @@ pub fn split_statements(text: &str) -> Vec<&str> {
     statements
 }
 
-/// The statements of a text, by the name of the table that each creates, in lower case. All are in one database.
+/// The statements of a text, by the name of the table that each creates, in lower case. All are in
+/// one database.
 fn statements_by_table(text: &str) -> HashMap<String, &str> {
     let mut statements = HashMap::new();
     for statement in split_statements(text) {
@@ -38,19 +40,21 @@ fn statements_by_table(text: &str) -> HashMap<String, &str> {
     statements
 }
 
-/// Returns the DDLs of a batch, in an order in which they can run. A part whose statement is not in the batch has an empty
-/// text. `None`: the DDL is no batch.
+/// Returns the DDLs of a batch, in an order in which they can run. A part whose statement is not in
+/// the batch has an empty text. `None`: the DDL is no batch.
 pub fn split_batch(ddl: &Ddl) -> Option<Vec<Ddl>> {
     if ddl.job_type != job_type::CREATE_TABLES {
         return None;
     }
     let texts = statements_by_table(&ddl.query);
     let user_texts = statements_by_table(&ddl.user_query);
-    let empty = Ddl { query: String::new(), user_query: String::new(), changes: Vec::new(), ..ddl.clone() };
+    let empty =
+        Ddl { query: String::new(), user_query: String::new(), changes: Vec::new(), ..ddl.clone() };
     let part = |table: &TableRef| {
         let name = table.table.name.to_lowercase();
-        let text_in =
-            |texts: &HashMap<String, &str>| texts.get(&name).copied().unwrap_or_default().to_owned();
+        let text_in = |texts: &HashMap<String, &str>| {
+            texts.get(&name).copied().unwrap_or_default().to_owned()
+        };
         Ddl {
             job_type: match table.table.kind {
                 TableKind::Table => job_type::CREATE_TABLE,
@@ -103,8 +107,10 @@ mod tests {
             job_type: job_type::CREATE_TABLES,
             schema: "d".to_owned(),
             schema_version: SchemaVersion(1),
-            query: "CREATE VIEW top AS SELECT * FROM v; CREATE VIEW v AS SELECT ';' FROM t; CREATE TABLE d.T (a INT);"
-                .to_owned(),
+            query:
+                "CREATE VIEW top AS SELECT * FROM v; CREATE VIEW v AS SELECT ';' FROM t; CREATE \
+                 TABLE d.T (a INT);"
+                    .to_owned(),
             user_query: String::new(),
             zone: None,
             changes: vec![

@@ -4,8 +4,8 @@ use super::kind::Object;
 use crate::cursor::Cursor;
 use crate::sql::{Token, backtick, tokens};
 
-/// Replaces database names: after `USE` and `DATABASE`, and in front of table names. `new_name` gets each
-/// name, and returns `None` to keep it.
+/// Replaces database names: after `USE` and `DATABASE`, and in front of table names. `new_name`
+/// gets each name, and returns `None` to keep it.
 pub fn rename_databases(text: &str, new_name: impl Fn(&str) -> Option<String>) -> String {
     let words: Vec<Token<'_>> = tokens(text).collect();
     let mut out = String::with_capacity(text.len());

@@ -32,12 +32,14 @@ pub enum StatementEffect {
     },
     /// A restored table, under its new name. No binlog contains the restored rows.
     Recover(Name),
-    /// A table whose partitions were dropped, truncated or exchanged. No binlog contains the added or deleted rows.
+    /// A table whose partitions were dropped, truncated or exchanged. No binlog contains the added
+    /// or deleted rows.
     ChangePartitions(Name),
-    /// The old names of columns that were dropped, renamed or retyped. Rows written before the statement no longer
-    /// match the table in these columns.
+    /// The old names of columns that were dropped, renamed or retyped. Rows written before the
+    /// statement no longer match the table in these columns.
     ChangeColumns(Name, Vec<String>),
-    /// A primary key or unique index was added or dropped. Rows may now be identified by other columns.
+    /// A primary key or unique index was added or dropped. Rows may now be identified by other
+    /// columns.
     ChangeKeys {
         /// The table.
         table: Name,
@@ -53,7 +55,8 @@ impl Statement<'_> {
     pub fn effects(&self) -> Vec<StatementEffect> {
         let words: Vec<Token<'_>> = tokens(self.text).collect();
         let mut effects = effects_of(Cursor::new(&words)).unwrap_or_default();
-        let add_database = |name: &mut Name| name.0 = name.0.take().or_else(|| self.database.clone());
+        let add_database =
+            |name: &mut Name| name.0 = name.0.take().or_else(|| self.database.clone());
         for effect in &mut effects {
             match effect {
                 StatementEffect::CreateDatabase(_)
@@ -77,25 +80,28 @@ impl Statement<'_> {
         effects
     }
 
-    /// Detects a RENAME that moves a table out of an unknown database. Returns the old table name, and the qualified
-    /// new name.
+    /// Detects a RENAME that moves a table out of an unknown database. Returns the old table name,
+    /// and the qualified new name.
     ///
-    /// The unqualified old name was relative to the session's database. The drainer's USE names the new database
-    /// instead, so the old database is lost.
+    /// The unqualified old name was relative to the session's database. The drainer's USE names the
+    /// new database instead, so the old database is lost.
     pub fn moved_from_unnamed_database(&self) -> Option<(String, Name)> {
         let typed = Statement { database: None, ..self.clone() };
         match <[StatementEffect; 1]>::try_from(typed.effects()).ok()? {
             [StatementEffect::Rename { from: (None, from), to: to @ (Some(_), _) }] => {
                 let same =
-                    to.0.as_ref().zip(self.database.as_ref()).is_some_and(|(a, b)| a.eq_ignore_ascii_case(b));
+                    to.0.as_ref()
+                        .zip(self.database.as_ref())
+                        .is_some_and(|(a, b)| a.eq_ignore_ascii_case(b));
                 same.then_some((from, to))
             }
             _ => None,
         }
     }
 
-    /// Returns the generated columns that a CREATE TABLE or ALTER TABLE defines. For `CREATE TABLE … LIKE`, the list
-    /// is empty, and the second value is the table whose columns are copied.
+    /// Returns the generated columns that a CREATE TABLE or ALTER TABLE defines. For
+    /// `CREATE TABLE … LIKE`, the list is empty, and the second value is the table whose columns
+    /// are copied.
     pub fn generated_columns(&self) -> (Vec<String>, Option<Name>) {
         let words: Vec<Token<'_>> = tokens(self.text).collect();
         let mut cursor = Cursor::new(&words);
@@ -109,7 +115,8 @@ impl Statement<'_> {
         }
         let opened = create && cursor.take("(");
         if create && cursor.take("like") {
-            let add_database = |(database, table): Name| (database.or_else(|| self.database.clone()), table);
+            let add_database =
+                |(database, table): Name| (database.or_else(|| self.database.clone()), table);
             return (Vec::new(), cursor.take_table().map(add_database));
         }
         let rest = if opened { cursor.rest_in_brackets() } else { cursor.rest() };
@@ -169,7 +176,9 @@ fn effects_of(mut cursor: Cursor<'_>) -> Option<Vec<StatementEffect>> {
         (Verb::Create, Object::Database) => {
             vec![StatementEffect::CreateDatabase(take_database(&mut cursor)?)]
         }
-        (Verb::Create, Object::Table) => vec![StatementEffect::CreateTable(take_one_table(&mut cursor)?)],
+        (Verb::Create, Object::Table) => {
+            vec![StatementEffect::CreateTable(take_one_table(&mut cursor)?)]
+        }
         (Verb::Create, Object::View | Object::Sequence) => {
             vec![StatementEffect::CreateViewOrSequence(take_one_table(&mut cursor)?)]
         }
@@ -178,8 +187,12 @@ fn effects_of(mut cursor: Cursor<'_>) -> Option<Vec<StatementEffect>> {
             let table = take_indexed_table(&mut cursor)?;
             vec![StatementEffect::ChangeKeys { table, primary: false }]
         }
-        (Verb::Drop, Object::Database) => vec![StatementEffect::DropDatabase(take_database(&mut cursor)?)],
-        (Verb::Drop, _) => take_table_list(&mut cursor).into_iter().map(StatementEffect::Drop).collect(),
+        (Verb::Drop, Object::Database) => {
+            vec![StatementEffect::DropDatabase(take_database(&mut cursor)?)]
+        }
+        (Verb::Drop, _) => {
+            take_table_list(&mut cursor).into_iter().map(StatementEffect::Drop).collect()
+        }
         (Verb::Alter, Object::Table) => {
             let table = take_one_table(&mut cursor)?;
             let clauses = split_at_commas(cursor.rest());
@@ -222,7 +235,9 @@ fn take_recovered_name(cursor: &mut Cursor<'_>) -> Option<Name> {
 fn alter_effects(table: &Name, part: &[Token<'_>]) -> Vec<StatementEffect> {
     let mut cursor = Cursor::new(part);
     let column = |name: Option<String>| {
-        name.map(|name| StatementEffect::ChangeColumns(table.clone(), vec![name])).into_iter().collect()
+        name.map(|name| StatementEffect::ChangeColumns(table.clone(), vec![name]))
+            .into_iter()
+            .collect()
     };
     let keys = |primary| vec![StatementEffect::ChangeKeys { table: table.clone(), primary }];
     let partitions = || vec![StatementEffect::ChangePartitions(table.clone())];
@@ -246,7 +261,10 @@ fn alter_effects(table: &Name, part: &[Token<'_>]) -> Vec<StatementEffect> {
         }
         cursor.take_any(&["to", "as", "="]);
         let to = cursor.take_table();
-        return to.map(|to| StatementEffect::Rename { from: table.clone(), to }).into_iter().collect();
+        return to
+            .map(|to| StatementEffect::Rename { from: table.clone(), to })
+            .into_iter()
+            .collect();
     }
     if cursor.take("exchange") {
         cursor.skip_past("table");
@@ -290,15 +308,18 @@ mod tests {
     fn generated_columns_are_recognised_by_their_expression() {
         for (text, expected) in [
             (
-                "CREATE TABLE t (`as` INT, g INT AS (`as` + 1), h INT GENERATED ALWAYS AS (g * 2) STORED, d INT DEFAULT (CAST(1 AS SIGNED)), PRIMARY KEY (h)) PARTITION BY HASH (h)",
+                "CREATE TABLE t (`as` INT, g INT AS (`as` + 1), h INT GENERATED ALWAYS AS (g * 2) \
+                 STORED, d INT DEFAULT (CAST(1 AS SIGNED)), PRIMARY KEY (h)) PARTITION BY HASH (h)",
                 vec!["g", "h"],
             ),
             (
-                "ALTER TABLE t ADD COLUMN c INT, ADD g INT AS (c), CHANGE a b INT GENERATED ALWAYS AS (c)",
+                "ALTER TABLE t ADD COLUMN c INT, ADD g INT AS (c), CHANGE a b INT GENERATED ALWAYS \
+                 AS (c)",
                 vec!["g", "b"],
             ),
             (
-                "ALTER TABLE t ADD COLUMN (a INT, g INT AS (a + 1), h INT AS (a)), ADD i INT AS (a)",
+                "ALTER TABLE t ADD COLUMN (a INT, g INT AS (a + 1), h INT AS (a)), ADD i INT AS \
+                 (a)",
                 vec!["g", "h", "i"],
             ),
             ("ALTER TABLE t DROP COLUMN g, ADD INDEX (c)", vec![]),
@@ -314,10 +335,14 @@ mod tests {
     #[test]
     fn each_kind_of_statement_has_its_effects() {
         let columns = |names: &[&str]| {
-            StatementEffect::ChangeColumns(name("t"), names.iter().map(|name| (*name).to_owned()).collect())
+            StatementEffect::ChangeColumns(
+                name("t"),
+                names.iter().map(|name| (*name).to_owned()).collect(),
+            )
         };
         let keys = |primary| StatementEffect::ChangeKeys { table: name("t"), primary };
-        let rename = |from: &str, to: &str| StatementEffect::Rename { from: name(from), to: name(to) };
+        let rename =
+            |from: &str, to: &str| StatementEffect::Rename { from: name(from), to: name(to) };
         for (text, expected) in [
             ("CREATE DATABASE d", vec![StatementEffect::CreateDatabase("d".to_owned())]),
             ("drop schema if exists `a;b`", vec![StatementEffect::DropDatabase("a;b".to_owned())]),
@@ -362,8 +387,14 @@ mod tests {
                     StatementEffect::ChangePartitions(name("u")),
                 ],
             ),
-            ("ALTER TABLE t REORGANIZE PARTITION p INTO (PARTITION q VALUES LESS THAN (5))", vec![]),
-            ("FLASHBACK CLUSTER TO TIMESTAMP '2026-01-01 00:00:00'", vec![StatementEffect::FlashbackCluster]),
+            (
+                "ALTER TABLE t REORGANIZE PARTITION p INTO (PARTITION q VALUES LESS THAN (5))",
+                vec![],
+            ),
+            (
+                "FLASHBACK CLUSTER TO TIMESTAMP '2026-01-01 00:00:00'",
+                vec![StatementEffect::FlashbackCluster],
+            ),
             ("CREATE PLACEMENT POLICY p", vec![]),
             ("", vec![]),
         ] {

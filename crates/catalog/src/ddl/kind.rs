@@ -85,7 +85,8 @@ impl Object {
             if let Some(object) = Self::take(cursor) {
                 return Some(object);
             }
-            // Statements on a PLACEMENT POLICY, USER, ROLE, BINDING or RESOURCE GROUP change no table.
+            // Statements on a PLACEMENT POLICY, USER, ROLE, BINDING or RESOURCE GROUP change no
+            // table.
             if cursor.take_any(&["placement", "user", "role", "binding", "resource"]) {
                 return None;
             }

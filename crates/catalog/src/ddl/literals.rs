@@ -1,8 +1,9 @@
-//! Finds out what the backslashes in the strings of a DDL mean, by the definitions that the DDL has made.
+//! Finds out what the backslashes in the strings of a DDL mean, by the definitions that the DDL has
+//! made.
 //!
-//! The text alone does not tell. The user's session may have had `NO_BACKSLASH_ESCAPES`. And when TiDB writes a
-//! statement itself, for a binlog or for SHOW CREATE TABLE, it escapes some strings and not others:
-//! <https://github.com/pingcap/tidb/issues/28908>.
+//! The text alone does not tell. The user's session may have had `NO_BACKSLASH_ESCAPES`. And when
+//! TiDB writes a statement itself, for a binlog or for SHOW CREATE TABLE, it escapes some strings
+//! and not others: <https://github.com/pingcap/tidb/issues/28908>.
 
 use std::collections::HashSet;
 
@@ -11,7 +12,8 @@ use serde_json::Value as Json;
 use crate::sql::{Backslash, Token, TokenKind, tokens, tokens_with};
 use crate::{SchemaChange, Table};
 
-/// Returns the value of a string in single or double quotes, as a session with the default SQL mode reads it.
+/// Returns the value of a string in single or double quotes, as a session with the default SQL mode
+/// reads it.
 pub fn unquoted_text(quoted: &str) -> String {
     value_of(quoted, Backslash::Escapes)
 }
@@ -32,7 +34,8 @@ pub fn string_value(token: &Token<'_>) -> String {
 /// See <https://dev.mysql.com/doc/refman/8.4/en/string-literals.html>.
 fn value_of(quoted: &str, backslash: Backslash) -> String {
     let quote = if quoted.starts_with('"') { '"' } else { '\'' };
-    let inner = quoted.strip_prefix(quote).and_then(|rest| rest.strip_suffix(quote)).unwrap_or(quoted);
+    let inner =
+        quoted.strip_prefix(quote).and_then(|rest| rest.strip_suffix(quote)).unwrap_or(quoted);
     let mut value = String::with_capacity(inner.len());
     let mut chars = inner.chars().peekable();
     while let Some(c) = chars.next() {
@@ -59,8 +62,8 @@ pub fn strings_in(sql: &str) -> impl Iterator<Item = String> {
     tokens(sql).filter(|token| token.kind == TokenKind::Text).map(|token| unquoted_text(token.text))
 }
 
-/// Rewrites the strings of a DDL, so that a session with the default SQL mode gets the values that `changes` have.
-/// Returns the text as it is if such a session gets them already.
+/// Rewrites the strings of a DDL, so that a session with the default SQL mode gets the values that
+/// `changes` have. Returns the text as it is if such a session gets them already.
 pub fn with_exact_strings(text: &str, changes: &[SchemaChange]) -> String {
     if !text.contains('\\') {
         return text.to_owned();
@@ -96,8 +99,10 @@ struct Reading<'a> {
 
 impl<'a> Reading<'a> {
     fn new(text: &'a str, backslash: Backslash, values: &HashSet<String>) -> Self {
-        let other = if backslash == Backslash::Escapes { Backslash::IsPlain } else { Backslash::Escapes };
-        let mut reading = Reading { strings: Vec::new(), is_complete: true, known: 0, known_as_read: 0 };
+        let other =
+            if backslash == Backslash::Escapes { Backslash::IsPlain } else { Backslash::Escapes };
+        let mut reading =
+            Reading { strings: Vec::new(), is_complete: true, known: 0, known_as_read: 0 };
         for token in tokens_with(text, backslash).filter(|token| token.kind == TokenKind::Text) {
             reading.is_complete &= is_closed(&token, backslash);
             if !token.text.contains('\\') {
@@ -105,8 +110,8 @@ impl<'a> Reading<'a> {
             }
             let as_read = value_of(token.text, backslash);
             let is_known_as_read = values.contains(&as_read);
-            let otherwise =
-                Some(value_of(token.text, other)).filter(|value| !is_known_as_read && values.contains(value));
+            let otherwise = Some(value_of(token.text, other))
+                .filter(|value| !is_known_as_read && values.contains(value));
             reading.known += usize::from(is_known_as_read || otherwise.is_some());
             reading.known_as_read += usize::from(is_known_as_read);
             reading.strings.push((token, otherwise.unwrap_or(as_read)));
@@ -126,13 +131,17 @@ fn is_closed(token: &Token<'_>, backslash: Backslash) -> bool {
     tokens_with(&followed, backslash).next().is_some_and(|first| first.text == token.text)
 }
 
-/// Adds each text of a definition, and the strings inside those texts that are SQL, such as expressions and the
-/// bounds of partitions.
+/// Adds each text of a definition, and the strings inside those texts that are SQL, such as
+/// expressions and the bounds of partitions.
 fn add_values(table: &Table, values: &mut HashSet<String>) {
     let mut texts: Vec<String> = vec![table.comment.clone()];
     for column in &table.columns {
-        texts.extend(column.default.as_deref().map(|default| String::from_utf8_lossy(default).into_owned()));
-        texts.extend(column.ty.elems.iter().chain([&column.comment, &column.generated_expr]).cloned());
+        texts.extend(
+            column.default.as_deref().map(|default| String::from_utf8_lossy(default).into_owned()),
+        );
+        texts.extend(
+            column.ty.elems.iter().chain([&column.comment, &column.generated_expr]).cloned(),
+        );
     }
     let mut parts: Vec<Json> = serde_json::from_slice(&table.json).into_iter().collect();
     while let Some(part) = parts.pop() {
@@ -158,7 +167,8 @@ mod tests {
 
     /// Repairs a text for a table whose JSON has these texts.
     fn exact(text: &str, definition: &[&str]) -> String {
-        let table = Table { json: serde_json::to_vec(definition).unwrap().into(), ..Table::default() };
+        let table =
+            Table { json: serde_json::to_vec(definition).unwrap().into(), ..Table::default() };
         with_exact_strings(
             text,
             &[SchemaChange::CreateTable(TableRef { schema: "d".into(), table: Arc::new(table) })],
@@ -167,9 +177,14 @@ mod tests {
 
     #[test]
     fn a_string_has_a_value_without_its_closing_quote() {
-        for (sql, expected) in
-            [(r"'a''\n'", "a'\n"), ("\"a", "a"), (r"'a\'", "a'"), (r"'a\", "a"), (r"'a\\", r"a\"), ("'", "")]
-        {
+        for (sql, expected) in [
+            (r"'a''\n'", "a'\n"),
+            ("\"a", "a"),
+            (r"'a\'", "a'"),
+            (r"'a\", "a"),
+            (r"'a\\", r"a\"),
+            ("'", ""),
+        ] {
             assert_eq!(string_value(&tokens(sql).next().unwrap()), expected, "{sql}");
         }
     }
@@ -177,7 +192,10 @@ mod tests {
     #[test]
     fn a_text_of_the_default_mode_stays() {
         for (text, definition) in [
-            (r"AS (REPLACE(path, '\\', '/'))", &[r"replace(`path`, _utf8mb4'\\', _utf8mb4'/')"][..]),
+            (
+                r"AS (REPLACE(path, '\\', '/'))",
+                &[r"replace(`path`, _utf8mb4'\\', _utf8mb4'/')"][..],
+            ),
             (r"COMMENT 'it\'s' DEFAULT 'a\tb'", &["it's", "a\tb"]),
             (r"ENUM('\\x', '\x')", &[r"\x", "x"]),
             (r"PLACEMENT 'unknown\n'", &[]),

@@ -1,4 +1,5 @@
-//! Reads the text of a DDL. Binlog files, Kafka messages and backups have only this text, and no DDL job.
+//! Reads the text of a DDL. Binlog files, Kafka messages and backups have only this text, and no
+//! DDL job.
 //!
 //! This module is internal: its items may change in any release.
 //!

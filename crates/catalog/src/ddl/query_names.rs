@@ -1,10 +1,11 @@
 //! Finds the names in the query of a view, and what each of them stands for.
 //!
-//! TiDB ignores the case of tables and aliases, and accepts a database in front of an alias. MySQL does neither. And a
-//! route changes the name of a table, but not that of an alias with the same name.
+//! TiDB ignores the case of tables and aliases, and accepts a database in front of an alias. MySQL
+//! does neither. And a route changes the name of a table, but not that of an alias with the same
+//! name.
 //!
-//! So no column is made to follow its table to a new name. A renamed table gets its old name as an alias instead, and each
-//! name keeps its meaning in every subquery.
+//! So no column is made to follow its table to a new name. A renamed table gets its old name as an
+//! alias instead, and each name keeps its meaning in every subquery.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -124,7 +125,8 @@ impl QueryNames {
         let mut clause = Clause::Expression;
         let mut table_follows = false;
         while let Some(word) = cursor.peek() {
-            let is_name = word.name().is_some() && !is_any(word, &["select", "with", "dual", "lateral"]);
+            let is_name =
+                word.name().is_some() && !is_any(word, &["select", "with", "dual", "lateral"]);
             if is_name && table_follows {
                 names.take_source(&mut cursor, &common_tables);
                 table_follows = false;
@@ -140,7 +142,8 @@ impl QueryNames {
                 continue;
             }
             if word.is_symbol(')') {
-                let bracket = brackets.pop().unwrap_or(Bracket { outer: Clause::Other, is_table: false });
+                let bracket =
+                    brackets.pop().unwrap_or(Bracket { outer: Clause::Other, is_table: false });
                 clause = bracket.outer;
                 if bracket.is_table {
                     names.take_alias(&mut cursor);
@@ -151,7 +154,8 @@ impl QueryNames {
                 clause = Clause::From;
             }
             table_follows = clause == Clause::From
-                && (word.is_symbol(',') || is_any(word, &["from", "join", "straight_join", "lateral"]));
+                && (word.is_symbol(',')
+                    || is_any(word, &["from", "join", "straight_join", "lateral"]));
         }
         names.local_names.extend(common_tables.into_iter().map(|common| common.name));
         names
@@ -174,21 +178,30 @@ impl QueryNames {
         if database.is_none() && common_tables.iter().any(is_common) {
             self.local_names.push(LocalName { bytes, name: table });
         } else {
-            self.sources.push(Source { bytes, database, table, alias_place: (!has_alias).then_some(end) });
+            self.sources.push(Source {
+                bytes,
+                database,
+                table,
+                alias_place: (!has_alias).then_some(end),
+            });
         }
     }
 
     /// Returns whether there is an alias.
     fn take_alias(&mut self, cursor: &mut Cursor<'_>) -> bool {
         cursor.take("as");
-        let next = cursor.peek().filter(|word| !is_any(word, &AFTER_FROM) && !is_any(word, &AFTER_TABLE));
-        let Some((word, name)) = next.and_then(|word| Some((word, word.name()?))) else { return false };
+        let next =
+            cursor.peek().filter(|word| !is_any(word, &AFTER_FROM) && !is_any(word, &AFTER_TABLE));
+        let Some((word, name)) = next.and_then(|word| Some((word, word.name()?))) else {
+            return false;
+        };
         self.local_names.push(LocalName { bytes: word.start..word.end(), name });
         cursor.skip(1);
         true
     }
 
-    /// Reads `[database.]name.column`. Returns false, and reads nothing, if something else comes next.
+    /// Reads `[database.]name.column`. Returns false, and reads nothing, if something else comes
+    /// next.
     fn take_qualifier(&mut self, cursor: &mut Cursor<'_>) -> bool {
         let (database, name, length) = match cursor.rest() {
             [database, dot, name, second, ..] if dot.is_symbol('.') && second.is_symbol('.') => {
@@ -206,7 +219,8 @@ impl QueryNames {
         true
     }
 
-    /// Returns the edits that give the tables their new names. Those without a database belong to `database`.
+    /// Returns the edits that give the tables their new names. Those without a database belong to
+    /// `database`.
     pub(super) fn edits(
         &self,
         database: &str,
@@ -215,17 +229,23 @@ impl QueryNames {
         // The one spelling of each name that can stand in front of a column.
         let mut spellings: HashMap<String, &str> = HashMap::new();
         let unaliased = || self.sources.iter().filter(|source| source.alias_place.is_some());
-        for name in
-            self.local_names.iter().map(|local| &local.name).chain(unaliased().map(|source| &source.table))
+        for name in self
+            .local_names
+            .iter()
+            .map(|local| &local.name)
+            .chain(unaliased().map(|source| &source.table))
         {
             spellings.entry(name.to_lowercase()).or_insert(name);
         }
         let spelling = |name: &str| spellings.get(&name.to_lowercase()).copied();
         let is_same = |a: &str, b: &str| a.to_lowercase() == b.to_lowercase();
-        let database_of = |source: &Source| source.database.clone().unwrap_or_else(|| database.to_owned());
-        let tables_named =
-            |name: &str| unaliased().filter(|source| is_same(&source.table, name)).collect::<Vec<_>>();
-        // Only their databases tell two tables of one name apart. They cannot both get that name as an alias.
+        let database_of =
+            |source: &Source| source.database.clone().unwrap_or_else(|| database.to_owned());
+        let tables_named = |name: &str| {
+            unaliased().filter(|source| is_same(&source.table, name)).collect::<Vec<_>>()
+        };
+        // Only their databases tell two tables of one name apart. They cannot both get that name as
+        // an alias.
         let needs_database = |name: &str| {
             let tables = tables_named(name);
             tables.windows(2).any(|pair| !is_same(&database_of(pair[0]), &database_of(pair[1])))
@@ -245,7 +265,8 @@ impl QueryNames {
                 text: full_name(&new_database, &new_table),
                 is_needed,
             });
-            let is_used = self.qualifiers.iter().any(|qualifier| is_same(&qualifier.name, &source.table));
+            let is_used =
+                self.qualifiers.iter().any(|qualifier| is_same(&qualifier.name, &source.table));
             if let Some((place, alias)) = source.alias_place.zip(spelling(&source.table))
                 && is_used
                 && alias != new_table
@@ -260,7 +281,11 @@ impl QueryNames {
         }
         for LocalName { bytes, name } in &self.local_names {
             if let Some(spelling) = spelling(name).filter(|spelling| spelling != name) {
-                edits.push(Edit { bytes: bytes.clone(), text: backtick(spelling), is_needed: true });
+                edits.push(Edit {
+                    bytes: bytes.clone(),
+                    text: backtick(spelling),
+                    is_needed: true,
+                });
             }
         }
         for Qualifier { bytes, database, name } in &self.qualifiers {
@@ -275,7 +300,8 @@ impl QueryNames {
                 }
                 Some(database) => {
                     let is_alias = self.local_names.iter().any(|local| is_same(&local.name, name));
-                    let is_exact = tables_named(name).iter().all(|source| database_of(source) == *database);
+                    let is_exact =
+                        tables_named(name).iter().all(|source| database_of(source) == *database);
                     Edit {
                         bytes,
                         text: backtick(spelling),

@@ -37,15 +37,18 @@ impl<'a> Alter<'a> {
 }
 
 impl Statement<'_> {
-    /// Splits a DROP or TRUNCATE PARTITION into one statement per partition. Empty for other statements.
+    /// Splits a DROP or TRUNCATE PARTITION into one statement per partition. Empty for other
+    /// statements.
     pub fn partitions_one_by_one(&self) -> Vec<String> {
         let words: Vec<Token<'_>> = tokens(self.text).collect();
         let Some(Alter { mut clauses, .. }) = Alter::parse(&words) else { return Vec::new() };
         if !clauses.take_any(&["drop partition", "truncate partition"]) {
             return Vec::new();
         }
-        let head = clauses.previous().and_then(|word| self.text.get(..word.end())).unwrap_or_default();
-        // Do not split a clause in an executable comment (`/*! … */`): `head` would leave the comment open.
+        let head =
+            clauses.previous().and_then(|word| self.text.get(..word.end())).unwrap_or_default();
+        // Do not split a clause in an executable comment (`/*! … */`): `head` would leave the
+        // comment open.
         if head.rfind("/*") > head.rfind("*/") {
             return Vec::new();
         }
@@ -65,7 +68,8 @@ impl Statement<'_> {
         }
         let mut columns = Vec::new();
         for part in clauses.rest_in_brackets().split(|token| token.is_symbol(',')) {
-            let first = part.iter().find(|token| !matches!(token.kind, TokenKind::Symbol('(' | ')')));
+            let first =
+                part.iter().find(|token| !matches!(token.kind, TokenKind::Symbol('(' | ')')));
             columns.extend(first.and_then(Token::name));
         }
         let table = (database.or_else(|| self.database.clone()), table);
@@ -80,8 +84,8 @@ impl Statement<'_> {
         Some(format!("{head} {clause},{rest}"))
     }
 
-    /// Removes from a CREATE TABLE or ALTER TABLE what MariaDB lacks and no row depends on: indexes over expressions,
-    /// and the word ENFORCED. `None`: there is nothing to remove.
+    /// Removes from a CREATE TABLE or ALTER TABLE what MariaDB lacks and no row depends on: indexes
+    /// over expressions, and the word ENFORCED. `None`: there is nothing to remove.
     pub fn without_mysql_8_parts(&self) -> Option<String> {
         let words: Vec<Token<'_>> = tokens(self.text).collect();
         let list = match Alter::parse(&words) {
@@ -108,14 +112,16 @@ impl Statement<'_> {
         if kept == parts {
             return None;
         }
-        // The text between two parts may end a comment, so only the tokens of a removed part and one comma go.
+        // The text between two parts may end a comment, so only the tokens of a removed part and
+        // one comma go.
         let is_kept = |word: &Token<'_>| kept.iter().any(|part| part.contains(word));
         let mut text = String::new();
         let mut from = 0;
         let mut needs_comma = false;
         let mut cursor = Cursor::new(list);
         while let Some(word) = cursor.take_token() {
-            let is_separator = word.is_symbol(',') && needs_comma && cursor.peek().is_some_and(is_kept);
+            let is_separator =
+                word.is_symbol(',') && needs_comma && cursor.peek().is_some_and(is_kept);
             needs_comma |= is_kept(word);
             if !is_kept(word) && !is_separator {
                 text.push_str(self.text.get(from..word.start)?);
@@ -125,11 +131,15 @@ impl Statement<'_> {
         Some(text + self.text.get(from..)?)
     }
 
-    /// Changes the collations in the definitions of databases, tables and columns, but not in expressions.
+    /// Changes the collations in the definitions of databases, tables and columns, but not in
+    /// expressions.
     ///
-    /// `collation` is called with each character set and its explicit collation, if any. It returns the collation to
-    /// write, or `None` to keep the text.
-    pub fn with_collations(&self, collation: impl Fn(&str, Option<&str>) -> Option<String>) -> String {
+    /// `collation` is called with each character set and its explicit collation, if any. It returns
+    /// the collation to write, or `None` to keep the text.
+    pub fn with_collations(
+        &self,
+        collation: impl Fn(&str, Option<&str>) -> Option<String>,
+    ) -> String {
         let words: Vec<Token<'_>> = tokens(self.text).collect();
         let mut out = String::with_capacity(self.text.len());
         let mut from = 0;
@@ -141,15 +151,20 @@ impl Statement<'_> {
             if depth > 1 {
                 continue;
             }
-            let names_charset = token.is_word("charset") || token.is_word("character") && cursor.take("set");
+            let names_charset =
+                token.is_word("charset") || token.is_word("character") && cursor.take("set");
             let names_collation = token.is_word("collate");
             if !names_charset && !names_collation || names_charset && has_collation(cursor) {
                 continue;
             }
             cursor.take("=");
-            let Some(name) = cursor.peek().filter(|token| token.kind == TokenKind::Word) else { continue };
+            let Some(name) = cursor.peek().filter(|token| token.kind == TokenKind::Word) else {
+                continue;
+            };
             let charset = name.text.split_once('_').map_or(name.text, |(charset, _)| charset);
-            let Some(new) = collation(charset, names_collation.then_some(name.text)) else { continue };
+            let Some(new) = collation(charset, names_collation.then_some(name.text)) else {
+                continue;
+            };
             let keep = if names_collation { name.start } else { name.end() };
             out.push_str(self.text.get(from..keep).unwrap_or_default());
             out.push_str(&if names_collation { new } else { format!(" COLLATE {new}") });
@@ -162,10 +177,12 @@ impl Statement<'_> {
 fn is_expression_index(part: &[Token<'_>]) -> bool {
     let mut cursor = Cursor::new(part);
     cursor.take("add");
-    cursor.take_any(&["index", "key", "unique"]) && (cursor.has_ahead("( (") || cursor.has_ahead(", ("))
+    cursor.take_any(&["index", "key", "unique"])
+        && (cursor.has_ahead("( (") || cursor.has_ahead(", ("))
 }
 
-/// Whether the definition around the cursor has a COLLATE. Commas and enclosing brackets delimit a definition.
+/// Whether the definition around the cursor has a COLLATE. Commas and enclosing brackets delimit a
+/// definition.
 fn has_collation(cursor: Cursor<'_>) -> bool {
     let names_one = |words: &mut dyn Iterator<Item = &Token<'_>>, open: char, close: char| {
         let mut depth = 0u32;
@@ -181,7 +198,8 @@ fn has_collation(cursor: Cursor<'_>) -> bool {
         }
         false
     };
-    names_one(&mut cursor.rest().iter(), '(', ')') || names_one(&mut cursor.before().iter().rev(), ')', '(')
+    names_one(&mut cursor.rest().iter(), '(', ')')
+        || names_one(&mut cursor.before().iter().rev(), ')', '(')
 }
 
 #[cfg(test)]
@@ -210,7 +228,10 @@ mod tests {
             each("use `d`; ALTER TABLE `t` DROP PARTITION p0, `p``1`"),
             ["ALTER TABLE `t` DROP PARTITION `p0`", "ALTER TABLE `t` DROP PARTITION `p``1`"]
         );
-        assert_eq!(each("alter table d.t truncate partition p"), ["alter table d.t truncate partition `p`"]);
+        assert_eq!(
+            each("alter table d.t truncate partition p"),
+            ["alter table d.t truncate partition `p`"]
+        );
         for text in [
             "ALTER TABLE t DROP COLUMN partition",
             "ALTER TABLE t ADD PARTITION (PARTITION p)",
@@ -223,8 +244,9 @@ mod tests {
 
     #[test]
     fn primary_keys_are_read_with_their_columns() {
-        let statement =
-            Statement::parse("use `d`; ALTER TABLE t ADD COLUMN c INT, ADD PRIMARY KEY pk (`a`, b(10) DESC)");
+        let statement = Statement::parse(
+            "use `d`; ALTER TABLE t ADD COLUMN c INT, ADD PRIMARY KEY pk (`a`, b(10) DESC)",
+        );
         let key = statement.added_primary_key().unwrap();
         assert_eq!(key.table, (Some("d".to_owned()), "t".to_owned()));
         assert_eq!(key.columns, ["a", "b"]);
@@ -233,7 +255,10 @@ mod tests {
             "ALTER TABLE t DROP x, ADD COLUMN c INT, ADD PRIMARY KEY pk (`a`, b(10) DESC)"
         );
         assert_eq!(Statement::parse("ALTER TABLE t DROP PRIMARY KEY").added_primary_key(), None);
-        assert_eq!(Statement::parse("CREATE TABLE t (a INT PRIMARY KEY)").added_primary_key(), None);
+        assert_eq!(
+            Statement::parse("CREATE TABLE t (a INT PRIMARY KEY)").added_primary_key(),
+            None
+        );
     }
 
     #[test]
@@ -244,14 +269,23 @@ mod tests {
             (charset, Some(_)) => Some(format!("{charset}_x")),
         };
         for (text, expected) in [
-            ("CREATE DATABASE d CHARSET=utf8mb4", "CREATE DATABASE d CHARSET=utf8mb4 COLLATE utf8mb4_bin"),
             (
-                "CREATE TABLE t (a CHAR(3) CHARACTER SET utf8 NOT NULL, b TEXT COLLATE utf8mb4_general_ci, c TEXT CHARACTER SET latin1 NULL COLLATE latin1_bin) DEFAULT CHARSET = utf8mb4 COMMENT 'charset=x'",
-                "CREATE TABLE t (a CHAR(3) CHARACTER SET utf8 COLLATE utf8_bin NOT NULL, b TEXT COLLATE utf8mb4_x, c TEXT CHARACTER SET latin1 NULL COLLATE latin1_x) DEFAULT CHARSET = utf8mb4 COLLATE utf8mb4_bin COMMENT 'charset=x'",
+                "CREATE DATABASE d CHARSET=utf8mb4",
+                "CREATE DATABASE d CHARSET=utf8mb4 COLLATE utf8mb4_bin",
             ),
             (
-                "CREATE TABLE t (a INT AS (CAST(b AS CHAR CHARACTER SET utf8mb4))) COLLATE=utf8mb4_bin CHARSET=utf8mb4",
-                "CREATE TABLE t (a INT AS (CAST(b AS CHAR CHARACTER SET utf8mb4))) COLLATE=utf8mb4_x CHARSET=utf8mb4",
+                "CREATE TABLE t (a CHAR(3) CHARACTER SET utf8 NOT NULL, b TEXT COLLATE \
+                 utf8mb4_general_ci, c TEXT CHARACTER SET latin1 NULL COLLATE latin1_bin) DEFAULT \
+                 CHARSET = utf8mb4 COMMENT 'charset=x'",
+                "CREATE TABLE t (a CHAR(3) CHARACTER SET utf8 COLLATE utf8_bin NOT NULL, b TEXT \
+                 COLLATE utf8mb4_x, c TEXT CHARACTER SET latin1 NULL COLLATE latin1_x) DEFAULT \
+                 CHARSET = utf8mb4 COLLATE utf8mb4_bin COMMENT 'charset=x'",
+            ),
+            (
+                "CREATE TABLE t (a INT AS (CAST(b AS CHAR CHARACTER SET utf8mb4))) \
+                 COLLATE=utf8mb4_bin CHARSET=utf8mb4",
+                "CREATE TABLE t (a INT AS (CAST(b AS CHAR CHARACTER SET utf8mb4))) \
+                 COLLATE=utf8mb4_x CHARSET=utf8mb4",
             ),
             (
                 "CREATE DATABASE d /*!40100 DEFAULT CHARACTER SET utf8mb4 */",

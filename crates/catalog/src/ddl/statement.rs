@@ -40,7 +40,8 @@ impl<'a> Statement<'a> {
         Statement { database, text, subject }
     }
 
-    /// Rewrites a CREATE GLOBAL TEMPORARY TABLE as a plain CREATE TABLE; `None` for other statements.
+    /// Rewrites a CREATE GLOBAL TEMPORARY TABLE as a plain CREATE TABLE; `None` for other
+    /// statements.
     pub fn as_plain_table(&self) -> Option<String> {
         let words: Vec<Token<'_>> = tokens(self.text).collect();
         let mut cursor = Cursor::new(&words);
@@ -49,7 +50,8 @@ impl<'a> Statement<'a> {
         }
         let [create, _global, temporary, _table] = cursor.before() else { return None };
         let modifiers = create.end()..temporary.end();
-        // No rewrite is needed for `/*T! GLOBAL TEMPORARY */`, because other servers ignore the comment.
+        // No rewrite is needed for `/*T! GLOBAL TEMPORARY */`, because other servers ignore the
+        // comment.
         if self.text.get(modifiers.clone())?.contains("/*") {
             return None;
         }
@@ -76,8 +78,9 @@ mod tests {
     use super::*;
 
     fn tables(list: &[(&str, &str)]) -> Subject {
-        let one =
-            |(db, table): &(&str, &str)| ((!db.is_empty()).then(|| (*db).to_owned()), (*table).to_owned());
+        let one = |(db, table): &(&str, &str)| {
+            ((!db.is_empty()).then(|| (*db).to_owned()), (*table).to_owned())
+        };
         Subject::Tables(list.iter().map(one).collect())
     }
 
@@ -91,7 +94,8 @@ mod tests {
             ("use `d`; CREATE TABLE `d`.`t` (`on` INT);;", tables(&[("d", "t")])),
             ("use `d`; create table if not exists t like u", tables(&[("d", "t")])),
             (
-                "use `d`; CREATE OR REPLACE ALGORITHM = UNDEFINED DEFINER = CURRENT_USER SQL SECURITY DEFINER VIEW `d`.`v` AS SELECT 1;;",
+                "use `d`; CREATE OR REPLACE ALGORITHM = UNDEFINED DEFINER = CURRENT_USER SQL \
+                 SECURITY DEFINER VIEW `d`.`v` AS SELECT 1;;",
                 tables(&[("d", "v")]),
             ),
             ("use `d`; DROP TABLE IF EXISTS a, `e`.`b`", tables(&[("d", "a"), ("e", "b")])),
@@ -102,17 +106,20 @@ mod tests {
             ),
             ("use `d`; CREATE UNIQUE INDEX `on` USING BTREE ON `t` (a)", tables(&[("d", "t")])),
             (
-                "use `d`; ALTER TABLE /* y */ `t``q` /*T![ttl] REMOVE TTL */, ADD COLUMN c TEXT DEFAULT 'a;b'",
+                "use `d`; ALTER TABLE /* y */ `t``q` /*T![ttl] REMOVE TTL */, ADD COLUMN c TEXT \
+                 DEFAULT 'a;b'",
                 tables(&[("d", "t`q")]),
             ),
             ("use `d`; FLASHBACK TABLE t TO u", tables(&[("d", "t")])),
             // As mysqldump writes them.
             (
-                "CREATE DATABASE /*!32312 IF NOT EXISTS*/ `d` /*!40100 DEFAULT CHARACTER SET utf8mb4 */;",
+                "CREATE DATABASE /*!32312 IF NOT EXISTS*/ `d` /*!40100 DEFAULT CHARACTER SET \
+                 utf8mb4 */;",
                 database("d", false),
             ),
             (
-                "/*!50001 CREATE ALGORITHM=UNDEFINED */ /*!50013 DEFINER=`r`@`%` SQL SECURITY DEFINER */ /*!50001 VIEW `v` AS SELECT 1 */;",
+                "/*!50001 CREATE ALGORITHM=UNDEFINED */ /*!50013 DEFINER=`r`@`%` SQL SECURITY \
+                 DEFINER */ /*!50001 VIEW `v` AS SELECT 1 */;",
                 tables(&[("", "v")]),
             ),
             ("ALTER DATABASE `d` CHARACTER SET utf8", database("d", false)),
@@ -128,11 +135,16 @@ mod tests {
     fn global_temporary_tables_become_plain_tables() {
         let plain = |text: &str| Statement::parse(text).as_plain_table();
         assert_eq!(
-            plain("use `d`; create GLOBAL temporary TABLE `on` (a INT) CHARSET=utf8 ON COMMIT DELETE ROWS COMMENT 'x'").as_deref(),
+            plain(
+                "use `d`; create GLOBAL temporary TABLE `on` (a INT) CHARSET=utf8 ON COMMIT DELETE \
+                 ROWS COMMENT 'x'"
+            )
+            .as_deref(),
             Some("create TABLE `on` (a INT) CHARSET=utf8 COMMENT 'x'")
         );
         assert_eq!(plain("CREATE TABLE t (a INT)"), None);
-        let in_comments = "CREATE /*T! GLOBAL TEMPORARY */ TABLE t (a INT) /*T! ON COMMIT DELETE ROWS */";
+        let in_comments =
+            "CREATE /*T! GLOBAL TEMPORARY */ TABLE t (a INT) /*T! ON COMMIT DELETE ROWS */";
         assert_eq!(plain(in_comments), None);
     }
 
@@ -140,9 +152,17 @@ mod tests {
     fn moves_from_an_unnamed_database_are_detected() {
         let moved = |text: &str| Statement::parse(text).moved_from_unnamed_database();
         let to = |name: &str| (Some("d2".to_owned()), name.to_owned());
-        assert_eq!(moved("use `d2`; RENAME TABLE `a` TO `d2`.`b`;;"), Some(("a".to_owned(), to("b"))));
-        assert_eq!(moved("use `d2`; ALTER TABLE a RENAME TO d2.b"), Some(("a".to_owned(), to("b"))));
-        for text in ["use `d2`; RENAME TABLE a TO b", "use `d2`; RENAME TABLE d1.a TO d2.b", "DROP TABLE a"] {
+        assert_eq!(
+            moved("use `d2`; RENAME TABLE `a` TO `d2`.`b`;;"),
+            Some(("a".to_owned(), to("b")))
+        );
+        assert_eq!(
+            moved("use `d2`; ALTER TABLE a RENAME TO d2.b"),
+            Some(("a".to_owned(), to("b")))
+        );
+        for text in
+            ["use `d2`; RENAME TABLE a TO b", "use `d2`; RENAME TABLE d1.a TO d2.b", "DROP TABLE a"]
+        {
             assert_eq!(moved(text), None, "{text}");
         }
     }

@@ -13,7 +13,8 @@ pub enum Subject {
         /// Whether the statement drops it.
         drop: bool,
     },
-    /// Tables, views or sequences. Names include the database, if the text or a preceding USE has it.
+    /// Tables, views or sequences. Names include the database, if the text or a preceding USE has
+    /// it.
     Tables(Vec<Name>),
     /// Other objects, or a statement that is not recognised.
     Other,

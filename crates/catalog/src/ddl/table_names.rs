@@ -20,8 +20,8 @@ enum Role {
     BareTable,
 }
 
-/// Replaces the names of tables. Those without a database belong to `database`. `new_name` gets each database and
-/// table. If it changes any, all names get their database.
+/// Replaces the names of tables. Those without a database belong to `database`. `new_name` gets
+/// each database and table. If it changes any, all names get their database.
 ///
 /// The query of a view also changes if only TiDB would find its columns.
 pub fn rename_tables(
@@ -37,8 +37,11 @@ pub fn rename_tables(
             let old_database = own_database.as_deref().unwrap_or(database);
             let (new_database, new_table) = new_name(old_database, &table);
             let is_needed = new_database != old_database || new_table != table;
-            let text =
-                if role == Role::Table { full_name(&new_database, &new_table) } else { backtick(&new_table) };
+            let text = if role == Role::Table {
+                full_name(&new_database, &new_table)
+            } else {
+                backtick(&new_table)
+            };
             edits.push(Edit { bytes, text, is_needed });
         }
         edits.extend(QueryNames::of(query).edits(database, &new_name));
@@ -57,8 +60,8 @@ pub fn rename_tables(
     renamed + text.get(copied..).unwrap_or_default()
 }
 
-/// Finds the tables in one statement, in order. If it creates a view, also returns the words of its query, whose tables
-/// are not in the list.
+/// Finds the tables in one statement, in order. If it creates a view, also returns the words of its
+/// query, whose tables are not in the list.
 fn mentions<'a>(words: &'a [Token<'a>]) -> (Vec<Mention>, &'a [Token<'a>]) {
     let mut cursor = Cursor::new(words);
     let verb = Verb::take(&mut cursor);
@@ -117,7 +120,9 @@ fn in_definition(mut cursor: Cursor<'_>) -> Vec<Mention> {
             "with" => cursor.take("table"),
             "nextval" => cursor.take("("),
             "value" => cursor.take("for"),
-            "rename" => cursor.take_any(&["to", "as"]) || !cursor.take_any(&["column", "index", "key"]),
+            "rename" => {
+                cursor.take_any(&["to", "as"]) || !cursor.take_any(&["column", "index", "key"])
+            }
             _ => false,
         };
     }
@@ -140,7 +145,10 @@ mod tests {
                 "CREATE TABLE IF NOT EXISTS D.T (t INT COMMENT 's.t')",
             ),
             ("CREATE TABLE u (LIKE `s`.`t`)", "CREATE TABLE s.u (LIKE D.T)"),
-            ("CREATE TABLE u (t TEXT, CHECK (t LIKE t))", "CREATE TABLE u (t TEXT, CHECK (t LIKE t))"),
+            (
+                "CREATE TABLE u (t TEXT, CHECK (t LIKE t))",
+                "CREATE TABLE u (t TEXT, CHECK (t LIKE t))",
+            ),
             (
                 "CREATE TABLE o.t (a INT); CREATE TABLE t (a INT)",
                 "CREATE TABLE o.t (a INT); CREATE TABLE D.T (a INT)",
@@ -165,12 +173,16 @@ mod tests {
             ("TRUNCATE t", "TRUNCATE D.T"),
             ("FLASHBACK TABLE t TO u", "FLASHBACK TABLE D.T TO u"),
             (
-                "CREATE VIEW v AS SELECT t.a, s.t.b, s.t, EXTRACT(DAY FROM t) FROM (u s JOIN w), t ORDER BY a, t",
-                "CREATE VIEW s.v AS SELECT t.a, t.b, s.t, EXTRACT(DAY FROM t) FROM (s.u s JOIN s.w), D.T AS t ORDER BY a, t",
+                "CREATE VIEW v AS SELECT t.a, s.t.b, s.t, EXTRACT(DAY FROM t) FROM (u s JOIN w), t \
+                 ORDER BY a, t",
+                "CREATE VIEW s.v AS SELECT t.a, t.b, s.t, EXTRACT(DAY FROM t) FROM (s.u s JOIN \
+                 s.w), D.T AS t ORDER BY a, t",
             ),
             (
-                "CREATE VIEW v AS WITH c (a) AS (SELECT 1.5 FROM t) SELECT c.a FROM c, (SELECT 1, t FROM t) x",
-                "CREATE VIEW s.v AS WITH c (a) AS (SELECT 1.5 FROM D.T) SELECT c.a FROM c, (SELECT 1, t FROM D.T) x",
+                "CREATE VIEW v AS WITH c (a) AS (SELECT 1.5 FROM t) SELECT c.a FROM c, (SELECT 1, \
+                 t FROM t) x",
+                "CREATE VIEW s.v AS WITH c (a) AS (SELECT 1.5 FROM D.T) SELECT c.a FROM c, (SELECT \
+                 1, t FROM D.T) x",
             ),
         ] {
             assert_eq!(rename_tables(text, "s", new_name).replace('`', ""), expected);
@@ -187,9 +199,15 @@ mod tests {
         for (query, expected) in [
             ("SELECT t.a FROM t AS t", "SELECT t.a FROM D.T2 AS t"),
             ("SELECT t.a FROM (SELECT a FROM t) t", "SELECT t.a FROM (SELECT a FROM D.T2 AS t) t"),
-            ("SELECT t.a FROM t PARTITION (p) WHERE 1", "SELECT t.a FROM D.T2 PARTITION (p) AS t WHERE 1"),
+            (
+                "SELECT t.a FROM t PARTITION (p) WHERE 1",
+                "SELECT t.a FROM D.T2 PARTITION (p) AS t WHERE 1",
+            ),
             // SHOW CREATE VIEW puts a database in front of aliases.
-            ("SELECT s.d.a FROM (SELECT a FROM u) AS d", "SELECT d.a FROM (SELECT a FROM s.u) AS d"),
+            (
+                "SELECT s.d.a FROM (SELECT a FROM u) AS d",
+                "SELECT d.a FROM (SELECT a FROM s.u) AS d",
+            ),
             (
                 "SELECT O.a, ORDERS.from FROM u o, ORDERS",
                 "SELECT o.a, ORDERS.from FROM s.u o, s.orders AS ORDERS",
@@ -202,9 +220,13 @@ mod tests {
                 "WITH RECURSIVE t AS (SELECT 1 UNION SELECT 1 FROM t) SELECT 1 FROM t, s.t x",
                 "WITH RECURSIVE t AS (SELECT 1 UNION SELECT 1 FROM t) SELECT 1 FROM t, D.T2 x",
             ),
-            ("SELECT s.t.a FROM s.t JOIN o.t ON o.t.a = 1", "SELECT D.T2.a FROM D.T2 JOIN o.t ON o.t.a = 1"),
+            (
+                "SELECT s.t.a FROM s.t JOIN o.t ON o.t.a = 1",
+                "SELECT D.T2.a FROM D.T2 JOIN o.t ON o.t.a = 1",
+            ),
         ] {
-            let renamed = rename_tables(&format!("CREATE VIEW v AS {query}"), "s", new_name).replace('`', "");
+            let renamed =
+                rename_tables(&format!("CREATE VIEW v AS {query}"), "s", new_name).replace('`', "");
             assert_eq!(renamed, format!("CREATE VIEW s.v AS {expected}"));
         }
         let plain = "CREATE VIEW v AS SELECT s.u.a, x.b FROM u JOIN w x USING (a)";

@@ -7,7 +7,8 @@ use crate::{Column, ColumnType, flag, tp};
 /// A column, and what its definition says about the table.
 #[derive(Debug, Default)]
 pub(crate) struct ColumnDefinition {
-    /// It has no id and no offset yet. A default whose value the text does not tell counts as an expression.
+    /// It has no id and no offset yet. A default whose value the text does not tell counts as an
+    /// expression.
     pub(crate) column: Column,
     pub(crate) is_primary: bool,
     pub(crate) is_unique: bool,
@@ -22,7 +23,8 @@ pub(crate) fn parse_column(
     charset: &str,
 ) -> Result<ColumnDefinition, String> {
     let name = cursor.take_name().ok_or_else(|| cursor.unknown())?;
-    let column = Column { name, ty: parse_type(cursor, charset)?, public: true, ..Column::default() };
+    let column =
+        Column { name, ty: parse_type(cursor, charset)?, public: true, ..Column::default() };
     let mut definition = ColumnDefinition { column, ..ColumnDefinition::default() };
     while !cursor.is_at_end() {
         parse_option(cursor, sql, &mut definition).ok_or_else(|| cursor.unknown())?;
@@ -69,10 +71,16 @@ fn parse_type(cursor: &mut Cursor<'_>, charset: &str) -> Result<ColumnType, Stri
     if matches!(tp, tp::ENUM | tp::SET) {
         let members = arguments.iter().filter(|word| !word.is_symbol(','));
         let member = |word| Some(string(word)?.trim_end_matches(' ').to_owned());
-        ty.elems = members.map(member).collect::<Option<_>>().ok_or("a member's name is not a plain text")?;
+        ty.elems = members
+            .map(member)
+            .collect::<Option<_>>()
+            .ok_or("a member's name is not a plain text")?;
     }
     let is_text = ty.is_string() && !name.ends_with("blob") && !name.ends_with("binary");
-    set_charset(&mut ty, if is_text || matches!(tp, tp::ENUM | tp::SET) { charset } else { "binary" });
+    set_charset(
+        &mut ty,
+        if is_text || matches!(tp, tp::ENUM | tp::SET) { charset } else { "binary" },
+    );
     Ok(ty)
 }
 
@@ -88,7 +96,11 @@ fn set_charset(ty: &mut ColumnType, charset: &str) {
 }
 
 /// `None`: the option is not known.
-fn parse_option(cursor: &mut Cursor<'_>, sql: &str, definition: &mut ColumnDefinition) -> Option<()> {
+fn parse_option(
+    cursor: &mut Cursor<'_>,
+    sql: &str,
+    definition: &mut ColumnDefinition,
+) -> Option<()> {
     let column = &mut definition.column;
     if let Some(charset) = cursor.take_charset() {
         set_charset(&mut column.ty, &charset);
@@ -115,7 +127,14 @@ fn parse_option(cursor: &mut Cursor<'_>, sql: &str, definition: &mut ColumnDefin
         definition.after = Some(cursor.take_name()?);
     } else if cursor.take("references") {
         cursor.take_until(|word| word.is_word("first") || word.is_word("after"));
-    } else if cursor.take_any(&["comment", "collate", "constraint", "column_format", "storage", "update"]) {
+    } else if cursor.take_any(&[
+        "comment",
+        "collate",
+        "constraint",
+        "column_format",
+        "storage",
+        "update",
+    ]) {
         cursor.skip(1);
         cursor.take_brackets();
     } else if cursor.take_any(&OPTIONS_WITHOUT_EFFECT) {
@@ -152,7 +171,8 @@ pub(crate) fn parse_default(cursor: &mut Cursor<'_>, sql: &str, column: &mut Col
     }
     let start = cursor.position();
     if cursor.take_brackets().is_none() {
-        // A literal such as `-1.5e-3` or `_utf8'a'` has several tokens, without blanks between them.
+        // A literal such as `-1.5e-3` or `_utf8'a'` has several tokens, without blanks between
+        // them.
         let mut last = cursor.take_token()?;
         while cursor.peek().is_some_and(|next| next.start == last.end() && !next.is_symbol('(')) {
             last = cursor.take_token()?;
@@ -167,12 +187,14 @@ pub(crate) fn parse_default(cursor: &mut Cursor<'_>, sql: &str, column: &mut Col
     Some(())
 }
 
-/// The value of a literal, as [`Column::default`] has it. `None` unless it is certain that TiDB stores the same value.
+/// The value of a literal, as [`Column::default`] has it. `None` unless it is certain that TiDB
+/// stores the same value.
 fn literal(words: &[Token<'_>], text: &str, ty: &ColumnType) -> Option<Vec<u8>> {
     let number = match text.to_ascii_lowercase().as_str() {
         "true" => Some("1"),
         "false" => Some("0"),
-        _ => Some(text).filter(|text| text.bytes().all(|b| b.is_ascii_digit() || b"+-.".contains(&b))),
+        _ => Some(text)
+            .filter(|text| text.bytes().all(|b| b.is_ascii_digit() || b"+-.".contains(&b))),
     };
     let is_numeric = ty.is_integer() || matches!(ty.tp, tp::FLOAT | tp::DOUBLE | tp::NEW_DECIMAL);
     let value = match (words, number) {
@@ -184,7 +206,9 @@ fn literal(words: &[Token<'_>], text: &str, ty: &ColumnType) -> Option<Vec<u8>> 
         (_, Some(number)) if ty.tp == tp::BIT => {
             return Some(number.parse::<u64>().ok()?.to_be_bytes().into());
         }
-        (_, Some(number)) if is_numeric || ty.is_string() || ty.tp == tp::YEAR && number.len() == 4 => {
+        (_, Some(number))
+            if is_numeric || ty.is_string() || ty.tp == tp::YEAR && number.len() == 4 =>
+        {
             number.to_owned()
         }
         ([prefix, word], _) if prefix.text.starts_with('_') => string(word)?,
@@ -200,9 +224,11 @@ fn literal(words: &[Token<'_>], text: &str, ty: &ColumnType) -> Option<Vec<u8>> 
     (!is_rounded && !is_trimmed && !has_time).then(|| value.into())
 }
 
-/// The contents of a string. `None` if it has a backslash: versions of TiDB differ in whether they escape it.
+/// The contents of a string. `None` if it has a backslash: versions of TiDB differ in whether they
+/// escape it.
 fn string(word: &Token<'_>) -> Option<String> {
-    let quote = word.text.get(..1).filter(|_| word.kind == TokenKind::Text && !word.text.contains('\\'))?;
+    let quote =
+        word.text.get(..1).filter(|_| word.kind == TokenKind::Text && !word.text.contains('\\'))?;
     Some(word.text.strip_prefix(quote)?.strip_suffix(quote)?.replace(&quote.repeat(2), quote))
 }
 

@@ -17,7 +17,8 @@ use crate::{Database, Ddl, SchemaChange, Table, TableKind, TableRef};
 /// Derived tables, columns and indexes get ids above this one. TiDB's own ids are below it.
 const FIRST_ID: i64 = 1 << 48;
 
-/// The tables that the DDLs of binlog files or of a topic have created so far. Give it all DDLs from the start, in order.
+/// The tables that the DDLs of binlog files or of a topic have created so far. Give it all DDLs
+/// from the start, in order.
 #[derive(Debug)]
 pub struct TextSchema {
     /// An error says why the definition is not known.
@@ -31,8 +32,8 @@ type Key = (String, String);
 #[derive(Clone, Debug)]
 struct Known {
     declared: Arc<Table>,
-    /// The definition for events. Only the index that identifies rows is unique. TiDB stops enforcing an index before
-    /// its DDL arrives, and the files do not tell when.
+    /// The definition for events. Only the index that identifies rows is unique. TiDB stops
+    /// enforcing an index before its DDL arrives, and the files do not tell when.
     table: TableRef,
 }
 
@@ -60,7 +61,11 @@ impl TextSchema {
     ///
     /// # Errors
     /// As [`TextSchema::complete_ddl`].
-    pub fn apply_text(&mut self, query: &str, commit_ts: CommitTs) -> Result<Vec<SchemaChange>, String> {
+    pub fn apply_text(
+        &mut self,
+        query: &str,
+        commit_ts: CommitTs,
+    ) -> Result<Vec<SchemaChange>, String> {
         let statement = Statement::parse(query);
         let effects = statement.effects();
         if effects.iter().any(|effect| matches!(effect, StatementEffect::ChangePartitions(_))) {
@@ -96,7 +101,9 @@ impl TextSchema {
                 CreateDatabase(_) | AlterDatabase { .. } => {}
                 DropDatabase { database, .. } => drop(self.remove_database(&database.name)),
                 DropTable(table) => drop(self.tables.remove(&key_of(table))),
-                CreateTable(table) | RecoverTable(table) | ExchangePartition { plain: table, .. } => {
+                CreateTable(table)
+                | RecoverTable(table)
+                | ExchangePartition { plain: table, .. } => {
                     new_tables.push(table);
                 }
                 AlterTable { before, after }
@@ -108,7 +115,8 @@ impl TextSchema {
                 }
             }
         }
-        let known = |table: &TableRef| Known { declared: table.table.clone(), table: table.clone() };
+        let known =
+            |table: &TableRef| Known { declared: table.table.clone(), table: table.clone() };
         self.tables.extend(new_tables.into_iter().map(|table| (key_of(table), Ok(known(table)))));
     }
 
@@ -121,9 +129,12 @@ impl TextSchema {
         if words.iter().any(|word| word.is_symbol(';')) {
             return Err("it has several statements".to_owned());
         }
-        let database = |name: &str| Arc::new(Database { name: name.to_owned(), ..Database::default() });
+        let database =
+            |name: &str| Arc::new(Database { name: name.to_owned(), ..Database::default() });
         Ok(match effects.first() {
-            Some(StatementEffect::CreateDatabase(name)) => vec![SchemaChange::CreateDatabase(database(name))],
+            Some(StatementEffect::CreateDatabase(name)) => {
+                vec![SchemaChange::CreateDatabase(database(name))]
+            }
             Some(StatementEffect::DropDatabase(name)) => {
                 vec![SchemaChange::DropDatabase {
                     database: database(name),
@@ -133,9 +144,13 @@ impl TextSchema {
             Some(StatementEffect::CreateViewOrSequence(name)) => {
                 let is_sequence = Cursor::new(&words).is_at("create sequence");
                 let kind = if is_sequence { TableKind::Sequence } else { TableKind::View };
-                vec![SchemaChange::CreateTable(self.create(name, Table { kind, ..Table::default() }))]
+                vec![SchemaChange::CreateTable(
+                    self.create(name, Table { kind, ..Table::default() }),
+                )]
             }
-            Some(StatementEffect::Drop(_)) => effects.iter().filter_map(|effect| self.drop(effect)).collect(),
+            Some(StatementEffect::Drop(_)) => {
+                effects.iter().filter_map(|effect| self.drop(effect)).collect()
+            }
             Some(StatementEffect::Truncate(name)) => {
                 let Known { declared, table: before } = self.known(name)?.clone();
                 let after = self.create(&name_of(&before), (*declared).clone());
@@ -172,7 +187,8 @@ impl TextSchema {
             return Ok(None);
         };
         cursor.skip_if_exists();
-        let (Some(name), Some((written_database, written_name))) = (names.first(), cursor.take_table())
+        let (Some(name), Some((written_database, written_name))) =
+            (names.first(), cursor.take_table())
         else {
             return Err(cursor.unknown());
         };
@@ -214,7 +230,8 @@ impl TextSchema {
 
     fn rename(&mut self, statement: &Statement<'_>) -> Result<Vec<SchemaChange>, String> {
         let as_written = Statement { database: None, ..statement.clone() }.effects();
-        let names_database = |effect: &_| matches!(effect, StatementEffect::Rename { to: (Some(_), _), .. });
+        let names_database =
+            |effect: &_| matches!(effect, StatementEffect::Rename { to: (Some(_), _), .. });
         let moves = as_written.iter().any(names_database);
         let mut renames: Vec<(TableRef, TableRef)> = Vec::new();
         for effect in as_written {
@@ -223,19 +240,23 @@ impl TextSchema {
             };
             let Known { declared, table: before } = self.find(from, statement, moves)?.clone();
             self.tables.remove(&key_of(&before));
-            let after =
-                self.put(&(database.or_else(|| statement.database.clone()), name), (*declared).clone());
+            let after = self
+                .put(&(database.or_else(|| statement.database.clone()), name), (*declared).clone());
             // A table that is renamed twice has one change.
             match renames.iter_mut().find(|(first, _)| first.table.id == after.table.id) {
                 Some((_, last)) => *last = after,
                 None => renames.push((before, after)),
             }
         }
-        Ok(renames.into_iter().map(|(before, after)| SchemaChange::RenameTable { before, after }).collect())
+        Ok(renames
+            .into_iter()
+            .map(|(before, after)| SchemaChange::RenameTable { before, after })
+            .collect())
     }
 
-    /// Finds the old table of a RENAME or LIKE. The USE in the files names the database of the new table. If the user
-    /// has written that one (`moves`), the session's database may have been another.
+    /// Finds the old table of a RENAME or LIKE. The USE in the files names the database of the new
+    /// table. If the user has written that one (`moves`), the session's database may have been
+    /// another.
     fn find(
         &self,
         (database, table): Name,
@@ -275,9 +296,13 @@ impl TextSchema {
         let declared = Arc::new(table.clone());
         let key_columns = table.key_columns().unwrap_or_default();
         for index in &mut table.indexes {
-            index.unique &= index.primary || index.columns.iter().map(|part| &part.offset).eq(&key_columns);
+            index.unique &=
+                index.primary || index.columns.iter().map(|part| &part.offset).eq(&key_columns);
         }
-        let table = TableRef { schema: name.0.as_deref().unwrap_or_default().into(), table: Arc::new(table) };
+        let table = TableRef {
+            schema: name.0.as_deref().unwrap_or_default().into(),
+            table: Arc::new(table),
+        };
         self.tables.insert(key(name), Ok(Known { declared, table: table.clone() }));
         table
     }

@@ -6,9 +6,10 @@ use crate::sql::Token;
 use crate::{Column, Index, IndexColumn, Table, flag, tp};
 
 /// The first words of clauses that change neither columns, keys nor rows.
-const WITHOUT_EFFECT: &str = "algorithm attributes auto_id_cache auto_increment auto_random_base cache character charset \
-    collate comment compression convert default disable enable engine force key_block_size lock nocache partition \
-    placement pre_split_regions remove row_format shard_row_id_bits stats_options ttl ttl_enable ttl_job_interval";
+const WITHOUT_EFFECT: &str = "algorithm attributes auto_id_cache auto_increment auto_random_base \
+    cache character charset collate comment compression convert default disable enable engine \
+    force key_block_size lock nocache partition placement pre_split_regions remove row_format \
+    shard_row_id_bits stats_options ttl ttl_enable ttl_job_interval";
 
 /// Changes a table by one statement.
 pub(crate) struct TableEditor<'a> {
@@ -42,7 +43,11 @@ impl TableEditor<'_> {
         for words in split_at_commas(cursor.rest()) {
             self.clause(&mut Cursor::new(words))?;
         }
-        self.table.columns.iter_mut().filter(|column| column.id > old_ids).try_for_each(set_value_of_old_rows)
+        self.table
+            .columns
+            .iter_mut()
+            .filter(|column| column.id > old_ids)
+            .try_for_each(set_value_of_old_rows)
     }
 
     /// Checks the indexes, and numbers the columns.
@@ -92,8 +97,8 @@ impl TableEditor<'_> {
 
     /// Adds a column, an index or a constraint.
     fn add(&mut self, cursor: &mut Cursor<'_>) -> Result<(), String> {
-        let has_name =
-            cursor.take("constraint") && !cursor.is_at_any(&["primary", "unique", "foreign", "check"]);
+        let has_name = cursor.take("constraint")
+            && !cursor.is_at_any(&["primary", "unique", "foreign", "check"]);
         let constraint = if has_name { cursor.take_name() } else { None };
         if cursor.take_any(&["foreign", "check"]) {
             return Ok(());
@@ -139,10 +144,18 @@ impl TableEditor<'_> {
         Ok(())
     }
 
-    fn push_index(&mut self, name: Option<String>, columns: Vec<IndexColumn>, primary: bool, unique: bool) {
+    fn push_index(
+        &mut self,
+        name: Option<String>,
+        columns: Vec<IndexColumn>,
+        primary: bool,
+        unique: bool,
+    ) {
         let first = columns.first().map_or("expression_index", |column| &column.name);
-        let is_free = |name: &String| !self.table.indexes.iter().any(|i| i.name.eq_ignore_ascii_case(name));
-        let mut names = [first.to_owned()].into_iter().chain((2..).map(|number| format!("{first}_{number}")));
+        let is_free =
+            |name: &String| !self.table.indexes.iter().any(|i| i.name.eq_ignore_ascii_case(name));
+        let mut names =
+            [first.to_owned()].into_iter().chain((2..).map(|number| format!("{first}_{number}")));
         let name = if primary {
             "PRIMARY".to_owned()
         } else {
@@ -196,7 +209,9 @@ impl TableEditor<'_> {
         let offset = position(&self.table.columns, &name)?;
         self.table.columns.remove(offset);
         // TiDB drops only columns whose indexes have no other columns.
-        self.table.indexes.retain(|index| !index.columns.iter().any(|c| c.name.eq_ignore_ascii_case(&name)));
+        self.table
+            .indexes
+            .retain(|index| !index.columns.iter().any(|c| c.name.eq_ignore_ascii_case(&name)));
         Ok(())
     }
 
@@ -207,7 +222,8 @@ impl TableEditor<'_> {
         Ok(())
     }
 
-    /// TiDB also makes indexes that no text names, for foreign keys. But an unknown name must not hide a unique index.
+    /// TiDB also makes indexes that no text names, for foreign keys. But an unknown name must not
+    /// hide a unique index.
     fn index_position(&self, name: &str) -> Result<Option<usize>, String> {
         let indexes = &self.table.indexes;
         match indexes.iter().position(|index| index.name.eq_ignore_ascii_case(name)) {
@@ -230,7 +246,10 @@ impl TableEditor<'_> {
         let was_timestamp = old.ty.tp == tp::TIMESTAMP;
         let is_timestamp = new.ty.tp == tp::TIMESTAMP;
         if was_timestamp != is_timestamp {
-            return Err(format!("the new values of {} depend on the time zone of the session", new.name));
+            return Err(format!(
+                "the new values of {} depend on the time zone of the session",
+                new.name
+            ));
         }
         if is_timestamp && new.ty.is_not_null() && !old.ty.is_not_null() {
             return Err(format!("the NULLs of {} become the time at which the DDL ran", new.name));
@@ -244,7 +263,9 @@ impl TableEditor<'_> {
         if !is_column && !cursor.take_any(&["index", "key"]) {
             return Err(cursor.unknown());
         }
-        let (Some(old), true, Some(new)) = (cursor.take_name(), cursor.take("to"), cursor.take_name()) else {
+        let (Some(old), true, Some(new)) =
+            (cursor.take_name(), cursor.take("to"), cursor.take_name())
+        else {
             return Err(cursor.unknown());
         };
         if is_column {
@@ -271,7 +292,8 @@ impl TableEditor<'_> {
             return Ok(());
         }
         cursor.take("column");
-        let offset = position(&self.table.columns, &cursor.take_name().ok_or_else(|| cursor.unknown())?)?;
+        let offset =
+            position(&self.table.columns, &cursor.take_name().ok_or_else(|| cursor.unknown())?)?;
         let column = &mut self.table.columns[offset];
         column.default = None;
         if cursor.take("set") && cursor.take("default") {

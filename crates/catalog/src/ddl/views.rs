@@ -8,7 +8,8 @@ use super::query_names::QueryNames;
 use crate::sql::{Token, tokens};
 use crate::{Table, TableKind, TableRef};
 
-/// The query that TiDB has stored for a view. It depends neither on a session's database nor on its SQL mode.
+/// The query that TiDB has stored for a view. It depends neither on a session's database nor on its
+/// SQL mode.
 pub(crate) fn stored_query(view: &Table) -> Option<String> {
     let json: Json = serde_json::from_slice(&view.json).ok()?;
     Some(json.get("view")?.get("view_select")?.as_str()?.to_owned())
@@ -32,7 +33,8 @@ fn sources_of(view: &TableRef) -> Vec<(String, String)> {
     sources_in(&tokens(&query).collect::<Vec<_>>(), &view.schema)
 }
 
-/// Whether the CREATE VIEW in `words` has a table without a database that is not in the view's own database.
+/// Whether the CREATE VIEW in `words` has a table without a database that is not in the view's own
+/// database.
 pub(crate) fn takes_database_from_session(words: &[Token<'_>], view: &TableRef) -> bool {
     let written = sources_in(words, &view.schema);
     let stored = sources_of(view);
@@ -40,24 +42,32 @@ pub(crate) fn takes_database_from_session(words: &[Token<'_>], view: &TableRef) 
         sources.iter().filter(|other| *other == name).count()
     };
     let is_elsewhere = |(_, table): &(String, String)| {
-        stored.iter().any(|(database, other)| other == table && *database != view.schema.to_lowercase())
+        stored
+            .iter()
+            .any(|(database, other)| other == table && *database != view.schema.to_lowercase())
     };
     written.iter().any(|name| count(&stored, name) < count(&written, name) && is_elsewhere(name))
 }
 
 /// Returns the sequences, then the tables, and then each view after those that it reads.
 pub fn creation_order<'a>(objects: &[&'a TableRef]) -> Vec<&'a TableRef> {
-    let of_kind = |kind: TableKind| objects.iter().copied().filter(move |object| object.table.kind == kind);
-    let mut ordered: Vec<&TableRef> = of_kind(TableKind::Sequence).chain(of_kind(TableKind::Table)).collect();
+    let of_kind =
+        |kind: TableKind| objects.iter().copied().filter(move |object| object.table.kind == kind);
+    let mut ordered: Vec<&TableRef> =
+        of_kind(TableKind::Sequence).chain(of_kind(TableKind::Table)).collect();
     let key_of = |view: &TableRef| key(&view.schema, &view.table.name);
     let mut waiting: HashMap<_, &TableRef> =
         of_kind(TableKind::View).map(|view| (key_of(view), view)).collect();
     for first in of_kind(TableKind::View) {
-        // The views that wait for those after them, each with the sources that are not looked at yet.
-        let mut path = Vec::from_iter(waiting.remove(&key_of(first)).map(|view| (view, sources_of(view))));
+        // The views that wait for those after them, each with the sources that are not looked at
+        // yet.
+        let mut path =
+            Vec::from_iter(waiting.remove(&key_of(first)).map(|view| (view, sources_of(view))));
         while let Some((view, sources)) = path.last_mut() {
             match sources.pop() {
-                Some(source) => path.extend(waiting.remove(&source).map(|view| (view, sources_of(view)))),
+                Some(source) => {
+                    path.extend(waiting.remove(&source).map(|view| (view, sources_of(view))))
+                }
                 None => {
                     ordered.push(*view);
                     path.pop();

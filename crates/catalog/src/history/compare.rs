@@ -8,8 +8,8 @@ use crate::meta::{Job, parse_database};
 use crate::packed::{PackedTable, unpack_json};
 use crate::{Database, Table};
 
-/// A key for deduplicating schema objects. For enforced indexes, the key includes the JSON: pumps read them during a
-/// DDL and may see different sets, all of which must be kept.
+/// A key for deduplicating schema objects. For enforced indexes, the key includes the JSON: pumps
+/// read them during a DDL and may see different sets, all of which must be kept.
 pub fn object_key(object: &SchemaObject) -> (i64, i32, i64, Bytes) {
     let is_step = object.kind == ObjectKind::EnforcedIndexes as i32;
     let json = if is_step { object.json.clone() } else { Bytes::new() };
@@ -18,15 +18,16 @@ pub fn object_key(object: &SchemaObject) -> (i64, i32, i64, Bytes) {
 
 /// Whether two copies of the same version of an object agree.
 ///
-/// A table in a DDL job and the same table in TiKV differ in timestamps and counters. A job may also lack the
-/// table's database. Such differences are ignored.
+/// A table in a DDL job and the same table in TiKV differ in timestamps and counters. A job may
+/// also lack the table's database. Such differences are ignored.
 pub fn same_object(a: &SchemaObject, b: &SchemaObject) -> bool {
     let of = |o: &SchemaObject| (o.kind, o.id, o.schema_version, o.dropped);
     let is_excused = || {
         let table = PackedTable::parse(&a.json, SchemaVersion(a.schema_version));
         a.kind() == ObjectKind::Table && table.is_ok_and(|table| may_name_another_database(&table))
     };
-    if of(a) != of(b) || (a.parent_id != b.parent_id && a.parent_id != 0 && b.parent_id != 0 && !is_excused())
+    if of(a) != of(b)
+        || (a.parent_id != b.parent_id && a.parent_id != 0 && b.parent_id != 0 && !is_excused())
     {
         return false;
     }
@@ -41,37 +42,43 @@ pub fn same_object(a: &SchemaObject, b: &SchemaObject) -> bool {
                 _ => false,
             }
         }
-        ObjectKind::Database => match (parse_database(&a.json, version), parse_database(&b.json, version)) {
-            (Ok(a), Ok(b)) => a.has_same_content(&b),
-            _ => false,
-        },
-        ObjectKind::Job => match (Job::parse(&unpack_json(&a.json)), Job::parse(&unpack_json(&b.json))) {
-            (Ok(a), Ok(b)) => a.has_same_content(&b),
-            _ => false,
-        },
+        ObjectKind::Database => {
+            match (parse_database(&a.json, version), parse_database(&b.json, version)) {
+                (Ok(a), Ok(b)) => a.has_same_content(&b),
+                _ => false,
+            }
+        }
+        ObjectKind::Job => {
+            match (Job::parse(&unpack_json(&a.json)), Job::parse(&unpack_json(&b.json))) {
+                (Ok(a), Ok(b)) => a.has_same_content(&b),
+                _ => false,
+            }
+        }
         ObjectKind::EnforcedIndexes => true,
         ObjectKind::Unspecified => false,
     }
 }
 
-/// Whether this version of an object predates a reader's start; false if unknown. The start is schema version
-/// `version`, or `ts` if `ts` is not 0. The reader needs only the newest such version of each object.
+/// Whether this version of an object predates a reader's start; false if unknown. The start is
+/// schema version `version`, or `ts` if `ts` is not 0. The reader needs only the newest such
+/// version of each object.
 pub fn precedes_start(object: &SchemaObject, version: SchemaVersion, ts: CommitTs) -> bool {
-    // A cancelled job has no version, so only its `finished_ts` counts. For other objects, version 0 means a
-    // snapshot from before the first version.
+    // A cancelled job has no version, so only its `finished_ts` counts. For other objects, version
+    // 0 means a snapshot from before the first version.
     let versioned = object.schema_version > 0 || object.kind != ObjectKind::Job as i32;
     let snapshot = object.schema_version == 0 && ts > CommitTs::ZERO;
     (versioned && (object.schema_version <= version.0 || snapshot))
         || (object.finished_ts != 0 && object.finished_ts <= ts.raw())
 }
 
-/// Whether a stored copy of this table may name a wrong database. The job of an EXCHANGE PARTITION has the partitioned
-/// table, but the database of the other one.
+/// Whether a stored copy of this table may name a wrong database. The job of an EXCHANGE PARTITION
+/// has the partitioned table, but the database of the other one.
 pub(super) fn may_name_another_database(table: &PackedTable) -> bool {
     table.partitioned && table.version > SchemaVersion(0)
 }
 
-/// Compares only the fields that this program uses. The rest of the JSON, such as counters, may differ.
+/// Compares only the fields that this program uses. The rest of the JSON, such as counters, may
+/// differ.
 pub(super) trait SameContent {
     fn has_same_content(&self, other: &Self) -> bool;
 }
@@ -84,7 +91,8 @@ impl SameContent for Database {
 
 impl SameContent for Job {
     fn has_same_content(&self, other: &Self) -> bool {
-        (self.job_type, self.version, self.effective) == (other.job_type, other.version, other.effective)
+        (self.job_type, self.version, self.effective)
+            == (other.job_type, other.version, other.effective)
     }
 }
 

@@ -1,4 +1,5 @@
-//! Some DDL jobs change tables without including their definitions. Derives these from the schema history.
+//! Some DDL jobs change tables without including their definitions. Derives these from the schema
+//! history.
 
 use std::sync::Arc;
 
@@ -12,9 +13,11 @@ use crate::packed::PackedTable;
 use crate::{Table, TableKind};
 
 impl SchemaHistory {
-    /// Derives the missing tables of each pending job, oldest first, as far as the history is complete.
+    /// Derives the missing tables of each pending job, oldest first, as far as the history is
+    /// complete.
     pub(super) fn derive(&mut self) {
-        let ready = self.jobs_to_derive.iter().take_while(|job| job.version <= self.complete).count();
+        let ready =
+            self.jobs_to_derive.iter().take_while(|job| job.version <= self.complete).count();
         for job in self.jobs_to_derive.drain(..ready).collect::<Vec<_>>() {
             let tables = match job.job_type {
                 job_type::EXCHANGE_TABLE_PARTITION => self.derive_exchange(&job),
@@ -27,7 +30,13 @@ impl SchemaHistory {
         }
     }
 
-    fn put_derived(&mut self, id: TableId, job: &Job, parent_id: i64, table: Option<Table>) -> TableId {
+    fn put_derived(
+        &mut self,
+        id: TableId,
+        job: &Job,
+        parent_id: i64,
+        table: Option<Table>,
+    ) -> TableId {
         let version = job.version;
         let value = table.map(|table| PackedTable::whole(Arc::new(Table { id, version, ..table })));
         let finished_ts = self.finished_ts_of(job);
@@ -42,20 +51,24 @@ impl SchemaHistory {
     /// The `finished_ts` of any object that the job describes; 0 if unknown.
     fn finished_ts_of(&self, job: &Job) -> u64 {
         let mut times = job.changed_objects.iter().filter_map(|object| match object.kind {
-            ObjectKind::Table => Some(self.table_version(TableId(object.id), job.version)?.finished_ts),
+            ObjectKind::Table => {
+                Some(self.table_version(TableId(object.id), job.version)?.finished_ts)
+            }
             _ => Some(self.databases.get(&object.id)?.get(&job.version)?.finished_ts),
         });
         times.find(|ts| *ts != 0).unwrap_or(0)
     }
 
-    /// EXCHANGE PARTITION: the job describes the partitioned table. The plain table gets the id of the
-    /// exchanged partition.
+    /// EXCHANGE PARTITION: the job describes the partitioned table. The plain table gets the id of
+    /// the exchanged partition.
     fn derive_exchange(&mut self, job: &Job) -> Vec<TableId> {
         let partitioned = job.changed_objects.iter().find(|o| !o.dropped).map(|o| TableId(o.id));
         let Some(partitioned) = partitioned else { return Vec::new() };
-        // The job names only the database of the plain table. The partitioned one stays where it was.
+        // The job names only the database of the plain table. The partitioned one stays where it
+        // was.
         if let Some((parent_id, _)) = self.table_before(partitioned, job.version)
-            && let Some(table) = self.tables.get_mut(&partitioned).and_then(|all| all.get_mut(&job.version))
+            && let Some(table) =
+                self.tables.get_mut(&partitioned).and_then(|all| all.get_mut(&job.version))
         {
             table.parent_id = parent_id;
         }
@@ -70,14 +83,16 @@ impl SchemaHistory {
             Some((id, (parent_id, plain))) => {
                 vec![self.put_derived(id, job, parent_id, Some((*plain).clone()))]
             }
-            // The history lacks one of the tables before the exchange. Fall back to the plain table as it was read from
-            // TiKV at this version, if it was.
+            // The history lacks one of the tables before the exchange. Fall back to the plain table
+            // as it was read from TiKV at this version, if it was.
             None => {
                 let read = |versions: &Versions<PackedTable>| {
                     versions.get(&job.version).is_some_and(|version| version.value.is_some())
                 };
-                let others =
-                    self.tables.iter().filter(|(id, versions)| **id != partitioned && read(versions));
+                let others = self
+                    .tables
+                    .iter()
+                    .filter(|(id, versions)| **id != partitioned && read(versions));
                 others.map(|(id, _)| *id).collect()
             }
         }
@@ -95,14 +110,16 @@ impl SchemaHistory {
             self.table_entry_at(**id, before).is_some_and(|entry| entry.parent_id == job.schema_id)
         };
         let ids = self.tables.keys().filter(was_inside);
-        let tables: Vec<_> = ids.filter_map(|id| Some((*id, self.table_at(*id, before)?))).collect();
+        let tables: Vec<_> =
+            ids.filter_map(|id| Some((*id, self.table_at(*id, before)?))).collect();
         let put = |(id, table): (TableId, Arc<Table>)| {
             self.put_derived(id, job, job.schema_id, Some((*table).clone()))
         };
         tables.into_iter().map(put).collect()
     }
 
-    /// RENAME TABLES: fills in the new database of each table, which the job's table definitions lack.
+    /// RENAME TABLES: fills in the new database of each table, which the job's table definitions
+    /// lack.
     fn derive_rename(&mut self, job: &Job) -> Vec<TableId> {
         let described: Vec<TableId> = job.described_tables.iter().copied().map(TableId).collect();
         let databases = self.rename_databases(job, &described);
@@ -116,22 +133,25 @@ impl SchemaHistory {
         Vec::new()
     }
 
-    /// The new database of each renamed table; `None` if unknown. `job.involved_names` has two entries per rename: the
-    /// old name, then the new one.
+    /// The new database of each renamed table; `None` if unknown. `job.involved_names` has two
+    /// entries per rename: the old name, then the new one.
     fn rename_databases(&self, job: &Job, described: &[TableId]) -> Vec<Option<i64>> {
         let named = |name: &str| self.database_named(name, job.version);
         if job.involved_names.len() == 2 * described.len() {
             return job.involved_names.chunks(2).map(|pair| named(&pair.last()?.0)).collect();
         }
-        // Jobs of older TiDB versions lack the databases, so parse the statement. Unqualified names refer to the
-        // session's database. Infer it from the first table whose old name is unqualified.
+        // Jobs of older TiDB versions lack the databases, so parse the statement. Unqualified names
+        // refer to the session's database. Infer it from the first table whose old name is
+        // unqualified.
         let renames = renames(&job.query);
         let in_order = renames.len() == described.len();
         let session = described.iter().zip(&renames).enumerate().find_map(|(at, (id, rename))| {
             let first = in_order
                 && !described.iter().take(at).any(|earlier| earlier == id)
                 && rename.from_database.is_none();
-            first.then(|| self.table_before(*id, job.version).map(|(database, _)| database)).flatten()
+            first
+                .then(|| self.table_before(*id, job.version).map(|(database, _)| database))
+                .flatten()
         });
         let target = |(at, id): (usize, &TableId)| {
             let table = self.table_at(*id, job.version)?;
@@ -155,14 +175,20 @@ impl SchemaHistory {
 
     /// CREATE OR REPLACE VIEW: marks the old view as dropped, because the new view has another id.
     fn derive_replaced_view(&mut self, job: &Job) -> Vec<TableId> {
-        let Some(view) = self.table_at(TableId(job.table_id), job.version) else { return Vec::new() };
+        let Some(view) = self.table_at(TableId(job.table_id), job.version) else {
+            return Vec::new();
+        };
         let namesakes = self.views.get(&view.name.to_ascii_lowercase()).into_iter().flatten();
         let old = namesakes.copied().filter(|id| *id != view.id).find(|id| {
-            self.table_entry_at(*id, SchemaVersion(job.version.0.saturating_sub(1))).is_some_and(|before| {
-                let is_named =
-                    |t: &PackedTable| t.kind == TableKind::View && t.name.eq_ignore_ascii_case(&view.name);
-                before.parent_id == job.schema_id && before.value.as_deref().is_some_and(is_named)
-            })
+            self.table_entry_at(*id, SchemaVersion(job.version.0.saturating_sub(1))).is_some_and(
+                |before| {
+                    let is_named = |t: &PackedTable| {
+                        t.kind == TableKind::View && t.name.eq_ignore_ascii_case(&view.name)
+                    };
+                    before.parent_id == job.schema_id
+                        && before.value.as_deref().is_some_and(is_named)
+                },
+            )
         });
         old.map(|id| self.put_derived(id, job, job.schema_id, None)).into_iter().collect()
     }

@@ -9,7 +9,8 @@ use binlog_types::{SchemaVersion, TableId};
 use crate::meta::EnforcedIndexes;
 use crate::{Error, Table};
 
-/// The steps of running DDLs, by table and schema version. A later version of the table supersedes its earlier steps.
+/// The steps of running DDLs, by table and schema version. A later version of the table supersedes
+/// its earlier steps.
 #[derive(Debug, Default)]
 pub(super) struct EnforcedHistory(HashMap<TableId, BTreeMap<SchemaVersion, Vec<Step>>>);
 
@@ -23,7 +24,10 @@ struct Step {
 impl EnforcedHistory {
     /// Adds a step. A version may have several, because pumps read the table at different moments.
     pub(super) fn insert(&mut self, object: &SchemaObject) -> Result<(), Error> {
-        let step = Step { enforced: EnforcedIndexes::parse(&object.json)?, finished_ts: object.finished_ts };
+        let step = Step {
+            enforced: EnforcedIndexes::parse(&object.json)?,
+            finished_ts: object.finished_ts,
+        };
         let version = SchemaVersion(object.schema_version);
         let steps = self.0.entry(TableId(object.id)).or_default().entry(version).or_default();
         if !steps.iter().any(|known| known.enforced == step.enforced) {
@@ -52,8 +56,8 @@ impl EnforcedHistory {
         (!unenforced.is_empty()).then_some((*last, unenforced))
     }
 
-    /// Deletes all steps of dropped tables. For other tables, keeps the newest step at or below `below` and all later
-    /// steps.
+    /// Deletes all steps of dropped tables. For other tables, keeps the newest step at or below
+    /// `below` and all later steps.
     pub(super) fn forget(&mut self, below: SchemaVersion, is_there: impl Fn(TableId) -> bool) {
         self.0.retain(|id, steps| {
             if let Some((&newest, _)) = steps.range(..=below).next_back() {

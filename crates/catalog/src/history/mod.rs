@@ -41,9 +41,11 @@ pub struct SchemaHistory {
     views: HashMap<String, BTreeSet<TableId>>,
     /// The jobs that have brought dropped tables back.
     recoveries: Vec<Arc<Job>>,
-    /// Jobs that cannot be parsed, and why. This is an error only if the stream contains the job's DDL.
+    /// Jobs that cannot be parsed, and why. This is an error only if the stream contains the job's
+    /// DDL.
     unreadable: HashMap<JobId, String>,
-    /// Jobs that changed tables without including their definitions, and that `derive` has not processed yet.
+    /// Jobs that changed tables without including their definitions, and that `derive` has not
+    /// processed yet.
     jobs_to_derive: Vec<Arc<Job>>,
     /// The tables that each job changed but does not describe.
     derived: HashMap<JobId, Vec<TableId>>,
@@ -55,26 +57,38 @@ pub struct SchemaHistory {
 }
 
 impl SchemaHistory {
-    /// Adds an object. For a DDL job, also adds the objects that it describes. Adding an object twice is
-    /// allowed.
+    /// Adds an object. For a DDL job, also adds the objects that it describes. Adding an object
+    /// twice is allowed.
     ///
     /// # Errors
-    /// When the history has different contents for the same version of the object, or the JSON cannot be
-    /// parsed.
+    /// When the history has different contents for the same version of the object, or the JSON
+    /// cannot be parsed.
     pub fn insert(&mut self, object: SchemaObject) -> Result<(), Error> {
         let version = SchemaVersion(object.schema_version);
         match object.kind() {
             ObjectKind::Database => {
-                let value = if object.dropped { None } else { Some(parse_database(&object.json, version)?) };
+                let value = if object.dropped {
+                    None
+                } else {
+                    Some(parse_database(&object.json, version)?)
+                };
                 let new = new_version(value, &object);
                 insert_version(self.databases.entry(object.id).or_default(), version, new)
                     .map_err(|()| conflict("database", &object))
             }
             ObjectKind::Table => {
-                let value =
-                    if object.dropped { None } else { Some(PackedTable::parse(&object.json, version)?) };
-                if let Some(view) = value.as_ref().filter(|table| table.kind == crate::TableKind::View) {
-                    self.views.entry(view.name.to_ascii_lowercase()).or_default().insert(TableId(object.id));
+                let value = if object.dropped {
+                    None
+                } else {
+                    Some(PackedTable::parse(&object.json, version)?)
+                };
+                if let Some(view) =
+                    value.as_ref().filter(|table| table.kind == crate::TableKind::View)
+                {
+                    self.views
+                        .entry(view.name.to_ascii_lowercase())
+                        .or_default()
+                        .insert(TableId(object.id));
                 }
                 let mut new = new_version(value, &object);
                 let versions = self.tables.entry(TableId(object.id)).or_default();
@@ -100,14 +114,16 @@ impl SchemaHistory {
         let (job, objects) = match Job::parse_with_objects(&unpack_json(&object.json)) {
             Ok(parsed) => parsed,
             Err(error) => {
-                tracing::warn!(job = object.id, %error, "cannot parse a DDL job of the schema history");
+                tracing::warn!(job = object.id, %error, "cannot parse a DDL job of the schema \
+                    history");
                 self.unreadable.insert(JobId(object.id), error.to_string());
                 return Ok(());
             }
         };
         let known = self.jobs.get(&JobId(job.id));
         if let Some(known) = known {
-            // Replicas of different versions describe such a job at different steps. The first description stays.
+            // Replicas of different versions describe such a job at different steps. The first
+            // description stays.
             let is_other_step = job_type::has_two_positions(job.job_type)
                 && (known.job_type, &known.query) == (job.job_type, &job.query)
                 && known.version != job.version;
@@ -122,7 +138,9 @@ impl SchemaHistory {
         }
         let job = Arc::new(job);
         self.jobs.insert(JobId(job.id), Arc::clone(&job));
-        if job.effective && matches!(job.job_type, job_type::RECOVER_TABLE | job_type::RECOVER_SCHEMA) {
+        if job.effective
+            && matches!(job.job_type, job_type::RECOVER_TABLE | job_type::RECOVER_SCHEMA)
+        {
             self.recoveries.push(Arc::clone(&job));
         }
         if needs_history(&job) {
@@ -148,12 +166,13 @@ impl SchemaHistory {
         Some(newest(self.tables.get(&id)?, version)?.value.as_ref()?.unpack())
     }
 
-    /// The TSOs at which the table's name, database or key changed; 0 for an unknown time. Excludes the table's
-    /// creation.
+    /// The TSOs at which the table's name, database or key changed; 0 for an unknown time. Excludes
+    /// the table's creation.
     pub fn identity_changes(&self, id: TableId) -> Vec<u64> {
         let identity = |table: &Table| {
             let key = table.key_columns().unwrap_or_default();
-            let column = |offset: &usize| table.columns.get(*offset).map(|c| (c.name.clone(), c.ty.clone()));
+            let column =
+                |offset: &usize| table.columns.get(*offset).map(|c| (c.name.clone(), c.ty.clone()));
             (table.name.clone(), key.iter().map(column).collect::<Vec<_>>())
         };
         let mut changes = Vec::new();
@@ -175,20 +194,21 @@ impl SchemaHistory {
         job.or_else(|| self.unreadable.get(&id).map(|reason| Err(reason.as_str())))
     }
 
-    /// The tables that RECOVER TABLE, FLASHBACK TABLE or FLASHBACK DATABASE restored, with the schema version
-    /// of the restore. Restored tables keep their ids.
+    /// The tables that RECOVER TABLE, FLASHBACK TABLE or FLASHBACK DATABASE restored, with the
+    /// schema version of the restore. Restored tables keep their ids.
     pub fn recovered_tables(&self) -> impl Iterator<Item = (TableId, SchemaVersion)> {
         self.recoveries.iter().flat_map(|job| {
             let described = job.changed_objects.iter();
-            let tables =
-                described.filter(|o| o.kind == ObjectKind::Table && !o.dropped).map(|o| TableId(o.id));
+            let tables = described
+                .filter(|o| o.kind == ObjectKind::Table && !o.dropped)
+                .map(|o| TableId(o.id));
             let derived = self.derived(JobId(job.id)).iter().copied();
             tables.chain(derived).map(|id| (id, job.version)).collect::<Vec<_>>()
         })
     }
 
-    /// All names that tables and databases ever had, as (database, table). A database has an empty table
-    /// name. A table whose database is unknown has an empty database name.
+    /// All names that tables and databases ever had, as (database, table). A database has an empty
+    /// table name. A table whose database is unknown has an empty database name.
     pub fn names(&self) -> BTreeSet<(String, String)> {
         let databases = |id: i64| self.databases.get(&id).into_iter().flat_map(BTreeMap::values);
         let databases = |id: i64| databases(id).filter_map(|version| version.value.as_ref());
@@ -199,7 +219,8 @@ impl SchemaHistory {
             .collect();
         for version in self.tables.values().flat_map(BTreeMap::values) {
             let Some(table) = &version.value else { continue };
-            let mut of = databases(version.parent_id).map(|database| database.name.clone()).peekable();
+            let mut of =
+                databases(version.parent_id).map(|database| database.name.clone()).peekable();
             if of.peek().is_none() {
                 names.insert((String::new(), table.name.to_string()));
             }
@@ -208,14 +229,17 @@ impl SchemaHistory {
         names
     }
 
-    /// Deletes the versions, dropped objects and DDL jobs that records above schema version `below` do not need.
+    /// Deletes the versions, dropped objects and DDL jobs that records above schema version `below`
+    /// do not need.
     ///
-    /// Keeps the last version of dropped databases and of the tables that were dropped with them. FLASHBACK
-    /// DATABASE restores these tables, and its job does not describe them.
+    /// Keeps the last version of dropped databases and of the tables that were dropped with them.
+    /// FLASHBACK DATABASE restores these tables, and its job does not describe them.
     pub(crate) fn forget(&mut self, below: SchemaVersion) {
         let databases = &self.databases;
         self.tables.retain(|_, versions| {
-            let Some((&newest, version)) = versions.range(..=below).next_back() else { return true };
+            let Some((&newest, version)) = versions.range(..=below).next_back() else {
+                return true;
+            };
             if version.value.is_some() {
                 *versions = versions.split_off(&newest);
                 return true;
@@ -234,7 +258,8 @@ impl SchemaHistory {
         });
         for versions in self.databases.values_mut() {
             // Keep the last version before a drop, because the database may be restored.
-            let alive = versions.range(..=below).rev().find(|(_, v)| v.value.is_some()).map(|(at, _)| *at);
+            let alive =
+                versions.range(..=below).rev().find(|(_, v)| v.value.is_some()).map(|(at, _)| *at);
             if let Some(alive) = alive {
                 *versions = versions.split_off(&alive);
             }
@@ -251,15 +276,17 @@ impl SchemaHistory {
             jobs.retain(|early| !old(&early.job));
             !jobs.is_empty()
         });
-        let gone: Vec<JobId> = self.jobs.iter().filter(|(_, job)| old(job)).map(|(id, _)| *id).collect();
+        let gone: Vec<JobId> =
+            self.jobs.iter().filter(|(_, job)| old(job)).map(|(id, _)| *id).collect();
         for id in gone {
             self.jobs.remove(&id);
             self.derived.remove(&id);
         }
     }
 
-    /// Returns the schema version of a running DDL's last step, and the ids of the unique indexes that TiDB no longer
-    /// enforces; `None` if all are enforced. Considers only steps for which `applies(version, finished_ts)` is true.
+    /// Returns the schema version of a running DDL's last step, and the ids of the unique indexes
+    /// that TiDB no longer enforces; `None` if all are enforced. Considers only steps for which
+    /// `applies(version, finished_ts)` is true.
     pub(crate) fn unenforced(
         &self,
         table: &Table,
@@ -270,9 +297,11 @@ impl SchemaHistory {
 
     /// Whether any known version of a table has this id, or a partition with it.
     pub(crate) fn had_rows_under(&self, id: i64) -> bool {
-        let mut tables = self.tables.values().flat_map(BTreeMap::values).filter_map(|v| v.value.as_ref());
+        let mut tables =
+            self.tables.values().flat_map(BTreeMap::values).filter_map(|v| v.value.as_ref());
         self.tables.contains_key(&TableId(id))
-            || tables.any(|table| table.partitioned && partition_ids(&table.unpack().json).contains(&id))
+            || tables
+                .any(|table| table.partitioned && partition_ids(&table.unpack().json).contains(&id))
     }
 
     pub(crate) fn had_index_drops(&self, id: TableId) -> bool {
@@ -290,8 +319,8 @@ impl SchemaHistory {
         tables + databases + self.jobs.len() + self.enforced.len()
     }
 
-    /// Like [`SchemaHistory::table_at`]. If the table is unknown or dropped at `version`, returns its nearest
-    /// other version.
+    /// Like [`SchemaHistory::table_at`]. If the table is unknown or dropped at `version`, returns
+    /// its nearest other version.
     pub(crate) fn table_near(&self, id: TableId, version: SchemaVersion) -> Option<Arc<Table>> {
         let versions = self.tables.get(&id)?;
         let table = match newest(versions, version) {
@@ -301,8 +330,13 @@ impl SchemaHistory {
         Some(table?.unpack())
     }
 
-    /// The newest version of a table below `version`, with its database; `None` if unknown or dropped.
-    pub(crate) fn table_before(&self, id: TableId, version: SchemaVersion) -> Option<(i64, Arc<Table>)> {
+    /// The newest version of a table below `version`, with its database; `None` if unknown or
+    /// dropped.
+    pub(crate) fn table_before(
+        &self,
+        id: TableId,
+        version: SchemaVersion,
+    ) -> Option<(i64, Arc<Table>)> {
         let found = newest(self.tables.get(&id)?, SchemaVersion(version.0.saturating_sub(1)))?;
         Some((found.parent_id, found.value.as_ref()?.unpack()))
     }
@@ -312,12 +346,20 @@ impl SchemaHistory {
     }
 
     /// The database's version that starts exactly at `version`.
-    pub(crate) fn database_version(&self, id: i64, version: SchemaVersion) -> Option<Arc<Database>> {
+    pub(crate) fn database_version(
+        &self,
+        id: i64,
+        version: SchemaVersion,
+    ) -> Option<Arc<Database>> {
         self.databases.get(&id)?.get(&version)?.value.clone()
     }
 
     /// The table's version that starts exactly at `version`.
-    pub(crate) fn table_version(&self, id: TableId, version: SchemaVersion) -> Option<&Version<PackedTable>> {
+    pub(crate) fn table_version(
+        &self,
+        id: TableId,
+        version: SchemaVersion,
+    ) -> Option<&Version<PackedTable>> {
         self.tables.get(&id)?.get(&version)
     }
 
@@ -365,7 +407,11 @@ fn last_alive<T>(versions: &Versions<T>, version: SchemaVersion) -> Option<Arc<T
 }
 
 fn new_version<T>(value: Option<T>, object: &SchemaObject) -> Version<T> {
-    Version { value: value.map(Arc::new), parent_id: object.parent_id, finished_ts: object.finished_ts }
+    Version {
+        value: value.map(Arc::new),
+        parent_id: object.parent_id,
+        finished_ts: object.finished_ts,
+    }
 }
 
 fn conflict(kind: &'static str, object: &SchemaObject) -> Error {
@@ -374,8 +420,8 @@ fn conflict(kind: &'static str, object: &SchemaObject) -> Error {
 
 /// Adds a version of an object.
 ///
-/// Version 0 is a snapshot. If two snapshots differ, keeps the older one, regardless of insertion order. The changes
-/// between the two snapshots are stored as separate versions.
+/// Version 0 is a snapshot. If two snapshots differ, keeps the older one, regardless of insertion
+/// order. The changes between the two snapshots are stored as separate versions.
 fn insert_version<T: SameContent + std::fmt::Debug>(
     versions: &mut Versions<T>,
     version: SchemaVersion,
@@ -404,8 +450,8 @@ fn insert_version<T: SameContent + std::fmt::Debug>(
     if known.parent_id == 0 {
         known.parent_id = new.parent_id;
     }
-    // The smaller timestamp is more exact, because TiDB finishes a job some time after its version became
-    // visible.
+    // The smaller timestamp is more exact, because TiDB finishes a job some time after its version
+    // became visible.
     if known.finished_ts == 0 || (new.finished_ts != 0 && new.finished_ts < known.finished_ts) {
         known.finished_ts = new.finished_ts;
     }
@@ -415,7 +461,10 @@ fn insert_version<T: SameContent + std::fmt::Debug>(
 fn needs_history(job: &Job) -> bool {
     use job_type::*;
     job.effective
-        && matches!(job.job_type, EXCHANGE_TABLE_PARTITION | RECOVER_SCHEMA | RENAME_TABLES | CREATE_VIEW)
+        && matches!(
+            job.job_type,
+            EXCHANGE_TABLE_PARTITION | RECOVER_SCHEMA | RENAME_TABLES | CREATE_VIEW
+        )
 }
 
 /// A job as it was when statements first saw its result.

@@ -1,5 +1,7 @@
 use super::*;
-use crate::meta::{JobSpec, database_json, database_object, job_json, job_type, objects_of_job, table_json};
+use crate::meta::{
+    JobSpec, database_json, database_object, job_json, job_type, objects_of_job, table_json,
+};
 use crate::{ColumnType, TableBuilder};
 
 fn table(id: i64, name: &str, version: i64) -> Table {
@@ -41,7 +43,8 @@ fn a_version_may_repeat_but_not_differ() {
     history.insert(object(&table(10, "t", 3), 1)).unwrap();
     history.insert(object(&table(10, "t", 3), 1)).unwrap();
     assert!(matches!(history.insert(object(&table(10, "u", 3), 1)), Err(Error::Conflict { .. })));
-    let dropped = SchemaObject { dropped: true, json: Default::default(), ..object(&table(10, "t", 3), 1) };
+    let dropped =
+        SchemaObject { dropped: true, json: Default::default(), ..object(&table(10, "t", 3), 1) };
     assert!(matches!(history.insert(dropped), Err(Error::Conflict { .. })));
 }
 
@@ -62,7 +65,8 @@ fn the_older_of_two_snapshots_wins_in_any_order() {
 
 #[test]
 fn a_job_adds_the_tables_that_it_describes() {
-    let database = Database { id: 1, name: "d".into(), version: SchemaVersion(1), ..Database::default() };
+    let database =
+        Database { id: 1, name: "d".into(), version: SchemaVersion(1), ..Database::default() };
     let t = table(10, "t", 2);
     let spec = JobSpec {
         id: 5,
@@ -92,9 +96,15 @@ fn a_rename_of_several_tables_finds_the_database_of_each() {
     let rename = |query: &str, involved: &str| {
         let mut history = SchemaHistory::default();
         for (id, name) in [(1, "d1"), (2, "d2"), (3, "d3")] {
-            let database =
-                Database { id, name: name.into(), version: SchemaVersion(1), ..Database::default() };
-            history.insert(database_object(&database_json(&database), SchemaVersion(1)).unwrap()).unwrap();
+            let database = Database {
+                id,
+                name: name.into(),
+                version: SchemaVersion(1),
+                ..Database::default()
+            };
+            history
+                .insert(database_object(&database_json(&database), SchemaVersion(1)).unwrap())
+                .unwrap();
         }
         history.insert(object(&table(10, "a", 2), 1)).unwrap();
         history.insert(object(&table(11, "c", 3), 1)).unwrap();
@@ -115,11 +125,15 @@ fn a_rename_of_several_tables_finds_the_database_of_each() {
     assert_eq!(rename("RENAME TABLE a TO b, c TO d2.c", "null"), [1, 2]);
     assert_eq!(rename("RENAME TABLE d1.a TO d3.b, c TO c", "null"), [3, 1]);
     let involved = r#"[{"database":"d1","table":"a"},{"database":"d1","table":"b"},{"database":"d1","table":"c"},{"database":"d3","table":"c"}]"#;
-    assert_eq!(rename("RENAME TABLE d1.a TO b, d1.c TO d2.c", involved), [1, 3], "what TiDB says counts");
+    assert_eq!(
+        rename("RENAME TABLE d1.a TO b, d1.c TO d2.c", involved),
+        [1, 3],
+        "what TiDB says counts"
+    );
 }
 
-/// The history has no version of the two tables before the exchange. The plain table is the other one that
-/// was read at the job's version.
+/// The history has no version of the two tables before the exchange. The plain table is the other
+/// one that was read at the job's version.
 #[test]
 fn an_exchange_finds_the_plain_table() {
     let exchange = JobSpec {
@@ -141,13 +155,16 @@ fn an_exchange_finds_the_plain_table() {
     assert_eq!(history.derived(JobId(7)), [TableId(11)]);
 }
 
-/// A table read from TiKV has other timestamps than the same table in a DDL job, and a rename job lacks the
-/// database.
+/// A table read from TiKV has other timestamps than the same table in a DDL job, and a rename job
+/// lacks the database.
 #[test]
 fn copies_from_tikv_and_from_a_job_agree() {
     let read = object(&table(10, "t", 3), 1);
-    let stamped =
-        String::from_utf8(read.json.to_vec()).unwrap().replacen('{', r#"{"update_timestamp":77,"#, 1);
+    let stamped = String::from_utf8(read.json.to_vec()).unwrap().replacen(
+        '{',
+        r#"{"update_timestamp":77,"#,
+        1,
+    );
     let carried = SchemaObject { json: stamped.into(), parent_id: 0, finished_ts: 77, ..read };
     assert_ne!(read.json, carried.json);
     assert!(same_object(&read, &carried) && same_object(&carried, &read));
@@ -159,7 +176,8 @@ fn copies_from_tikv_and_from_a_job_agree() {
 
 #[test]
 fn old_versions_are_deleted_unless_flashback_may_need_them() {
-    let database = Database { id: 1, name: "d".into(), version: SchemaVersion(1), ..Database::default() };
+    let database =
+        Database { id: 1, name: "d".into(), version: SchemaVersion(1), ..Database::default() };
     let mut history = SchemaHistory::default();
     history.insert(database_object(&database_json(&database), SchemaVersion(1)).unwrap()).unwrap();
     let gone = |id, version| SchemaObject {
@@ -180,8 +198,9 @@ fn old_versions_are_deleted_unless_flashback_may_need_them() {
     let dropped_database = SchemaObject { kind: ObjectKind::Database as i32, id: 1, ..gone(1, 6) };
     history.insert(dropped_database).unwrap();
     history.forget(SchemaVersion(7));
-    let before =
-        |id, version| history.table_before(TableId(id), SchemaVersion(version)).map(|(_, t)| t.name.clone());
+    let before = |id, version| {
+        history.table_before(TableId(id), SchemaVersion(version)).map(|(_, t)| t.name.clone())
+    };
     assert_eq!(before(10, 9).as_deref(), Some("lives4"));
     assert_eq!(before(10, 4), None, "an older version of what lives");
     assert_eq!(before(11, 5), None, "what was dropped");

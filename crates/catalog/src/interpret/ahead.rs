@@ -1,9 +1,11 @@
 //! Decodes the rows of coming records on several cores.
 //!
-//! Only the interpreter knows which plan is right for a record, once it gets there. So the threads guess the newest plan of
-//! each table. If a DDL makes the guess wrong, or a row is invalid, the interpreter decodes those rows again.
+//! Only the interpreter knows which plan is right for a record, once it gets there. So the threads
+//! guess the newest plan of each table. If a DDL makes the guess wrong, or a row is invalid, the
+//! interpreter decodes those rows again.
 //!
-//! The interpreter works while the threads do. Instead of waiting for a record, it decodes a later one.
+//! The interpreter works while the threads do. Instead of waiting for a record, it decodes a later
+//! one.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -29,7 +31,8 @@ const MAX_THREADS: usize = 3;
 
 /// `None` with one core.
 static THREADS: LazyLock<Option<ThreadPool>> = LazyLock::new(|| {
-    let cores = std::thread::available_parallelism().ok().map(usize::from).filter(|cores| *cores > 1)?;
+    let cores =
+        std::thread::available_parallelism().ok().map(usize::from).filter(|cores| *cores > 1)?;
     ThreadPoolBuilder::new()
         .num_threads((cores - 1).min(MAX_THREADS))
         .thread_name(|at| format!("decode-{at}"))
@@ -94,14 +97,17 @@ impl DecodedAhead {
 
     fn new(plans: &Plans, values: Vec<Bytes>) -> Self {
         let indexes = values.iter().map(place).zip(0..).collect();
-        let records = values.into_iter().map(|value| Record { value, guess: OnceLock::new() }).collect();
+        let records =
+            values.into_iter().map(|value| Record { value, guess: OnceLock::new() }).collect();
         let work = Work { plans: Arc::clone(&plans.by_table), records, next: AtomicUsize::new(0) };
         DecodedAhead { work: Arc::new(work), indexes }
     }
 
     fn helped_by(self, threads: &ThreadPool) -> Self {
         let work = Arc::downgrade(&self.work);
-        threads.spawn_broadcast(move |_| while work.upgrade().is_some_and(|work| work.decode_next()) {});
+        threads.spawn_broadcast(
+            move |_| while work.upgrade().is_some_and(|work| work.decode_next()) {},
+        );
         self
     }
 
@@ -130,7 +136,8 @@ fn place(bytes: &Bytes) -> (usize, usize) {
 }
 
 fn guess(plans: &PlansByTable, value: &[u8]) -> Option<Guess> {
-    // The records of a message share one reference count, for which the threads would fight at each text.
+    // The records of a message share one reference count, for which the threads would fight at each
+    // text.
     let value = PrewriteValue::decode(Bytes::copy_from_slice(value)).ok()?;
     let decode = |mutation: &TableMutation| {
         let plan = plans.newest(TableId(mutation.table_id))?;
@@ -155,7 +162,8 @@ mod tests {
     #[test]
     fn results_are_the_same_across_a_ddl_and_an_invalid_row() {
         let old = table(10, "t", 2);
-        let new = TableBuilder::new(TableId(10), "t", SchemaVersion(3)).column("id", ColumnType::bigint());
+        let new = TableBuilder::new(TableId(10), "t", SchemaVersion(3))
+            .column("id", ColumnType::bigint());
         let new = new
             .column("v", ColumnType::varchar(20))
             .column("w", ColumnType::int())
@@ -164,18 +172,22 @@ mod tests {
         let insert = |id| dml(2, 10, vec![insert_row(&old, id, &row(id, "a")).unwrap()]);
         let wide = insert_row(&new, 4, &[row(4, "b"), vec![Some(Value::Int(7))]].concat()).unwrap();
         let invalid = Mutation::Insert(Bytes::from_static(b"\xfe"));
-        let records = [insert(2), dml(2, 10, vec![invalid]), ddl(101), insert(3), dml(3, 10, vec![wide])];
+        let records =
+            [insert(2), dml(2, 10, vec![invalid]), ddl(101), insert(3), dml(3, 10, vec![wide])];
         let [plain, guessed] = [false, true].map(|guesses| {
             let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(2)));
             let create = job(100, job_type::CREATE_TABLE, 10, 2, Some(&old));
-            let objects = [vec![database()], create, job(101, job_type::ADD_COLUMN, 10, 3, Some(&new))];
+            let objects =
+                [vec![database()], create, job(101, job_type::ADD_COLUMN, 10, 3, Some(&new))];
             interpreter.add_schema_objects(objects.concat(), SchemaVersion(3)).unwrap();
             interpret(&mut interpreter, 21, &insert(1)).unwrap();
             if guesses {
-                let values = records.iter().filter_map(|body| body.prewrite_value.clone()).collect();
+                let values =
+                    records.iter().filter_map(|body| body.prewrite_value.clone()).collect();
                 interpreter.ahead = DecodedAhead::new(&interpreter.plans, values);
                 let work = &interpreter.ahead.work;
-                let has_rows = |record: &&Record| work.decode(record).lock().as_ref().unwrap().1[0].is_some();
+                let has_rows =
+                    |record: &&Record| work.decode(record).lock().as_ref().unwrap().1[0].is_some();
                 assert_eq!(work.records.iter().filter(has_rows).count(), 3);
             }
             let results = Vec::from_iter(
@@ -198,13 +210,17 @@ mod tests {
             let objects = [vec![database()], job(100, job_type::CREATE_TABLE, 10, 2, Some(&table))];
             interpreter.add_schema_objects(objects.concat(), SchemaVersion(2)).unwrap();
             if let Some(threads) = threads {
-                let values = records.iter().filter_map(|body| body.prewrite_value.clone()).collect();
-                interpreter.ahead = DecodedAhead::new(&interpreter.plans, values).helped_by(threads);
+                let values =
+                    records.iter().filter_map(|body| body.prewrite_value.clone()).collect();
+                interpreter.ahead =
+                    DecodedAhead::new(&interpreter.plans, values).helped_by(threads);
             }
             // A reader may skip records.
             let read = records.iter().zip(21..).filter(|(_, ts)| ts % 7 != 0);
             Vec::from_iter(
-                read.map(|(body, ts)| format!("{:?}", interpret(&mut interpreter, ts, body).unwrap())),
+                read.map(|(body, ts)| {
+                    format!("{:?}", interpret(&mut interpreter, ts, body).unwrap())
+                }),
             )
         };
         let plain = results(None);

@@ -1,10 +1,10 @@
 //! Applies a DDL job to the tracked schema, and finds out which databases and tables changed.
 //!
-//! `docs/design/schema.md` lists what each kind of job does. Three functions here depend on the kind:
-//! [`affects_only_tidb`], [`redirect_old_id`] and [`table_changes`].
+//! `docs/design/schema.md` lists what each kind of job does. Three functions here depend on the
+//! kind: [`affects_only_tidb`], [`redirect_old_id`] and [`table_changes`].
 //!
-//! Jobs without an effect never get here: [`super`] skips cancelled jobs, SETVAL, and the early binlog of
-//! DROP COLUMN.
+//! Jobs without an effect never get here: [`super`] skips cancelled jobs, SETVAL, and the early
+//! binlog of DROP COLUMN.
 
 use std::sync::Arc;
 
@@ -53,7 +53,8 @@ struct Effect {
     after: Option<TableRef>,
 }
 
-/// Applies the job to `state`, and returns the schema changes. After an error, `state` is unchanged.
+/// Applies the job to `state`, and returns the schema changes. After an error, `state` is
+/// unchanged.
 pub(super) fn apply(
     state: &mut State,
     history: &SchemaHistory,
@@ -76,7 +77,8 @@ pub(super) fn apply(
     let created = job_type::creates(job.job_type);
     for object in objects.iter().filter(|o| o.kind == ObjectKind::Database) {
         let before = match state.database(object.id) {
-            // This job creates the database. Any entry in `state` comes from a snapshot taken while the job ran.
+            // This job creates the database. Any entry in `state` comes from a snapshot taken while
+            // the job ran.
             _ if created => None,
             Some(database) if database.version < job.version => Some(database),
             _ => history.database_before(object.id, job.version),
@@ -94,7 +96,10 @@ pub(super) fn apply(
         state.put_database(Arc::clone(&after));
         match before {
             None => changes.push(SchemaChange::CreateDatabase(after)),
-            Some(b) if (&b.charset, &b.collate, &b.name) != (&after.charset, &after.collate, &after.name) => {
+            Some(b)
+                if (&b.charset, &b.collate, &b.name)
+                    != (&after.charset, &after.collate, &after.name) =>
+            {
                 changes.push(SchemaChange::AlterDatabase { before: Some(b), after });
             }
             Some(_) => {}
@@ -102,7 +107,9 @@ pub(super) fn apply(
     }
     let mut effects = Vec::new();
     for (id, before) in tables_before {
-        let Some(Version { value, parent_id, .. }) = history.table_version(id, job.version) else { continue };
+        let Some(Version { value, parent_id, .. }) = history.table_version(id, job.version) else {
+            continue;
+        };
         let after = value.clone().map(|table| {
             state.put_table(*parent_id, Arc::clone(&table));
             state.table_ref(*parent_id, table.unpack())
@@ -129,8 +136,8 @@ pub(super) fn apply(
     Ok(changes)
 }
 
-/// Checks that both tables of an EXCHANGE PARTITION are known. The exchange moves rows without a binlog, so the
-/// destination would silently diverge if one table were unknown.
+/// Checks that both tables of an EXCHANGE PARTITION are known. The exchange moves rows without a
+/// binlog, so the destination would silently diverge if one table were unknown.
 fn check_exchange(
     state: &State,
     history: &SchemaHistory,
@@ -146,40 +153,47 @@ fn check_exchange(
     if tables.len() >= 2 || tables.iter().all(|table| !wanted(table)) {
         return Ok(());
     }
-    let named =
-        tables.first().map_or_else(|| "a table".to_owned(), |t| format!("{}.{}", t.schema, t.table.name));
+    let named = tables
+        .first()
+        .map_or_else(|| "a table".to_owned(), |t| format!("{}.{}", t.schema, t.table.name));
     Err(format!(
-        "job {} exchanged a partition of {named} with a table that the schema history does not have ({}): copy both tables \
-         again and start after this record, or filter them out",
+        "job {} exchanged a partition of {named} with a table that the schema history does not \
+         have ({}): copy both tables again and start after this record, or filter them out",
         job.id, job.query
     ))
 }
 
-/// The table's definition before the job. If the stream started at a timestamp, `state` may already include the job's
-/// change. In that case, takes the older definition from `history`.
+/// The table's definition before the job. If the stream started at a timestamp, `state` may already
+/// include the job's change. In that case, takes the older definition from `history`.
 fn before(state: &State, history: &SchemaHistory, job: &Job, id: TableId) -> Option<TableRef> {
-    let is_described =
-        || job.changed_objects.iter().any(|o| o.kind == ObjectKind::Table && o.id == id.0 && !o.dropped);
+    let is_described = || {
+        job.changed_objects
+            .iter()
+            .any(|o| o.kind == ObjectKind::Table && o.id == id.0 && !o.dropped)
+    };
     if job_type::creates(job.job_type) && is_described() {
         return None;
     }
     match state.table(id) {
         Some(table) if table.table.version < job.version => Some(table),
-        _ => {
-            history.table_before(id, job.version).map(|(parent_id, table)| state.table_ref(parent_id, table))
-        }
+        _ => history
+            .table_before(id, job.version)
+            .map(|(parent_id, table)| state.table_ref(parent_id, table)),
     }
 }
 
-/// Maps the table's old id to its new one. Rows written under the old id may still be committed after the
-/// job. They belong to the new table, unless the job was a TRUNCATE.
+/// Maps the table's old id to its new one. Rows written under the old id may still be committed
+/// after the job. They belong to the new table, unless the job was a TRUNCATE.
 fn redirect_old_id(state: &mut State, job: &Job, effects: &[Effect]) {
     use job_type::*;
-    if !matches!(job.job_type, ALTER_TABLE_PARTITIONING | REMOVE_PARTITIONING | EXCHANGE_TABLE_PARTITION) {
+    if !matches!(
+        job.job_type,
+        ALTER_TABLE_PARTITIONING | REMOVE_PARTITIONING | EXCHANGE_TABLE_PARTITION
+    ) {
         return;
     }
-    // After an exchange, the plain table's old id identifies a partition. Redirect it to the partitioned table, which
-    // is the one that the job describes.
+    // After an exchange, the plain table's old id identifies a partition. Redirect it to the
+    // partitioned table, which is the one that the job describes.
     if let Some(new) = effects.iter().find(|e| e.after.is_some()) {
         let old = TableId(job.table_id);
         if old != new.id {
@@ -214,7 +228,8 @@ fn table_changes(job: &Job, mut effects: Vec<Effect>) -> Vec<SchemaChange> {
         }
         // CREATE OR REPLACE VIEW drops the old view, which has its own id.
         CREATE_VIEW if effects.len() == 2 => {
-            let before = effects.iter_mut().find(|e| e.after.is_none()).and_then(|e| e.before.take());
+            let before =
+                effects.iter_mut().find(|e| e.after.is_none()).and_then(|e| e.before.take());
             let after = effects.iter_mut().find_map(|e| e.after.take());
             if let (Some(before), Some(after)) = (before, after) {
                 return vec![SchemaChange::AlterTable { before, after }];
@@ -235,11 +250,14 @@ fn table_change(job: &Job, effect: Effect) -> Option<SchemaChange> {
         (Some(before), None) => SchemaChange::DropTable(before),
         (Some(before), Some(after)) => match job.job_type {
             RECOVER_TABLE | RECOVER_SCHEMA => SchemaChange::RecoverTable(after),
-            DROP_TABLE_PARTITION | TRUNCATE_TABLE_PARTITION => SchemaChange::DropPartitions { before, after },
+            DROP_TABLE_PARTITION | TRUNCATE_TABLE_PARTITION => {
+                SchemaChange::DropPartitions { before, after }
+            }
             _ if before.schema != after.schema || before.table.name != after.table.name => {
                 SchemaChange::RenameTable { before, after }
             }
-            // An early index drop may have made the whole change. Readers of DDL texts still need this one.
+            // An early index drop may have made the whole change. Readers of DDL texts still need
+            // this one.
             DROP_INDEX | DROP_INDEXES | DROP_PRIMARY_KEY | MULTI_SCHEMA_CHANGE => {
                 SchemaChange::AlterTable { before, after }
             }

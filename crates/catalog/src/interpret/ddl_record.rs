@@ -1,4 +1,5 @@
-//! Interprets the record of a DDL: finds its job, decides whether it takes effect, and makes its event.
+//! Interprets the record of a DDL: finds its job, decides whether it takes effect, and makes its
+//! event.
 
 use binlog_proto::PrewriteBody;
 use binlog_types::{CommitTs, Doubt, DoubtCause, JobId, SchemaVersion, StartTs};
@@ -12,9 +13,11 @@ use crate::{Ddl, Error, Event};
 /// The schema state in the early binlog of a DROP COLUMN, which TiDB writes before the job is done.
 pub(super) const DELETE_ONLY: i32 = 1;
 
-/// How many schema versions to keep behind the current one. A row's schema version may lag by up to this many.
+/// How many schema versions to keep behind the current one. A row's schema version may lag by up to
+/// this many.
 pub(super) const HISTORY_BEHIND: i64 = 1024;
-/// Delete old schema versions after this many DDLs. That visits all tables, so it happens less often if there are many.
+/// Delete old schema versions after this many DDLs. That visits all tables, so it happens less
+/// often if there are many.
 pub(super) const FORGET_EVERY: usize = 256;
 
 impl Interpreter {
@@ -24,7 +27,8 @@ impl Interpreter {
         commit_ts: CommitTs,
         body: &PrewriteBody,
     ) -> Result<Interpreted, Error> {
-        let query = String::from_utf8_lossy(body.ddl_query.as_deref().unwrap_or_default()).into_owned();
+        let query =
+            String::from_utf8_lossy(body.ddl_query.as_deref().unwrap_or_default()).into_owned();
         if is_setval(&query) {
             if self.history.complete_version() < SchemaVersion(1) && self.state.is_none() {
                 return Ok(Interpreted::NeedVersion(SchemaVersion(1)));
@@ -48,11 +52,13 @@ impl Interpreter {
         if body.ddl_schema_state == DELETE_ONLY {
             return Ok(Interpreted::no_effect(format!("job {id} is not done yet")));
         }
-        // Check this first: FLASHBACK CLUSTER creates no schema version, so its `effective` is false.
+        // Check this first: FLASHBACK CLUSTER creates no schema version, so its `effective` is
+        // false.
         if job.job_type == job_type::FLASHBACK_CLUSTER && job.done {
             return Err(Error::Schema(format!(
-                "record with commit_ts {commit_ts}: FLASHBACK CLUSTER (job {id}) has restored old rows without a binlog; \
-                 copy the data to the destination again and start after this record"
+                "record with commit_ts {commit_ts}: FLASHBACK CLUSTER (job {id}) has restored old \
+                 rows without a binlog; copy the data to the destination again and start after \
+                 this record"
             )));
         }
         if job.job_type == job_type::REFRESH_META && job.done {
@@ -64,12 +70,15 @@ impl Interpreter {
             )));
         }
         if job.is_internal() {
-            return Ok(Interpreted::no_effect(format!("job {id} is on a table that TiDB uses internally")));
+            return Ok(Interpreted::no_effect(format!(
+                "job {id} is on a table that TiDB uses internally"
+            )));
         }
         if self.history.complete_version() < job.version {
             return Ok(Interpreted::NeedVersion(job.version));
         }
-        // The last step of an ALTER with several parts makes no version, so a later version can come before its record.
+        // The last step of an ALTER with several parts makes no version, so a later version can
+        // come before its record.
         let may_be_overtaken =
             job.job_type == job_type::MULTI_SCHEMA_CHANGE && commit_ts.raw() <= job.finished_ts;
         if let Start::Version(version) = self.start
@@ -93,8 +102,11 @@ impl Interpreter {
         if unknown && self.unknown_ddl == UnknownDdlPolicy::Stop {
             return Err(unknown_ddl_error(commit_ts, &job, &query));
         }
-        let mut changes = ddl::apply(state, &self.history, &job, |table| self.selection.includes(table))
-            .map_err(|why| Error::Schema(format!("record with commit_ts {commit_ts}: {why}")))?;
+        let mut changes =
+            ddl::apply(state, &self.history, &job, |table| self.selection.includes(table))
+                .map_err(|why| {
+                    Error::Schema(format!("record with commit_ts {commit_ts}: {why}"))
+                })?;
         self.ddl_applied = true;
         self.doubts_before_ddl = self.remarks.doubts.len();
         self.repeatable_jobs.extend(job_type::has_two_positions(job.job_type).then_some(id));
@@ -107,7 +119,8 @@ impl Interpreter {
         self.doubt_imports(&job, &query, commit_ts);
         if unknown {
             let applied = self.unknown_ddl == UnknownDdlPolicy::Store;
-            tracing::warn!(%commit_ts, job = %id, kind = job.job_type, query, applied, "a DDL of an unknown kind; compare the changed table in source and destination");
+            tracing::warn!(%commit_ts, job = %id, kind = job.job_type, query, applied, "a DDL of \
+                an unknown kind; compare the changed table in source and destination");
             if !applied {
                 self.doubt_tables_of(
                     &job,
@@ -138,7 +151,8 @@ impl Interpreter {
         Ok(Interpreted::Event(Event::Ddl(ddl)))
     }
 
-    /// Deletes old schema versions from time to time, so that memory does not grow with the number of DDLs.
+    /// Deletes old schema versions from time to time, so that memory does not grow with the number
+    /// of DDLs.
     fn forget_old_versions(&mut self) {
         self.ddls_since_forget += 1;
         if self.ddls_since_forget < FORGET_EVERY.max(self.history.table_count() / 16) {
@@ -161,7 +175,8 @@ impl Interpreter {
         reason: &str,
     ) -> Result<Interpreted, Error> {
         if self.unknown_ddl == UnknownDdlPolicy::Skip {
-            tracing::warn!(%commit_ts, %job, query, reason, "skipped a DDL whose job cannot be read; the destination lacks its change");
+            tracing::warn!(%commit_ts, %job, query, reason, "skipped a DDL whose job cannot be \
+                read; the destination lacks its change");
             self.doubt(Doubt::about_all(
                 commit_ts,
                 DoubtCause::Skip,

@@ -14,7 +14,8 @@ use crate::{Database, SchemaChange};
 #[test]
 fn records_without_effect_are_skipped() {
     let mut interpreter = interpreter_at(Start::Version(SchemaVersion(4)));
-    let fake = interpreter.interpret(StartTs::new(5), CommitTs::new(5), &PrewriteBody::default()).unwrap();
+    let fake =
+        interpreter.interpret(StartTs::new(5), CommitTs::new(5), &PrewriteBody::default()).unwrap();
     assert!(matches!(fake, Interpreted::Skipped(SkipReason::Fake)));
     let setval = PrewriteBody { ddl_query: Some("SELECT SETVAL(`d`.`s`, 1);".into()), ..ddl(999) };
     let early = PrewriteBody { ddl_schema_state: DELETE_ONLY, ..ddl(102) };
@@ -24,8 +25,13 @@ fn records_without_effect_are_skipped() {
     interpreter
         .add_schema_objects(objects_of_job(&job_json(&rolled_back)).unwrap(), SchemaVersion(4))
         .unwrap();
-    let system =
-        job(104, job_type::CREATE_TABLE, MAX_GLOBAL_ID + 1, 5, Some(&table(MAX_GLOBAL_ID + 1, "s", 5)));
+    let system = job(
+        104,
+        job_type::CREATE_TABLE,
+        MAX_GLOBAL_ID + 1,
+        5,
+        Some(&table(MAX_GLOBAL_ID + 1, "s", 5)),
+    );
     interpreter.add_schema_objects(system, SchemaVersion(5)).unwrap();
     for body in [setval, early, known, ddl(103), ddl(104)] {
         let result = interpret(&mut interpreter, 50, &body).unwrap();
@@ -41,17 +47,22 @@ fn flashback_cluster_is_an_error_unless_it_was_cancelled() {
         let json = format!(
             r#"{{"id":{id},"type":62,"state":{state},"query":"flashback cluster …","binlog":{{"SchemaVersion":0,"FinishedTS":50}}}}"#
         );
-        interpreter.add_schema_objects(objects_of_job(json.as_bytes()).unwrap(), SchemaVersion(4)).unwrap();
+        interpreter
+            .add_schema_objects(objects_of_job(json.as_bytes()).unwrap(), SchemaVersion(4))
+            .unwrap();
     }
     let error = interpret(&mut interpreter, 50, &ddl(110)).unwrap_err().to_string();
     assert!(error.contains("commit_ts 50") && error.contains("FLASHBACK CLUSTER"), "{error}");
     for id in [111, 112] {
-        assert!(matches!(interpret(&mut interpreter, 51, &ddl(id)), Ok(Interpreted::Skipped(_))), "{id}");
+        assert!(
+            matches!(interpret(&mut interpreter, 51, &ddl(id)), Ok(Interpreted::Skipped(_))),
+            "{id}"
+        );
     }
 }
 
-/// A pump that starts during a CREATE TABLE has the table in its first snapshot, maybe incomplete. The DDL
-/// must still create it.
+/// A pump that starts during a CREATE TABLE has the table in its first snapshot, maybe incomplete.
+/// The DDL must still create it.
 #[test]
 fn a_table_in_an_early_snapshot_is_still_created() {
     let mut early = table(30, "n", 0);
@@ -78,7 +89,8 @@ fn a_table_in_an_early_snapshot_is_still_created() {
 /// The same for a CREATE DATABASE, also if the reader has already built its schema state.
 #[test]
 fn a_database_in_an_early_snapshot_is_still_created() {
-    let new = Database { id: 40, name: "n".into(), version: SchemaVersion(5), ..Database::default() };
+    let new =
+        Database { id: 40, name: "n".into(), version: SchemaVersion(5), ..Database::default() };
     let create = |database| {
         let spec = JobSpec {
             id: 121,
@@ -100,7 +112,10 @@ fn a_database_in_an_early_snapshot_is_still_created() {
     interpreter.add_schema_objects(create(Some(&new)), SchemaVersion(5)).unwrap();
     let Event::Ddl(created) = event(&mut interpreter, 50, &ddl(121)) else { panic!() };
     let changes = &created.changes;
-    assert!(matches!(&changes[..], [SchemaChange::CreateDatabase(d)] if d.name == "n"), "{changes:?}");
+    assert!(
+        matches!(&changes[..], [SchemaChange::CreateDatabase(d)] if d.name == "n"),
+        "{changes:?}"
+    );
 
     // A CREATE without a schema object must not be skipped silently.
     let mut interpreter = interpreter_at(Start::Version(SchemaVersion(4)));
@@ -117,7 +132,10 @@ fn an_exchange_with_an_unknown_table_is_an_error() {
     let mut interpreter = interpreter_at(Start::Version(SchemaVersion(4)));
     interpreter.add_schema_objects(exchange(), SchemaVersion(5)).unwrap();
     let error = interpret(&mut interpreter, 50, &ddl(130)).unwrap_err().to_string();
-    assert!(error.contains("commit_ts 50") && error.contains("job 130") && error.contains("d.u"), "{error}");
+    assert!(
+        error.contains("commit_ts 50") && error.contains("job 130") && error.contains("d.u"),
+        "{error}"
+    );
     assert_eq!(interpreter.schema_version(), SchemaVersion(4), "the state is as before");
 
     let mut others = interpreter_at(Start::Version(SchemaVersion(4)));
@@ -150,7 +168,10 @@ fn ddls_of_unknown_kinds_follow_the_policy() {
     let mut stored = with_unknown_jobs(UnknownDdlPolicy::Store);
     let Event::Ddl(ddl) = event(&mut stored, 50, &ddl(105)) else { panic!() };
     assert!(matches!(&ddl.changes[..], [SchemaChange::AlterTable { .. }]));
-    assert!(matches!(interpret(&mut stored, 51, &self::ddl(106)), Err(Error::UnreadableJob { .. })));
+    assert!(matches!(
+        interpret(&mut stored, 51, &self::ddl(106)),
+        Err(Error::UnreadableJob { .. })
+    ));
 
     let mut skipped = with_unknown_jobs(UnknownDdlPolicy::Skip);
     let Event::Ddl(ddl) = event(&mut skipped, 50, &self::ddl(105)) else { panic!() };
@@ -172,8 +193,12 @@ fn many_ddls_need_no_more_memory_than_few() {
     let mut peak = 0;
     let mut version = 1;
     let mut page = Vec::new();
-    let kinds =
-        [job_type::CREATE_TABLE, job_type::RENAME_TABLE, job_type::TRUNCATE_TABLE, job_type::DROP_TABLE];
+    let kinds = [
+        job_type::CREATE_TABLE,
+        job_type::RENAME_TABLE,
+        job_type::TRUNCATE_TABLE,
+        job_type::DROP_TABLE,
+    ];
     for number in 0..jobs {
         let kind = kinds[(number % 4) as usize];
         let id = 1000 + number / 4 * 2;

@@ -1,8 +1,10 @@
-//! Puts a DDL before the first row that was written after it took effect, although its binlog comes later.
+//! Puts a DDL before the first row that was written after it took effect, although its binlog comes
+//! later.
 //!
-//! DROP PARTITION and an ALTER with several parts take effect some steps before their job ends. Rows in between have the
-//! new shape, or lie in the range of the dropped partition. The [`Interpreter`] returns the whole DDL before the first
-//! such row, and nothing for the DDL's own record.
+//! DROP PARTITION and an ALTER with several parts take effect some steps before their job ends.
+//! Rows in between have the new shape, or lie in the range of the dropped partition. The
+//! [`Interpreter`] returns the whole DDL before the first such row, and nothing for the DDL's own
+//! record.
 
 use std::sync::Arc;
 
@@ -16,23 +18,24 @@ use crate::meta::{Job, job_type};
 use crate::{Ddl, Error, SchemaChange, TableRef, comment_tidb_clauses};
 
 impl Interpreter {
-    /// Lets DDLs move to where they took effect, in a stream that begins after `after`. Such a DDL arrives as
-    /// [`Interpreted::EarlyIndexDrop`](super::Interpreted::EarlyIndexDrop), with its job's id, and with
-    /// [`Ddl::early_index_drop`] false. Save no position while [`Interpreter::is_inside_ddl`]: a new interpreter would
-    /// return the DDL again.
+    /// Lets DDLs move to where they took effect, in a stream that begins after `after`. Such a DDL
+    /// arrives as [`Interpreted::EarlyIndexDrop`](super::Interpreted::EarlyIndexDrop), with its
+    /// job's id, and with [`Ddl::early_index_drop`] false. Save no position while
+    /// [`Interpreter::is_inside_ddl`]: a new interpreter would return the DDL again.
     pub fn move_ddls_early(&mut self, after: CommitTs) {
         self.early.after = Some(after);
     }
 
-    /// Sets the next commit_ts at which the reader ends or skips a record. A DDL whose record may lie there does not
-    /// move, because the user may want to leave it out.
+    /// Sets the next commit_ts at which the reader ends or skips a record. A DDL whose record may
+    /// lie there does not move, because the user may want to leave it out.
     pub fn set_next_stop(&mut self, stop: Option<CommitTs>) {
         self.early.next_stop = stop;
     }
 
     /// Whether a DDL has moved, and its record comes after `position`.
     pub fn is_inside_ddl(&self, position: CommitTs) -> bool {
-        let has_ended = |id: &JobId| self.ended_job(*id).is_some_and(|job| job.finished_ts <= position.raw());
+        let has_ended =
+            |id: &JobId| self.ended_job(*id).is_some_and(|job| job.finished_ts <= position.raw());
         !self.early.moved.iter().all(has_ended)
     }
 
@@ -65,8 +68,8 @@ impl Interpreter {
         self.index_drop_before_rows(start_ts, commit_ts, version, tables)
     }
 
-    /// Decides whether a job moves before a row at `commit_ts`. If it should but cannot, the table is in doubt once the job
-    /// is applied.
+    /// Decides whether a job moves before a row at `commit_ts`. If it should but cannot, the table
+    /// is in doubt once the job is applied.
     fn decide(&mut self, job: &Job, table: &TableRef, commit_ts: CommitTs) -> bool {
         let id = JobId(job.id);
         let after = self.early.after.unwrap_or_default().raw();
@@ -89,12 +92,22 @@ impl Interpreter {
         moves
     }
 
-    fn move_ddl(&mut self, early: &EarlyJob, table: TableRef, start_ts: StartTs, commit_ts: CommitTs) -> Ddl {
+    fn move_ddl(
+        &mut self,
+        early: &EarlyJob,
+        table: TableRef,
+        start_ts: StartTs,
+        commit_ts: CommitTs,
+    ) -> Ddl {
         let job = &early.job;
         let id = table.table.id;
         // A stream that starts at a timestamp may have the job's result in its schema already.
-        let older = self.history.table_before(id, job.version).filter(|_| table.table.version >= job.version);
-        let before = older.map_or(table.clone(), |(_, older)| TableRef { table: older, ..table.clone() });
+        let older = self
+            .history
+            .table_before(id, job.version)
+            .filter(|_| table.table.version >= job.version);
+        let before =
+            older.map_or(table.clone(), |(_, older)| TableRef { table: older, ..table.clone() });
         let after = TableRef { table: Arc::clone(&early.table), ..table };
         if let Some(state) = &mut self.state {
             state.replace_table(Arc::clone(&after.table));
@@ -107,7 +120,9 @@ impl Interpreter {
         };
         let changes = vec![change];
         Ddl {
-            start_ts: StartTs::new(start_ts.raw().saturating_sub(1 + self.early.moved.len() as u64)),
+            start_ts: StartTs::new(
+                start_ts.raw().saturating_sub(1 + self.early.moved.len() as u64),
+            ),
             commit_ts,
             job_id: JobId(job.id),
             job_type: job.job_type,
@@ -123,8 +138,9 @@ impl Interpreter {
 
     /// Notes that the record of a job has come. Returns whether the job was returned before.
     pub(super) fn has_moved(&mut self, job: &Job) -> bool {
-        let is_early =
-            |id| self.history.early_job(id, job.version).is_some_and(|early| early.job.id == job.id);
+        let is_early = |id| {
+            self.history.early_job(id, job.version).is_some_and(|early| early.job.id == job.id)
+        };
         if job.remaining_tables().any(is_early) {
             self.early.decided.insert(JobId(job.id));
         }

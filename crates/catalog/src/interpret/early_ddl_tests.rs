@@ -14,9 +14,11 @@ const JOB: i64 = 101;
 /// When it began.
 const BEGAN: u64 = 27;
 
-/// Table 10 with a `partition` clause, as it is at a version whose step began at `version * 10 - 2`.
+/// Table 10 with a `partition` clause, as it is at a version whose step began at
+/// `version * 10 - 2`.
 fn partitioned(version: i64, partition: serde_json::Value) -> Table {
-    let mut json: serde_json::Value = serde_json::from_slice(&table(10, "t", version).json).unwrap();
+    let mut json: serde_json::Value =
+        serde_json::from_slice(&table(10, "t", version).json).unwrap();
     (json["partition"], json["update_timestamp"]) = (partition, json!(version * 10 - 2));
     parse_table(&json.to_string().into(), SchemaVersion(version)).unwrap()
 }
@@ -25,12 +27,17 @@ fn partitioned(version: i64, partition: serde_json::Value) -> Table {
 fn ranges(version: i64, expression: &str, partitions: &[(i64, &str)]) -> Table {
     let definition = |(id, bound): &(i64, &str)| json!({"id": id, "name": {"O": format!("p{id}"), "L": format!("p{id}")}, "less_than": [bound]});
     let definitions: Vec<_> = partitions.iter().map(definition).collect();
-    partitioned(version, json!({"type": 1, "enable": true, "expr": expression, "definitions": definitions}))
+    partitioned(
+        version,
+        json!({"type": 1, "enable": true, "expr": expression, "definitions": definitions}),
+    )
 }
 
 fn mark(kind: u8, table: &Table) -> SchemaObject {
-    let step = JobStep::parse(job_json(&JobSpec { start_ts: BEGAN, ..spec(JOB, kind, 10, 0, None) }).into())
-        .unwrap();
+    let step = JobStep::parse(
+        job_json(&JobSpec { start_ts: BEGAN, ..spec(JOB, kind, 10, 0, None) }).into(),
+    )
+    .unwrap();
     step.mark_in_effect(SchemaVersion(3), &table.json).unwrap()
 }
 
@@ -38,7 +45,8 @@ fn mark(kind: u8, table: &Table) -> SchemaObject {
 fn during(kind: u8, before: &Table, after: &Table) -> Interpreter {
     let mut objects = vec![database(), mark(kind, after)];
     objects.extend(job_with_json(&spec(100, job_type::CREATE_TABLE, 10, 2, Some(before))));
-    objects.extend(job_with_json(&JobSpec { start_ts: BEGAN, ..spec(JOB, kind, 10, 5, Some(after)) }));
+    objects
+        .extend(job_with_json(&JobSpec { start_ts: BEGAN, ..spec(JOB, kind, 10, 5, Some(after)) }));
     let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(1)));
     interpreter.add_schema_objects(objects, SchemaVersion(5)).unwrap();
     interpreter.move_ddls_early(CommitTs::new(1));
@@ -68,7 +76,12 @@ fn moved(interpreter: &mut Interpreter, ts: u64, body: &PrewriteBody) -> Ddl {
 }
 
 fn doubts(interpreter: &mut Interpreter) -> Vec<(String, DoubtCause, Option<JobId>)> {
-    interpreter.take_remarks().doubts.into_iter().map(|d| (d.name(), d.cause, d.after_job)).collect()
+    interpreter
+        .take_remarks()
+        .doubts
+        .into_iter()
+        .map(|d| (d.name(), d.cause, d.after_job))
+        .collect()
 }
 
 fn in_doubt() -> Vec<(String, DoubtCause, Option<JobId>)> {
@@ -81,13 +94,19 @@ fn a_partition_is_dropped_before_the_rows_that_the_next_one_takes() {
     assert_eq!(changes(&mut interpreter, 25, &insert(2, 1)).len(), 1);
     let drop = moved(&mut interpreter, 31, &insert(3, 2));
     assert!(matches!(drop.changes[..], [SchemaChange::DropPartitions { .. }]), "{drop:?}");
-    assert_eq!((drop.job_id, drop.commit_ts, drop.early_index_drop), (JobId(JOB), CommitTs::new(31), false));
+    assert_eq!(
+        (drop.job_id, drop.commit_ts, drop.early_index_drop),
+        (JobId(JOB), CommitTs::new(31), false)
+    );
     assert_eq!(changes(&mut interpreter, 31, &insert(3, 2)), [ChangeKind::Insert(row(2, "a"))]);
     assert!(interpreter.is_inside_ddl(CommitTs::new(31)));
 
     assert!(matches!(interpret(&mut interpreter, 50, &ddl(JOB)).unwrap(), Interpreted::Skipped(_)));
     assert!(!interpreter.is_inside_ddl(CommitTs::new(50)));
-    assert_eq!((interpreter.schema_version(), doubts(&mut interpreter)), (SchemaVersion(5), in_doubt()));
+    assert_eq!(
+        (interpreter.schema_version(), doubts(&mut interpreter)),
+        (SchemaVersion(5), in_doubt())
+    );
 }
 
 #[test]
@@ -104,7 +123,8 @@ fn a_late_commit_into_the_dropped_partition_leaves_nothing() {
     assert_eq!(doubts(&mut interpreter), in_doubt());
 }
 
-/// A transaction that was open across the DDL states its old version, although it has seen the new partitions.
+/// A transaction that was open across the DDL states its old version, although it has seen the new
+/// partitions.
 #[test]
 fn a_row_that_commits_after_the_job_stays_whatever_its_version() {
     let mut interpreter = during_drop_partition("`id`");
@@ -137,7 +157,8 @@ fn a_reader_that_starts_during_the_job_cannot_rule_such_a_row_out() {
 #[test]
 fn a_row_that_no_partition_takes_any_more_is_certainly_lost() {
     let before = ranges(2, "`id`", &[(11, "100"), (12, "200")]);
-    let mut interpreter = during(job_type::DROP_TABLE_PARTITION, &before, &ranges(5, "`id`", &[(11, "100")]));
+    let mut interpreter =
+        during(job_type::DROP_TABLE_PARTITION, &before, &ranges(5, "`id`", &[(11, "100")]));
     changes(&mut interpreter, 31, &insert(2, 150));
     event(&mut interpreter, 49, &ddl(JOB));
     assert_eq!(changes(&mut interpreter, 50, &insert(5, 151)), []);
@@ -148,7 +169,10 @@ fn a_row_that_no_partition_takes_any_more_is_certainly_lost() {
 fn a_late_commit_into_a_truncated_hash_partition_leaves_nothing() {
     let hashed = |version, ids: [i64; 2]| {
         let definitions = ids.map(|id| json!({"id": id, "name": {"O": "p", "L": "p"}}));
-        partitioned(version, json!({"type": 2, "enable": true, "expr": "`id`", "definitions": definitions}))
+        partitioned(
+            version,
+            json!({"type": 2, "enable": true, "expr": "`id`", "definitions": definitions}),
+        )
     };
     let mut interpreter =
         during(job_type::TRUNCATE_TABLE_PARTITION, &hashed(2, [11, 12]), &hashed(5, [11, 13]));
@@ -182,7 +206,9 @@ fn rows_keep_the_column_that_a_running_alter_has_added() {
     let body = dml(3, 10, vec![insert_row(&after, 0, &wide).unwrap()]);
 
     let alter = moved(&mut interpreter, 31, &body);
-    let [SchemaChange::AlterTable { before, after }] = &alter.changes[..] else { panic!("{alter:?}") };
+    let [SchemaChange::AlterTable { before, after }] = &alter.changes[..] else {
+        panic!("{alter:?}")
+    };
     assert_eq!((before.table.columns.len(), after.table.columns.len()), (2, 3));
     assert_eq!(changes(&mut interpreter, 31, &body), [ChangeKind::Insert(wide)]);
 }
@@ -193,7 +219,10 @@ fn a_ddl_does_not_move_across_a_stop() {
     let mut interpreter = during_drop_partition("`id`");
     interpreter.set_next_stop(Some(CommitTs::new(49)));
     assert_eq!(changes(&mut interpreter, 31, &insert(3, 2)).len(), 1);
-    assert_eq!(doubts(&mut interpreter), [("d.t".into(), DoubtCause::DdlUnderWrites, Some(JobId(JOB)))]);
+    assert_eq!(
+        doubts(&mut interpreter),
+        [("d.t".into(), DoubtCause::DdlUnderWrites, Some(JobId(JOB)))]
+    );
     assert!(matches!(event(&mut interpreter, 50, &ddl(JOB)), Event::Ddl(_)));
 }
 
@@ -201,7 +230,11 @@ fn a_ddl_does_not_move_across_a_stop() {
 fn a_ddl_without_rows_in_its_steps_stays_at_its_record() {
     let mut interpreter = during_drop_partition("`id`");
     assert!(matches!(event(&mut interpreter, 50, &ddl(JOB)), Event::Ddl(_)));
-    assert_eq!(changes(&mut interpreter, 51, &insert(3, 2)).len(), 1, "it was written after the drop");
+    assert_eq!(
+        changes(&mut interpreter, 51, &insert(3, 2)).len(),
+        1,
+        "it was written after the drop"
+    );
     assert_eq!(doubts(&mut interpreter), []);
 }
 
@@ -210,7 +243,10 @@ fn the_frozen_mark_moves_its_job() {
     let frozen = include_bytes!("../../../../testdata/formats/job-in-effect-1.json");
     let after = ranges(5, "`id`", &[(12, "MAXVALUE")]);
     let mut objects = vec![database()];
-    objects.push(SchemaObject { json: frozen[..].into(), ..mark(job_type::DROP_TABLE_PARTITION, &after) });
+    objects.push(SchemaObject {
+        json: frozen[..].into(),
+        ..mark(job_type::DROP_TABLE_PARTITION, &after)
+    });
     let before = ranges(2, "`id`", &[(11, "100"), (12, "MAXVALUE")]);
     objects.extend(job_with_json(&spec(100, job_type::CREATE_TABLE, 10, 2, Some(&before))));
     let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(2)));
@@ -222,8 +258,9 @@ fn the_frozen_mark_moves_its_job() {
 #[test]
 fn an_update_under_the_new_version_does_not_bring_a_lost_row_back() {
     let mut interpreter = during_drop_partition("`id`");
-    let update =
-        |id| dml(3, 10, vec![update_row(&table(10, "t", 2), 0, &row(id, "a"), &row(id, "b")).unwrap()]);
+    let update = |id| {
+        dml(3, 10, vec![update_row(&table(10, "t", 2), 0, &row(id, "a"), &row(id, "b")).unwrap()])
+    };
     moved(&mut interpreter, 31, &insert(3, 2));
     changes(&mut interpreter, 31, &insert(3, 2));
     let kept = [1, 2, 100].map(|id| changes(&mut interpreter, 32, &update(id)).len());
@@ -233,16 +270,18 @@ fn an_update_under_the_new_version_does_not_bring_a_lost_row_back() {
 #[test]
 fn a_keyless_table_is_in_doubt_after_writes_during_a_reorganisation() {
     let keyless = |version| {
-        let table =
-            TableBuilder::new(TableId(10), "t", SchemaVersion(version)).column("id", ColumnType::bigint());
+        let table = TableBuilder::new(TableId(10), "t", SchemaVersion(version))
+            .column("id", ColumnType::bigint());
         Table { comment: version.to_string(), ..table.column("v", ColumnType::varchar(20)).build() }
     };
     // A binlog comes before the end of its job at 50, and a captured record with it.
     for (written_at, ddl_at, expected) in [(25, 49, 0), (35, 49, 1), (35, 50, 1)] {
         let before = keyless(2);
         let after = keyless(5);
-        let reorganise =
-            JobSpec { start_ts: 30, ..spec(JOB, job_type::REORGANIZE_PARTITION, 10, 5, Some(&after)) };
+        let reorganise = JobSpec {
+            start_ts: 30,
+            ..spec(JOB, job_type::REORGANIZE_PARTITION, 10, 5, Some(&after))
+        };
         let mut objects = vec![database()];
         objects.extend(job(100, job_type::CREATE_TABLE, 10, 2, Some(&before)));
         objects.extend(objects_of_job(&job_json(&reorganise)).unwrap());

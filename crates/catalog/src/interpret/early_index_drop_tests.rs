@@ -79,9 +79,15 @@ fn the_index_is_dropped_before_the_first_row_that_may_violate_it() {
     assert_eq!((drop.commit_ts, drop.start_ts), (CommitTs::new(51), StartTs::new(49)));
     assert_eq!((drop.job_id, drop.schema_version), (JobId(0), SchemaVersion(5)));
     assert_eq!(drop.query, "ALTER TABLE `d`.`t` DROP INDEX `u`");
-    let [SchemaChange::AlterTable { before, after }] = &drop.changes[..] else { panic!("{drop:?}") };
+    let [SchemaChange::AlterTable { before, after }] = &drop.changes[..] else {
+        panic!("{drop:?}")
+    };
     assert_eq!((names(before), names(after)), (vec!["PRIMARY", "u"], vec!["PRIMARY"]));
-    assert_eq!(interpreter.schema_version(), SchemaVersion(5), "a later start includes the early drop");
+    assert_eq!(
+        interpreter.schema_version(),
+        SchemaVersion(5),
+        "a later start includes the early drop"
+    );
     assert_eq!(index_count(&mut interpreter, 51, &insert(5, 2)), 1);
     // Written before the index drop began, and committed after it.
     assert_eq!(index_count(&mut interpreter, 52, &insert(4, 3)), 1);
@@ -90,7 +96,10 @@ fn the_index_is_dropped_before_the_first_row_that_may_violate_it() {
     done.comment = "and more".into();
     done.json = table_json(&done).into();
     interpreter
-        .add_schema_objects(job(101, job_type::MULTI_SCHEMA_CHANGE, 10, 7, Some(&done)), SchemaVersion(7))
+        .add_schema_objects(
+            job(101, job_type::MULTI_SCHEMA_CHANGE, 10, 7, Some(&done)),
+            SchemaVersion(7),
+        )
         .unwrap();
     let Event::Ddl(end) = event(&mut interpreter, 70, &ddl(101)) else { panic!() };
     let [SchemaChange::AlterTable { before, after }] = &end.changes[..] else { panic!("{end:?}") };
@@ -107,14 +116,19 @@ fn the_ddl_has_a_change_although_the_index_is_already_dropped() {
     let [SchemaChange::AlterTable { after, .. }] = &drop.changes[..] else { panic!("{drop:?}") };
     let objects = job(101, job_type::DROP_INDEX, 10, 7, Some(&after.table));
     interpreter.add_schema_objects(objects, SchemaVersion(7)).unwrap();
-    assert!(matches!(event(&mut interpreter, 70, &ddl(101)), Event::Ddl(end) if end.changes.len() == 1));
+    assert!(
+        matches!(event(&mut interpreter, 70, &ddl(101)), Event::Ddl(end) if end.changes.len() == 1)
+    );
 }
 
 #[test]
 fn without_rows_in_between_the_ddl_drops_the_index() {
     let mut interpreter = interpreter_at(Start::Version(SchemaVersion(4)));
     interpreter
-        .add_schema_objects(job(101, job_type::DROP_INDEX, 10, 7, Some(&without_index(7))), SchemaVersion(7))
+        .add_schema_objects(
+            job(101, job_type::DROP_INDEX, 10, 7, Some(&without_index(7))),
+            SchemaVersion(7),
+        )
         .unwrap();
     let Event::Ddl(end) = event(&mut interpreter, 70, &ddl(101)) else { panic!() };
     let [SchemaChange::AlterTable { before, after }] = &end.changes[..] else { panic!("{end:?}") };
@@ -124,7 +138,8 @@ fn without_rows_in_between_the_ddl_drops_the_index() {
 
 #[test]
 fn a_start_during_an_index_drop_repeats_it() {
-    // The destination may not have dropped the index: DDLs of other tables may have led to this version.
+    // The destination may not have dropped the index: DDLs of other tables may have led to this
+    // version.
     for start in [Start::Version(SchemaVersion(5)), Start::At(CommitTs::new(55))] {
         let mut interpreter = interpreter_at(start);
         let drop = early_drop(&mut interpreter, 61, &insert(4, 1));
@@ -140,14 +155,19 @@ fn a_start_during_an_index_drop_repeats_it() {
             )
             .unwrap();
         assert_eq!(early_drop(&mut interpreter, 70, &ddl(101)).commit_ts, CommitTs::new(70));
-        assert!(matches!(event(&mut interpreter, 70, &ddl(101)), Event::Ddl(d) if !d.early_index_drop));
+        assert!(
+            matches!(event(&mut interpreter, 70, &ddl(101)), Event::Ddl(d) if !d.early_index_drop)
+        );
     }
     // Starts before the first step, and after the end of the DDL.
     let mut before = interpreter_at(Start::Version(SchemaVersion(4)));
     assert_eq!(index_count(&mut before, 61, &insert(4, 1)), 2);
     let mut behind = interpreter_at(Start::Version(SchemaVersion(7)));
     behind
-        .add_schema_objects(job(101, job_type::DROP_INDEX, 10, 7, Some(&without_index(7))), SchemaVersion(7))
+        .add_schema_objects(
+            job(101, job_type::DROP_INDEX, 10, 7, Some(&without_index(7))),
+            SchemaVersion(7),
+        )
         .unwrap();
     assert_eq!(index_count(&mut behind, 71, &insert(7, 1)), 1);
 }
@@ -187,9 +207,15 @@ fn each_step_drops_its_own_index() {
     let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(INITIAL)));
     interpreter.add_schema_objects(objects, SchemaVersion(6)).unwrap();
     assert_eq!(index_count(&mut interpreter, 31, &insert(4, 1)), 2);
-    assert_eq!(early_drop(&mut interpreter, 51, &insert(5, 1)).query, "ALTER TABLE `d`.`t` DROP INDEX `u`");
+    assert_eq!(
+        early_drop(&mut interpreter, 51, &insert(5, 1)).query,
+        "ALTER TABLE `d`.`t` DROP INDEX `u`"
+    );
     assert_eq!(index_count(&mut interpreter, 51, &insert(5, 1)), 1);
-    assert_eq!(early_drop(&mut interpreter, 61, &insert(6, 1)).query, "ALTER TABLE `d`.`t` DROP INDEX `w`");
+    assert_eq!(
+        early_drop(&mut interpreter, 61, &insert(6, 1)).query,
+        "ALTER TABLE `d`.`t` DROP INDEX `w`"
+    );
     assert_eq!(index_count(&mut interpreter, 61, &insert(6, 1)), 0);
 }
 
@@ -214,7 +240,11 @@ fn the_index_is_dropped_before_a_large_transaction() {
     let mut interpreter = interpreter_at(Start::Version(SchemaVersion(4)));
     let payload = Arc::new(InMemory(insert(5, 1).encode_to_vec()));
     let mut begin = || {
-        interpreter.begin_large(StartTs::new(50), CommitTs::new(51), Arc::<InMemory>::clone(&payload) as _)
+        interpreter.begin_large(
+            StartTs::new(50),
+            CommitTs::new(51),
+            Arc::<InMemory>::clone(&payload) as _,
+        )
     };
     assert!(matches!(begin(), Ok(InterpretedLarge::EarlyIndexDrop(ddl)) if ddl.early_index_drop));
     let Ok(InterpretedLarge::Rows(mut large)) = begin() else { panic!("no rows") };

@@ -1,8 +1,8 @@
 //! Decodes transactions that are too large for memory, chunk by chunk.
 //!
-//! A binlog stores a table's rows in three lists: inserted, updated and deleted rows. A fourth list, the sequence,
-//! gives the order in which to read the other three. The decoder reads all four lists in parallel, so it needs random
-//! access to the payload, which is kept in a file.
+//! A binlog stores a table's rows in three lists: inserted, updated and deleted rows. A fourth
+//! list, the sequence, gives the order in which to read the other three. The decoder reads all four
+//! lists in parallel, so it needs random access to the payload, which is kept in a file.
 
 use std::sync::Arc;
 
@@ -17,8 +17,8 @@ use crate::{Chunk, Ddl, Error, RowChange, TableRef, Transaction};
 
 /// A chunk ends once its encoded rows reach this size.
 const CHUNK_BYTES: usize = 1 << 20;
-/// The maximum number of rows in a chunk. Chunk boundaries must never change, because a resumed sink skips the rows
-/// that it has already applied by their count.
+/// The maximum number of rows in a chunk. Chunk boundaries must never change, because a resumed
+/// sink skips the rows that it has already applied by their count.
 const CHUNK_ROWS: usize = 8192;
 
 /// The result of [`Interpreter::begin_large`].
@@ -30,7 +30,8 @@ pub enum InterpretedLarge {
     NeedVersion(SchemaVersion),
     /// As [`Interpreted::EarlyIndexDrop`](super::Interpreted::EarlyIndexDrop).
     EarlyIndexDrop(Ddl),
-    /// A DDL, or a transaction without rows. Read the whole payload and use [`Interpreter::interpret`].
+    /// A DDL, or a transaction without rows. Read the whole payload and use
+    /// [`Interpreter::interpret`].
     NoRows,
 }
 
@@ -54,8 +55,8 @@ pub struct LargeTransaction {
 struct RowLists {
     table: i64,
     end: u64,
-    /// Offset of the first entry of each list: inserted, updated and deleted rows, and the sequence. 0: the
-    /// list is empty.
+    /// Offset of the first entry of each list: inserted, updated and deleted rows, and the
+    /// sequence. 0: the list is empty.
     first_entry: [u64; 4],
     /// Length of each list.
     count: [u64; 4],
@@ -95,8 +96,8 @@ impl LargeTransaction {
 }
 
 impl Interpreter {
-    /// Starts decoding a record whose payload is too large for memory. Read all its chunks before the next
-    /// call of [`Interpreter::interpret`].
+    /// Starts decoding a record whose payload is too large for memory. Read all its chunks before
+    /// the next call of [`Interpreter::interpret`].
     ///
     /// # Errors
     /// When the record cannot be decoded. The state is unchanged then.
@@ -159,12 +160,21 @@ impl Interpreter {
         let tables = tables.into_iter();
         let open = None;
         let decoded = 0;
-        let large =
-            LargeTransaction { start_ts, commit_ts, schema_version, payload, tables, open, decoded, changes };
+        let large = LargeTransaction {
+            start_ts,
+            commit_ts,
+            schema_version,
+            payload,
+            tables,
+            open,
+            decoded,
+            changes,
+        };
         Ok(InterpretedLarge::Rows(Box::new(large)))
     }
 
-    /// Returns the next chunk of a large transaction, and the encoded size of its rows; `None` at the end.
+    /// Returns the next chunk of a large transaction, and the encoded size of its rows; `None` at
+    /// the end.
     ///
     /// # Errors
     /// When the chunk cannot be decoded, or the schema history lacks a table.
@@ -209,7 +219,8 @@ impl Interpreter {
             open.at = open.at + 1;
             large.decoded = large.decoded + 1;
         }
-        let chunk = Chunk { before, through: (large.decoded < large.changes).then_some(large.decoded) };
+        let chunk =
+            Chunk { before, through: (large.decoded < large.changes).then_some(large.decoded) };
         let LargeTransaction { start_ts, commit_ts, schema_version, .. } = *large;
         Ok(Some((Transaction { start_ts, commit_ts, schema_version, chunk, changes }, bytes)))
     }
@@ -225,7 +236,8 @@ impl Interpreter {
         let Some(rows) = large.tables.next() else { return Ok(false) };
         let id = TableId(rows.table);
         let changes = rows.count[SEQUENCE];
-        let Some((table, plan)) = self.plan(large.commit_ts, id, large.schema_version, changes)? else {
+        let Some((table, plan)) = self.plan(large.commit_ts, id, large.schema_version, changes)?
+        else {
             large.decoded += changes;
             return Ok(true);
         };
@@ -276,7 +288,9 @@ impl ChangeKinds {
                 return Ok(self.cursor.varint()? as i32);
             }
             match self.cursor.field()? {
-                Some((number, Content::Number(kind))) if number == FIELDS[SEQUENCE] => return Ok(kind as i32),
+                Some((number, Content::Number(kind))) if number == FIELDS[SEQUENCE] => {
+                    return Ok(kind as i32);
+                }
                 Some((number, Content::Bytes(bytes))) if number == FIELDS[SEQUENCE] => {
                     self.packed = self.cursor.at() + bytes;
                 }
@@ -348,7 +362,9 @@ fn find_row_lists(
     }
     for (name, slot) in [("inserted", INSERTED), ("updated", UPDATED), ("deleted", DELETED)] {
         if listed[slot] > rows.count[slot] {
-            return Err(Error::row(format!("the sequence lists more {name} rows than the record has")));
+            return Err(Error::row(format!(
+                "the sequence lists more {name} rows than the record has"
+            )));
         }
         unlisted += rows.count[slot] - listed[slot];
     }
@@ -363,5 +379,10 @@ fn record_error(commit_ts: CommitTs, table: &str, what: &str, source: Error) -> 
     if let Error::SpoolFailed(_) = source {
         return source;
     }
-    Error::Record { commit_ts, table: table.to_owned(), what: what.to_owned(), source: Box::new(source) }
+    Error::Record {
+        commit_ts,
+        table: table.to_owned(),
+        what: what.to_owned(),
+        source: Box::new(source),
+    }
 }

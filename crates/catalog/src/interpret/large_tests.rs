@@ -110,7 +110,8 @@ fn the_sequence_may_be_packed() {
 #[test]
 fn a_malformed_large_record_fails_before_its_first_chunk() {
     let value =
-        PrewriteValue::decode(prewrite_value(SchemaVersion(3), vec![(TableId(11), mixed(30, 10))])).unwrap();
+        PrewriteValue::decode(prewrite_value(SchemaVersion(3), vec![(TableId(11), mixed(30, 10))]))
+            .unwrap();
     let spoilt = |spoil: &dyn Fn(&mut TableMutation)| {
         let mut value = value.clone();
         spoil(&mut value.mutations[0]);
@@ -134,10 +135,17 @@ fn a_malformed_large_record_fails_before_its_first_chunk() {
 
 #[test]
 fn a_large_record_asks_for_missing_versions() {
-    let bytes = body(prewrite_value(SchemaVersion(9), vec![(TableId(11), mixed(3, 4))])).encode_to_vec();
+    let bytes =
+        body(prewrite_value(SchemaVersion(9), vec![(TableId(11), mixed(3, 4))])).encode_to_vec();
     let mut interpreter = interpreter_at(Start::Version(SchemaVersion(3)));
-    assert!(matches!(begin(&mut interpreter, bytes), Ok(InterpretedLarge::NeedVersion(SchemaVersion(9)))));
-    let ddl =
-        PrewriteBody { ddl_query: Some("x".repeat(100).into()), ddl_job_id: 7, ..PrewriteBody::default() };
+    assert!(matches!(
+        begin(&mut interpreter, bytes),
+        Ok(InterpretedLarge::NeedVersion(SchemaVersion(9)))
+    ));
+    let ddl = PrewriteBody {
+        ddl_query: Some("x".repeat(100).into()),
+        ddl_job_id: 7,
+        ..PrewriteBody::default()
+    };
     assert!(matches!(begin(&mut interpreter, ddl.encode_to_vec()), Ok(InterpretedLarge::NoRows)));
 }

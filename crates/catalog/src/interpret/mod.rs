@@ -1,9 +1,10 @@
 //! Decodes records (committed transactions and DDLs) into events: row changes and schema changes.
 //!
-//! Rows are encoded with the schema version that their writer saw. The interpreter decodes them with that version, then
-//! maps them to the table's definition at the current stream position.
+//! Rows are encoded with the schema version that their writer saw. The interpreter decodes them
+//! with that version, then maps them to the table's definition at the current stream position.
 //!
-//! The interpreter does no I/O. If it lacks a schema object, it says so, and the caller fetches the object.
+//! The interpreter does no I/O. If it lacks a schema object, it says so, and the caller fetches the
+//! object.
 
 mod ahead;
 mod ddl;
@@ -97,8 +98,8 @@ pub enum Interpreted {
     EarlyIndexDrop(Ddl),
     /// There is nothing to apply.
     Skipped(SkipReason),
-    /// Add the schema history up to this version with [`Interpreter::add_schema_objects`], then interpret the
-    /// same record again.
+    /// Add the schema history up to this version with [`Interpreter::add_schema_objects`], then
+    /// interpret the same record again.
     NeedVersion(SchemaVersion),
     /// Add this DDL job to the schema history, then interpret the same record again.
     NeedJob(JobId),
@@ -119,11 +120,13 @@ pub struct Interpreter {
     state: Option<State>,
     plans: Plans,
     ahead: DecodedAhead,
-    /// Whether a DDL from the stream has been applied to `state`. If so, `state` cannot be rebuilt from the history.
+    /// Whether a DDL from the stream has been applied to `state`. If so, `state` cannot be rebuilt
+    /// from the history.
     ddl_applied: bool,
     /// The applied jobs that a replica of another version may deliver again.
     repeatable_jobs: HashSet<JobId>,
-    /// A lower bound for the schema version at the stream's start, inferred from the records up to the first DDL.
+    /// A lower bound for the schema version at the stream's start, inferred from the records up to
+    /// the first DDL.
     min_start_version: SchemaVersion,
     skipped_rows: u64,
     unknown_ddl: UnknownDdlPolicy,
@@ -164,8 +167,8 @@ impl Interpreter {
         }
     }
 
-    /// Decodes only rows of tables for which `wants(database, table)` is true. The filter also applies to early index
-    /// drops, but not to other DDLs.
+    /// Decodes only rows of tables for which `wants(database, table)` is true. The filter also
+    /// applies to early index drops, but not to other DDLs.
     pub fn set_table_filter(&mut self, wants: impl Fn(&str, &str) -> bool + Send + Sync + 'static) {
         self.selection = TableSelection::new(Box::new(wants));
     }
@@ -175,8 +178,8 @@ impl Interpreter {
         self.unknown_ddl = policy;
     }
 
-    /// Sets whether deleted rows have the values of their virtual columns. TiDB writes these for no other change. Call this
-    /// before the first record.
+    /// Sets whether deleted rows have the values of their virtual columns. TiDB writes these for no
+    /// other change. Call this before the first record.
     pub fn set_virtual_values(&mut self, is_wanted: bool) {
         self.plans.has_virtual_values = is_wanted;
     }
@@ -194,8 +197,8 @@ impl Interpreter {
             self.history.insert(object)?;
         }
         self.history.complete_to(complete);
-        // With `Start::At`, the initial schema may arrive in several calls. Discard the state, so that it is rebuilt
-        // from all objects.
+        // With `Start::At`, the initial schema may arrive in several calls. Discard the state, so
+        // that it is rebuilt from all objects.
         if !self.ddl_applied && matches!(self.start, Start::At(_)) {
             self.state = None;
         }
@@ -205,8 +208,8 @@ impl Interpreter {
     /// Interprets the next record. Call this in the order of commit_ts.
     ///
     /// # Errors
-    /// When the record cannot be decoded, or the schema history lacks one of its tables. The state is
-    /// unchanged then.
+    /// When the record cannot be decoded, or the schema history lacks one of its tables. The state
+    /// is unchanged then.
     pub fn interpret(
         &mut self,
         start_ts: StartTs,
@@ -254,8 +257,9 @@ impl Interpreter {
 
     /// Builds the schema state, unless it exists.
     ///
-    /// With [`Start::At`], `finished_ts` gives only an estimate of the schema version at the start. Records give a firm
-    /// lower bound: before the stream's first DDL, any `record_version` must already have existed at the start.
+    /// With [`Start::At`], `finished_ts` gives only an estimate of the schema version at the start.
+    /// Records give a firm lower bound: before the stream's first DDL, any `record_version` must
+    /// already have existed at the start.
     fn prepare_state(&mut self, record_version: SchemaVersion) {
         self.min_start_version = self.min_start_version.max(record_version);
         match self.start {
@@ -264,7 +268,10 @@ impl Interpreter {
             }
             Start::At(ts)
                 if !self.ddl_applied
-                    && self.state.as_ref().is_none_or(|state| state.version < self.min_start_version) =>
+                    && self
+                        .state
+                        .as_ref()
+                        .is_none_or(|state| state.version < self.min_start_version) =>
             {
                 self.state = Some(State::at_ts(&self.history, ts, self.min_start_version));
             }
@@ -291,8 +298,8 @@ impl Interpreter {
         &self.history
     }
 
-    /// Number of rows skipped because their table was dropped or truncated before they were committed. The
-    /// original drainer skips such rows, too.
+    /// Number of rows skipped because their table was dropped or truncated before they were
+    /// committed. The original drainer skips such rows, too.
     pub fn skipped_rows(&self) -> u64 {
         self.skipped_rows
     }

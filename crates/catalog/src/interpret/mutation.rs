@@ -25,8 +25,9 @@ pub(super) fn decode_rows(
     let mut deleted = mutation.deleted_rows.iter();
     for (at, kind) in mutation.sequence.iter().enumerate() {
         let wrap = |e: Error| (format!("change {at}"), e);
-        let missing =
-            |what: &str| wrap(Error::row(format!("the sequence lists more {what} rows than the record has")));
+        let missing = |what: &str| {
+            wrap(Error::row(format!("the sequence lists more {what} rows than the record has")))
+        };
         each(match MutationType::try_from(*kind) {
             Ok(MutationType::Insert) => {
                 plan.insert(inserted.next().ok_or_else(|| missing("inserted"))?).map_err(wrap)?

@@ -52,7 +52,8 @@ impl Interpreter {
             .filter(|id| !self.omitted.has_table(*id) && !self.history.had_rows_under(*id))
             .collect::<Vec<_>>()
         {
-            let reason = format!("the capture got rows of the table id {id}, which no DDL has created");
+            let reason =
+                format!("the capture got rows of the table id {id}, which no DDL has created");
             self.doubt(Doubt::about_all(commit_ts, DoubtCause::Import, reason));
         }
         for (id, value) in notice.sequences {
@@ -66,7 +67,8 @@ impl Interpreter {
         let Some((database, name, value)) = crate::ddl_text::setval(query) else { return };
         let named = self.state.iter().flat_map(|state| state.tables_named(&name));
         let mut sequences = named.filter(|table| table.table.kind == TableKind::Sequence);
-        let sequence = sequences.find(|table| table.schema.to_lowercase() == database.to_lowercase());
+        let sequence =
+            sequences.find(|table| table.schema.to_lowercase() == database.to_lowercase());
         drop(sequences);
         if let Some(sequence) = sequence.filter(|sequence| self.selection.includes(sequence)) {
             self.set_sequence(SequenceValue { sequence, value, commit_ts });
@@ -87,17 +89,21 @@ impl Interpreter {
         reason: &str,
     ) {
         for id in job.remaining_tables() {
-            let Some(table) = self.selected_table(id.0).filter(|t| t.table.kind == TableKind::Table) else {
+            let Some(table) =
+                self.selected_table(id.0).filter(|t| t.table.kind == TableKind::Table)
+            else {
                 continue;
             };
             self.doubt(doubt_about(&table, commit_ts, cause, reason));
         }
     }
 
-    /// Doubts the tables that a job prepares for rows from files. BR begins its statements with a comment, see `brComment` in
+    /// Doubts the tables that a job prepares for rows from files. BR begins its statements with a
+    /// comment, see `brComment` in
     /// <https://github.com/pingcap/tidb/blob/v6.5.0/br/pkg/gluetidb/glue.go>.
     pub(super) fn doubt_imports(&mut self, job: &Job, query: &str, commit_ts: CommitTs) {
-        let is_by_br = [query, &job.query].iter().any(|text| text.trim_start().starts_with("/*from(br)*/"));
+        let is_by_br =
+            [query, &job.query].iter().any(|text| text.trim_start().starts_with("/*from(br)*/"));
         let has_mode =
             |id| self.history.table_at(id, job.version).is_some_and(|t| is_being_imported(&t.json));
         let reason = match job.job_type {

@@ -1,6 +1,7 @@
 //! What a schema history lacks on purpose.
 
-/// The tables and jobs that a pump has left out of the schema history, because the reader does not select them.
+/// The tables and jobs that a pump has left out of the schema history, because the reader does not
+/// select them.
 #[derive(Debug, Default)]
 pub struct Omitted {
     /// Both lists are sorted.

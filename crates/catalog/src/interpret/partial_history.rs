@@ -7,13 +7,14 @@ use super::{Interpreter, Omitted, Start};
 use crate::Error;
 
 impl Interpreter {
-    /// Skips the rows of these tables and the records of these jobs, unless the schema history has them.
+    /// Skips the rows of these tables and the records of these jobs, unless the schema history has
+    /// them.
     pub fn set_omitted(&mut self, omitted: Omitted) {
         self.omitted = omitted;
     }
 
-    /// Adds the history of a table that was left out so far. This is for callers that interpret no DDLs. Unlike
-    /// [`Interpreter::add_schema_objects`], it does not visit the other tables.
+    /// Adds the history of a table that was left out so far. This is for callers that interpret no
+    /// DDLs. Unlike [`Interpreter::add_schema_objects`], it does not visit the other tables.
     ///
     /// # Errors
     /// As [`SchemaHistory::insert`](crate::SchemaHistory::insert).

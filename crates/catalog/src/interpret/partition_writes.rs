@@ -1,16 +1,18 @@
-//! Handles the rows that are written while a DDL changes partitions. A binlog does not name the partition of a row.
+//! Handles the rows that are written while a DDL changes partitions. A binlog does not name the
+//! partition of a row.
 //!
-//! While such a job runs, some transactions see the old partitions, and others the new ones. The schema version in a
-//! binlog does not tell which. See `GetPrewriteValue` in
+//! While such a job runs, some transactions see the old partitions, and others the new ones. The
+//! schema version in a binlog does not tell which. See `GetPrewriteValue` in
 //! <https://github.com/pingcap/tidb/blob/v6.5.0/sessionctx/binloginfo/binloginfo.go>:
 //!
-//! - A transaction states the version of its start. But it takes the newest definition of each table when it first
-//!   touches that table: <https://docs.pingcap.com/tidb/v7.5/metadata-lock>.
-//! - A statement outside of a transaction states the version that its TiDB has at its first change. It may have been
-//!   planned with the version before.
+//! - A transaction states the version of its start. But it takes the newest definition of each
+//!   table when it first touches that table: <https://docs.pingcap.com/tidb/v7.5/metadata-lock>.
+//! - A statement outside of a transaction states the version that its TiDB has at its first change.
+//!   It may have been planned with the version before.
 //!
-//! So a row whose values belong into a lost partition puts its table in doubt, if it commits during the job. The job
-//! ends only after all transactions that see the old partitions, so every later row is in the new ones.
+//! So a row whose values belong into a lost partition puts its table in doubt, if it commits during
+//! the job. The job ends only after all transactions that see the old partitions, so every later
+//! row is in the new ones.
 
 use binlog_types::{CommitTs, DoubtCause, JobId, TableId};
 
@@ -20,8 +22,8 @@ use crate::meta::{Job, job_type, partition_ids};
 use crate::row::{PartitionLoss, Partitioning, Plan};
 use crate::{ChangeKind, Ddl, Row, SchemaChange, TableRef};
 
-const UNKNOWN_PARTITION: &str =
-    "a transaction committed during a DDL on partitions, and its binlog does not name its partition";
+const UNKNOWN_PARTITION: &str = "a transaction committed during a DDL on partitions, and its \
+    binlog does not name its partition";
 
 fn new_image(change: &ChangeKind) -> Option<&Row> {
     match change {
@@ -54,7 +56,8 @@ impl Interpreter {
             let writes = self.partition_writes.0.entry(table.table.id).or_default();
             writes.last_by_partition.insert(id, commit_ts);
         }
-        let Some(loss) = plan.loss.as_ref().filter(|loss| self.is_running(&loss.job, commit_ts)) else {
+        let Some(loss) = plan.loss.as_ref().filter(|loss| self.is_running(&loss.job, commit_ts))
+        else {
             return Some(change);
         };
         let is_exchange = loss.job.job_type == job_type::EXCHANGE_TABLE_PARTITION;
@@ -87,9 +90,10 @@ impl Interpreter {
     ) -> Option<ChangeKind> {
         let value_of = |row: &Row| loss.before.as_ref().and_then(|before| before.value_of(row));
         let new_rows = &mut self.partition_writes.0.entry(table.table.id).or_default().new_rows;
-        // Only a writer that sees the old partitions can change a row that nobody has written since.
-        let changes_lost_row =
-            old_image(&change).is_some_and(|row| loss.covers(row) && !new_rows.contains(&value_of(row)));
+        // Only a writer that sees the old partitions can change a row that nobody has written
+        // since.
+        let changes_lost_row = old_image(&change)
+            .is_some_and(|row| loss.covers(row) && !new_rows.contains(&value_of(row)));
         let mut writes_lost_row = false;
         if let Some(row) = new_image(&change).filter(|row| loss.covers(row)) {
             let has_new_partition =
@@ -110,21 +114,30 @@ impl Interpreter {
         }
     }
 
-    /// Doubts a partitioned table, and the table with which `job` has exchanged one of its partitions.
+    /// Doubts a partitioned table, and the table with which `job` has exchanged one of its
+    /// partitions.
     fn doubt_partitions(&mut self, table: &TableRef, job: &Job, commit_ts: CommitTs) {
         let others = self.history.derived(JobId(job.id)).iter();
-        let others: Vec<TableRef> = others.filter_map(|id| self.state.as_ref()?.table(*id)).collect();
+        let others: Vec<TableRef> =
+            others.filter_map(|id| self.state.as_ref()?.table(*id)).collect();
         for table in others.iter().chain([table]) {
             if self.selection.includes(table) {
-                self.doubt(doubt_about(table, commit_ts, DoubtCause::DdlUnderWrites, UNKNOWN_PARTITION));
+                self.doubt(doubt_about(
+                    table,
+                    commit_ts,
+                    DoubtCause::DdlUnderWrites,
+                    UNKNOWN_PARTITION,
+                ));
             }
         }
     }
 
-    /// Call this for each DDL that the interpreter returns. Doubts the tables whose rows were written during its job.
+    /// Call this for each DDL that the interpreter returns. Doubts the tables whose rows were
+    /// written during its job.
     pub(super) fn check_writes_during(&mut self, job: &Job, ddl: &Ddl) {
         // A capture ends the job with its record. A job that has moved may not have ended yet.
-        let is_binlog = ddl.commit_ts.raw() < job.finished_ts || self.early.moved.contains(&JobId(job.id));
+        let is_binlog =
+            ddl.commit_ts.raw() < job.finished_ts || self.early.moved.contains(&JobId(job.id));
         self.doubt_doubled_rows(job, ddl, is_binlog);
         for change in &ddl.changes {
             match change {
@@ -137,7 +150,8 @@ impl Interpreter {
                         writes.new_rows.clear();
                     }
                 }
-                SchemaChange::DropTable(table) | SchemaChange::TruncateTable { before: table, .. } => {
+                SchemaChange::DropTable(table)
+                | SchemaChange::TruncateTable { before: table, .. } => {
                     self.partition_writes.0.remove(&table.table.id);
                 }
                 _ => {}
@@ -145,11 +159,17 @@ impl Interpreter {
         }
     }
 
-    /// Whether a row before the DDL in the stream may have been written after the job took effect. The DDL would then
-    /// delete it in a destination, although the source has it.
-    fn may_have_written_new_partitions(&self, job: &Job, before: &TableRef, after: &TableRef) -> bool {
+    /// Whether a row before the DDL in the stream may have been written after the job took effect.
+    /// The DDL would then delete it in a destination, although the source has it.
+    fn may_have_written_new_partitions(
+        &self,
+        job: &Job,
+        before: &TableRef,
+        after: &TableRef,
+    ) -> bool {
         let writes = self.partition_writes.0.get(&after.table.id);
-        // A reader does not know the writes before its start. They may have gone into any partition.
+        // A reader does not know the writes before its start. They may have gone into any
+        // partition.
         let is_during_job = |last_write: Option<CommitTs>| {
             last_write.max(self.early.after).is_some_and(|at| at.raw() > job.began_ts)
         };
@@ -158,32 +178,36 @@ impl Interpreter {
         {
             return false;
         }
-        let Some(partitioning) = Partitioning::new(&before.table, &after.table) else { return true };
+        let Some(partitioning) = Partitioning::new(&before.table, &after.table) else {
+            return true;
+        };
         let kept = partition_ids(&after.table.json);
         partition_ids(&before.table.json).iter().any(|id| {
             is_during_job(writes.and_then(|writes| writes.last_by_partition.get(id).copied()))
                 && !kept.contains(id)
-                && (job.job_type == job_type::TRUNCATE_TABLE_PARTITION || partitioning.has_heir(*id, &kept))
+                && (job.job_type == job_type::TRUNCATE_TABLE_PARTITION
+                    || partitioning.has_heir(*id, &kept))
         })
     }
 
-    /// Doubts a keyless table that may have got rows while `job` reorganised its partitions. TiDB then writes each row
-    /// twice, and its binlog has both. Only a key hides that. TiDB 6.7 even doubles some of these rows in its own table,
-    /// by copies that a capture leaves out.
+    /// Doubts a keyless table that may have got rows while `job` reorganised its partitions. TiDB
+    /// then writes each row twice, and its binlog has both. Only a key hides that. TiDB 6.7 even
+    /// doubles some of these rows in its own table, by copies that a capture leaves out.
     fn doubt_doubled_rows(&mut self, job: &Job, ddl: &Ddl, is_binlog: bool) {
         use job_type::{ALTER_TABLE_PARTITIONING, REMOVE_PARTITIONING, REORGANIZE_PARTITION};
         let changes_method = matches!(job.job_type, ALTER_TABLE_PARTITIONING | REMOVE_PARTITIONING);
         if job.job_type != REORGANIZE_PARTITION && !(is_binlog && changes_method) {
             return;
         }
-        let last_write = self.partition_writes.0.get(&TableId(job.table_id)).map(|writes| writes.last);
+        let last_write =
+            self.partition_writes.0.get(&TableId(job.table_id)).map(|writes| writes.last);
         let is_keyless = |table: &&TableRef| table.table.row_key().is_none();
         if last_write.max(self.early.after).is_some_and(|at| at.raw() > job.start_ts)
             && let Some(table) = ddl.changes.iter().flat_map(SchemaChange::tables).rfind(is_keyless)
             && self.selection.includes(table)
         {
-            let reason =
-                "TiDB may have doubled the rows that were written while it reorganised the partitions";
+            let reason = "TiDB may have doubled the rows that were written while it reorganised \
+                          the partitions";
             self.doubt(doubt_about(table, ddl.commit_ts, DoubtCause::DdlUnderWrites, reason));
         }
     }

@@ -45,7 +45,8 @@ pub(super) struct Cursor {
     end: u64,
 }
 
-/// A field's content: a number, or the length of a byte field. For `Bytes`, the cursor points at the first byte.
+/// A field's content: a number, or the length of a byte field. For `Bytes`, the cursor points at
+/// the first byte.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Content {
     Number(u64),
@@ -98,7 +99,8 @@ impl Cursor {
     pub(super) fn varint(&mut self) -> Result<u64, Error> {
         let number = varint::read::<Error>(|| {
             self.load(1)?;
-            let byte = self.buffer.get((self.at - self.buffer_at) as usize).copied().unwrap_or_default();
+            let byte =
+                self.buffer.get((self.at - self.buffer_at) as usize).copied().unwrap_or_default();
             self.at += 1;
             Ok(byte)
         })?;
@@ -130,8 +132,8 @@ impl Cursor {
             return Ok(());
         }
         let length = READ_BYTES.max(bytes).min(self.end - self.at);
-        let length =
-            usize::try_from(length).map_err(|_| self.malformed("a row that is too large for memory"))?;
+        let length = usize::try_from(length)
+            .map_err(|_| self.malformed("a row that is too large for memory"))?;
         let mut buffer = vec![0; length];
         self.payload.read_at(self.at, &mut buffer).map_err(Error::SpoolFailed)?;
         self.buffer = buffer.into();

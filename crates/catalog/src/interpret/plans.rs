@@ -9,7 +9,8 @@ use parking_lot::Mutex;
 use crate::row::{Partitioning, Plan};
 use crate::{Error, SchemaHistory, Table};
 
-/// The plans for decoding rows, by table id. A table has one for each schema version that is still in use.
+/// The plans for decoding rows, by table id. A table has one for each schema version that is still
+/// in use.
 #[derive(Debug, Default)]
 pub(super) struct Plans {
     pub(super) by_table: Arc<PlansByTable>,
@@ -43,7 +44,9 @@ impl Plans {
         let mut by_table = self.by_table.0.lock();
         crate::packed::limit_cache(&mut by_table);
         let plans = by_table.entry(id).or_default();
-        let known = plans.iter().find(|p| Arc::ptr_eq(&p.source, &source) && Arc::ptr_eq(&p.target, target));
+        let known = plans
+            .iter()
+            .find(|p| Arc::ptr_eq(&p.source, &source) && Arc::ptr_eq(&p.target, target));
         if let Some(plan) = known {
             return Ok(Arc::clone(plan));
         }
@@ -51,9 +54,11 @@ impl Plans {
         if target.partitioned {
             plan.partitioning = Partitioning::new(target, target);
             plan.loss = history.partition_loss(target);
-            plan.precedes_loss = plan.loss.as_ref().is_some_and(|loss| loss.is_unknown_to(&plan.source));
+            plan.precedes_loss =
+                plan.loss.as_ref().is_some_and(|loss| loss.is_unknown_to(&plan.source));
         }
-        let plan = Arc::new(if self.has_virtual_values { plan.with_virtual_values() } else { plan });
+        let plan =
+            Arc::new(if self.has_virtual_values { plan.with_virtual_values() } else { plan });
         if plans.len() >= PLANS_PER_TABLE {
             plans.remove(0);
         }

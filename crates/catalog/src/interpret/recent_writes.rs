@@ -13,7 +13,8 @@ pub(super) struct TableWrites {
     pub(super) last: CommitTs,
     /// When each partition last got a new or changed row, by its id.
     pub(super) last_by_partition: HashMap<i64, CommitTs>,
-    /// The partitioning values of the rows that were written in place of lost ones, during the last job.
+    /// The partitioning values of the rows that were written in place of lost ones, during the last
+    /// job.
     pub(super) new_rows: HashSet<Option<i128>>,
 }
 

@@ -1,4 +1,5 @@
-//! What records say besides their events: which tables are in doubt, and how far sequences have counted.
+//! What records say besides their events: which tables are in doubt, and how far sequences have
+//! counted.
 
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 
@@ -41,6 +42,11 @@ impl Remarks {
 }
 
 /// Makes a doubt about a table.
-pub fn doubt_about(table: &TableRef, since: CommitTs, cause: DoubtCause, reason: impl Into<String>) -> Doubt {
+pub fn doubt_about(
+    table: &TableRef,
+    since: CommitTs,
+    cause: DoubtCause,
+    reason: impl Into<String>,
+) -> Doubt {
     Doubt::new((&table.schema, &table.table.name), since, cause, reason)
 }

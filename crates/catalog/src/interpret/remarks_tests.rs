@@ -20,7 +20,13 @@ fn with_field(table: &Table, name: &str, value: serde_json::Value) -> Table {
 fn interpreter() -> Interpreter {
     let sequence = with_field(&table(11, "s", 3), "sequence", json!({"sequence_start": 1}));
     let mut objects = vec![database()];
-    objects.extend(job_with_json(&spec(100, job_type::CREATE_TABLE, 10, 2, Some(&table(10, "t", 2)))));
+    objects.extend(job_with_json(&spec(
+        100,
+        job_type::CREATE_TABLE,
+        10,
+        2,
+        Some(&table(10, "t", 2)),
+    )));
     objects.extend(job_with_json(&spec(101, job_type::CREATE_SEQUENCE, 11, 3, Some(&sequence))));
     let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(2)));
     interpreter.add_schema_objects(objects, SchemaVersion(3)).unwrap();
@@ -29,7 +35,10 @@ fn interpreter() -> Interpreter {
 }
 
 /// The names of the tables in doubt, and the values of sequences.
-fn remarks(interpreter: &mut Interpreter, body: &PrewriteBody) -> (Vec<String>, Vec<(String, i64)>) {
+fn remarks(
+    interpreter: &mut Interpreter,
+    body: &PrewriteBody,
+) -> (Vec<String>, Vec<(String, i64)>) {
     interpret(interpreter, 40, body).unwrap();
     let Remarks { doubts, sequences } = interpreter.take_remarks();
     let sequences = sequences.into_iter().map(|s| (s.sequence.table.name.clone(), s.value));
@@ -76,7 +85,10 @@ fn a_setval_binlog_gives_the_value_of_its_sequence() {
 #[test]
 fn a_table_that_br_creates_is_in_doubt() {
     let new = table(12, "u", 4);
-    assert_eq!(doubts_of_job(job_type::CREATE_TABLE, "/*from(br)*/CREATE TABLE `u` (…)", &new), ["d.u"]);
+    assert_eq!(
+        doubts_of_job(job_type::CREATE_TABLE, "/*from(br)*/CREATE TABLE `u` (…)", &new),
+        ["d.u"]
+    );
     assert_eq!(doubts_of_job(job_type::CREATE_TABLE, "CREATE TABLE `u` (…)", &new), [""; 0]);
 }
 
@@ -110,7 +122,9 @@ fn jobs_of_later_versions_that_change_no_row_leave_no_doubt() {
     use job_type::{
         ADD_COLUMNAR_INDEX, ALTER_TABLE_AFFINITY, MODIFY_ENGINE_ATTRIBUTE, MODIFY_SCHEMA_READ_ONLY,
     };
-    for kind in [ADD_COLUMNAR_INDEX, MODIFY_ENGINE_ATTRIBUTE, MODIFY_SCHEMA_READ_ONLY, ALTER_TABLE_AFFINITY] {
+    for kind in
+        [ADD_COLUMNAR_INDEX, MODIFY_ENGINE_ATTRIBUTE, MODIFY_SCHEMA_READ_ONLY, ALTER_TABLE_AFFINITY]
+    {
         assert_eq!(doubts_of_job(kind, "ALTER …", &table(10, "t", 4)), [""; 0], "job type {kind}");
     }
 }

@@ -15,10 +15,12 @@ use crate::row::Plan;
 use crate::{Error, RowChange, TableRef};
 
 impl Interpreter {
-    /// Decodes the rows of the next records on several cores. This makes [`Interpreter::interpret`] faster for them, and
-    /// never changes its results. The rows stay in memory until then, or until the next call.
+    /// Decodes the rows of the next records on several cores. This makes [`Interpreter::interpret`]
+    /// faster for them, and never changes its results. The rows stay in memory until then, or until
+    /// the next call.
     pub fn decode_ahead<'a>(&mut self, payloads: impl IntoIterator<Item = &'a Bytes>) {
-        self.ahead = DecodedAhead::if_worthwhile(&self.plans, payloads.into_iter()).unwrap_or_default();
+        self.ahead =
+            DecodedAhead::if_worthwhile(&self.plans, payloads.into_iter()).unwrap_or_default();
     }
 
     pub(super) fn row_changes(
@@ -28,7 +30,8 @@ impl Interpreter {
         mut decoded: Vec<Option<DecodedRows>>,
     ) -> Result<Vec<RowChange>, Error> {
         let version = SchemaVersion(value.schema_version);
-        let mut changes = Vec::with_capacity(value.mutations.iter().map(|m| m.sequence.len()).sum());
+        let mut changes =
+            Vec::with_capacity(value.mutations.iter().map(|m| m.sequence.len()).sum());
         for (at, mutation) in value.mutations.iter().enumerate() {
             let id = TableId(mutation.table_id);
             let rows = mutation.sequence.len() as u64;
@@ -37,7 +40,11 @@ impl Interpreter {
                 let kind = self.without_lost_rows(&table, &plan, commit_ts, kind);
                 changes.extend(kind.map(|kind| RowChange { table: table.clone(), kind }));
             };
-            match decoded.get_mut(at).and_then(Option::take).filter(|rows| Arc::ptr_eq(&rows.plan, &plan)) {
+            match decoded
+                .get_mut(at)
+                .and_then(Option::take)
+                .filter(|rows| Arc::ptr_eq(&rows.plan, &plan))
+            {
                 Some(rows) => rows.changes.into_iter().for_each(add),
                 None => decode_rows(&plan, mutation, add)
                     .map_err(|(what, source)| record_error(commit_ts, id, &table, what, source))?,
@@ -46,8 +53,9 @@ impl Interpreter {
         Ok(changes)
     }
 
-    /// Returns the current table for the table id `id`, and the plan for decoding its rows. Returns `None` if the rows
-    /// are skipped or filtered out. `rows` is added to `skipped_rows` if a user table was dropped or truncated.
+    /// Returns the current table for the table id `id`, and the plan for decoding its rows. Returns
+    /// `None` if the rows are skipped or filtered out. `rows` is added to `skipped_rows` if a user
+    /// table was dropped or truncated.
     pub(super) fn plan(
         &mut self,
         commit_ts: CommitTs,
@@ -58,7 +66,8 @@ impl Interpreter {
         let Some(table) = self.current_table(commit_ts, id, version)? else {
             if id.0 <= MAX_GLOBAL_ID && !self.omitted.has_table(id.0) {
                 self.skipped_rows += rows;
-                tracing::warn!(table_id = %id, %commit_ts, rows, "skipped rows that were committed after their table was dropped or truncated");
+                tracing::warn!(table_id = %id, %commit_ts, rows, "skipped rows that were committed \
+                    after their table was dropped or truncated");
             }
             return Ok(None);
         };
@@ -66,7 +75,8 @@ impl Interpreter {
             return Ok(None);
         }
         self.partition_writes.note_write(id, commit_ts);
-        let source = self.history.table_of_rows(id, version).unwrap_or_else(|| Arc::clone(&table.table));
+        let source =
+            self.history.table_of_rows(id, version).unwrap_or_else(|| Arc::clone(&table.table));
         let plan = self.plans.get(id, source, &table.table, &self.history);
         let plan = plan.map_err(|e| record_error(commit_ts, id, &table, "schema".into(), e))?;
         Ok(Some((table, plan)))
@@ -91,16 +101,24 @@ impl Interpreter {
         }
         // No DDL of the stream has created this table. Use its definition from the schema history.
         let entry = self.history.table_entry_at(id, version);
-        let Some((parent_id, table)) = entry.and_then(|v| Some((v.parent_id, v.value.clone()?))) else {
+        let Some((parent_id, table)) = entry.and_then(|v| Some((v.parent_id, v.value.clone()?)))
+        else {
             return Err(Error::UnknownTable { commit_ts, table: id, version });
         };
-        tracing::info!(table_id = %id, name = &*table.name, %version, %commit_ts, "using the schema history's definition of a table that no DDL of the stream has created");
+        tracing::info!(table_id = %id, name = &*table.name, %version, %commit_ts, "using the \
+            schema history's definition of a table that no DDL of the stream has created");
         state.put_table(parent_id, table);
         Ok(state.table(id))
     }
 }
 
-fn record_error(commit_ts: CommitTs, id: TableId, table: &TableRef, what: String, source: Error) -> Error {
+fn record_error(
+    commit_ts: CommitTs,
+    id: TableId,
+    table: &TableRef,
+    what: String,
+    source: Error,
+) -> Error {
     let table = format!("{id} ({}.{})", table.schema, table.table.name);
     Error::Record { commit_ts, table, what, source: Box::new(source) }
 }

@@ -1,8 +1,8 @@
-//! Adds to a DDL's text what it took from its session: databases, and the meaning of backslashes. Gives the names in a view
-//! the spelling of their tables.
+//! Adds to a DDL's text what it took from its session: databases, and the meaning of backslashes.
+//! Gives the names in a view the spelling of their tables.
 //!
-//! A job names only the database of the object that it changes, and readers run the text there. If the session was in
-//! another database, a name without a database would mean another table.
+//! A job names only the database of the object that it changes, and readers run the text there. If
+//! the session was in another database, a name without a database would mean another table.
 
 use std::collections::HashSet;
 
@@ -50,8 +50,8 @@ fn resolve_names(ddl: &mut Ddl, state: &State) {
     }
 }
 
-/// Takes the user's text if that of the binlog has other strings. TiDB makes the binlog's text with the default SQL
-/// mode, and does not escape all strings: see `FormatAndAddTiDBSpecificComment` in
+/// Takes the user's text if that of the binlog has other strings. TiDB makes the binlog's text with
+/// the default SQL mode, and does not escape all strings: see `FormatAndAddTiDBSpecificComment` in
 /// <https://github.com/pingcap/tidb/blob/v6.5.0/sessionctx/binloginfo/binloginfo.go>.
 fn restore_backslashes(ddl: &mut Ddl) {
     if !ddl.user_query.contains('\\') {
@@ -64,7 +64,8 @@ fn restore_backslashes(ddl: &mut Ddl) {
     }
 }
 
-/// Returns the DDL's text with these names qualified. `None`: the text is right in the DDL's own database.
+/// Returns the DDL's text with these names qualified. `None`: the text is right in the DDL's own
+/// database.
 fn qualified_text(ddl: &Ddl, state: &State) -> Option<String> {
     let words: Vec<Token<'_>> = tokens(&ddl.query).collect();
     let mut cursor = Cursor::new(&words);
@@ -79,13 +80,17 @@ fn qualified_text(ddl: &Ddl, state: &State) -> Option<String> {
         {
             return view_text(ddl, &words, view);
         }
-        // Only a statement that names the new table's database can come from a session in another one.
-        [SchemaChange::CreateTable(table)] if words.iter().take(7).any(|word| word.is_symbol('.')) => {
+        // Only a statement that names the new table's database can come from a session in another
+        // one.
+        [SchemaChange::CreateTable(table)]
+            if words.iter().take(7).any(|word| word.is_symbol('.')) =>
+        {
             // A later LIKE is an operator in an expression.
             if !cursor.skip_past("like") || cursor.position() > 10 {
                 return None;
             }
-            let mut patterns: Vec<TableRef> = state.tables_named(&name_of(cursor.peek()?)?).collect();
+            let mut patterns: Vec<TableRef> =
+                state.tables_named(&name_of(cursor.peek()?)?).collect();
             patterns.retain(|pattern| has_same_shape(&pattern.table, &table.table));
             patterns.sort_by_key(|pattern| (pattern.schema != table.schema, pattern.table.id));
             vec![(cursor, patterns.into_iter().next()?)]
@@ -110,26 +115,36 @@ fn name_of(token: &Token<'_>) -> Option<String> {
 fn has_same_shape(a: &Table, b: &Table) -> bool {
     let columns = |table: &Table| -> Vec<_> {
         let visible = table.columns.iter().filter(|column| column.is_visible());
-        visible.map(|c| (c.name.clone(), c.ty.clone(), c.default.clone(), c.generated_expr.clone())).collect()
+        visible
+            .map(|c| (c.name.clone(), c.ty.clone(), c.default.clone(), c.generated_expr.clone()))
+            .collect()
     };
     let indexes = |table: &Table| -> Vec<_> {
-        table.indexes.iter().filter(|index| index.public).map(|i| (i.name.clone(), i.unique)).collect()
+        table
+            .indexes
+            .iter()
+            .filter(|index| index.public)
+            .map(|i| (i.name.clone(), i.unique))
+            .collect()
     };
     columns(a) == columns(b) && indexes(a) == indexes(b) && a.partitioned == b.partitioned
 }
 
-/// Replaces the query of a view by the one that TiDB has stored, if the text depends on the session: on its database, or on
-/// how its `sql_mode` reads `"` and `||`. The stored query has neither dependence.
+/// Replaces the query of a view by the one that TiDB has stored, if the text depends on the
+/// session: on its database, or on how its `sql_mode` reads `"` and `||`. The stored query has
+/// neither dependence.
 fn view_text(ddl: &Ddl, words: &[Token<'_>], view: &TableRef) -> Option<String> {
     let query = stored_query(&view.table)?;
     let uses_session = takes_database_from_session(words, view);
-    let uses_mode = words.iter().any(|word| word.kind == TokenKind::Text && word.text.starts_with('"'))
-        || Cursor::new(words).has_ahead("| |");
+    let uses_mode =
+        words.iter().any(|word| word.kind == TokenKind::Text && word.text.starts_with('"'))
+            || Cursor::new(words).has_ahead("| |");
     if !uses_session && !uses_mode {
         return None;
     }
     let head = ddl.query.get(..words.iter().find(|word| word.is_word("view"))?.end())?;
-    let columns: Vec<String> = view.table.columns.iter().map(|column| backtick(&column.name)).collect();
+    let columns: Vec<String> =
+        view.table.columns.iter().map(|column| backtick(&column.name)).collect();
     Some(format!(
         "{head} {}.{} ({}) AS {query}",
         backtick(&view.schema),

@@ -30,8 +30,8 @@ pub(super) struct State {
     by_database: BTreeSet<(i64, TableId)>,
     by_name: BTreeSet<(i64, TableId)>,
     removed: HashMap<TableId, RemovedTable>,
-    /// Tables that had an index drop in progress when the stream started, with the schema version of the drop's last
-    /// step. Whether the destination has dropped the index is unknown.
+    /// Tables that had an index drop in progress when the stream started, with the schema version
+    /// of the drop's last step. Whether the destination has dropped the index is unknown.
     unconfirmed_drop: HashMap<TableId, SchemaVersion>,
 }
 
@@ -43,7 +43,11 @@ impl State {
     }
 
     /// The schema at `ts`, including at least all versions up to `record_version`.
-    pub(super) fn at_ts(history: &SchemaHistory, ts: CommitTs, record_version: SchemaVersion) -> Self {
+    pub(super) fn at_ts(
+        history: &SchemaHistory,
+        ts: CommitTs,
+        record_version: SchemaVersion,
+    ) -> Self {
         let mut state =
             Self::build(history, |at, finished_ts| at <= record_version || finished_ts <= ts.raw());
         state.version = state.version.max(record_version);
@@ -64,7 +68,11 @@ impl State {
         }
         // TiDB creates the database `mysql` without a DDL job.
         if !history.has_database(1) {
-            state.put_database(Arc::new(Database { id: 1, name: "mysql".into(), ..Database::default() }));
+            state.put_database(Arc::new(Database {
+                id: 1,
+                name: "mysql".into(),
+                ..Database::default()
+            }));
         }
         for (id, _) in history.tables() {
             state.add_table(history, id, &applies);
@@ -79,12 +87,14 @@ impl State {
         id: TableId,
         applies: impl Fn(SchemaVersion, u64) -> bool,
     ) {
-        let Some((at, table, parent_id)) = history.versions_of(id).and_then(|all| newest(all, &applies))
+        let Some((at, table, parent_id)) =
+            history.versions_of(id).and_then(|all| newest(all, &applies))
         else {
             return;
         };
         self.version = self.version.max(at);
-        let has_lost_database = history.has_database(parent_id) && !self.databases.contains_key(&parent_id);
+        let has_lost_database =
+            history.has_database(parent_id) && !self.databases.contains_key(&parent_id);
         let Some(table) = table.filter(|_| !has_lost_database) else {
             return self.drop_table(id, RemovedTable::Dropped);
         };
@@ -129,7 +139,9 @@ impl State {
         index: &'a BTreeSet<(i64, TableId)>,
         key: i64,
     ) -> impl Iterator<Item = TableRef> + use<'a> {
-        index.range((key, TableId(i64::MIN))..=(key, TableId(i64::MAX))).filter_map(|(_, id)| self.table(*id))
+        index
+            .range((key, TableId(i64::MIN))..=(key, TableId(i64::MAX)))
+            .filter_map(|(_, id)| self.table(*id))
     }
 
     /// Gives a table that the state has a new definition.
@@ -140,10 +152,14 @@ impl State {
     }
 
     /// The tables with this name, in all databases.
-    pub(super) fn tables_named<'a>(&'a self, name: &str) -> impl Iterator<Item = TableRef> + use<'a> {
+    pub(super) fn tables_named<'a>(
+        &'a self,
+        name: &str,
+    ) -> impl Iterator<Item = TableRef> + use<'a> {
         let hash = name_hash(name);
         let name = name.to_lowercase();
-        self.look_up(&self.by_name, hash).filter(move |found| found.table.name.to_lowercase() == name)
+        self.look_up(&self.by_name, hash)
+            .filter(move |found| found.table.name.to_lowercase() == name)
     }
 
     /// The last step of an index drop that was running on the table when the stream started.
@@ -191,8 +207,10 @@ impl State {
     }
 
     pub(super) fn user_tables(&self) -> Vec<TableRef> {
-        let tables =
-            self.tables.values().map(|(parent_id, table)| self.table_ref(*parent_id, table.unpack()));
+        let tables = self
+            .tables
+            .values()
+            .map(|(parent_id, table)| self.table_ref(*parent_id, table.unpack()));
         let mut tables: Vec<TableRef> = tables
             .filter(|t| {
                 t.table.id.0 <= MAX_GLOBAL_ID

@@ -54,7 +54,11 @@ impl TableSelection {
 
 impl fmt::Debug for TableSelection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let what = if self.predicate.is_some() { "TableSelection(by name)" } else { "TableSelection(all)" };
+        let what = if self.predicate.is_some() {
+            "TableSelection(by name)"
+        } else {
+            "TableSelection(all)"
+        };
         f.write_str(what)
     }
 }

@@ -28,14 +28,21 @@ pub(super) fn job(
     objects_of_job(&job_json(&spec(id, kind, table_id, version, table))).unwrap()
 }
 
-/// The objects of a job with the JSON of its table as it is. [`job_json`] writes only columns and indexes.
+/// The objects of a job with the JSON of its table as it is. [`job_json`] writes only columns and
+/// indexes.
 pub(super) fn job_with_json(spec: &JobSpec<'_>) -> Vec<SchemaObject> {
     let mut job: serde_json::Value = serde_json::from_slice(&job_json(spec)).unwrap();
     job["binlog"]["TableInfo"] = serde_json::from_slice(&spec.table.unwrap().json).unwrap();
     objects_of_job(job.to_string().as_bytes()).unwrap()
 }
 
-pub(super) fn spec(id: i64, kind: u8, table_id: i64, version: i64, table: Option<&Table>) -> JobSpec<'_> {
+pub(super) fn spec(
+    id: i64,
+    kind: u8,
+    table_id: i64,
+    version: i64,
+    table: Option<&Table>,
+) -> JobSpec<'_> {
     JobSpec {
         id,
         job_type: kind,
@@ -51,7 +58,8 @@ pub(super) fn spec(id: i64, kind: u8, table_id: i64, version: i64, table: Option
 }
 
 pub(super) fn database() -> SchemaObject {
-    let database = Database { id: DB, name: "d".into(), version: SchemaVersion(1), ..Database::default() };
+    let database =
+        Database { id: DB, name: "d".into(), version: SchemaVersion(1), ..Database::default() };
     database_object(&database_json(&database), SchemaVersion(1)).unwrap()
 }
 
@@ -88,7 +96,8 @@ pub(super) fn event(interpreter: &mut Interpreter, ts: u64, body: &PrewriteBody)
     }
 }
 
-/// Version 2 creates the table t (id 10), version 3 truncates it (new id 11), version 4 renames it to u.
+/// Version 2 creates the table t (id 10), version 3 truncates it (new id 11), version 4 renames it
+/// to u.
 pub(super) fn interpreter_at(start: Start) -> Interpreter {
     let mut objects = vec![database()];
     objects.extend(job(100, job_type::CREATE_TABLE, 10, 2, Some(&table(10, "t", 2))));
@@ -108,7 +117,8 @@ fn the_schema_follows_the_ddls_of_the_stream() {
         matches!(&create.changes[..], [SchemaChange::CreateTable(t)] if &*t.schema == "d" && t.table.name == "t")
     );
     // Rows get the table's name at this position, whatever their writer knew.
-    let Event::Transaction(rows) = event(&mut interpreter, 21, &dml(2, 10, vec![insert(10, "a")])) else {
+    let Event::Transaction(rows) = event(&mut interpreter, 21, &dml(2, 10, vec![insert(10, "a")]))
+    else {
         panic!()
     };
     assert_eq!(
@@ -120,7 +130,8 @@ fn the_schema_follows_the_ddls_of_the_stream() {
         matches!(&truncate.changes[..], [SchemaChange::TruncateTable { before, after }] if before.table.id.0 == 10 && after.table.id.0 == 11)
     );
     // Rows of the truncated table are skipped and counted.
-    let Event::Transaction(rows) = event(&mut interpreter, 31, &dml(2, 10, vec![insert(10, "b")])) else {
+    let Event::Transaction(rows) = event(&mut interpreter, 31, &dml(2, 10, vec![insert(10, "b")]))
+    else {
         panic!()
     };
     assert_eq!((rows.changes.len(), interpreter.skipped_rows()), (0, 1));
@@ -129,17 +140,29 @@ fn the_schema_follows_the_ddls_of_the_stream() {
         matches!(&rename.changes[..], [SchemaChange::RenameTable { before, after }] if before.table.name == "t" && after.table.name == "u")
     );
     assert_eq!(interpreter.schema_version(), SchemaVersion(4));
-    assert_eq!(interpreter.tables().iter().map(|t| t.table.name.as_str()).collect::<Vec<_>>(), ["u"]);
+    assert_eq!(
+        interpreter.tables().iter().map(|t| t.table.name.as_str()).collect::<Vec<_>>(),
+        ["u"]
+    );
 }
 
 #[test]
 fn missing_versions_and_jobs_are_requested() {
     let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(1)));
     let body = dml(2, 10, vec![]);
-    assert!(matches!(interpret(&mut interpreter, 20, &body), Ok(Interpreted::NeedVersion(SchemaVersion(1)))));
+    assert!(matches!(
+        interpret(&mut interpreter, 20, &body),
+        Ok(Interpreted::NeedVersion(SchemaVersion(1)))
+    ));
     interpreter.add_schema_objects(vec![database()], SchemaVersion(1)).unwrap();
-    assert!(matches!(interpret(&mut interpreter, 20, &body), Ok(Interpreted::NeedVersion(SchemaVersion(2)))));
-    assert!(matches!(interpret(&mut interpreter, 20, &ddl(100)), Ok(Interpreted::NeedJob(JobId(100)))));
+    assert!(matches!(
+        interpret(&mut interpreter, 20, &body),
+        Ok(Interpreted::NeedVersion(SchemaVersion(2)))
+    ));
+    assert!(matches!(
+        interpret(&mut interpreter, 20, &ddl(100)),
+        Ok(Interpreted::NeedJob(JobId(100)))
+    ));
     interpreter
         .add_schema_objects(
             job(100, job_type::CREATE_TABLE, 10, 2, Some(&table(10, "t", 2))),
@@ -151,7 +174,10 @@ fn missing_versions_and_jobs_are_requested() {
         Ok(Interpreted::NeedVersion(SchemaVersion(2)))
     ));
     interpreter.add_schema_objects(vec![], SchemaVersion(2)).unwrap();
-    assert!(matches!(interpret(&mut interpreter, 20, &ddl(100)), Ok(Interpreted::Event(Event::Ddl(_)))));
+    assert!(matches!(
+        interpret(&mut interpreter, 20, &ddl(100)),
+        Ok(Interpreted::Event(Event::Ddl(_)))
+    ));
 }
 
 /// The filter applies to the table's current name.
@@ -162,7 +188,9 @@ fn filtered_rows_are_not_decoded() {
     let torn = || dml(3, 11, vec![Mutation::Insert(vec![8].into())]);
     let Event::Transaction(rows) = event(&mut interpreter, 35, &torn()) else { panic!() };
     assert_eq!((rows.changes.len(), interpreter.skipped_rows()), (0, 0));
-    assert!(matches!(event(&mut interpreter, 40, &ddl(102)), Event::Ddl(d) if d.changes.len() == 1));
+    assert!(
+        matches!(event(&mut interpreter, 40, &ddl(102)), Event::Ddl(d) if d.changes.len() == 1)
+    );
     let error = interpret(&mut interpreter, 50, &torn()).unwrap_err();
     assert!(matches!(error, Error::Record { .. }), "renamed to a name that is wanted: {error}");
 }
@@ -175,8 +203,10 @@ fn errors_name_the_record_and_its_table() {
     let torn = dml(4, 11, vec![Mutation::Insert(vec![8].into())]);
     let torn = interpret(&mut interpreter, 50, &torn).unwrap_err().to_string();
     assert!(torn.contains("commit_ts 50") && torn.contains("11 (d.u)"), "{torn}");
-    let garbage =
-        PrewriteBody { prewrite_value: Some(vec![0x08, 4, 0xff].into()), ..PrewriteBody::default() };
+    let garbage = PrewriteBody {
+        prewrite_value: Some(vec![0x08, 4, 0xff].into()),
+        ..PrewriteBody::default()
+    };
     assert!(matches!(interpret(&mut interpreter, 50, &garbage), Err(Error::Undecodable { .. })));
 }
 
@@ -237,6 +267,8 @@ fn a_table_without_a_create_ddl_comes_from_the_history() {
     };
     interpreter.add_schema_objects(vec![object], SchemaVersion(5)).unwrap();
     let insert = insert_row(&table(20, "restored", 5), 0, &row(1, "a")).unwrap();
-    let Event::Transaction(rows) = event(&mut interpreter, 60, &dml(5, 20, vec![insert])) else { panic!() };
+    let Event::Transaction(rows) = event(&mut interpreter, 60, &dml(5, 20, vec![insert])) else {
+        panic!()
+    };
     assert_eq!(rows.changes[0].table.table.name, "restored");
 }

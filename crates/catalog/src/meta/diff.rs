@@ -83,7 +83,10 @@ mod tests {
         let json = br#"{"version":177,"type":42,"schema_id":106,"table_id":188,"old_table_id":196,"old_schema_id":106,
             "regenerate_schema_map":false,"affected_options":[{"schema_id":106,"table_id":186,"old_table_id":0,"old_schema_id":0}]}"#;
         let diff = parse_diff(json).unwrap();
-        assert_eq!((diff.action, diff.table_id, diff.old_table_id), (42, TableId(188), TableId(196)));
+        assert_eq!(
+            (diff.action, diff.table_id, diff.old_table_id),
+            (42, TableId(188), TableId(196))
+        );
         assert_eq!(diff.affected, [(106, TableId(186), 0, TableId(0))]);
         assert!(parse_diff(b"{").is_err());
     }

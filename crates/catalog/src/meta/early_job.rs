@@ -1,7 +1,8 @@
 //! DDL jobs whose result statements see before the job ends.
 //!
-//! TiDB sends the binlog of a DDL with its last step. So a pump that follows the schema marks the earlier versions at which
-//! the job was in effect. The mark is an extra field in the version's list of enforced indexes, which older readers ignore.
+//! TiDB sends the binlog of a DDL with its last step. So a pump that follows the schema marks the
+//! earlier versions at which the job was in effect. The mark is an extra field in the version's
+//! list of enforced indexes, which older readers ignore.
 
 use binlog_proto::store::SchemaObject;
 use binlog_types::SchemaVersion;
@@ -16,8 +17,8 @@ use crate::Error;
 /// The field that has the job.
 const JOB: &str = "job_in_effect";
 
-/// Whether a version with this action may belong to a job that is in effect before its end. The parts of an ALTER write
-/// their own types into the diffs.
+/// Whether a version with this action may belong to a job that is in effect before its end. The
+/// parts of an ALTER write their own types into the diffs.
 pub fn may_be_in_effect(action: u8) -> bool {
     matches!(action, DROP_TABLE_PARTITION | TRUNCATE_TABLE_PARTITION | MULTI_SCHEMA_CHANGE)
         || is_column_change(action)
@@ -38,9 +39,9 @@ fn is_drop(job_type: u8) -> bool {
 }
 
 impl JobStep {
-    /// Whether this job had taken effect at the version of `diff`, which is one of its steps. Counts only the jobs that
-    /// change what later rows mean. See `onDropTablePartition` and `onMultiSchemaChange` in
-    /// <https://github.com/pingcap/tidb/tree/v8.1.0/pkg/ddl>.
+    /// Whether this job had taken effect at the version of `diff`, which is one of its steps.
+    /// Counts only the jobs that change what later rows mean. See `onDropTablePartition` and
+    /// `onMultiSchemaChange` in <https://github.com/pingcap/tidb/tree/v8.1.0/pkg/ddl>.
     pub fn was_in_effect_at(&self, diff: &SchemaDiff) -> bool {
         if !(self.is_done() || self.is_cleaning_up() || self.has_truncated_partitions()) {
             return false;
@@ -50,10 +51,13 @@ impl JobStep {
             DROP_TABLE_PARTITION | TRUNCATE_TABLE_PARTITION => {
                 diff.action == self.job_type && self.last_version() != Some(diff.version)
             }
-            // One step gives all parts their effect. Before it no part ends, and the drops make no versions.
+            // One step gives all parts their effect. Before it no part ends, and the drops make no
+            // versions.
             MULTI_SCHEMA_CHANGE => {
-                let parts = self.multi_schema_info.iter().flat_map(|info| info.sub_jobs.iter().flatten());
-                let mut ends = parts.clone().filter(|part| part.is_done()).map(|part| part.schema_version);
+                let parts =
+                    self.multi_schema_info.iter().flat_map(|info| info.sub_jobs.iter().flatten());
+                let mut ends =
+                    parts.clone().filter(|part| part.is_done()).map(|part| part.schema_version);
                 parts.clone().any(|part| is_column_change(part.job_type))
                     && (is_drop(diff.action) || ends.any(|end| (1..=diff.version.0).contains(&end)))
             }
@@ -77,11 +81,16 @@ impl JobStep {
         field(field(job.as_object()?, "binlog")?.as_object()?, name).cloned()
     }
 
-    /// Returns the mark that this job was in effect at `version`. `table` is the table's JSON at this or a later step.
+    /// Returns the mark that this job was in effect at `version`. `table` is the table's JSON at
+    /// this or a later step.
     ///
     /// # Errors
     /// When `table` is not a TableInfo.
-    pub fn mark_in_effect(&self, version: SchemaVersion, table: &[u8]) -> Result<SchemaObject, Error> {
+    pub fn mark_in_effect(
+        &self,
+        version: SchemaVersion,
+        table: &[u8],
+    ) -> Result<SchemaObject, Error> {
         let job = self.completed(version, table)?;
         let object = enforced_indexes_object(&table_object_of(self.schema_id, table, version)?)?;
         let json_error = |source| Error::Json { what: "DDL job".into(), source };
@@ -92,7 +101,8 @@ impl JobStep {
     }
 }
 
-/// Returns the JSON of the job that a list of enforced indexes is marked with, as if the job had ended at that version.
+/// Returns the JSON of the job that a list of enforced indexes is marked with, as if the job had
+/// ended at that version.
 pub(crate) fn job_in_effect(enforced_indexes: &[u8]) -> Option<bytes::Bytes> {
     serde_json::from_slice::<Value>(enforced_indexes).ok()?.get(JOB).map(canonical_json)
 }

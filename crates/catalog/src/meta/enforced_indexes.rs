@@ -1,8 +1,8 @@
 //! The unique indexes that TiDB still enforces while a DDL drops some.
 //!
-//! TiDB drops an index in several steps and sends the DDL's binlog with the last one. It may stop enforcing the index
-//! at the first step. Rows written in between may violate the index, although readers of the stream have not seen the
-//! drop yet.
+//! TiDB drops an index in several steps and sends the DDL's binlog with the last one. It may stop
+//! enforcing the index at the first step. Rows written in between may violate the index, although
+//! readers of the stream have not seen the drop yet.
 
 use binlog_proto::store::{ObjectKind, SchemaObject};
 use binlog_types::SchemaVersion;
@@ -34,8 +34,8 @@ impl EnforcedIndexes {
             .map_err(|source| Error::Json { what: "list of enforced indexes".to_owned(), source })
     }
 
-    /// Whether the index is still enforced. Matches by id or by name, because changing a column's type changes the
-    /// index's id, and renaming the index changes its name.
+    /// Whether the index is still enforced. Matches by id or by name, because changing a column's
+    /// type changes the index's id, and renaming the index changes its name.
     pub(crate) fn contains(&self, index: &Index) -> bool {
         self.unique.iter().any(|u| u.id == index.id || u.name.eq_ignore_ascii_case(&index.name))
     }
@@ -46,7 +46,12 @@ pub fn may_drop_unique_index(kind: u8) -> bool {
     use job_type::*;
     matches!(
         kind,
-        DROP_INDEX | DROP_PRIMARY_KEY | DROP_INDEXES | DROP_COLUMN | DROP_COLUMNS | MULTI_SCHEMA_CHANGE
+        DROP_INDEX
+            | DROP_PRIMARY_KEY
+            | DROP_INDEXES
+            | DROP_COLUMN
+            | DROP_COLUMNS
+            | MULTI_SCHEMA_CHANGE
     )
 }
 
@@ -57,7 +62,8 @@ pub fn may_drop_unique_index(kind: u8) -> bool {
 pub fn enforced_indexes_object(table: &SchemaObject) -> Result<SchemaObject, Error> {
     let info = parse_table(&table.json, SchemaVersion(table.schema_version))?;
     let enforced = info.indexes.iter().filter(|index| index.unique && index.public);
-    let unique = enforced.map(|index| EnforcedIndex { id: index.id, name: index.name.clone() }).collect();
+    let unique =
+        enforced.map(|index| EnforcedIndex { id: index.id, name: index.name.clone() }).collect();
     // Serialising numbers and strings cannot fail.
     let json = serde_json::to_vec(&EnforcedIndexes { unique }).unwrap_or_default();
     let kind = ObjectKind::EnforcedIndexes as i32;
@@ -118,14 +124,19 @@ mod tests {
             (ObjectKind::EnforcedIndexes, 10, 7, 2)
         );
         let enforced = EnforcedIndexes::parse(&step.json).unwrap();
-        let contained: Vec<bool> = table.indexes.iter().map(|index| enforced.contains(index)).collect();
+        let contained: Vec<bool> =
+            table.indexes.iter().map(|index| enforced.contains(index)).collect();
         assert_eq!(contained, [true, false, true, false]);
         let rewritten = Index { id: 77, name: "V".into(), ..table.indexes[2].clone() };
         let renamed = Index { name: "w".into(), ..table.indexes[2].clone() };
         assert!(enforced.contains(&rewritten) && enforced.contains(&renamed));
         let without = without_indexes(&object.json, &[1, 3]);
-        let names: Vec<String> =
-            parse_table(&without, SchemaVersion(8)).unwrap().indexes.into_iter().map(|i| i.name).collect();
+        let names: Vec<String> = parse_table(&without, SchemaVersion(8))
+            .unwrap()
+            .indexes
+            .into_iter()
+            .map(|i| i.name)
+            .collect();
         assert_eq!(names, ["PRIMARY", "v"]);
         assert!(EnforcedIndexes::parse(b"{").is_err());
         assert!(enforced_indexes_object(&SchemaObject { json: "{}".into(), ..object }).is_err());

@@ -13,7 +13,8 @@ use crate::Error;
 const DONE: i64 = 4;
 const SYNCED: i64 = 6;
 
-/// A finished DDL job. The schema objects that it describes are stored separately, in the schema history.
+/// A finished DDL job. The schema objects that it describes are stored separately, in the schema
+/// history.
 #[derive(Clone, Debug)]
 pub struct Job {
     /// The job's id.
@@ -40,13 +41,13 @@ pub struct Job {
     pub(crate) changed_objects: Vec<ChangedObject>,
     /// The tables that the job describes, in order. A table that is renamed twice appears twice.
     pub(crate) described_tables: Vec<i64>,
-    /// The (database, table) names that the job involves. For renames: each old name, followed by its new
-    /// one. Empty for older TiDB versions.
+    /// The (database, table) names that the job involves. For renames: each old name, followed by
+    /// its new one. Empty for older TiDB versions.
     pub(crate) involved_names: Vec<(String, String)>,
     /// The name of the job's table; empty if unknown.
     pub(crate) table_name: String,
-    /// Two timestamps between which the job's record has its commit_ts: the start of the last transaction that is known
-    /// to have changed its table, and the job's end.
+    /// Two timestamps between which the job's record has its commit_ts: the start of the last
+    /// transaction that is known to have changed its table, and the job's end.
     pub(crate) last_change_ts: u64,
     pub(crate) finished_ts: u64,
     /// When the user gave the statement.
@@ -64,8 +65,8 @@ pub(crate) struct ChangedObject {
 }
 
 impl Job {
-    /// A timestamp at which TiKV has the results of all earlier jobs on its tables, and nothing of this one. `None`: the job
-    /// does not tell when it began to run.
+    /// A timestamp at which TiKV has the results of all earlier jobs on its tables, and nothing of
+    /// this one. `None`: the job does not tell when it began to run.
     pub fn ran_after(&self) -> Option<u64> {
         (self.began_ts > self.start_ts).then_some(self.began_ts)
     }
@@ -80,8 +81,8 @@ impl Job {
 
     /// Parses a job, and the databases and tables that it created, changed or dropped.
     ///
-    /// A job does not describe all tables that it changes: FLASHBACK DATABASE omits the database's tables,
-    /// and EXCHANGE PARTITION omits the plain table. The schema history finds these.
+    /// A job does not describe all tables that it changes: FLASHBACK DATABASE omits the database's
+    /// tables, and EXCHANGE PARTITION omits the plain table. The schema history finds these.
     ///
     /// # Errors
     /// As [`Job::parse`].
@@ -91,7 +92,8 @@ impl Job {
 
     /// The tables that the job describes and that still exist after it.
     pub(crate) fn remaining_tables(&self) -> impl Iterator<Item = TableId> {
-        let tables = self.changed_objects.iter().filter(|o| o.kind == ObjectKind::Table && !o.dropped);
+        let tables =
+            self.changed_objects.iter().filter(|o| o.kind == ObjectKind::Table && !o.dropped);
         tables.map(|o| TableId(o.id))
     }
 
@@ -128,7 +130,8 @@ impl FullJob {
         let object = |name: &str| field(binlog.0, name).cloned();
         let multiple = field(binlog.0, "multipletableinfos").and_then(Value::as_array);
         let version = binlog.int("schemaversion")?;
-        let multiple: Vec<Value> = multiple.into_iter().flatten().filter(|t| !t.is_null()).cloned().collect();
+        let multiple: Vec<Value> =
+            multiple.into_iter().flatten().filter(|t| !t.is_null()).cloned().collect();
         let id = |table: &Value| field(table.as_object()?, "id")?.as_i64();
         let done = matches!(job.int("state")?, DONE | SYNCED);
         Ok(FullJob {
@@ -169,7 +172,8 @@ impl FullJob {
         let changed_objects =
             objects.iter().map(|o| ChangedObject { kind: o.kind(), id: o.id, dropped: o.dropped });
         self.job.changed_objects = changed_objects.collect();
-        self.job.last_change_ts = self.result.table.as_ref().map_or(0, |table| self.visible_since(table));
+        self.job.last_change_ts =
+            self.result.table.as_ref().map_or(0, |table| self.visible_since(table));
         Ok((self.job, objects))
     }
 
@@ -182,9 +186,10 @@ impl FullJob {
         match self.job.job_type {
             DROP_SCHEMA => {
                 objects.push(self.dropped(ObjectKind::Database, self.job.schema_id));
-                // Find the ids of the dropped tables. Depending on the TiDB version, they are in the first argument,
-                // the second argument, or a named argument.
-                let named = self.args.as_object().and_then(|args| field(args, "all_dropped_table_ids"));
+                // Find the ids of the dropped tables. Depending on the TiDB version, they are in
+                // the first argument, the second argument, or a named argument.
+                let named =
+                    self.args.as_object().and_then(|args| field(args, "all_dropped_table_ids"));
                 let in_order = self.args.as_array().into_iter().flatten();
                 let lists = named.into_iter().chain(in_order).filter_map(Value::as_array);
                 let tables = lists.flatten().filter_map(Value::as_i64);
@@ -197,8 +202,8 @@ impl FullJob {
                 if let Some(database) = &self.result.database {
                     objects.push(self.database(database)?);
                 }
-                // A job on several tables lists all of them in `multiple`, and repeats the last one in
-                // `table`.
+                // A job on several tables lists all of them in `multiple`, and repeats the last one
+                // in `table`.
                 let tables = if self.result.multiple.is_empty() {
                     self.result.table.as_slice()
                 } else {
@@ -209,8 +214,8 @@ impl FullJob {
                     objects.retain(|o| (o.kind, o.id) != (object.kind, object.id));
                     objects.push(object);
                 }
-                // The job gave the table a new id (TRUNCATE, new partitioning, exchange): mark the old id as
-                // dropped.
+                // The job gave the table a new id (TRUNCATE, new partitioning, exchange): mark the
+                // old id as dropped.
                 let tables = || objects.iter().filter(|o| o.kind == ObjectKind::Table as i32);
                 if self.job.table_id != 0
                     && tables().count() > 0
@@ -245,15 +250,22 @@ impl FullJob {
     fn database(&self, value: &Value) -> Result<SchemaObject, Error> {
         let json = canonical_json(value);
         let id = parse_database(&json, self.job.version)?.id;
-        // Use the job's start_ts. It is harmless if a database appears slightly early, because it has no rows.
-        Ok(SchemaObject { json, finished_ts: self.start_ts, ..self.object(ObjectKind::Database, id) })
+        // Use the job's start_ts. It is harmless if a database appears slightly early, because it
+        // has no rows.
+        Ok(SchemaObject {
+            json,
+            finished_ts: self.start_ts,
+            ..self.object(ObjectKind::Database, id)
+        })
     }
 
     fn table(&self, value: &Value) -> Result<SchemaObject, Error> {
         let json = canonical_json(value);
         let id = parse_table(&json, self.job.version)?.id.0;
-        // RENAME TABLES does not give each table's database here. The schema history derives it later.
-        let parent_id = if self.job.job_type == job_type::RENAME_TABLES { 0 } else { self.job.schema_id };
+        // RENAME TABLES does not give each table's database here. The schema history derives it
+        // later.
+        let parent_id =
+            if self.job.job_type == job_type::RENAME_TABLES { 0 } else { self.job.schema_id };
         Ok(SchemaObject {
             json,
             parent_id,
@@ -264,8 +276,8 @@ impl FullJob {
 
     /// The time at which the job's change became visible.
     ///
-    /// `FinishedTS` can be seconds too late. The table's `update_timestamp` is exact, but some jobs do not set it, so
-    /// it is used only if it falls between the job's start and finish.
+    /// `FinishedTS` can be seconds too late. The table's `update_timestamp` is exact, but some jobs
+    /// do not set it, so it is used only if it falls between the job's start and finish.
     fn visible_since(&self, table: &Value) -> u64 {
         let stamp = table.as_object().and_then(|table| field(table, "update_timestamp"));
         let stamp = stamp.and_then(Value::as_u64).unwrap_or(0);
@@ -275,8 +287,10 @@ impl FullJob {
 }
 
 fn involved_names(job: &Map<String, Value>) -> Vec<(String, String)> {
-    let list =
-        field(job, "involving_schema_info").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
+    let list = field(job, "involving_schema_info")
+        .and_then(Value::as_array)
+        .map(Vec::as_slice)
+        .unwrap_or_default();
     let text = |entry: &Map<String, Value>, name: &str| {
         field(entry, name).and_then(Value::as_str).unwrap_or_default().to_owned()
     };
@@ -331,8 +345,8 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// Returns the objects that a job created, changed or dropped, and then the job itself as a schema object. A
-/// cancelled job changed none.
+/// Returns the objects that a job created, changed or dropped, and then the job itself as a schema
+/// object. A cancelled job changed none.
 ///
 /// # Errors
 /// When the JSON is not a DDL job, or describes something that is not a DBInfo or TableInfo.
@@ -351,8 +365,8 @@ pub fn objects_of_job(json: &[u8]) -> Result<Vec<SchemaObject>, Error> {
     Ok(objects)
 }
 
-/// The job's finish time, or else its start time; 0 if unknown. A job without a schema version can be ordered in the
-/// history only by this time.
+/// The job's finish time, or else its start time; 0 if unknown. A job without a schema version can
+/// be ordered in the history only by this time.
 fn finished_ts_of(job: &Value) -> u64 {
     let number = |object: Option<&Value>, name: &str| {
         object
@@ -365,7 +379,8 @@ fn finished_ts_of(job: &Value) -> u64 {
     number(result, "finishedts").or_else(|| number(Some(job), "start_ts")).unwrap_or(0)
 }
 
-/// Wraps a job that cannot be parsed in a schema object. Readers get an error when they reach the job's binlog.
+/// Wraps a job that cannot be parsed in a schema object. Readers get an error when they reach the
+/// job's binlog.
 pub fn unreadable_job(id: i64, json: &[u8]) -> SchemaObject {
     SchemaObject {
         kind: ObjectKind::Job as i32,
@@ -406,9 +421,11 @@ mod tests {
 
     #[test]
     fn every_job_has_a_finished_ts() {
-        let finished_ts = |json: &str| objects_of_job(json.as_bytes()).unwrap().pop().unwrap().finished_ts;
-        let rolled_back =
-            |binlog: &str| format!(r#"{{"id":7,"type":61,"state":3,"start_ts":5,"binlog":{binlog}}}"#);
+        let finished_ts =
+            |json: &str| objects_of_job(json.as_bytes()).unwrap().pop().unwrap().finished_ts;
+        let rolled_back = |binlog: &str| {
+            format!(r#"{{"id":7,"type":61,"state":3,"start_ts":5,"binlog":{binlog}}}"#)
+        };
         assert_eq!(finished_ts(&rolled_back(r#"{"SchemaVersion":0,"FinishedTS":50}"#)), 50);
         for without in [r#"{"SchemaVersion":0,"FinishedTS":0}"#, "null"] {
             assert_eq!(finished_ts(&rolled_back(without)), 5, "{without}");
@@ -426,15 +443,23 @@ mod tests {
         };
         assert_eq!(zone("null"), None);
         assert_eq!(zone(r#"{"location":{"name":"Etc/UTC","offset":0}}"#), None);
-        assert_eq!(zone(r#"{"location":{"name":"UTC","offset":28800}}"#).as_deref(), Some("+08:00"));
+        assert_eq!(
+            zone(r#"{"location":{"name":"UTC","offset":28800}}"#).as_deref(),
+            Some("+08:00")
+        );
         assert_eq!(zone(r#"{"Location":{"Name":"Asia/Tokyo"}}"#).as_deref(), Some("Asia/Tokyo"));
     }
 
     #[test]
     fn malformed_jobs_are_errors() {
-        for bad in
-            ["", "[]", "{}", r#"{"id":1}"#, r#"{"id":"x","type":1}"#, r#"{"id":1,"type":1,"binlog":3}"#]
-        {
+        for bad in [
+            "",
+            "[]",
+            "{}",
+            r#"{"id":1}"#,
+            r#"{"id":"x","type":1}"#,
+            r#"{"id":1,"type":1,"binlog":3}"#,
+        ] {
             assert!(Job::parse(bad.as_bytes()).is_err(), "{bad}");
         }
         assert_eq!(Job::parse(br#"{"id":1,"type":777}"#).unwrap().job_type, 255);

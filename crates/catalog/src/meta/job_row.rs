@@ -1,4 +1,5 @@
-//! Reads running DDL jobs. TiDB keeps them in the table `mysql.tidb_ddl_job`, and rewrites a job's row at each step.
+//! Reads running DDL jobs. TiDB keeps them in the table `mysql.tidb_ddl_job`, and rewrites a job's
+//! row at each step.
 
 use binlog_types::{CommitTs, SchemaVersion, Ts};
 use bytes::Bytes;
@@ -34,7 +35,8 @@ pub struct JobStep {
     /// The statement as the user wrote it.
     #[serde(default)]
     pub query: String,
-    /// Whether the job never had a row. TiDB 8.0 to 8.2 write a fast CREATE TABLE only into the history.
+    /// Whether the job never had a row. TiDB 8.0 to 8.2 write a fast CREATE TABLE only into the
+    /// history.
     #[serde(default)]
     pub local_mode: bool,
     #[serde(default, rename = "type")]
@@ -95,7 +97,10 @@ impl JobStep {
     /// # Errors
     /// When the row contains no DDL job.
     pub fn of_row(row: &Bytes) -> Result<Self, Error> {
-        Self::parse(stored_bytes(row, JOB_COLUMN_ID)?.ok_or_else(|| Error::row("the row has no DDL job"))?)
+        Self::parse(
+            stored_bytes(row, JOB_COLUMN_ID)?
+                .ok_or_else(|| Error::row("the row has no DDL job"))?,
+        )
     }
 
     /// Whether the job has completed. TiDB calls the two states *done* and *synced*.
@@ -109,17 +114,19 @@ impl JobStep {
         matches!(self.state, 3..=6) || self.has_truncated_partitions()
     }
 
-    /// Whether this is a TRUNCATE PARTITION that still runs, but has replaced the partitions already. The new ones take
-    /// rows while the job cleans up, and it can no longer be rolled back.
+    /// Whether this is a TRUNCATE PARTITION that still runs, but has replaced the partitions
+    /// already. The new ones take rows while the job cleans up, and it can no longer be rolled
+    /// back.
     pub fn has_truncated_partitions(&self) -> bool {
         self.job_type == job_type::TRUNCATE_TABLE_PARTITION
             && !matches!(self.state, 3..=6)
             && matches!(self.schema_state, DELETE_ONLY | DELETE_REORGANIZATION)
     }
 
-    /// Whether this is a DROP PARTITION, a MODIFY COLUMN or an ALTER with several parts that still runs, although statements
-    /// see its result already. It only removes what nobody can see, and can no longer be rolled back. See `onDropTablePartition`
-    /// and `onMultiSchemaChange` in <https://github.com/pingcap/tidb/tree/v8.5.0/pkg/ddl>.
+    /// Whether this is a DROP PARTITION, a MODIFY COLUMN or an ALTER with several parts that still
+    /// runs, although statements see its result already. It only removes what nobody can see, and
+    /// can no longer be rolled back. See `onDropTablePartition` and `onMultiSchemaChange` in
+    /// <https://github.com/pingcap/tidb/tree/v8.5.0/pkg/ddl>.
     pub fn is_cleaning_up(&self) -> bool {
         let has_taken_effect = match self.job_type {
             job_type::DROP_TABLE_PARTITION => {
@@ -128,20 +135,26 @@ impl JobStep {
             job_type::MULTI_SCHEMA_CHANGE => {
                 self.multi_schema_info.as_ref().is_some_and(|info| !info.revertible)
             }
-            // Since <https://github.com/pingcap/tidb/pull/62549>, the old column goes two steps after the new one came.
-            job_type::MODIFY_COLUMN => i64::from(self.schema_state) == PUBLIC && self.state == RUNNING,
+            // Since <https://github.com/pingcap/tidb/pull/62549>, the old column goes two steps
+            // after the new one came.
+            job_type::MODIFY_COLUMN => {
+                i64::from(self.schema_state) == PUBLIC && self.state == RUNNING
+            }
             _ => false,
         };
         has_taken_effect && !matches!(self.state, 2..=6)
     }
 
-    /// Whether the job still runs, but has already taken rows or columns of a selected table from the view of statements.
+    /// Whether the job still runs, but has already taken rows or columns of a selected table from
+    /// the view of statements.
     pub fn hides_data_of(&self, selected: &TableFilter) -> bool {
         use job_type::{DROP_COLUMN, DROP_COLUMNS, DROP_SCHEMA, DROP_TABLE};
-        let is_dropping = matches!(self.job_type, DROP_SCHEMA | DROP_TABLE | DROP_COLUMN | DROP_COLUMNS)
-            && !self.has_ended()
-            && (DELETE_ONLY..=DELETE_REORGANIZATION).contains(&self.schema_state);
-        // Since <https://github.com/pingcap/tidb/pull/56082>, a step before the drop makes the partition unreadable.
+        let is_dropping =
+            matches!(self.job_type, DROP_SCHEMA | DROP_TABLE | DROP_COLUMN | DROP_COLUMNS)
+                && !self.has_ended()
+                && (DELETE_ONLY..=DELETE_REORGANIZATION).contains(&self.schema_state);
+        // Since <https://github.com/pingcap/tidb/pull/56082>, a step before the drop makes the
+        // partition unreadable.
         let hides_partition = self.job_type == job_type::DROP_TABLE_PARTITION
             && !self.has_ended()
             && self.schema_state == WRITE_ONLY;
@@ -150,10 +163,14 @@ impl JobStep {
             table => selected.allows(&self.schema_name, table),
         };
         is_selected
-            && (is_dropping || hides_partition || self.is_cleaning_up() || self.has_truncated_partitions())
+            && (is_dropping
+                || hides_partition
+                || self.is_cleaning_up()
+                || self.has_truncated_partitions())
     }
 
-    /// Whether statements may already see what the job does to the name, the columns or the rows of `table`.
+    /// Whether statements may already see what the job does to the name, the columns or the rows of
+    /// `table`.
     pub fn may_have_changed(&self, table: &crate::TableRef) -> bool {
         const NOT_STARTED: [u8; 2] = [0, 8];
         let is_same = |a: &str, b: &str| a.to_lowercase() == b.to_lowercase();
@@ -172,7 +189,8 @@ impl JobStep {
         Ts::new(self.start_ts)
     }
 
-    /// Returns the job as if this step had completed it, and had made `version` with the JSON `table`.
+    /// Returns the job as if this step had completed it, and had made `version` with the JSON
+    /// `table`.
     ///
     /// # Errors
     /// When `table` is not JSON.
@@ -209,7 +227,10 @@ fn keep_public_parts(table: &mut Value) {
     elements(table, "index_info").flat_map(|index| elements(index, "idx_cols")).for_each(renumber);
 }
 
-fn elements<'a>(object: &'a mut Value, list: &str) -> impl Iterator<Item = &'a mut Value> + use<'a> {
+fn elements<'a>(
+    object: &'a mut Value,
+    list: &str,
+) -> impl Iterator<Item = &'a mut Value> + use<'a> {
     object.get_mut(list).and_then(Value::as_array_mut).into_iter().flatten()
 }
 

@@ -14,7 +14,9 @@ pub(super) fn lower_keys(json: &[u8]) -> Cow<'_, [u8]> {
         let next = position(json, at, |b| !b.is_ascii_whitespace());
         let is_key = next.and_then(|next| json.get(next)) == Some(&b':');
         let name = open + 1..close;
-        if is_key && !escaped && json.get(name.clone()).is_some_and(|n| n.iter().any(u8::is_ascii_uppercase))
+        if is_key
+            && !escaped
+            && json.get(name.clone()).is_some_and(|n| n.iter().any(u8::is_ascii_uppercase))
         {
             out.to_mut().get_mut(name).into_iter().for_each(<[u8]>::make_ascii_lowercase);
         }
@@ -26,8 +28,8 @@ fn position(json: &[u8], from: usize, wanted: impl Fn(u8) -> bool) -> Option<usi
     json.get(from..)?.iter().position(|b| wanted(*b)).map(|at| from + at)
 }
 
-/// The offset of the closing quote of a string, and whether the string has escapes. `from` is the offset of
-/// its first character.
+/// The offset of the closing quote of a string, and whether the string has escapes. `from` is the
+/// offset of its first character.
 fn end_of_string(json: &[u8], from: usize) -> Option<(usize, bool)> {
     let mut at = from;
     let mut escaped = false;
@@ -43,12 +45,12 @@ fn end_of_string(json: &[u8], from: usize) -> Option<(usize, bool)> {
     }
 }
 
-/// Looks up a field case-insensitively, preferring an exact match. `name` must be in lower case. `null` counts as
-/// absent.
+/// Looks up a field case-insensitively, preferring an exact match. `name` must be in lower case.
+/// `null` counts as absent.
 pub(super) fn field<'a>(object: &'a Map<String, Value>, name: &str) -> Option<&'a Value> {
-    let found = object
-        .get(name)
-        .or_else(|| object.iter().find(|(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value));
+    let found = object.get(name).or_else(|| {
+        object.iter().find(|(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value)
+    });
     found.filter(|value| !value.is_null())
 }
 
@@ -60,8 +62,10 @@ mod tests {
 
     #[test]
     fn only_keys_become_lower_case() {
-        let json = br#"{"Tp" : 1, "Name":{"O":"Ab\"C:","L":"X"}, "ELEMS":["A:","B"], "\u0041B":"Q"}"#;
-        let folded = br#"{"tp" : 1, "name":{"o":"Ab\"C:","l":"X"}, "elems":["A:","B"], "\u0041B":"Q"}"#;
+        let json =
+            br#"{"Tp" : 1, "Name":{"O":"Ab\"C:","L":"X"}, "ELEMS":["A:","B"], "\u0041B":"Q"}"#;
+        let folded =
+            br#"{"tp" : 1, "name":{"o":"Ab\"C:","l":"X"}, "elems":["A:","B"], "\u0041B":"Q"}"#;
         assert_eq!(lower_keys(json), Cow::Borrowed(&folded[..]));
         assert!(matches!(lower_keys(folded), Cow::Borrowed(_)));
         let value: Value = serde_json::from_slice(json).unwrap();

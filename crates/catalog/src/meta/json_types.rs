@@ -1,4 +1,5 @@
-//! The fields of TiDB's JSON that this program reads. Keys are in lower case (see [`super::json_keys`]).
+//! The fields of TiDB's JSON that this program reads. Keys are in lower case (see
+//! [`super::json_keys`]).
 
 use serde::Deserialize;
 use serde_json::Value;

@@ -49,14 +49,16 @@ pub fn job_history_range() -> (Bytes, Bytes) {
     hash_range(JOBS)
 }
 
-/// The range `[start, end)` of the rows of `mysql.tidb_ddl_job`, which has the running DDL jobs since TiDB 6.2.
+/// The range `[start, end)` of the rows of `mysql.tidb_ddl_job`, which has the running DDL jobs
+/// since TiDB 6.2.
 pub fn running_jobs_range() -> (Bytes, Bytes) {
     let id = (JOB_TABLE_ID as u64 ^ 1 << 63).to_be_bytes();
     let key = |separator: &[u8]| [b"t", id.as_slice(), separator].concat().into();
     (key(b"_r"), key(b"_s"))
 }
 
-/// The id of the sequence whose last reserved value has this key, as decimal text. `None` for other keys.
+/// The id of the sequence whose last reserved value has this key, as decimal text. `None` for other
+/// keys.
 pub fn sequence_of_key(key: &[u8]) -> Option<i64> {
     let mut reader = Reader::new(Bytes::copy_from_slice(key.strip_prefix(b"m")?));
     decode_bytes_key(&mut reader).ok().filter(|name| name.starts_with(DATABASE_FIELD))?;
@@ -87,8 +89,8 @@ pub fn database_key(id: i64) -> Bytes {
     hash_key(DATABASES, format!("DB:{id}").as_bytes())
 }
 
-/// The key range `[start, end)` of a database's tables. The range also contains other entries, for which
-/// [`super::table_object`] returns `None`.
+/// The key range `[start, end)` of a database's tables. The range also contains other entries, for
+/// which [`super::table_object`] returns `None`.
 pub fn tables_range(database_id: i64) -> (Bytes, Bytes) {
     hash_range(format!("DB:{database_id}").as_bytes())
 }
@@ -119,13 +121,15 @@ pub enum MetaKey {
 impl MetaKey {
     /// Parses a key. Returns `None` for all others, such as the counters of AUTO_INCREMENT.
     pub fn parse(key: &[u8]) -> Option<Self> {
-        let number_after =
-            |prefix: &[u8], text: &[u8]| str::from_utf8(text.strip_prefix(prefix)?).ok()?.parse().ok();
+        let number_after = |prefix: &[u8], text: &[u8]| {
+            str::from_utf8(text.strip_prefix(prefix)?).ok()?.parse().ok()
+        };
         let mut reader = Reader::new(Bytes::copy_from_slice(key.strip_prefix(b"m")?));
         let name = decode_bytes_key(&mut reader).ok()?;
         let field = match reader.array().map(u64::from_be_bytes).ok()? {
             STRING => {
-                return number_after(b"Diff:", &name).map(|version| MetaKey::Diff(SchemaVersion(version)));
+                return number_after(b"Diff:", &name)
+                    .map(|version| MetaKey::Diff(SchemaVersion(version)));
             }
             HASH => decode_bytes_key(&mut reader).ok().filter(|_| reader.is_empty())?,
             _ => return None,
@@ -155,7 +159,10 @@ mod tests {
 
     #[test]
     fn keys_equal_those_of_tidb() {
-        assert_eq!(schema_version_key(), b"mSchemaVe\xffrsionKey\xff\0\0\0\0\0\0\0\0\xf7\0\0\0\0\0\0\0s"[..]);
+        assert_eq!(
+            schema_version_key(),
+            b"mSchemaVe\xffrsionKey\xff\0\0\0\0\0\0\0\0\xf7\0\0\0\0\0\0\0s"[..]
+        );
         assert_eq!(
             job_key(JobId(3)),
             b"mDDLJobHi\xffstory\0\0\0\xfc\0\0\0\0\0\0\0h\0\0\0\0\0\0\0\x03\xff\0\0\0\0\0\0\0\0\xf7"[..]

@@ -28,7 +28,8 @@ pub use keys::{
 };
 pub use notice::Notice;
 pub use parse::{
-    database_object, parse_database, parse_table, partial_unique_indexes, partition_ids, table_object,
+    database_object, parse_database, parse_table, partial_unique_indexes, partition_ids,
+    table_object,
 };
 pub use running_ddl::{has_no_running_ddl, is_being_imported, reorganised_partition_ids};
 pub use write::{JobSpec, database_json, job_json, table_json};

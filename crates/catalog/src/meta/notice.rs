@@ -1,6 +1,7 @@
 //! Notices: records without rows, by which a capture tells readers of changes that no row carries.
 //!
-//! A notice is a `PrewriteValue` without mutations and with extra fields. Older readers take it for an empty transaction.
+//! A notice is a `PrewriteValue` without mutations and with extra fields. Older readers take it for
+//! an empty transaction.
 
 use binlog_proto::PrewriteBody;
 use binlog_types::SchemaVersion;
@@ -31,7 +32,9 @@ pub struct Notice {
 impl Notice {
     /// Whether there is nothing to tell.
     pub fn is_empty(&self) -> bool {
-        self.imported_tables.is_empty() && self.unknown_tables.is_empty() && self.sequences.is_empty()
+        self.imported_tables.is_empty()
+            && self.unknown_tables.is_empty()
+            && self.sequences.is_empty()
     }
 
     /// Returns the payload of the record.
@@ -40,8 +43,10 @@ impl Notice {
             ids.sort_unstable();
             ids.dedup();
         }
-        let value = Notice { schema_version: schema_version.0, version: VERSION, ..self }.encode_to_vec();
-        PrewriteBody { prewrite_value: Some(value.into()), ..PrewriteBody::default() }.encode_to_vec()
+        let value =
+            Notice { schema_version: schema_version.0, version: VERSION, ..self }.encode_to_vec();
+        PrewriteBody { prewrite_value: Some(value.into()), ..PrewriteBody::default() }
+            .encode_to_vec()
     }
 
     /// Reads the notice in a record without rows. `None`: it is an ordinary record.

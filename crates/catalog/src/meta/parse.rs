@@ -16,7 +16,8 @@ fn json_error(what: &str) -> impl Fn(serde_json::Error) -> Error + '_ {
     move |source| Error::Json { what: what.to_owned(), source }
 }
 
-/// Serialises JSON canonically, with sorted keys and no whitespace, so that equal contents give equal bytes.
+/// Serialises JSON canonically, with sorted keys and no whitespace, so that equal contents give
+/// equal bytes.
 pub(super) fn canonical_json(value: &Value) -> Bytes {
     value.to_string().into()
 }
@@ -41,8 +42,8 @@ pub fn database_object(json: &[u8], version: SchemaVersion) -> Result<SchemaObje
     })
 }
 
-/// Makes a schema object from a table's key in TiKV and its JSON, which TiDB calls TableInfo. Returns `None`
-/// if the key does not belong to a table.
+/// Makes a schema object from a table's key in TiKV and its JSON, which TiDB calls TableInfo.
+/// Returns `None` if the key does not belong to a table.
 ///
 /// # Errors
 /// When the value is not a TableInfo.
@@ -83,7 +84,13 @@ pub(super) fn table_object_of(
 /// When the JSON is not a DBInfo.
 pub fn parse_database(json: &[u8], version: SchemaVersion) -> Result<Database, Error> {
     let info: DbInfo = serde_json::from_slice(&lower_keys(json)).map_err(json_error("DBInfo"))?;
-    Ok(Database { id: info.id, name: info.db_name.0, charset: info.charset, collate: info.collate, version })
+    Ok(Database {
+        id: info.id,
+        name: info.db_name.0,
+        charset: info.charset,
+        collate: info.collate,
+        version,
+    })
 }
 
 /// Parses a TableInfo value.
@@ -91,9 +98,11 @@ pub fn parse_database(json: &[u8], version: SchemaVersion) -> Result<Database, E
 /// # Errors
 /// When the JSON is not a TableInfo, or an index refers to a missing column.
 pub fn parse_table(json: &Bytes, version: SchemaVersion) -> Result<Table, Error> {
-    let info: TableInfo = serde_json::from_slice(&lower_keys(json)).map_err(json_error("TableInfo"))?;
+    let info: TableInfo =
+        serde_json::from_slice(&lower_keys(json)).map_err(json_error("TableInfo"))?;
     let name = info.name.0;
-    let mut columns = info.cols.unwrap_or_default().into_iter().map(column).collect::<Result<Vec<_>, _>>()?;
+    let mut columns =
+        info.cols.unwrap_or_default().into_iter().map(column).collect::<Result<Vec<_>, _>>()?;
     columns.sort_by_key(|c| c.offset);
     if columns.iter().enumerate().any(|(i, c)| c.offset != i) {
         return Err(Error::Schema(format!(
@@ -101,13 +110,15 @@ pub fn parse_table(json: &Bytes, version: SchemaVersion) -> Result<Table, Error>
             info.id
         )));
     }
-    let mut indexes: Vec<Index> = info.index_info.unwrap_or_default().into_iter().map(index).collect();
+    let mut indexes: Vec<Index> =
+        info.index_info.unwrap_or_default().into_iter().map(index).collect();
     if info.pk_is_handle {
         indexes.insert(
             0,
             handle_index(&columns).ok_or_else(|| {
                 Error::Schema(format!(
-                    "table {} ({name}): the handle is the primary key, but no column belongs to that key",
+                    "table {} ({name}): the handle is the primary key, but no column belongs to \
+                     that key",
                     info.id
                 ))
             })?,
@@ -138,14 +149,25 @@ pub fn parse_table(json: &Bytes, version: SchemaVersion) -> Result<Table, Error>
         collate: info.collate,
         comment: info.comment,
         partitioned: info.partition.is_some_and(|p| p.enable),
-        foreign_keys: info.fk_info.unwrap_or_default().into_iter().map(|key| key.fk_name.0).collect(),
-        checks: info.constraint_info.unwrap_or_default().into_iter().map(|c| c.constraint_name.0).collect(),
+        foreign_keys: info
+            .fk_info
+            .unwrap_or_default()
+            .into_iter()
+            .map(|key| key.fk_name.0)
+            .collect(),
+        checks: info
+            .constraint_info
+            .unwrap_or_default()
+            .into_iter()
+            .map(|c| c.constraint_name.0)
+            .collect(),
         temporary: info.temp_table_type != 0,
         json: json.clone(),
     })
 }
 
-/// Synthesises the primary index of a table whose integer key is the row handle. TiDB stores no such index.
+/// Synthesises the primary index of a table whose integer key is the row handle. TiDB stores no
+/// such index.
 fn handle_index(columns: &[Column]) -> Option<Index> {
     let key = columns.iter().find(|c| c.ty.flag & flag::PRI_KEY != 0)?;
     Some(Index {
@@ -189,14 +211,14 @@ fn column(info: ColumnInfo) -> Result<Column, Error> {
     })
 }
 
-/// The default value as bytes. Defaults of BIT columns are not text, so TiDB stores them in a separate field,
-/// in base64.
+/// The default value as bytes. Defaults of BIT columns are not text, so TiDB stores them in a
+/// separate field, in base64.
 fn default_bytes(column: &str, value: &Value, bit: Option<&str>) -> Result<Option<Vec<u8>>, Error> {
     if let Some(bit) = bit {
         let bytes = STANDARD.decode(bit);
-        return bytes
-            .map(Some)
-            .map_err(|e| Error::Schema(format!("column {column}: the default value is not base64: {e}")));
+        return bytes.map(Some).map_err(|e| {
+            Error::Schema(format!("column {column}: the default value is not base64: {e}"))
+        });
     }
     Ok(match value {
         Value::Null => None,
@@ -224,17 +246,22 @@ fn index(info: IndexInfo) -> Index {
     }
 }
 
-/// The ids of a table's indexes that are unique only among the rows that meet a condition. [`Index::unique`] is false for
-/// them, because they identify no row.
+/// The ids of a table's indexes that are unique only among the rows that meet a condition.
+/// [`Index::unique`] is false for them, because they identify no row.
 pub fn partial_unique_indexes(json: &[u8]) -> Vec<i64> {
     let info: Option<TableInfo> = serde_json::from_slice(&lower_keys(json)).ok();
     let indexes = info.and_then(|info| info.index_info).unwrap_or_default();
-    indexes.iter().filter(|i| i.is_unique && !i.condition_expr_string.is_empty()).map(|i| i.id).collect()
+    indexes
+        .iter()
+        .filter(|i| i.is_unique && !i.condition_expr_string.is_empty())
+        .map(|i| i.id)
+        .collect()
 }
 
 /// The ids of a table's partitions; empty if it is not partitioned.
 pub fn partition_ids(json: &[u8]) -> Vec<i64> {
     let info: Option<TableInfo> = serde_json::from_slice(&lower_keys(json)).ok();
-    let definitions = info.and_then(|i| i.partition).filter(|p| p.enable).and_then(|p| p.definitions);
+    let definitions =
+        info.and_then(|i| i.partition).filter(|p| p.enable).and_then(|p| p.definitions);
     definitions.unwrap_or_default().iter().map(|d| d.id).collect()
 }

@@ -5,24 +5,26 @@ use serde_json::{Map, Value};
 use super::json_keys::field;
 use super::json_types::PUBLIC;
 
-/// The ids of the partitions that a running DDL fills or empties. Their rows are copies of other rows, or no longer visible.
+/// The ids of the partitions that a running DDL fills or empties. Their rows are copies of other
+/// rows, or no longer visible.
 pub fn reorganised_partition_ids(json: &[u8]) -> Vec<i64> {
     let table: Value = serde_json::from_slice(json).unwrap_or_default();
-    let lists =
-        ["adding_definitions", "dropping_definitions"].map(|name| table["partition"][name].as_array());
+    let lists = ["adding_definitions", "dropping_definitions"]
+        .map(|name| table["partition"][name].as_array());
     lists.into_iter().flatten().flatten().filter_map(|partition| partition["id"].as_i64()).collect()
 }
 
-/// Whether a table's mode is *import* or *restore*. TiDB sets it while files are written into the table. See `TableMode` in
-/// <https://github.com/pingcap/tidb/tree/master/pkg/meta/model>.
+/// Whether a table's mode is *import* or *restore*. TiDB sets it while files are written into the
+/// table. See `TableMode` in <https://github.com/pingcap/tidb/tree/master/pkg/meta/model>.
 pub fn is_being_imported(json: &[u8]) -> bool {
-    serde_json::from_slice::<Value>(json).is_ok_and(|table| matches!(table["mode"].as_i64(), Some(1 | 2)))
+    serde_json::from_slice::<Value>(json)
+        .is_ok_and(|table| matches!(table["mode"].as_i64(), Some(1 | 2)))
 }
 
 /// Whether a table's TableInfo JSON shows no DDL in progress.
 ///
-/// During a DDL, some column, index, foreign key or check is not public yet, or a partition is being added or
-/// dropped. Such an intermediate state never appears in a finished job.
+/// During a DDL, some column, index, foreign key or check is not public yet, or a partition is
+/// being added or dropped. Such an intermediate state never appears in a finished job.
 pub fn has_no_running_ddl(json: &[u8]) -> bool {
     let Ok(Value::Object(table)) = serde_json::from_slice(json) else { return false };
     let list = |object: &Map<String, Value>, name: &str| {
@@ -30,14 +32,19 @@ pub fn has_no_running_ddl(json: &[u8]) -> bool {
     };
     let parts = ["cols", "index_info", "fk_info", "constraint_info"];
     let moving = field(&table, "partition").and_then(Value::as_object).is_some_and(|partition| {
-        ["adding_definitions", "dropping_definitions"].iter().any(|name| !list(partition, name).is_empty())
+        ["adding_definitions", "dropping_definitions"]
+            .iter()
+            .any(|name| !list(partition, name).is_empty())
     });
     let public = |object: &Map<String, Value>| {
         field(object, "state").and_then(Value::as_i64).unwrap_or(PUBLIC) == PUBLIC
     };
     public(&table)
         && !moving
-        && parts.iter().flat_map(|name| list(&table, name)).all(|part| part.as_object().is_none_or(public))
+        && parts
+            .iter()
+            .flat_map(|name| list(&table, name))
+            .all(|part| part.as_object().is_none_or(public))
 }
 
 #[cfg(test)]

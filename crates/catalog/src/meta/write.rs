@@ -1,4 +1,5 @@
-//! Writes schema objects and DDL jobs in TiDB's JSON. Used by tests and by programs that simulate TiDB.
+//! Writes schema objects and DDL jobs in TiDB's JSON. Used by tests and by programs that simulate
+//! TiDB.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -46,7 +47,8 @@ fn table_value(table: &Table) -> Value {
 
 fn column_value(column: &Column) -> Value {
     let ty = &column.ty;
-    let (origin_default, origin_default_bit) = default_values(column, column.origin_default.as_deref());
+    let (origin_default, origin_default_bit) =
+        default_values(column, column.origin_default.as_deref());
     let (default, default_bit) = default_values(column, column.default.as_deref());
     json!({
         "id": column.id,

@@ -142,7 +142,8 @@ impl TableBuilder {
         self
     }
 
-    /// Adds a clustered primary key over these columns, as TiDB does by default. Ignores unknown names.
+    /// Adds a clustered primary key over these columns, as TiDB does by default. Ignores unknown
+    /// names.
     pub fn primary_key(mut self, names: &[&str]) -> Self {
         let index = self.index_over("PRIMARY", names, true);
         for part in &index.columns {
@@ -156,7 +157,8 @@ impl TableBuilder {
         };
         self.table.pk_is_handle = single_integer;
         self.table.is_common_handle = !single_integer;
-        // A single integer primary key is the row handle. Give its index the id 0, as `parse_table` does.
+        // A single integer primary key is the row handle. Give its index the id 0, as `parse_table`
+        // does.
         let id = if single_integer { 0 } else { index.id };
         self.table.indexes.insert(0, Index { id, primary: true, ..index });
         self
@@ -197,7 +199,8 @@ impl TableBuilder {
 
     /// Returns the table, with its TiDB JSON.
     pub fn build(mut self) -> Table {
-        self.table.auto_increment = self.table.columns.iter().any(|c| c.ty.flag & flag::AUTO_INCREMENT != 0);
+        self.table.auto_increment =
+            self.table.columns.iter().any(|c| c.ty.flag & flag::AUTO_INCREMENT != 0);
         self.table.json = Bytes::from(crate::meta::table_json(&self.table));
         self.table
     }

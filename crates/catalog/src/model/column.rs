@@ -66,7 +66,8 @@ pub struct ColumnType {
     pub collate: String,
     /// The member names of an ENUM or SET.
     pub elems: Vec<String>,
-    /// Whether the type is an array. TiDB uses arrays only in the hidden columns of multi-valued indexes.
+    /// Whether the type is an array. TiDB uses arrays only in the hidden columns of multi-valued
+    /// indexes.
     pub array: bool,
 }
 
@@ -185,15 +186,19 @@ pub enum TimeDefault {
 }
 
 impl Column {
-    /// Recognises a default of CURRENT_TIMESTAMP or CURRENT_DATE; `None` for a literal value. TiDB does not mark these
-    /// defaults as expressions.
+    /// Recognises a default of CURRENT_TIMESTAMP or CURRENT_DATE; `None` for a literal value. TiDB
+    /// does not mark these defaults as expressions.
     pub fn time_default(&self, default: &[u8]) -> Option<TimeDefault> {
         let begins = |word: &str| {
             default.get(..word.len()).is_some_and(|head| head.eq_ignore_ascii_case(word.as_bytes()))
         };
         match self.ty.tp {
-            tp::TIMESTAMP | tp::DATETIME if begins("CURRENT_TIMESTAMP") => Some(TimeDefault::Timestamp),
-            tp::DATE | tp::NEW_DATE | tp::DATETIME if begins("CURRENT_DATE") => Some(TimeDefault::Date),
+            tp::TIMESTAMP | tp::DATETIME if begins("CURRENT_TIMESTAMP") => {
+                Some(TimeDefault::Timestamp)
+            }
+            tp::DATE | tp::NEW_DATE | tp::DATETIME if begins("CURRENT_DATE") => {
+                Some(TimeDefault::Date)
+            }
             _ => None,
         }
     }

@@ -18,8 +18,8 @@ pub struct TableRef {
 
 /// The values of a row, one for each entry of `table.columns`.
 ///
-/// `None`: the row has no value for this column. The column is virtual, hidden or not public yet, or newer
-/// than the schema version of the row. On an insert, the destination uses its default.
+/// `None`: the row has no value for this column. The column is virtual, hidden or not public yet,
+/// or newer than the schema version of the row. On an insert, the destination uses its default.
 ///
 /// Rows may have values for stored generated columns. Sinks must not write these: see
 /// [`Column::is_writable`](crate::Column::is_writable).
@@ -43,8 +43,8 @@ pub struct RowChange {
     pub kind: ChangeKind,
 }
 
-/// The row changes of a transaction, in the order of the binlog: table by table, and in the order of the
-/// statements within a table.
+/// The row changes of a transaction, in the order of the binlog: table by table, and in the order
+/// of the statements within a table.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Transaction {
     /// The transaction's start_ts.
@@ -61,13 +61,14 @@ pub struct Transaction {
 
 /// The place of a chunk in its transaction.
 ///
-/// A transaction that is too large for memory arrives in several chunks, one directly after the other.
-/// Decoding it again gives the same chunks.
+/// A transaction that is too large for memory arrives in several chunks, one directly after the
+/// other. Decoding it again gives the same chunks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Chunk {
     /// Number of the transaction's row changes in earlier chunks, including filtered ones.
     pub before: u64,
-    /// Number of the transaction's row changes up to the end of this chunk; `None` for the last chunk.
+    /// Number of the transaction's row changes up to the end of this chunk; `None` for the last
+    /// chunk.
     pub through: Option<u64>,
 }
 
@@ -79,7 +80,8 @@ impl Chunk {
 /// A change of a database or table. A DDL may cause several.
 #[derive(Clone, Debug, PartialEq)]
 pub enum SchemaChange {
-    /// A new database, or one that FLASHBACK DATABASE restored. Its restored tables follow as `RecoverTable`.
+    /// A new database, or one that FLASHBACK DATABASE restored. Its restored tables follow as
+    /// `RecoverTable`.
     CreateDatabase(Arc<Database>),
     /// A new charset or collation.
     AlterDatabase {
@@ -97,15 +99,16 @@ pub enum SchemaChange {
     },
     /// A new table, view or sequence.
     CreateTable(TableRef),
-    /// New columns, indexes, attributes or partitions, or a replaced view. The name stays the same. The id
-    /// changes only with new partitioning and for views.
+    /// New columns, indexes, attributes or partitions, or a replaced view. The name stays the same.
+    /// The id changes only with new partitioning and for views.
     AlterTable {
         /// The table before the change.
         before: TableRef,
         /// The table after the change.
         after: TableRef,
     },
-    /// A new table name or database. All renames of a DDL happen at once, so two tables may swap their names.
+    /// A new table name or database. All renames of a DDL happen at once, so two tables may swap
+    /// their names.
     RenameTable {
         /// The table under its old name.
         before: TableRef,
@@ -123,15 +126,17 @@ pub enum SchemaChange {
     },
     /// A restored table. No binlog contains the restored rows.
     RecoverTable(TableRef),
-    /// `ALTER TABLE … DROP PARTITION` or `… TRUNCATE PARTITION`. No binlog contains the deleted rows. If the
-    /// destination's table is partitioned differently, the sink must find these rows itself.
+    /// `ALTER TABLE … DROP PARTITION` or `… TRUNCATE PARTITION`. No binlog contains the deleted
+    /// rows. If the destination's table is partitioned differently, the sink must find these rows
+    /// itself.
     DropPartitions {
         /// The table before the change.
         before: TableRef,
         /// The table after the change.
         after: TableRef,
     },
-    /// A partition of `partitioned` was swapped with the table `plain`. No binlog contains the moved rows.
+    /// A partition of `partitioned` was swapped with the table `plain`. No binlog contains the
+    /// moved rows.
     ExchangePartition {
         /// The partitioned table.
         partitioned: TableRef,
@@ -141,7 +146,8 @@ pub enum SchemaChange {
 }
 
 impl SchemaChange {
-    /// The tables, views and sequences that the change concerns. A changed one appears before and after the change.
+    /// The tables, views and sequences that the change concerns. A changed one appears before and
+    /// after the change.
     pub fn tables(&self) -> Vec<&TableRef> {
         match self {
             SchemaChange::CreateDatabase(_) | SchemaChange::AlterDatabase { .. } => Vec::new(),
@@ -177,14 +183,17 @@ pub struct Ddl {
     pub query: String,
     /// The statement as the user wrote it; empty if unknown.
     pub user_query: String,
-    /// The time zone of the user's session; `None` if UTC or unknown. Column type changes use it to convert TIMESTAMPs.
+    /// The time zone of the user's session; `None` if UTC or unknown. Column type changes use it to
+    /// convert TIMESTAMPs.
     pub zone: Option<Zone>,
-    /// The schema changes. Empty if the DDL changes nothing in a destination, such as a placement policy.
+    /// The schema changes. Empty if the DDL changes nothing in a destination, such as a placement
+    /// policy.
     pub changes: Vec<SchemaChange>,
-    /// Whether this is an early index drop, which has no record of its own. It drops unique indexes that TiDB no longer
-    /// enforces, before the binlog of the real DDL arrives.
+    /// Whether this is an early index drop, which has no record of its own. It drops unique indexes
+    /// that TiDB no longer enforces, before the binlog of the real DDL arrives.
     ///
-    /// Its commit_ts is that of the record that follows it. Its start_ts is that record's start_ts minus one.
+    /// Its commit_ts is that of the record that follows it. Its start_ts is that record's start_ts
+    /// minus one.
     pub early_index_drop: bool,
 }
 

@@ -7,5 +7,7 @@ mod table;
 
 pub use build::TableBuilder;
 pub use column::{Column, ColumnType, TimeDefault, flag, tp};
-pub use event::{ChangeKind, Chunk, Ddl, Event, Row, RowChange, SchemaChange, TableRef, Transaction};
+pub use event::{
+    ChangeKind, Chunk, Ddl, Event, Row, RowChange, SchemaChange, TableRef, Transaction,
+};
 pub use table::{Database, Index, IndexColumn, Table, TableKind};

@@ -24,7 +24,8 @@ pub struct Index {
     pub name: String,
     /// Its columns, in order.
     pub columns: Vec<IndexColumn>,
-    /// Whether the index is unique. Rows with a NULL in it never conflict. False for a partial index.
+    /// Whether the index is unique. Rows with a NULL in it never conflict. False for a partial
+    /// index.
     pub unique: bool,
     /// Whether it is the primary key.
     pub primary: bool,
@@ -61,8 +62,8 @@ pub struct Table {
     pub kind: TableKind,
     /// All columns in TiDB's order, including hidden ones and those that are not public yet.
     pub columns: Vec<Column>,
-    /// All indexes, including those that are not public yet. An integer primary key that is the row handle is listed as
-    /// `PRIMARY`, although TiDB's JSON has no index for it.
+    /// All indexes, including those that are not public yet. An integer primary key that is the row
+    /// handle is listed as `PRIMARY`, although TiDB's JSON has no index for it.
     pub indexes: Vec<Index>,
     /// Whether the primary key is one integer that TiKV uses as the row's key, the *handle*.
     pub pk_is_handle: bool,
@@ -76,8 +77,8 @@ pub struct Table {
     pub comment: String,
     /// Whether a column is AUTO_INCREMENT.
     pub auto_increment: bool,
-    /// Whether the table is partitioned. `json` has the partitions. Rows in binlogs carry the table's id,
-    /// never a partition's.
+    /// Whether the table is partitioned. `json` has the partitions. Rows in binlogs carry the
+    /// table's id, never a partition's.
     pub partitioned: bool,
     /// The names of its foreign keys.
     pub foreign_keys: Vec<String>,
@@ -90,8 +91,8 @@ pub struct Table {
 }
 
 impl Table {
-    /// The index that identifies a row: the primary key, or else the first unique index over NOT NULL
-    /// columns. `None` for keyless tables.
+    /// The index that identifies a row: the primary key, or else the first unique index over NOT
+    /// NULL columns. `None` for keyless tables.
     pub fn row_key(&self) -> Option<&Index> {
         let usable = |index: &&Index| {
             index.public
@@ -108,14 +109,14 @@ impl Table {
         primary.or_else(|| self.indexes.iter().find(usable))
     }
 
-    /// The positions of the columns by which sinks and users find a row: those of the primary key, or else of
-    /// the first unique index over NOT NULL columns. `None` for keyless tables.
+    /// The positions of the columns by which sinks and users find a row: those of the primary key,
+    /// or else of the first unique index over NOT NULL columns. `None` for keyless tables.
     pub fn key_columns(&self) -> Option<Vec<usize>> {
         self.key_columns_among(|offset| self.columns.get(offset).is_some_and(Column::is_writable))
     }
 
-    /// Like [`Table::key_columns`], but considers only keys whose columns all satisfy `is_written`. Rows have no values
-    /// for other columns.
+    /// Like [`Table::key_columns`], but considers only keys whose columns all satisfy `is_written`.
+    /// Rows have no values for other columns.
     pub fn key_columns_among(&self, is_written: impl Fn(usize) -> bool) -> Option<Vec<usize>> {
         let is_usable = |index: &&Index| {
             index.public
@@ -123,10 +124,14 @@ impl Table {
                 && index.columns.iter().all(|part| is_written(part.offset))
         };
         let is_not_null = |index: &&Index| {
-            index.columns.iter().all(|part| self.columns.get(part.offset).is_some_and(|c| c.ty.is_not_null()))
+            index
+                .columns
+                .iter()
+                .all(|part| self.columns.get(part.offset).is_some_and(|c| c.ty.is_not_null()))
         };
         let primary = self.indexes.iter().filter(is_usable).find(|index| index.primary);
-        let mut unique = self.indexes.iter().filter(is_usable).filter(|index| index.unique && !index.primary);
+        let mut unique =
+            self.indexes.iter().filter(is_usable).filter(|index| index.unique && !index.primary);
         let key = primary.or_else(|| unique.find(is_not_null))?;
         Some(key.columns.iter().map(|part| part.offset).collect())
     }

@@ -1,7 +1,8 @@
 //! Converts values to another column type, as TiDB's MODIFY COLUMN does.
 //!
-//! TiDB refuses a type change if a value does not fit, so such a value is an error here. One exception:
-//! strings that are too long are truncated, because TiDB allows this in sessions without strict mode.
+//! TiDB refuses a type change if a value does not fit, so such a value is an error here. One
+//! exception: strings that are too long are truncated, because TiDB allows this in sessions without
+//! strict mode.
 
 mod time;
 
@@ -28,7 +29,9 @@ pub(super) fn is_compatible(old: &ColumnType, new: &ColumnType) -> bool {
     if old.is_integer() && new.is_integer() {
         return old.is_unsigned() == new.is_unsigned();
     }
-    let same = old.tp == new.tp && old.is_unsigned() == new.is_unsigned() && old.is_bytes() == new.is_bytes();
+    let same = old.tp == new.tp
+        && old.is_unsigned() == new.is_unsigned()
+        && old.is_bytes() == new.is_bytes();
     same && match old.tp {
         tp::NEW_DECIMAL | tp::DATETIME | tp::TIMESTAMP | tp::DURATION => old.decimal == new.decimal,
         tp::FLOAT | tp::DOUBLE => new.decimal < 0 || old.decimal == new.decimal,
@@ -39,8 +42,8 @@ pub(super) fn is_compatible(old: &ColumnType, new: &ColumnType) -> bool {
     }
 }
 
-/// Converts `value` from the column `old` to `new`. TIMESTAMPs are converted in the time zone `zone`; `None`
-/// is UTC.
+/// Converts `value` from the column `old` to `new`. TIMESTAMPs are converted in the time zone
+/// `zone`; `None` is UTC.
 pub(super) fn cast(
     value: &Value,
     old: &Column,
@@ -108,7 +111,8 @@ impl Conversion<'_> {
         }
     }
 
-    /// The text of a string or JSON value, trimmed. JSON strings lose their quotes, booleans become 1 or 0.
+    /// The text of a string or JSON value, trimmed. JSON strings lose their quotes, booleans become
+    /// 1 or 0.
     fn trimmed(&self) -> Result<Option<Cow<'_, str>>, CodecError> {
         match self.value {
             Value::Text(bytes) | Value::Bytes(bytes) => {
@@ -139,7 +143,9 @@ impl Conversion<'_> {
                 let text = self.in_session_zone(*kind, *packed)?.text(*kind, *fsp);
                 text.chars().filter(|c| c.is_ascii_digit() || *c == '.').collect()
             }
-            Value::Duration { nanos, fsp } => Duration { nanos: *nanos }.text(*fsp).replace(':', ""),
+            Value::Duration { nanos, fsp } => {
+                Duration { nanos: *nanos }.text(*fsp).replace(':', "")
+            }
             Value::Null | Value::Text(_) | Value::Bytes(_) | Value::Json(_) => {
                 let text = self.trimmed()?.unwrap_or_default();
                 plain_decimal(&text).ok_or_else(|| self.misfit())?
@@ -157,8 +163,12 @@ impl Conversion<'_> {
             }
             // Rounding may carry into the minutes, so round before converting to a number.
             Value::Time { kind, packed, .. } => {
-                let time = self.in_session_zone(*kind, *packed)?.rounded(0).ok_or_else(|| self.misfit())?;
-                let text: String = time.text(*kind, 0).chars().filter(char::is_ascii_digit).collect();
+                let time = self
+                    .in_session_zone(*kind, *packed)?
+                    .rounded(0)
+                    .ok_or_else(|| self.misfit())?;
+                let text: String =
+                    time.text(*kind, 0).chars().filter(char::is_ascii_digit).collect();
                 text.parse().map_err(|_| self.misfit())
             }
             Value::Duration { nanos, .. } => {
@@ -240,7 +250,8 @@ impl Conversion<'_> {
             // 0 is the invalid ENUM value, which reads as an empty string. Preserve it.
             None if text.is_empty() && matches!(self.value, Value::Enum(0)) => Ok(Value::Enum(0)),
             None => {
-                let number = text.parse::<u64>().ok().filter(|n| *n > 0).ok_or_else(|| self.misfit())?;
+                let number =
+                    text.parse::<u64>().ok().filter(|n| *n > 0).ok_or_else(|| self.misfit())?;
                 value_of_number(number, ty)
             }
         }
@@ -259,9 +270,13 @@ impl Conversion<'_> {
                 serde_json::from_slice(bytes).map_err(|_| self.misfit())?
             }
             // TiDB prints times in JSON with microseconds.
-            Value::Time { kind, packed, .. } => self.in_session_zone(*kind, *packed)?.text(*kind, 6).into(),
+            Value::Time { kind, packed, .. } => {
+                self.in_session_zone(*kind, *packed)?.text(*kind, 6).into()
+            }
             Value::Duration { nanos, .. } => Duration { nanos: *nanos }.text(6).into(),
-            Value::Enum(_) | Value::Set(_) => String::from_utf8_lossy(&self.text()).into_owned().into(),
+            Value::Enum(_) | Value::Set(_) => {
+                String::from_utf8_lossy(&self.text()).into_owned().into()
+            }
             Value::Null | Value::Bit(_) => return Err(self.misfit()),
         };
         Ok(Value::Json(JsonBinary::try_from(&json)?))
@@ -269,7 +284,10 @@ impl Conversion<'_> {
 
     fn string(&self) -> Result<Value, CodecError> {
         let ty = &self.new.ty;
-        if ty.is_bytes() && matches!(self.value, Value::Text(_)) && !is_unicode(&self.old.ty.charset) {
+        if ty.is_bytes()
+            && matches!(self.value, Value::Text(_))
+            && !is_unicode(&self.old.ty.charset)
+        {
             return Err(CodecError::invalid(format!(
                 "cannot convert text of the character set {} to bytes",
                 self.old.ty.charset
@@ -295,7 +313,8 @@ impl Conversion<'_> {
     }
 }
 
-/// Whether text of this character set becomes UTF-8 when it is converted to bytes. GBK and GB18030 do not.
+/// Whether text of this character set becomes UTF-8 when it is converted to bytes. GBK and GB18030
+/// do not.
 fn is_unicode(charset: &str) -> bool {
     !charset.starts_with("gb")
 }
@@ -374,7 +393,12 @@ mod tests {
             ("2024-02-29 23:59:59.500", &milli, &ColumnType::bigint(), "20240301000000"),
             ("2024-02-29 12:34:56.789", &milli, &second, "2024-02-29 12:34:57"),
             ("2024-02-29 12:34:56.789", &milli, &time, "12:34:57"),
-            ("2024-02-29 12:34:56.789", &milli, &ColumnType::varchar(30), "2024-02-29 12:34:56.789"),
+            (
+                "2024-02-29 12:34:56.789",
+                &milli,
+                &ColumnType::varchar(30),
+                "2024-02-29 12:34:56.789",
+            ),
             ("2024-02-29 12:34:56.789", &milli, &year, "2024"),
             ("0000-00-00 00:00:00", &second, &milli, "0000-00-00 00:00:00.000"),
             ("12:34:56", &time, &int, "123456"),
@@ -412,7 +436,12 @@ mod tests {
             ("99999999999 01:00:00", &text, &time),
             ("4000000000 01:00:00", &text, &time),
         ] {
-            assert!(converted(value, old, new, None).is_err(), "{value} of {:#x} in {:#x}", old.tp, new.tp);
+            assert!(
+                converted(value, old, new, None).is_err(),
+                "{value} of {:#x} in {:#x}",
+                old.tp,
+                new.tp
+            );
         }
     }
 
@@ -426,7 +455,10 @@ mod tests {
         };
         assert_eq!(shown("2024-02-29 20:00:00", &stamp, &clock), "2024-03-01 04:00:00");
         assert_eq!(shown("2024-02-29 20:00:00", &stamp, &ColumnType::date()), "2024-03-01");
-        assert_eq!(shown("2024-02-29 20:00:00", &stamp, &ColumnType::varchar(30)), "2024-03-01 04:00:00");
+        assert_eq!(
+            shown("2024-02-29 20:00:00", &stamp, &ColumnType::varchar(30)),
+            "2024-03-01 04:00:00"
+        );
         assert_eq!(shown("2024-03-01 04:00:00", &clock, &stamp), "2024-02-29 20:00:00");
         assert_eq!(
             shown("2024-02-29 20:00:00", &stamp, &ColumnType::timestamp(3)),
@@ -440,7 +472,8 @@ mod tests {
 
     #[test]
     fn compatible_types_need_no_conversion() {
-        let passes = |old: ColumnType, new: ColumnType| column(old).is_compatible_with(&column(new));
+        let passes =
+            |old: ColumnType, new: ColumnType| column(old).is_compatible_with(&column(new));
         assert!(passes(ColumnType::int(), ColumnType::bigint()));
         assert!(passes(ColumnType::varchar(9), ColumnType::text()));
         assert!(passes(ColumnType::enumeration(["a"]), ColumnType::enumeration(["a", "b"])));

@@ -11,16 +11,19 @@ pub(crate) fn value_of(datum: Datum, ty: &ColumnType) -> Result<Value, CodecErro
     if matches!(datum, Datum::Null) {
         return Ok(Value::Null);
     }
-    // The hidden column of a multi-valued index has the type of its elements, and holds a JSON array.
+    // The hidden column of a multi-valued index has the type of its elements, and holds a JSON
+    // array.
     Ok(match if ty.array { tp::JSON } else { ty.tp } {
-        tp::TINY | tp::SHORT | tp::INT24 | tp::LONG | tp::LONGLONG => match (datum, ty.is_unsigned()) {
-            // TiDB writes unsigned handles as signed numbers.
-            (Datum::Int(v), true) => Value::UInt(v as u64),
-            (Datum::UInt(v), true) => Value::UInt(v),
-            (Datum::Int(v), false) => Value::Int(v),
-            (Datum::UInt(v), false) => Value::Int(v as i64),
-            (other, _) => return Err(mismatch(&other, ty)),
-        },
+        tp::TINY | tp::SHORT | tp::INT24 | tp::LONG | tp::LONGLONG => {
+            match (datum, ty.is_unsigned()) {
+                // TiDB writes unsigned handles as signed numbers.
+                (Datum::Int(v), true) => Value::UInt(v as u64),
+                (Datum::UInt(v), true) => Value::UInt(v),
+                (Datum::Int(v), false) => Value::Int(v),
+                (Datum::UInt(v), false) => Value::Int(v as i64),
+                (other, _) => return Err(mismatch(&other, ty)),
+            }
+        }
         tp::YEAR => match datum {
             Datum::Int(v) => Value::Year(v),
             Datum::UInt(v) => Value::Year(v as i64),
@@ -111,13 +114,19 @@ pub(crate) fn value_of_number(v: u64, ty: &ColumnType) -> Result<Value, CodecErr
     let names = ty.elems.len();
     match ty.tp {
         tp::ENUM if v <= names as u64 => Ok(Value::Enum(v)),
-        tp::ENUM => Err(CodecError::invalid(format!("an ENUM with {names} names cannot have the value {v}"))),
+        tp::ENUM => Err(CodecError::invalid(format!(
+            "an ENUM with {names} names cannot have the value {v}"
+        ))),
         tp::SET if names >= 64 || v >> names == 0 => Ok(Value::Set(v)),
-        tp::SET => Err(CodecError::invalid(format!("a SET with {names} names cannot have the value {v:#x}"))),
+        tp::SET => Err(CodecError::invalid(format!(
+            "a SET with {names} names cannot have the value {v:#x}"
+        ))),
         _ => {
             let bits = ty.flen.clamp(1, 64);
             if bits < 64 && v >> bits != 0 {
-                return Err(CodecError::invalid(format!("a BIT({bits}) cannot have the value {v:#x}")));
+                return Err(CodecError::invalid(format!(
+                    "a BIT({bits}) cannot have the value {v:#x}"
+                )));
             }
             Ok(Value::Bit(v))
         }
@@ -160,7 +169,9 @@ pub(crate) fn datum_of(value: &Value, ty: &ColumnType) -> Result<Datum, CodecErr
         Value::Decimal(_) => ty.tp == tp::NEW_DECIMAL,
         Value::Text(_) => ty.is_text(),
         Value::Bytes(_) => !ty.is_text(),
-        Value::Time { .. } => matches!(ty.tp, tp::DATE | tp::NEW_DATE | tp::DATETIME | tp::TIMESTAMP),
+        Value::Time { .. } => {
+            matches!(ty.tp, tp::DATE | tp::NEW_DATE | tp::DATETIME | tp::TIMESTAMP)
+        }
         Value::Duration { .. } => ty.tp == tp::DURATION,
         Value::Enum(_) => ty.tp == tp::ENUM,
         Value::Set(_) => ty.tp == tp::SET,
@@ -179,8 +190,9 @@ pub(crate) fn datum_of(value: &Value, ty: &ColumnType) -> Result<Datum, CodecErr
         Value::Double(v) => Datum::Float(*v),
         Value::Decimal(text) => {
             let part = |n: i64| {
-                u8::try_from(n)
-                    .map_err(|_| CodecError::invalid("the precision or scale of a decimal column is invalid"))
+                u8::try_from(n).map_err(|_| {
+                    CodecError::invalid("the precision or scale of a decimal column is invalid")
+                })
             };
             let precision = part(ty.flen)?;
             let scale = part(ty.decimal)?;

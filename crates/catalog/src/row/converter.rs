@@ -1,7 +1,7 @@
 //! Converts rows as TiKV stores them into the rows of a binlog.
 //!
-//! A stored row lacks the columns that are in its key, most NULLs, and the columns that were added after it was
-//! written. The binlog's row gets all of them.
+//! A stored row lacks the columns that are in its key, most NULLs, and the columns that were added
+//! after it was written. The binlog's row gets all of them.
 
 use bytes::Bytes;
 
@@ -19,7 +19,8 @@ use crate::{Column, Error, Table, Value};
 pub struct RowConverter {
     /// Sorted by id.
     columns: Vec<StoredColumn>,
-    /// For each column of a clustered key: its position in `columns`. `None` if the key has only a prefix of it.
+    /// For each column of a clustered key: its position in `columns`. `None` if the key has only a
+    /// prefix of it.
     key_columns: Vec<Option<usize>>,
     is_common_handle: bool,
 }
@@ -50,16 +51,19 @@ type Image = Vec<Option<Datum>>;
 impl RowConverter {
     /// Creates a converter for the rows of `table`.
     ///
-    /// If a DDL is changing the table, `before_ddl` is the table before it. Readers use that definition until the DDL
-    /// is done. So rows still get the columns that the DDL has already removed.
+    /// If a DDL is changing the table, `before_ddl` is the table before it. Readers use that
+    /// definition until the DDL is done. So rows still get the columns that the DDL has already
+    /// removed.
     pub fn new(table: &Table, before_ddl: Option<&Table>) -> Self {
-        let earlier = before_ddl.into_iter().flat_map(|table| &table.columns).filter(|column| column.public);
+        let earlier =
+            before_ddl.into_iter().flat_map(|table| &table.columns).filter(|column| column.public);
         // For equal ids, the sort keeps the earlier definition first.
         let mut all: Vec<&Column> = earlier.chain(&table.columns).collect();
         all.retain(|column| !column.is_generated() || column.generated_stored);
         all.sort_by_key(|column| column.id);
         all.dedup_by_key(|column| column.id);
-        let position = |column: &Column| all.binary_search_by_key(&column.id, |column| column.id).ok();
+        let position =
+            |column: &Column| all.binary_search_by_key(&column.id, |column| column.id).ok();
         let unique_indexes = table.indexes.iter().filter(|index| index.unique);
         let unique: Vec<&Column> = unique_indexes
             .flat_map(|index| &index.columns)
@@ -78,10 +82,9 @@ impl RowConverter {
             }
         });
         let key = table.primary_key().filter(|_| table.pk_is_handle || table.is_common_handle);
-        let key_columns = key
-            .into_iter()
-            .flat_map(|key| &key.columns)
-            .map(|part| table.columns.get(part.offset).filter(|_| part.prefix.is_none()).and_then(position));
+        let key_columns = key.into_iter().flat_map(|key| &key.columns).map(|part| {
+            table.columns.get(part.offset).filter(|_| part.prefix.is_none()).and_then(position)
+        });
         RowConverter {
             columns: columns.collect(),
             key_columns: key_columns.collect(),
@@ -91,7 +94,8 @@ impl RowConverter {
 
     /// Converts the change of a row. `handle` is the part of the row's key after `_r`.
     ///
-    /// Returns `None` if nothing changes that users can see. A DDL that converts a column rewrites rows like this.
+    /// Returns `None` if nothing changes that users can see. A DDL that converts a column rewrites
+    /// rows like this.
     ///
     /// # Errors
     /// When the handle or a row cannot be decoded.
@@ -126,7 +130,8 @@ impl RowConverter {
                 let mut out = Vec::with_capacity(room_for(&old) + room_for(&new));
                 self.encode_with_row_id(&handle, &old, &mut out);
                 self.encode_with_row_id(&handle, &new, &mut out);
-                let split = is_unique.then(|| [self.delete(&handle, &old), self.insert(&handle, &new)]);
+                let split =
+                    is_unique.then(|| [self.delete(&handle, &old), self.insert(&handle, &new)]);
                 (Mutation::Update(out.into()), split)
             }
         };
@@ -144,8 +149,9 @@ impl RowConverter {
 
     fn decode_handle(&self, handle: &[u8]) -> Result<Vec<Datum>, Error> {
         if !self.is_common_handle {
-            let bytes =
-                handle.try_into().map_err(|_| Error::row("the row's key does not end with an integer"))?;
+            let bytes = handle
+                .try_into()
+                .map_err(|_| Error::row("the row's key does not end with an integer"))?;
             // With the sign bit inverted, negative numbers sort before positive ones.
             return Ok(vec![Datum::Int((u64::from_be_bytes(bytes) ^ 1 << 63) as i64)]);
         }
@@ -159,14 +165,17 @@ impl RowConverter {
 
     fn decode_row(&self, handle: &[Datum], row: Bytes) -> Result<Image, Error> {
         let mut image: Image = vec![None; self.columns.len()];
-        let position = |id: i64| self.columns.binary_search_by_key(&id, |stored| stored.column.id).ok();
+        let position =
+            |id: i64| self.columns.binary_search_by_key(&id, |stored| stored.column.id).ok();
         if row.first() == Some(&format2::FORMAT_BYTE) {
             format2::for_each_column(&row, |id, data| {
                 let Some(at) = position(id) else { return Ok(()) };
                 let column = &self.columns[at].column;
                 let datum = data.map_or(Ok(Datum::Null), |data| datum_of_data(data, &column.ty));
-                image[at] =
-                    Some(datum.map_err(|source| Error::Column { column: column.name.clone(), source })?);
+                image[at] = Some(
+                    datum
+                        .map_err(|source| Error::Column { column: column.name.clone(), source })?,
+                );
                 Ok::<(), Error>(())
             })?;
         } else {
@@ -179,7 +188,8 @@ impl RowConverter {
             }
         }
         // If the row has the value of a key column, too, the key has only its sort key.
-        for (at, datum) in self.key_columns.iter().zip(handle).filter_map(|(at, datum)| Some(((*at)?, datum)))
+        for (at, datum) in
+            self.key_columns.iter().zip(handle).filter_map(|(at, datum)| Some(((*at)?, datum)))
         {
             let is_unsigned = !self.is_common_handle && self.columns[at].column.ty.is_unsigned();
             image[at].get_or_insert_with(|| match datum {
@@ -189,7 +199,8 @@ impl RowConverter {
         }
         for (at, stored) in self.columns.iter().enumerate() {
             if image[at].is_none() {
-                image[at] = self.value_of_replacement(stored, &image).or_else(|| stored.absent.clone());
+                image[at] =
+                    self.value_of_replacement(stored, &image).or_else(|| stored.absent.clone());
             }
         }
         Ok(image)
@@ -200,10 +211,12 @@ impl RowConverter {
         let at = stored.replacement?;
         let new = &self.columns[at].column;
         let value = value_of(image[at].clone().unwrap_or(Datum::Null), &new.ty);
-        let converted =
-            value.and_then(|value| datum_of(&cast(&value, new, &stored.column, None)?, &stored.column.ty));
+        let converted = value.and_then(|value| {
+            datum_of(&cast(&value, new, &stored.column, None)?, &stored.column.ty)
+        });
         let warn = |error: &CodecError| {
-            tracing::warn!(column = new.name, %error, "a row was written during MODIFY COLUMN, and its value does not fit the old type; the binlog has the default instead");
+            tracing::warn!(column = new.name, %error, "a row was written during MODIFY COLUMN, and \
+                its value does not fit the old type; the binlog has the default instead");
         };
         converted.inspect_err(warn).ok()
     }
@@ -242,7 +255,8 @@ impl RowConverter {
     }
 }
 
-/// About how many bytes an encoded image has. A buffer that has to grow costs more than the encoding.
+/// About how many bytes an encoded image has. A buffer that has to grow costs more than the
+/// encoding.
 fn room_for(image: &Image) -> usize {
     let len = |datum: &Option<Datum>| match datum {
         Some(Datum::Bytes(bytes)) => bytes.len(),

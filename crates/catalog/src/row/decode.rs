@@ -9,7 +9,8 @@ use crate::codec::{CodecError, Datum, Reader};
 use crate::{ChangeKind, Error, Row, Value};
 
 impl Plan {
-    /// Decodes an inserted row: its handle, then its columns, in TiDB's old row format or in format 2.
+    /// Decodes an inserted row: its handle, then its columns, in TiDB's old row format or in
+    /// format 2.
     pub(crate) fn insert(&self, bytes: &Bytes) -> Result<ChangeKind, Error> {
         let mut reader = Reader::new(bytes.clone());
         let mut row = match &self.handle {
@@ -51,7 +52,8 @@ impl Plan {
         Ok(ChangeKind::Insert(row))
     }
 
-    /// Decodes an updated row. Each column appears twice: first with its old value, then with its new one.
+    /// Decodes an updated row. Each column appears twice: first with its old value, then with its
+    /// new one.
     pub(crate) fn update(&self, bytes: &Bytes) -> Result<ChangeKind, Error> {
         let mut reader = Reader::new(bytes.clone());
         let mut before = self.empty_row();
@@ -78,8 +80,13 @@ impl Plan {
                 }
             }
         }
-        if let Some(offset) = (0..before.len()).find(|i| before[*i].is_some() != after[*i].is_some()) {
-            return Err(Error::row(format!("column {} has no new value", self.column_name(offset))));
+        if let Some(offset) =
+            (0..before.len()).find(|i| before[*i].is_some() != after[*i].is_some())
+        {
+            return Err(Error::row(format!(
+                "column {} has no new value",
+                self.column_name(offset)
+            )));
         }
         Ok(ChangeKind::Update { before, after })
     }
@@ -99,7 +106,12 @@ impl Plan {
     }
 
     #[inline(always)]
-    fn read_value(&self, reader: &mut Reader, offset: usize, out: &mut Option<Value>) -> Result<(), Error> {
+    fn read_value(
+        &self,
+        reader: &mut Reader,
+        offset: usize,
+        out: &mut Option<Value>,
+    ) -> Result<(), Error> {
         let start = reader.position();
         if self.forms[offset].read(reader, out).is_none() {
             reader.rewind(start);
@@ -118,8 +130,8 @@ impl Plan {
         convert(&column.ty).map_err(|source| Error::Column { column: column.name.clone(), source })
     }
 
-    /// Fills an omitted column from the handle. A value in the row takes precedence, because the handle may hold only a
-    /// sort key.
+    /// Fills an omitted column from the handle. A value in the row takes precedence, because the
+    /// handle may hold only a sort key.
     fn fill_from_handle(&self, row: &mut Row, offset: usize, datum: Datum) -> Result<(), Error> {
         if let Some(free @ None) = row.get_mut(offset) {
             *free = Some(self.convert(offset, |ty| value_of(datum, ty))?);
@@ -152,7 +164,10 @@ impl Plan {
             };
             hint = at + 1;
             if row[offset].is_some() {
-                return Err(Error::row(format!("column {} appears twice", self.column_name(offset))));
+                return Err(Error::row(format!(
+                    "column {} appears twice",
+                    self.column_name(offset)
+                )));
             }
             self.read_value(reader, offset, &mut row[offset])?;
         }

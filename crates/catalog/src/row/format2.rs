@@ -5,8 +5,8 @@
 //!    | column ids: not-null, null | end offsets | data
 //! ```
 //!
-//! Column ids are u8 and end offsets u16; in large rows, both are u32. Numbers are little-endian. Ids are
-//! sorted within the not-null and the null group.
+//! Column ids are u8 and end offsets u16; in large rows, both are u32. Numbers are little-endian.
+//! Ids are sorted within the not-null and the null group.
 
 use bytes::Bytes;
 
@@ -128,7 +128,11 @@ mod tests {
         let small = [0x80, 0, 2, 0, 1, 0, 1, 3, 2, 1, 0, 3, 0, 7, 0x2c, 1];
         assert_eq!(
             columns(&small).unwrap(),
-            [(1, Some(Bytes::from_static(&[7]))), (3, Some(Bytes::from_static(&[0x2c, 1]))), (2, None)]
+            [
+                (1, Some(Bytes::from_static(&[7]))),
+                (3, Some(Bytes::from_static(&[0x2c, 1]))),
+                (2, None)
+            ]
         );
         let large = [0x80, 1, 1, 0, 0, 0, 0, 1, 0, 0, 1, 0, 0, 0, 0xff];
         assert_eq!(columns(&large).unwrap(), [(256, Some(Bytes::from_static(&[0xff])))]);

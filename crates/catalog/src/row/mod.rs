@@ -1,8 +1,8 @@
 //! Decodes the rows of binlogs.
 //!
-//! TiDB writes rows in its old format, as `(column id, value)` pairs. An insert starts with the row's handle.
-//! An update has the old row and then the new one. A delete has the old row. Inserts and deletes in row
-//! format 2 (first byte 0x80) are supported, too.
+//! TiDB writes rows in its old format, as `(column id, value)` pairs. An insert starts with the
+//! row's handle. An update has the old row and then the new one. A delete has the old row. Inserts
+//! and deletes in row format 2 (first byte 0x80) are supported, too.
 
 mod cast;
 mod convert;

@@ -28,7 +28,8 @@ impl PartitionLoss {
 
     /// Whether this version of the table still has the lost partitions.
     pub(crate) fn is_unknown_to(&self, table: &Table) -> bool {
-        table.version < self.job.version && partition_ids(&table.json).iter().any(|id| self.lost.contains(id))
+        table.version < self.job.version
+            && partition_ids(&table.json).iter().any(|id| self.lost.contains(id))
     }
 
     /// Whether the row's values belonged into one of the lost partitions.

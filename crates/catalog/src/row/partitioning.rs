@@ -41,7 +41,8 @@ enum Method {
 }
 
 impl Partitioning {
-    /// Reads the partitions of `source`, for rows with the columns of `target`. `None`: this module cannot compute them.
+    /// Reads the partitions of `source`, for rows with the columns of `target`. `None`: this module
+    /// cannot compute them.
     pub(crate) fn new(source: &Table, target: &Table) -> Option<Self> {
         let json: Json = serde_json::from_slice(&source.json).ok()?;
         let partition = json.get("partition")?;
@@ -51,7 +52,8 @@ impl Partitioning {
             _ => return None,
         };
         let id = source.column(&name)?.id;
-        let (offset, column) = target.columns.iter().enumerate().find(|(_, column)| column.id == id)?;
+        let (offset, column) =
+            target.columns.iter().enumerate().find(|(_, column)| column.id == id)?;
         let is_date = matches!(column.ty.tp, tp::DATE | tp::NEW_DATE | tp::DATETIME);
         let has_dates = is_date && function == Function::Identity;
         let is_known = match function {
@@ -73,7 +75,10 @@ impl Partitioning {
         let definitions = list(partition, "definitions");
         let method = match partition.get("type")?.as_u64()? {
             1 => Method::Range(
-                definitions.iter().map(|d| number(list(d, "less_than").first()?)?).collect::<Option<_>>()?,
+                definitions
+                    .iter()
+                    .map(|d| number(list(d, "less_than").first()?)?)
+                    .collect::<Option<_>>()?,
             ),
             2 => Method::Hash,
             3 => {
@@ -87,8 +92,10 @@ impl Partitioning {
             }
             _ => return None,
         };
-        let ids =
-            definitions.iter().map(|definition| definition.get("id")?.as_i64()).collect::<Option<_>>()?;
+        let ids = definitions
+            .iter()
+            .map(|definition| definition.get("id")?.as_i64())
+            .collect::<Option<_>>()?;
         Some(Partitioning { offset, function, method, ids })
     }
 
@@ -96,7 +103,8 @@ impl Partitioning {
         &self.ids
     }
 
-    /// Whether a partition with one of the ids `kept` gets the values of the partition `id` when that is dropped.
+    /// Whether a partition with one of the ids `kept` gets the values of the partition `id` when
+    /// that is dropped.
     pub(crate) fn has_heir(&self, id: i64, kept: &[i64]) -> bool {
         let mut later = self.ids.iter().skip_while(|other| **other != id);
         matches!(self.method, Method::Range(_)) && later.any(|other| kept.contains(other))
@@ -115,9 +123,9 @@ impl Partitioning {
             Method::Range(bounds) => bounds.partition_point(|bound| Some(*bound) <= number),
             Method::List(positions) => *positions.get(&number)?,
             // TiDB reads an unsigned number as a signed one.
-            Method::Hash => {
-                (number.unwrap_or(0) as i64).checked_rem(self.ids.len() as i64)?.unsigned_abs() as usize
-            }
+            Method::Hash => (number.unwrap_or(0) as i64)
+                .checked_rem(self.ids.len() as i64)?
+                .unsigned_abs() as usize,
         };
         self.ids.get(position).copied()
     }
@@ -132,7 +140,9 @@ impl Partitioning {
                 match self.function {
                     Function::Identity => Some((*packed).into()),
                     Function::Year => Some(time.year.into()),
-                    Function::ToDays => Some((time.seconds()?.div_euclid(86_400) + DAYS_BEFORE_1970).into()),
+                    Function::ToDays => {
+                        Some((time.seconds()?.div_euclid(86_400) + DAYS_BEFORE_1970).into())
+                    }
                     Function::UnixTimestamp => Some(time.seconds().unwrap_or(0).into()),
                 }
             }

@@ -1,4 +1,5 @@
-//! Plans for decoding rows written under one table version (the source) as rows of another (the target).
+//! Plans for decoding rows written under one table version (the source) as rows of another (the
+//! target).
 
 use std::sync::Arc;
 
@@ -14,7 +15,8 @@ pub(crate) enum Absent {
     /// No value: the destination uses its default.
     NoValue,
     Value(Value),
-    /// The default is invalid for the column's type. Decoding fails only for rows that need the default.
+    /// The default is invalid for the column's type. Decoding fails only for rows that need the
+    /// default.
     Unreadable(CodecError),
 }
 
@@ -25,16 +27,17 @@ pub(crate) enum Handle {
     RowId,
     /// The integer primary key, as its offset in the target; `None` if the target lacks the column.
     Int(Option<usize>),
-    /// The columns of the primary key, as their offsets in the target. `None` if the handle has only a prefix
-    /// of the column, or the target lacks it.
+    /// The columns of the primary key, as their offsets in the target. `None` if the handle has
+    /// only a prefix of the column, or the target lacks it.
     Common(Vec<Option<usize>>),
 }
 
-/// Maps rows written under the definition `source` to rows of `target`, the table at this position of the
-/// stream.
+/// Maps rows written under the definition `source` to rows of `target`, the table at this position
+/// of the stream.
 ///
-/// Columns are matched by id. Values for ids that `target` lacks are dropped. During an ADD COLUMN, TiDB writes values
-/// for the new column before it is public in `source`. These values are used if `target` has the column.
+/// Columns are matched by id. Values for ids that `target` lacks are dropped. During an ADD COLUMN,
+/// TiDB writes values for the new column before it is public in `source`. These values are used if
+/// `target` has the column.
 #[derive(Debug)]
 pub(crate) struct Plan {
     pub(crate) source: Arc<Table>,
@@ -105,13 +108,15 @@ impl Plan {
     /// Also decodes the values of virtual columns. TiDB writes them only for deleted rows.
     pub(crate) fn with_virtual_values(mut self) -> Self {
         let columns = self.target.columns.iter().enumerate();
-        self.slots.extend(columns.filter(|(_, c)| c.public && !is_in_rows(c)).map(|(i, c)| (c.id, i)));
+        self.slots
+            .extend(columns.filter(|(_, c)| c.public && !is_in_rows(c)).map(|(i, c)| (c.id, i)));
         self.slots.sort_unstable();
         self
     }
 
-    /// Finds a column by its id. Returns its offset in the target, and its position in `slots`. Tries the position
-    /// `hint` first, which avoids the search when a row lists its columns in id order.
+    /// Finds a column by its id. Returns its offset in the target, and its position in `slots`.
+    /// Tries the position `hint` first, which avoids the search when a row lists its columns in id
+    /// order.
     #[inline]
     pub(crate) fn slot(&self, id: i64, hint: usize) -> Option<(usize, usize)> {
         match self.slots.get(hint) {

@@ -17,16 +17,16 @@ enum Origin {
     Converted(usize),
     /// The column was added later. Holds the value that the DDL gave to existing rows.
     Added(Value),
-    /// No value is available: the column is virtual, hidden or not public yet, or existing rows were filled with the
-    /// time at which the DDL ran.
+    /// No value is available: the column is virtual, hidden or not public yet, or existing rows
+    /// were filled with the time at which the DDL ran.
     NoValue,
 }
 
-/// Converts rows from one version of a table to a later one, using only the two definitions. Values that the database
-/// computed between the two versions cannot be reproduced.
+/// Converts rows from one version of a table to a later one, using only the two definitions. Values
+/// that the database computed between the two versions cannot be reproduced.
 ///
-/// Columns are matched by id, because they may be renamed. If the id no longer exists, they are matched by
-/// name: TiDB gives a column a new id when a type change rewrites its values.
+/// Columns are matched by id, because they may be renamed. If the id no longer exists, they are
+/// matched by name: TiDB gives a column a new id when a type change rewrites its values.
 #[derive(Debug)]
 pub struct Projection {
     from: Arc<Table>,
@@ -46,7 +46,9 @@ impl Projection {
             let by_id = from.columns.iter().position(|c| c.id == column.id);
             let gone = |c: &Column| !to.columns.iter().any(|t| t.id == c.id && t.public);
             by_id.or_else(|| {
-                from.columns.iter().position(|c| c.name.eq_ignore_ascii_case(&column.name) && gone(c))
+                from.columns
+                    .iter()
+                    .position(|c| c.name.eq_ignore_ascii_case(&column.name) && gone(c))
             })
         };
         let mut columns = Vec::with_capacity(to.columns.len());
@@ -112,8 +114,8 @@ impl Projection {
         (0..self.columns.len()).filter(is_added).filter_map(|at| self.to.columns.get(at))
     }
 
-    /// Converts a row. With `fill`, added columns get the value that existing rows got in the source. Without
-    /// `fill`, they have no value.
+    /// Converts a row. With `fill`, added columns get the value that existing rows got in the
+    /// source. Without `fill`, they have no value.
     ///
     /// # Errors
     /// When a value does not fit its column's new type.
@@ -121,7 +123,9 @@ impl Projection {
         let value = |(origin, column): (&Origin, &Column)| match origin {
             Origin::Same(at) => Ok(row.get(*at).cloned().flatten()),
             Origin::Converted(at) => match (row.get(*at), self.from.columns.get(*at)) {
-                (Some(Some(value)), Some(old)) => old.cast(value, column, self.zone.as_ref()).map(Some),
+                (Some(Some(value)), Some(old)) => {
+                    old.cast(value, column, self.zone.as_ref()).map(Some)
+                }
                 _ => Ok(None),
             },
             Origin::Added(value) => Ok(fill.then(|| value.clone())),
@@ -132,7 +136,8 @@ impl Projection {
 }
 
 impl Column {
-    /// The column's value in rows written before it was added; `None` if that value is the time at which the DDL ran.
+    /// The column's value in rows written before it was added; `None` if that value is the time at
+    /// which the DDL ran.
     ///
     /// # Errors
     /// When the default does not fit the column's type.
@@ -150,7 +155,8 @@ impl Column {
     /// # Errors
     /// When the text does not fit the column's type.
     pub fn value_of(&self, text: &[u8]) -> Result<Value, Error> {
-        value_of_text(text, &self.ty).map_err(|source| Error::Column { column: self.name.clone(), source })
+        value_of_text(text, &self.ty)
+            .map_err(|source| Error::Column { column: self.name.clone(), source })
     }
 
     /// The value that a NOT NULL column without a default gets if an insert omits it.
@@ -163,8 +169,8 @@ impl Column {
         is_compatible(&self.ty, &new.ty)
     }
 
-    /// Converts a value of this column to the type of `new`, as MODIFY COLUMN does. TIMESTAMPs are converted
-    /// in the time zone `zone`; `None` is UTC.
+    /// Converts a value of this column to the type of `new`, as MODIFY COLUMN does. TIMESTAMPs are
+    /// converted in the time zone `zone`; `None` is UTC.
     ///
     /// # Errors
     /// When the value does not fit the new type.
@@ -172,7 +178,8 @@ impl Column {
         if self.is_compatible_with(new) {
             return Ok(value.clone());
         }
-        cast(value, self, new, zone).map_err(|source| Error::Column { column: new.name.clone(), source })
+        cast(value, self, new, zone)
+            .map_err(|source| Error::Column { column: new.name.clone(), source })
     }
 }
 
@@ -207,8 +214,8 @@ mod tests {
             (3, "n", ColumnType::varchar(10)),
             (4, "gone", ColumnType::int()),
         ]);
-        // `name` was renamed. `n` has a new type, and therefore a new id. `gone` was dropped, and `fresh` is
-        // new.
+        // `name` was renamed. `n` has a new type, and therefore a new id. `gone` was dropped, and
+        // `fresh` is new.
         let new = table(&[
             (1, "id", ColumnType::bigint()),
             (6, "n", ColumnType::decimal(6, 2)),
@@ -222,7 +229,8 @@ mod tests {
         assert_eq!(projection.row(&row, false).unwrap(), projected);
         let filled = vec![Some(Value::Int(5)), decimal, text("a"), Some(Value::Int(0))];
         assert_eq!(projection.row(&row, true).unwrap(), filled);
-        let names = |columns: Vec<&Column>| columns.iter().map(|c| c.name.clone()).collect::<Vec<_>>();
+        let names =
+            |columns: Vec<&Column>| columns.iter().map(|c| c.name.clone()).collect::<Vec<_>>();
         assert_eq!(names(projection.dropped().collect()), ["gone"]);
         assert_eq!(names(projection.added().collect()), ["fresh"]);
         assert!(!projection.is_identity());
@@ -235,7 +243,10 @@ mod tests {
         let old = table(&[(1, "e", ColumnType::enumeration(["a", "b"]))]);
         let new = table(&[(1, "e", ColumnType::enumeration(["b", "a", "c"]))]);
         let projection = Projection::new(old, Arc::clone(&new)).unwrap();
-        assert_eq!(projection.row(&vec![Some(Value::Enum(1))], false).unwrap(), [Some(Value::Enum(2))]);
+        assert_eq!(
+            projection.row(&vec![Some(Value::Enum(1))], false).unwrap(),
+            [Some(Value::Enum(2))]
+        );
         assert!(Projection::new(Arc::clone(&new), new).unwrap().is_identity());
     }
 }

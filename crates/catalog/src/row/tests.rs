@@ -10,7 +10,8 @@ use crate::encode::{Mutation, delete_row, insert_row, update_row};
 use crate::{ChangeKind, ColumnType, Row, Table, TableBuilder, TimeKind, Value, flag, tp};
 
 fn types() -> Vec<ColumnType> {
-    let bit = ColumnType { tp: tp::BIT, flen: 10, charset: "binary".into(), ..ColumnType::default() };
+    let bit =
+        ColumnType { tp: tp::BIT, flen: 10, charset: "binary".into(), ..ColumnType::default() };
     let set = ColumnType { tp: tp::SET, ..ColumnType::enumeration(["x", "y", "z"]) };
     let duration = ColumnType { tp: tp::DURATION, decimal: 3, ..ColumnType::datetime(3) };
     let year = ColumnType { tp: tp::YEAR, ..ColumnType::int() };
@@ -47,13 +48,19 @@ fn value(ty: &ColumnType) -> BoxedStrategy<Value> {
         tp::LONGLONG => any::<u64>().prop_map(Value::UInt).boxed(),
         tp::DOUBLE => (-1e9f64..1e9).prop_map(Value::Double).boxed(),
         tp::FLOAT => (-1e9f32..1e9).prop_map(Value::Float).boxed(),
-        tp::NEW_DECIMAL => "-?[1-9][0-9]{0,14}\\.[0-9]{5}".prop_map(|t| Value::Decimal(t.into())).boxed(),
-        tp::DATETIME | tp::TIMESTAMP | tp::DATE => (1000u64..9999, 1u64..13, 1u64..29)
-            .prop_map(move |(y, m, d)| Value::Time { kind, packed: ((y * 13 + m) << 5 | d) << 41, fsp })
-            .boxed(),
-        tp::DURATION => {
-            any::<i32>().prop_map(move |v| Value::Duration { nanos: i64::from(v) * 1000, fsp }).boxed()
+        tp::NEW_DECIMAL => {
+            "-?[1-9][0-9]{0,14}\\.[0-9]{5}".prop_map(|t| Value::Decimal(t.into())).boxed()
         }
+        tp::DATETIME | tp::TIMESTAMP | tp::DATE => (1000u64..9999, 1u64..13, 1u64..29)
+            .prop_map(move |(y, m, d)| Value::Time {
+                kind,
+                packed: ((y * 13 + m) << 5 | d) << 41,
+                fsp,
+            })
+            .boxed(),
+        tp::DURATION => any::<i32>()
+            .prop_map(move |v| Value::Duration { nanos: i64::from(v) * 1000, fsp })
+            .boxed(),
         tp::YEAR => (1901i64..2155).prop_map(Value::Year).boxed(),
         tp::VARCHAR => any::<String>().prop_map(|t| Value::Text(t.into())).boxed(),
         tp::BLOB => any::<Vec<u8>>().prop_map(|t| Value::Bytes(t.into())).boxed(),
@@ -158,10 +165,15 @@ fn only_rows_that_know_the_column_get_its_origin_default() {
         .primary_key(&["id"])
         .build();
     new.columns[1].origin_default = Some(b"4".to_vec());
-    let Mutation::Insert(bytes) = insert_row(&old, 0, &vec![Some(Value::Int(1))]).unwrap() else { panic!() };
+    let Mutation::Insert(bytes) = insert_row(&old, 0, &vec![Some(Value::Int(1))]).unwrap() else {
+        panic!()
+    };
     // The row is older than the column, so the destination's default applies.
     let no_value = Plan::new(Arc::new(old), Arc::new(new.clone())).unwrap();
-    assert_eq!(no_value.insert(&bytes).unwrap(), ChangeKind::Insert(vec![Some(Value::Int(1)), None]));
+    assert_eq!(
+        no_value.insert(&bytes).unwrap(),
+        ChangeKind::Insert(vec![Some(Value::Int(1)), None])
+    );
     assert_eq!(
         plan(&new).insert(&bytes).unwrap(),
         ChangeKind::Insert(vec![Some(Value::Int(1)), Some(Value::Int(4))])

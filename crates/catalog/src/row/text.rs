@@ -6,7 +6,9 @@ use binlog_types::value_for_message;
 use bytes::Bytes;
 
 use super::convert::value_of_number;
-use crate::codec::{CodecError, Duration, JsonBinary, PackedTime, TimeKind, decode_decimal, encode_decimal};
+use crate::codec::{
+    CodecError, Duration, JsonBinary, PackedTime, TimeKind, decode_decimal, encode_decimal,
+};
 use crate::{ColumnType, Value, tp};
 
 /// Parses the text of a DEFAULT. For BIT, the bytes are big-endian.
@@ -43,7 +45,11 @@ pub(crate) fn value_of_text(raw: &[u8], ty: &ColumnType) -> Result<Value, CodecE
             let precision = part(ty.flen)?;
             let scale = part(ty.decimal)?;
             let rounded = round_decimal(text, usize::from(scale)).ok_or_else(bad)?;
-            Value::Decimal(decode_decimal(precision, scale, &encode_decimal(&rounded, precision, scale)?)?)
+            Value::Decimal(decode_decimal(
+                precision,
+                scale,
+                &encode_decimal(&rounded, precision, scale)?,
+            )?)
         }
         tp::DATE | tp::NEW_DATE | tp::DATETIME | tp::TIMESTAMP => {
             let kind = match ty.tp {
@@ -93,8 +99,8 @@ pub(super) fn year_of_text(text: &str) -> Option<i64> {
     })
 }
 
-/// Converts a number to plain digits, without an exponent, a plus sign or leading zeros; `None` if it is not
-/// a number.
+/// Converts a number to plain digits, without an exponent, a plus sign or leading zeros; `None` if
+/// it is not a number.
 pub(super) fn plain_decimal(text: &str) -> Option<String> {
     let (mantissa, exponent) = match text.split_once(['e', 'E']) {
         Some((mantissa, exponent)) => {
@@ -122,7 +128,11 @@ pub(super) fn plain_decimal(text: &str) -> Option<String> {
     let (whole, fraction) = digits.split_at_checked(point)?;
     let whole = whole.trim_start_matches('0');
     let whole = if whole.is_empty() { "0" } else { whole };
-    Some(if fraction.is_empty() { format!("{sign}{whole}") } else { format!("{sign}{whole}.{fraction}") })
+    Some(if fraction.is_empty() {
+        format!("{sign}{whole}")
+    } else {
+        format!("{sign}{whole}.{fraction}")
+    })
 }
 
 /// Rounds a decimal to `scale` digits after the point, halves away from zero, as TiDB does.
@@ -199,7 +209,10 @@ mod tests {
     /// Old rows get this default from `ADD COLUMN v VECTOR NOT NULL`.
     #[test]
     fn the_empty_vector_is_a_default() {
-        assert_eq!(value_of_text(b"[]", &ty(tp::VECTOR_FLOAT32, 0, 0)).unwrap(), Value::Text("[]".into()));
+        assert_eq!(
+            value_of_text(b"[]", &ty(tp::VECTOR_FLOAT32, 0, 0)).unwrap(),
+            Value::Text("[]".into())
+        );
     }
 
     #[test]
@@ -221,7 +234,8 @@ mod tests {
 
     #[test]
     fn two_digit_years_are_1970_to_2069() {
-        let years = [("24", 2024), ("70", 1970), ("0", 2000), ("00", 2000), ("0000", 0), ("1999", 1999)];
+        let years =
+            [("24", 2024), ("70", 1970), ("0", 2000), ("00", 2000), ("0000", 0), ("1999", 1999)];
         for (text, year) in years {
             assert_eq!(year_of_text(text), Some(year), "{text}");
         }
@@ -234,12 +248,20 @@ mod tests {
             (b"1.5", ty(tp::NEW_DECIMAL, 5, 2), Value::Decimal("1.50".into())),
             (b"-9.995", ty(tp::NEW_DECIMAL, 5, 2), Value::Decimal("-10.00".into())),
             (b".4", ty(tp::NEW_DECIMAL, 5, 0), Value::Decimal("0".into())),
-            (b"A", ColumnType { elems: vec!["a".into(), "A".into()], ..ty(tp::ENUM, 1, 0) }, Value::Enum(2)),
+            (
+                b"A",
+                ColumnType { elems: vec!["a".into(), "A".into()], ..ty(tp::ENUM, 1, 0) },
+                Value::Enum(2),
+            ),
             (b"b", ty(tp::ENUM, 1, 0), Value::Enum(2)),
             (b"ab", ty(tp::STRING, 4, 0), Value::Bytes(Bytes::from_static(b"ab\0\0"))),
             (b"b,a", ty(tp::SET, 1, 0), Value::Set(3)),
             (b"\x01\x02", ty(tp::BIT, 10, 0), Value::Bit(258)),
-            (b"-01:00:00", ty(tp::DURATION, 10, 0), Value::Duration { nanos: -3_600_000_000_000, fsp: 0 }),
+            (
+                b"-01:00:00",
+                ty(tp::DURATION, 10, 0),
+                Value::Duration { nanos: -3_600_000_000_000, fsp: 0 },
+            ),
             (
                 b"x",
                 ColumnType { charset: "utf8mb4".into(), ..ty(tp::VARCHAR, 10, 0) },
@@ -248,9 +270,11 @@ mod tests {
         ] {
             assert_eq!(value_of_text(raw, &ty).unwrap(), value);
         }
-        for (raw, ty) in
-            [(&b"x"[..], ty(tp::LONG, 11, 0)), (b"c", ty(tp::ENUM, 1, 0)), (b"\xff", ty(tp::DATE, 10, 0))]
-        {
+        for (raw, ty) in [
+            (&b"x"[..], ty(tp::LONG, 11, 0)),
+            (b"c", ty(tp::ENUM, 1, 0)),
+            (b"\xff", ty(tp::DATE, 10, 0)),
+        ] {
             assert!(value_of_text(raw, &ty).is_err());
         }
     }

@@ -1,9 +1,12 @@
-//! Decodes a value that has the usual encoding for its column, without a [`Datum`](crate::codec::Datum) in between.
+//! Decodes a value that has the usual encoding for its column, without a
+//! [`Datum`](crate::codec::Datum) in between.
 //!
-//! Every row passes here, and moving datums and results costs more than reading them. Other encodings and all errors are
-//! left to [`value_of`](super::value_of).
+//! Every row passes here, and moving datums and results costs more than reading them. Other
+//! encodings and all errors are left to [`value_of`](super::value_of).
 
-use crate::codec::datum::{BYTES, DECIMAL, FLOAT, JSON, NIL, UVARINT, VARINT, decode_sortable_float};
+use crate::codec::datum::{
+    BYTES, DECIMAL, FLOAT, JSON, NIL, UVARINT, VARINT, decode_sortable_float,
+};
 use crate::codec::decimal::binary_size;
 use crate::codec::{JsonBinary, PackedTime, Reader, TimeKind, decode_decimal};
 use crate::{ColumnType, Value, tp};
@@ -32,7 +35,9 @@ impl UsualForm {
             _ if ty.is_integer() => Self::Int,
             tp::DOUBLE => Self::Double,
             tp::JSON => Self::Json,
-            tp::NEW_DECIMAL => ty.decimal.try_into().map_or(Self::Other, |scale| Self::Decimal { scale }),
+            tp::NEW_DECIMAL => {
+                ty.decimal.try_into().map_or(Self::Other, |scale| Self::Decimal { scale })
+            }
             tp::ENUM => ty.elems.len().try_into().map_or(Self::Other, |names| Self::Enum { names }),
             tp::DATE => time(TimeKind::Date),
             tp::DATETIME => time(TimeKind::DateTime),
@@ -43,7 +48,8 @@ impl UsualForm {
         }
     }
 
-    /// Reads the next datum into `out`. `None`: it has another form, and the reader's position means nothing.
+    /// Reads the next datum into `out`. `None`: it has another form, and the reader's position
+    /// means nothing.
     #[inline(always)]
     pub(super) fn read(self, reader: &mut Reader, out: &mut Option<Value>) -> Option<()> {
         match (self, reader.byte().ok()?) {
@@ -51,17 +57,23 @@ impl UsualForm {
             (Self::Int, VARINT) => *out = Some(Value::Int(reader.varint().ok()?)),
             (Self::UInt, UVARINT) => *out = Some(Value::UInt(reader.uvarint().ok()?)),
             (Self::Double, FLOAT) => {
-                *out = Some(Value::Double(decode_sortable_float(u64::from_be_bytes(reader.array().ok()?))))
+                *out = Some(Value::Double(decode_sortable_float(u64::from_be_bytes(
+                    reader.array().ok()?,
+                ))))
             }
             (Self::Text | Self::Bytes, BYTES) => {
                 let len = reader.varint().ok()?.try_into().ok()?;
                 let bytes = reader.take(len).ok()?;
-                *out =
-                    Some(if matches!(self, Self::Text) { Value::Text(bytes) } else { Value::Bytes(bytes) });
+                *out = Some(if matches!(self, Self::Text) {
+                    Value::Text(bytes)
+                } else {
+                    Value::Bytes(bytes)
+                });
             }
             (Self::Json, JSON) => {
-                *out =
-                    Some(Value::Json(JsonBinary::decode(reader).ok().filter(|json| json.validate().is_ok())?))
+                *out = Some(Value::Json(
+                    JsonBinary::decode(reader).ok().filter(|json| json.validate().is_ok())?,
+                ))
             }
             (Self::Decimal { scale }, DECIMAL) => {
                 let [precision, _] = reader.array().ok().filter(|[_, found]| *found == scale)?;
@@ -69,11 +81,14 @@ impl UsualForm {
                 *out = Some(Value::Decimal(decode_decimal(precision, scale, digits).ok()?));
             }
             (Self::Time { kind, fsp }, UVARINT) => {
-                let packed = reader.uvarint().ok().filter(|packed| PackedTime::unpack(*packed).is_ok())?;
+                let packed =
+                    reader.uvarint().ok().filter(|packed| PackedTime::unpack(*packed).is_ok())?;
                 *out = Some(Value::Time { kind, packed, fsp });
             }
             (Self::Enum { names }, UVARINT) => {
-                *out = Some(Value::Enum(reader.uvarint().ok().filter(|number| *number <= names.into())?))
+                *out = Some(Value::Enum(
+                    reader.uvarint().ok().filter(|number| *number <= names.into())?,
+                ))
             }
             _ => return None,
         }

@@ -1,5 +1,5 @@
-//! Replays captured binlogs of a real TiDB into memory, and compares the result with the tables that TiDB
-//! had.
+//! Replays captured binlogs of a real TiDB into memory, and compares the result with the tables
+//! that TiDB had.
 
 use std::collections::BTreeSet;
 
@@ -17,16 +17,24 @@ pub(crate) fn points(name: &str) -> Vec<(String, Ts)> {
     points
 }
 
-/// The tables of the capture, without the columns that binlogs omit, and without the tables in `left_out`.
-fn expected(name: &str, point: &str, memory: &Memory, left_out: &[(&str, &str)]) -> DatabaseContents {
+/// The tables of the capture, without the columns that binlogs omit, and without the tables in
+/// `left_out`.
+fn expected(
+    name: &str,
+    point: &str,
+    memory: &Memory,
+    left_out: &[(&str, &str)],
+) -> DatabaseContents {
     let columns = memory.columns();
     let mut contents = fixtures::contents(name, point).unwrap();
     for (name, table) in &mut contents.tables {
         let Some(kept) = columns.get(name) else { continue };
         let kept: BTreeSet<&String> = kept.iter().collect();
-        let at: Vec<usize> = (0..table.columns.len()).filter(|i| kept.contains(&table.columns[*i])).collect();
+        let at: Vec<usize> =
+            (0..table.columns.len()).filter(|i| kept.contains(&table.columns[*i])).collect();
         let columns = at.iter().map(|i| table.columns[*i].clone()).collect();
-        let rows = table.rows.iter().map(|row| at.iter().map(|i| row[*i].clone()).collect()).collect();
+        let rows =
+            table.rows.iter().map(|row| at.iter().map(|i| row[*i].clone()).collect()).collect();
         *table = TableContents::new(columns, rows);
     }
     left_out.iter().fold(contents, |contents, (schema, table)| contents.without(schema, table))
@@ -41,7 +49,11 @@ fn actual(memory: &Memory, left_out: &[(&str, &str)]) -> DatabaseContents {
 fn check(name: &str, comparison: &Comparison, left_out: &[(&str, &str)]) -> Memory {
     replay(name, &points(name), |point, memory| {
         println!("{name}: point {point}");
-        assert_same(&expected(name, point, memory, left_out), &actual(memory, left_out), comparison);
+        assert_same(
+            &expected(name, point, memory, left_out),
+            &actual(memory, left_out),
+            comparison,
+        );
     })
 }
 
@@ -60,7 +72,11 @@ fn txn() {
 #[test]
 fn crash() {
     let memory = replay("crash", &[], |_, _| ());
-    assert_same(&expected("crash", "end", &memory, &[]), &actual(&memory, &[]), &Comparison::exact());
+    assert_same(
+        &expected("crash", "end", &memory, &[]),
+        &actual(&memory, &[]),
+        &Comparison::exact(),
+    );
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! Runs each fuzz target of `fuzz/` for a short time: with captured bytes, with mutations of these, and with
-//! random bytes.
+//! Runs each fuzz target of `fuzz/` for a short time: with captured bytes, with mutations of these,
+//! and with random bytes.
 
 use std::fs;
 use std::path::Path;
@@ -17,11 +17,17 @@ mod targets;
 /// Captured rows, transactions, DDL jobs and statements.
 fn seeds() -> Vec<Vec<u8>> {
     let records = records("ddl");
-    let bodies = records.iter().flat_map(|r| [r.body.prewrite_value.clone(), r.body.ddl_query.clone()]);
+    let bodies =
+        records.iter().flat_map(|r| [r.body.prewrite_value.clone(), r.body.ddl_query.clone()]);
     let mut seeds: Vec<Vec<u8>> = bodies.flatten().map(|b| b.to_vec()).collect();
     seeds.extend(fixtures::meta("ddl").unwrap().into_iter().map(|(_, value)| value.to_vec()));
-    seeds
-        .extend(fixtures::writes("ddl").unwrap().into_iter().step_by(40).map(|frame| frame.payload.to_vec()));
+    seeds.extend(
+        fixtures::writes("ddl")
+            .unwrap()
+            .into_iter()
+            .step_by(40)
+            .map(|frame| frame.payload.to_vec()),
+    );
     seeds.sort_by_key(Vec::len);
     seeds.into_iter().step_by(7).filter(|seed| !seed.is_empty()).collect()
 }
@@ -31,8 +37,8 @@ fn no_bytes_make_a_decoder_panic() {
     drive::drive(&targets::TARGETS, &seeds());
 }
 
-/// The fuzzers are in their own workspace, which the tests do not build. Check that each target has a
-/// program, and each program a target.
+/// The fuzzers are in their own workspace, which the tests do not build. Check that each target has
+/// a program, and each program a target.
 #[test]
 fn every_target_has_a_fuzz_program() {
     let fuzz = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fuzz");
@@ -50,7 +56,10 @@ fn every_target_has_a_fuzz_program() {
             let name = name.trim_matches('"');
             let function = function.split(')').next().unwrap();
             let program = read(&format!("fuzz_targets/{name}.rs"));
-            assert!(program.contains(&format!("binlog_fuzz::{module}::{function}(data)")), "{name}");
+            assert!(
+                program.contains(&format!("binlog_fuzz::{module}::{function}(data)")),
+                "{name}"
+            );
             assert!(source.contains(&format!("pub fn {function}(data: &[u8])")), "{function}");
             assert!(
                 manifest.contains(&format!("name = \"{name}\"\npath = \"fuzz_targets/{name}.rs\"")),

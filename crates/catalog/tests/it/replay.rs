@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use binlog_catalog::meta::{job_history_range, objects_of_job};
 use binlog_catalog::{
-    ChangeKind, Column, Event, Interpreted, Interpreter, Row, RowChange, SchemaChange, SkipReason, Start,
-    Table, TableKind, TableRef, Value, tp,
+    ChangeKind, Column, Event, Interpreted, Interpreter, Row, RowChange, SchemaChange, SkipReason,
+    Start, Table, TableKind, TableRef, Value, tp,
 };
 use binlog_proto::binlog::{Binlog, BinlogType};
 use binlog_proto::kvrpcpb::Op;
@@ -44,8 +44,9 @@ pub(crate) fn records(name: &str) -> Vec<Record> {
     let answers = if name == "crash" { fixtures::mvcc(name).unwrap() } else { Vec::new() };
     for answer in answers {
         let writes = answer.response.info.into_iter().flat_map(|info| info.writes);
-        let commit =
-            writes.into_iter().find(|w| w.start_ts == answer.start_ts.raw() && w.r#type() != Op::Rollback);
+        let commit = writes
+            .into_iter()
+            .find(|w| w.start_ts == answer.start_ts.raw() && w.r#type() != Op::Rollback);
         if let (Some(commit), Some(body)) = (commit, prewrites.remove(&answer.start_ts.as_i64())) {
             let commit_ts = CommitTs::new(commit.commit_ts);
             out.push(Record { start_ts: answer.start_ts, commit_ts, body });
@@ -58,8 +59,10 @@ pub(crate) fn records(name: &str) -> Vec<Record> {
 /// The schema objects of a capture's DDL jobs, and their newest schema version.
 pub(crate) fn history(name: &str) -> (Vec<SchemaObject>, SchemaVersion) {
     let (start, end) = job_history_range();
-    let jobs = fixtures::meta(name).unwrap().into_iter().filter(|(key, _)| (&start..&end).contains(&key));
-    let objects: Vec<SchemaObject> = jobs.flat_map(|(_, json)| objects_of_job(&json).unwrap()).collect();
+    let jobs =
+        fixtures::meta(name).unwrap().into_iter().filter(|(key, _)| (&start..&end).contains(&key));
+    let objects: Vec<SchemaObject> =
+        jobs.flat_map(|(_, json)| objects_of_job(&json).unwrap()).collect();
     let complete = objects.iter().map(|o| o.schema_version).max().unwrap_or(0);
     (objects, SchemaVersion(complete))
 }
@@ -92,8 +95,10 @@ impl Memory {
 
     fn row(&mut self, change: &RowChange) {
         let id = change.table.table.id;
-        let (at, rows) =
-            self.tables.get_mut(&id).unwrap_or_else(|| panic!("no table {} {}", id, change.table.table.name));
+        let (at, rows) = self
+            .tables
+            .get_mut(&id)
+            .unwrap_or_else(|| panic!("no table {} {}", id, change.table.table.name));
         assert_eq!(at.table.name, change.table.table.name);
         let table = &change.table.table;
         let index = self.index.entry(id).or_default();
@@ -112,7 +117,8 @@ impl Memory {
             }
             ChangeKind::Update { before, after } => {
                 let (found, old) = take(rows, before);
-                let row: Row = old.into_iter().zip(after).map(|(old, new)| new.clone().or(old)).collect();
+                let row: Row =
+                    old.into_iter().zip(after).map(|(old, new)| new.clone().or(old)).collect();
                 index.entry(key(table, &row)).or_default().push(found);
                 rows[found] = row;
             }
@@ -125,7 +131,9 @@ impl Memory {
     fn schema(&mut self, change: &SchemaChange) {
         match change {
             SchemaChange::CreateDatabase(_) | SchemaChange::AlterDatabase { .. } => {}
-            SchemaChange::DropDatabase { tables, .. } => tables.iter().for_each(|t| self.drop(t.table.id)),
+            SchemaChange::DropDatabase { tables, .. } => {
+                tables.iter().for_each(|t| self.drop(t.table.id))
+            }
             SchemaChange::CreateTable(t) => self.put(t.clone(), Vec::new()),
             SchemaChange::DropTable(t) => self.drop(t.table.id),
             SchemaChange::RecoverTable(t) => {
@@ -138,7 +146,8 @@ impl Memory {
             }
             SchemaChange::DropPartitions { before, after } => {
                 let kept: Vec<i64> = partitions(&after.table).iter().map(|p| p.id).collect();
-                let (at, rows) = self.tables.get_mut(&before.table.id).expect("what is altered is there");
+                let (at, rows) =
+                    self.tables.get_mut(&before.table.id).expect("what is altered is there");
                 let gone = |row: &Row| {
                     !kept.contains(&partition_of(&before.table, row).expect("a partition holds it"))
                 };
@@ -147,8 +156,10 @@ impl Memory {
                 let rows = std::mem::take(rows);
                 self.put(after.clone(), rows);
             }
-            SchemaChange::AlterTable { before, after } | SchemaChange::RenameTable { before, after } => {
-                let (at, rows) = self.tables.remove(&before.table.id).expect("what is altered is there");
+            SchemaChange::AlterTable { before, after }
+            | SchemaChange::RenameTable { before, after } => {
+                let (at, rows) =
+                    self.tables.remove(&before.table.id).expect("what is altered is there");
                 assert_eq!((&at.schema, &at.table.name), (&before.schema, &before.table.name));
                 self.index.remove(&before.table.id);
                 self.put(after.clone(), project(&at.table, &after.table, rows));
@@ -161,7 +172,8 @@ impl Memory {
                 let id = old.expect("both are there").0.table.id;
                 let (_, mut outer) = self.tables.remove(&id).expect("it was found");
                 self.index.remove(&id);
-                let (was, mut rows) = self.tables.remove(&partitioned.table.id).expect("both are there");
+                let (was, mut rows) =
+                    self.tables.remove(&partitioned.table.id).expect("both are there");
                 // The plain table's new id is the old id of the partition.
                 let inner = |row: &Row| partition_of(&was.table, row) == Some(plain.table.id.0);
                 let (inner, kept): (Vec<Row>, Vec<Row>) =
@@ -192,7 +204,8 @@ impl Memory {
     /// The contents in the form of the captures, without generated columns.
     pub(crate) fn contents(&self) -> DatabaseContents {
         let mut contents = DatabaseContents::default();
-        for (table, rows) in self.tables.values().filter(|(t, _)| t.table.kind == TableKind::Table) {
+        for (table, rows) in self.tables.values().filter(|(t, _)| t.table.kind == TableKind::Table)
+        {
             let shown: Vec<&Column> = shown(&table.table);
             let rows = rows.iter().filter(|row| !row.is_empty()).map(|row| {
                 let text = |c: &&Column| row[c.offset].as_ref().and_then(|v| truth_text(v, c));
@@ -216,7 +229,10 @@ impl Memory {
     /// The columns in [`Memory::contents`], by table.
     pub(crate) fn columns(&self) -> BTreeMap<(String, String), Vec<String>> {
         let names = |t: &TableRef| shown(&t.table).iter().map(|c| c.name.clone()).collect();
-        self.tables.values().map(|(t, _)| ((t.schema.to_string(), t.table.name.clone()), names(t))).collect()
+        self.tables
+            .values()
+            .map(|(t, _)| ((t.schema.to_string(), t.table.name.clone()), names(t)))
+            .collect()
     }
 }
 
@@ -244,14 +260,17 @@ fn shown(table: &Table) -> Vec<&Column> {
     table.columns.iter().filter(|c| c.is_writable()).collect()
 }
 
-/// Converts rows to the next version of their table. Columns match by id, or by name if the type changed.
+/// Converts rows to the next version of their table. Columns match by id, or by name if the type
+/// changed.
 fn project(from: &Table, to: &Table, rows: Vec<Row>) -> Vec<Row> {
     let sources: Vec<Option<usize>> = to
         .columns
         .iter()
         .map(|c| {
             let same_id = from.columns.iter().find(|f| f.id == c.id && f.public);
-            same_id.or_else(|| from.columns.iter().find(|f| f.name == c.name && f.public)).map(|f| f.offset)
+            same_id
+                .or_else(|| from.columns.iter().find(|f| f.name == c.name && f.public))
+                .map(|f| f.offset)
         })
         .collect();
     let project = |row: Row| -> Row {
@@ -259,7 +278,9 @@ fn project(from: &Table, to: &Table, rows: Vec<Row>) -> Vec<Row> {
             return row;
         }
         let cell = |(column, source): (&Column, &Option<usize>)| match source {
-            Some(offset) => row[*offset].clone().map(|v| convert(v, &from.columns[*offset], column)),
+            Some(offset) => {
+                row[*offset].clone().map(|v| convert(v, &from.columns[*offset], column))
+            }
             None if !column.is_writable() => None,
             None => Some(default_of(column)),
         };
@@ -293,7 +314,9 @@ fn default_of(column: &Column) -> Value {
 
 fn key(table: &Table, row: &Row) -> String {
     match table.row_key() {
-        Some(index) => format!("{:?}", index.columns.iter().map(|c| &row[c.offset]).collect::<Vec<_>>()),
+        Some(index) => {
+            format!("{:?}", index.columns.iter().map(|c| &row[c.offset]).collect::<Vec<_>>())
+        }
         None => format!("{:?}", shown(table).iter().map(|c| &row[c.offset]).collect::<Vec<_>>()),
     }
 }
@@ -321,7 +344,11 @@ fn truth_text(value: &Value, column: &Column) -> Option<Vec<u8>> {
 }
 
 /// Replays a capture. Calls `at` at each point and at the end.
-pub(crate) fn replay(name: &str, points: &[(String, Ts)], mut at: impl FnMut(&str, &Memory)) -> Memory {
+pub(crate) fn replay(
+    name: &str,
+    points: &[(String, Ts)],
+    mut at: impl FnMut(&str, &Memory),
+) -> Memory {
     let (objects, complete) = history(name);
     let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(0)));
     interpreter.add_schema_objects(objects, complete).unwrap();

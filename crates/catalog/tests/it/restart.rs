@@ -20,8 +20,8 @@ fn next(interpreter: &mut Interpreter, record: &Record) -> Option<Event> {
     }
 }
 
-/// Describes an event without the schema versions of its tables. A start at a time may use an older version
-/// of a table, which is equal in everything that rows depend on.
+/// Describes an event without the schema versions of its tables. A start at a time may use an older
+/// version of a table, which is equal in everything that rows depend on.
 fn essence(event: Option<Event>) -> String {
     let name = |t: &TableRef| format!("{}.{}", t.schema, t.table.name);
     match event {
@@ -38,7 +38,9 @@ fn essence(event: Option<Event>) -> String {
                 .map(|change| match change {
                     SchemaChange::CreateDatabase(d) => format!("create {}", d.name),
                     SchemaChange::AlterDatabase { after, .. } => format!("alter {}", after.name),
-                    SchemaChange::DropDatabase { database, .. } => format!("drop {}", database.name),
+                    SchemaChange::DropDatabase { database, .. } => {
+                        format!("drop {}", database.name)
+                    }
                     SchemaChange::CreateTable(t) => format!("create {}", name(t)),
                     SchemaChange::DropTable(t) => format!("drop {}", name(t)),
                     SchemaChange::RecoverTable(t) => format!("recover {}", name(t)),
@@ -64,8 +66,8 @@ fn essence(event: Option<Event>) -> String {
     }
 }
 
-/// Starts another interpreter after a DDL, for every `stride`-th record. Compares its next events with those
-/// of the first interpreter.
+/// Starts another interpreter after a DDL, for every `stride`-th record. Compares its next events
+/// with those of the first interpreter.
 fn check<T: PartialEq + std::fmt::Debug>(
     name: &str,
     stride: usize,

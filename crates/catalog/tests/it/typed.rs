@@ -10,8 +10,11 @@ use crate::captures::points;
 use crate::replay::{Memory, replay};
 
 /// Tables that are not compared, and why.
-const LEFT_OUT: [(&str, &str, &str); 1] =
-    [("types_tidb", "ttlt", "TiDB's TTL worker deleted its row without a binlog: the stream still has it")];
+const LEFT_OUT: [(&str, &str, &str); 1] = [(
+    "types_tidb",
+    "ttlt",
+    "TiDB's TTL worker deleted its row without a binlog: the stream still has it",
+)];
 
 /// Parses a value that TiDB printed.
 fn typed(raw: &[u8], column: &Column) -> Value {
@@ -40,7 +43,10 @@ fn typed(raw: &[u8], column: &Column) -> Value {
         // An ENUM's invalid value is number 0 and prints as an empty string.
         tp::ENUM => Value::Enum(name(text).map_or(0, |at| at as u64 + 1)),
         tp::SET => Value::Set(
-            text.split(',').filter(|n| !n.is_empty()).map(|n| 1 << name(n).unwrap()).fold(0, |a, b| a | b),
+            text.split(',')
+                .filter(|n| !n.is_empty())
+                .map(|n| 1 << name(n).unwrap())
+                .fold(0, |a, b| a | b),
         ),
         tp::JSON => {
             let json: serde_json::Value = serde_json::from_str(text).unwrap();
@@ -72,9 +78,9 @@ fn unhex(text: &str) -> Vec<u8> {
 /// - In JSON, a whole DOUBLE looks like an integer, and times and opaque values look like strings.
 fn comparable(value: Value, column: &Column) -> Value {
     match value {
-        Value::Enum(0) => {
-            Value::Enum(column.ty.elems.iter().position(String::is_empty).map_or(0, |at| at as u64 + 1))
-        }
+        Value::Enum(0) => Value::Enum(
+            column.ty.elems.iter().position(String::is_empty).map_or(0, |at| at as u64 + 1),
+        ),
         Value::Float(v) => Value::Float(format!("{v:.5e}").parse().unwrap()),
         Value::Json(json) => {
             let shown: serde_json::Value = serde_json::from_str(&json.text().unwrap()).unwrap();
@@ -96,7 +102,10 @@ fn check(point: &str, memory: &Memory, counts: &mut BTreeMap<u8, usize>) {
     for (table, rows) in memory.tables().filter(|(t, _)| t.table.kind == TableKind::Table) {
         let key = (table.schema.to_string(), table.table.name.clone());
         let Some(expected) = left.remove(&key) else {
-            assert!(["mysql", "sys"].contains(&key.0.as_str()), "{point}: {key:?} is not in the expected");
+            assert!(
+                ["mysql", "sys"].contains(&key.0.as_str()),
+                "{point}: {key:?} is not in the expected"
+            );
             continue;
         };
         if LEFT_OUT.iter().any(|(schema, name, _)| (*schema, *name) == (&key.0, &key.1)) {
@@ -109,15 +118,21 @@ fn check(point: &str, memory: &Memory, counts: &mut BTreeMap<u8, usize>) {
         };
         let decoded = rows.iter().filter(|row| !row.is_empty()).map(|row| {
             let value = |c: &&Column| {
-                comparable(row[c.offset].clone().unwrap_or_else(|| panic!("{key:?}: no {}", c.name)), c)
+                comparable(
+                    row[c.offset].clone().unwrap_or_else(|| panic!("{key:?}: no {}", c.name)),
+                    c,
+                )
             };
             format!("{:?}", columns.iter().map(value).collect::<Vec<_>>())
         });
         let decoded = sorted(decoded.collect());
         let shown = expected.rows.iter().map(|row| {
             let value = |c: &&Column| {
-                let at =
-                    expected.columns.iter().position(|name| name == &c.name).expect("the expected has it");
+                let at = expected
+                    .columns
+                    .iter()
+                    .position(|name| name == &c.name)
+                    .expect("the expected has it");
                 *counts.entry(c.ty.tp).or_default() += 1;
                 row[at].as_ref().map_or(Value::Null, |raw| comparable(typed(raw, c), c))
             };

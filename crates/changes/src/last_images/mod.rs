@@ -1,5 +1,5 @@
-//! Collects the last image of each changed row, so that a restore writes the row only once. For keyless tables,
-//! collects the net changes instead.
+//! Collects the last image of each changed row, so that a restore writes the row only once. For
+//! keyless tables, collects the net changes instead.
 //!
 //! Images that do not fit into memory go to temporary files, sorted by key.
 
@@ -25,15 +25,17 @@ use crate::error::Error;
 pub use self::ordered_images::{MAX_BYTES, OrderedImages};
 pub use self::table_images::TableImages;
 
-/// Write all images to the destination when the temporary files exceed this multiple of the memory limit.
+/// Write all images to the destination when the temporary files exceed this multiple of the memory
+/// limit.
 const MAX_FILES_FACTOR: u64 = 16;
 /// The minimum number of inserts before an insert-heavy table is written early.
 const MIN_INSERTED_ROWS: u64 = 16_384;
-/// The memory limit for changes of keyless tables. The sink applies them all in one transaction, and its statements
-/// need several times as much memory.
+/// The memory limit for changes of keyless tables. The sink applies them all in one transaction,
+/// and its statements need several times as much memory.
 const MAX_KEYLESS_BYTES: usize = 64 << 20;
 
-/// An action that the caller must take for changes that cannot be collected. Steps must run in order.
+/// An action that the caller must take for changes that cannot be collected. Steps must run in
+/// order.
 #[derive(Debug)]
 pub enum Step {
     /// Write the images of this table.
@@ -46,14 +48,14 @@ pub enum Step {
 #[derive(Debug)]
 pub struct LastImages {
     limits: MemoryLimits,
-    /// The image sets, by a sequence number in creation order. A table has several sets if its definition changed
-    /// without a DDL.
+    /// The image sets, by a sequence number in creation order. A table has several sets if its
+    /// definition changed without a DDL.
     tables: BTreeMap<u64, TableImages>,
     /// The key in `tables` of each table's newest image set.
     newest: HashMap<TableId, u64>,
     next_number: u64,
-    /// The key in `tables` of the set that received the latest change. Cached, because consecutive changes often belong
-    /// to the same table.
+    /// The key in `tables` of the set that received the latest change. Cached, because consecutive
+    /// changes often belong to the same table.
     last_changed: u64,
     row_bytes: usize,
     /// Writing a temporary file has failed, so all images should be written now.
@@ -61,12 +63,14 @@ pub struct LastImages {
     /// Whether the warning about the temporary files has been logged.
     has_warned: bool,
     keyless_rows: KeylessRows,
-    /// The last change of a keyless table that an earlier run applied, as its record and its number within the record.
+    /// The last change of a keyless table that an earlier run applied, as its record and its number
+    /// within the record.
     applied_keyless: (RecordId, u64),
 }
 
 impl LastImages {
-    /// Starts without images. `applied_keyless` is the last change of a keyless table that an earlier run has applied.
+    /// Starts without images. `applied_keyless` is the last change of a keyless table that an
+    /// earlier run has applied.
     pub fn new(limits: MemoryLimits, applied_keyless: (RecordId, u64)) -> Self {
         LastImages {
             limits,
@@ -82,8 +86,9 @@ impl LastImages {
         }
     }
 
-    /// Collects the changes of a transaction. Returns steps for the changes that cannot be collected: those that must
-    /// preserve a value that exists only in the destination, and those whose order matters.
+    /// Collects the changes of a transaction. Returns steps for the changes that cannot be
+    /// collected: those that must preserve a value that exists only in the destination, and those
+    /// whose order matters.
     pub fn add_transaction(&mut self, mut transaction: Transaction) -> Result<Vec<Step>, Error> {
         let mut steps = Steps::new(&transaction);
         let changes = std::mem::take(&mut transaction.changes);
@@ -109,7 +114,9 @@ impl LastImages {
             } else {
                 steps.apply_transaction(self.take_keyless()?);
                 let id = change.table.table.id;
-                for images in self.take_tables(|images| !is_keyless && images.table().table.id == id) {
+                for images in
+                    self.take_tables(|images| !is_keyless && images.table().table.id == id)
+                {
                     steps.write(images);
                 }
                 steps.apply(number, change);
@@ -133,8 +140,9 @@ impl LastImages {
 
     /// Returns the image set for this table definition, and creates it if needed.
     fn images_of(&mut self, table: &TableRef, transaction: TransactionHeader) -> &mut TableImages {
-        let mut has_definition =
-            |number: &u64| self.tables.get_mut(number).is_some_and(|images| images.has_definition_of(table));
+        let mut has_definition = |number: &u64| {
+            self.tables.get_mut(number).is_some_and(|images| images.has_definition_of(table))
+        };
         if !has_definition(&self.last_changed) {
             let newest = self.newest.get(&table.table.id).copied();
             self.last_changed = newest.filter(has_definition).unwrap_or_else(|| {
@@ -154,20 +162,23 @@ impl LastImages {
                 self.cannot_spill = true;
                 if !std::mem::replace(&mut self.has_warned, true) {
                     let directory = self.limits.temp_dir.display();
-                    tracing::warn!(%error, %directory, "cannot write rows to temporary files; the restore goes on, but writes rows more often and takes longer (-temp-dir chooses another directory)");
+                    tracing::warn!(%error, %directory, "cannot write rows to temporary files; the \
+                        restore goes on, but writes rows more often and takes longer (-temp-dir \
+                        chooses another directory)");
                 }
             }
         }
     }
 
-    /// Takes the changes of keyless tables, as one transaction. `None`: there are none. Submit them before any later
-    /// event, because the sink's row progress for that event would mark them as applied.
+    /// Takes the changes of keyless tables, as one transaction. `None`: there are none. Submit them
+    /// before any later event, because the sink's row progress for that event would mark them as
+    /// applied.
     pub fn take_keyless(&mut self) -> Result<Option<Transaction>, Error> {
         self.keyless_rows.take().map_err(|source| self.file_error(source))
     }
 
-    /// Whether the changes of keyless tables should be written now: they use too much memory, or nearly all of them are
-    /// inserts.
+    /// Whether the changes of keyless tables should be written now: they use too much memory, or
+    /// nearly all of them are inserts.
     pub fn has_many_keyless_rows(&self) -> bool {
         let rows = &self.keyless_rows;
         rows.row_bytes > MAX_KEYLESS_BYTES.min(self.limits.max_bytes / 4)
@@ -179,25 +190,32 @@ impl LastImages {
         self.tables.values().any(|images| images.file_bytes > 0)
     }
 
-    /// Whether all images should be written now, because the temporary files are large or have no more room.
+    /// Whether all images should be written now, because the temporary files are large or have no
+    /// more room.
     pub fn is_full(&self) -> bool {
         let file_bytes: u64 = self.tables.values().map(|images| images.file_bytes).sum();
-        self.cannot_spill || file_bytes > (self.limits.max_bytes as u64).saturating_mul(MAX_FILES_FACTOR)
+        self.cannot_spill
+            || file_bytes > (self.limits.max_bytes as u64).saturating_mul(MAX_FILES_FACTOR)
     }
 
     /// Takes the images of some tables, in the order in which they must be written.
     pub fn take_tables(&mut self, is_taken: impl Fn(&TableImages) -> bool) -> Vec<TableImages> {
-        let taken: Vec<u64> =
-            self.tables.iter().filter(|(_, images)| is_taken(images)).map(|(number, _)| *number).collect();
+        let taken: Vec<u64> = self
+            .tables
+            .iter()
+            .filter(|(_, images)| is_taken(images))
+            .map(|(number, _)| *number)
+            .collect();
         self.newest.retain(|_, number| taken.binary_search(number).is_err());
-        let images: Vec<TableImages> = taken.iter().filter_map(|number| self.tables.remove(number)).collect();
+        let images: Vec<TableImages> =
+            taken.iter().filter_map(|number| self.tables.remove(number)).collect();
         self.row_bytes -= images.iter().map(|images| images.row_bytes).sum::<usize>();
         self.cannot_spill &= !self.tables.is_empty();
         images
     }
 
-    /// Takes the images of tables whose changes are mostly inserts. Waiting for more changes to these rows saves
-    /// little, and writing them now overlaps with reading.
+    /// Takes the images of tables whose changes are mostly inserts. Waiting for more changes to
+    /// these rows saves little, and writing them now overlaps with reading.
     pub fn take_inserted_rows(&mut self) -> Vec<TableImages> {
         let is_inserted =
             |images: &TableImages| is_mostly_inserted(images.insert_count, images.change_count());
@@ -251,9 +269,9 @@ impl Steps {
         }
     }
 
-    /// Adds a change that must be applied as it is. The sink tracks its progress by the number of each change within
-    /// the transaction. That number must not depend on which other changes were collected, so a jump in the numbers
-    /// starts a new chunk.
+    /// Adds a change that must be applied as it is. The sink tracks its progress by the number of
+    /// each change within the transaction. That number must not depend on which other changes were
+    /// collected, so a jump in the numbers starts a new chunk.
     fn apply(&mut self, number: u64, change: RowChange) {
         if self.last_number + 1 != number {
             self.end_chunk();
@@ -265,8 +283,8 @@ impl Steps {
         self.last_number = number;
     }
 
-    /// Ends the current chunk. Always sets `through` to the chunk's last change, because the rest of the transaction
-    /// may be collected instead of applied.
+    /// Ends the current chunk. Always sets `through` to the chunk's last change, because the rest
+    /// of the transaction may be collected instead of applied.
     fn end_chunk(&mut self) {
         if !self.changes.is_empty() {
             let chunk = Chunk { through: Some(self.last_number), ..self.header.chunk };

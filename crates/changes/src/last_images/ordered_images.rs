@@ -1,5 +1,5 @@
-//! Returns the last images of a table in the order in which they must be written: first all deletes, then all other
-//! rows, each by key.
+//! Returns the last images of a table in the order in which they must be written: first all
+//! deletes, then all other rows, each by key.
 
 use std::io;
 use std::vec::IntoIter;
@@ -12,8 +12,8 @@ use super::transaction_header::TransactionHeader;
 use crate::codec::take_row;
 use crate::runs::{Merge, damaged};
 
-/// The maximum number of rows in a transaction for the sink. It is large enough to fill the sink's statements on all
-/// connections.
+/// The maximum number of rows in a transaction for the sink. It is large enough to fill the sink's
+/// statements on all connections.
 const MAX_ROWS: usize = 32_768;
 /// A transaction for the sink ends once its rows reach this size.
 pub const MAX_BYTES: usize = 8 << 20;
@@ -39,10 +39,13 @@ impl StoredImage {
     }
 }
 
-/// Returns the last image of the next deleted row if `is_deleted`, otherwise of the next row that still exists.
+/// Returns the last image of the next deleted row if `is_deleted`, otherwise of the next row that
+/// still exists.
 fn next_merged(merge: &mut Merge, is_deleted: bool) -> io::Result<Option<StoredImage>> {
     let mut first_tag = None;
-    while let Some(entry) = merge.next(|tag, is_last| is_last && (tag & IS_DELETED != 0) == is_deleted)? {
+    while let Some(entry) =
+        merge.next(|tag, is_last| is_last && (tag & IS_DELETED != 0) == is_deleted)?
+    {
         let is_new = *first_tag.get_or_insert(entry.tag) & IS_NEW != 0;
         if let Some(row) = entry.value {
             return Ok(Some(StoredImage { is_new, is_deleted, row: row.into() }));
@@ -68,8 +71,8 @@ pub struct OrderedImages {
 #[derive(Debug)]
 pub(super) enum ImageSource {
     Memory(IntoIter<(Box<[u8]>, StoredImage)>),
-    /// The runs are read in two passes: first the deletes, then all other rows. `merge` is the reader of the current
-    /// pass.
+    /// The runs are read in two passes: first the deletes, then all other rows. `merge` is the
+    /// reader of the current pass.
     Files {
         runs: Vec<Span>,
         merge: Option<Merge>,
@@ -99,12 +102,15 @@ impl ImageSource {
 }
 
 impl OrderedImages {
-    /// Returns the next images as a transaction for the sink, with the size of its rows. `None`: there are no more.
+    /// Returns the next images as a transaction for the sink, with the size of its rows. `None`:
+    /// there are no more.
     pub fn next_transaction(&mut self) -> io::Result<Option<(Transaction, usize)>> {
         let mut changes = Vec::new();
         let mut bytes = 0;
         while changes.len() < MAX_ROWS && bytes < MAX_BYTES {
-            let Some(StoredImage { is_new, is_deleted, row }) = self.source.next_image()? else { break };
+            let Some(StoredImage { is_new, is_deleted, row }) = self.source.next_image()? else {
+                break;
+            };
             bytes += row.len();
             let row = decode_row(row)?;
             let kind = match (is_deleted, is_new) {

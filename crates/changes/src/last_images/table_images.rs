@@ -19,15 +19,17 @@ const ENTRY_BYTES: usize = 112;
 /// The largest capacity at which the row buffer is kept for reuse.
 const MAX_KEPT_BYTES: usize = 1 << 20;
 
-/// Whether `known` and `table` have the same id, name, columns and indexes. If so, points `known` at the `Arc` of
-/// `table`. The following changes share that `Arc`, so a pointer comparison is enough for them.
+/// Whether `known` and `table` have the same id, name, columns and indexes. If so, points `known`
+/// at the `Arc` of `table`. The following changes share that `Arc`, so a pointer comparison is
+/// enough for them.
 pub(super) fn has_same_definition(known: &mut TableRef, table: &TableRef) -> bool {
     let a = &known.table;
     let b = &table.table;
     if known.schema != table.schema || a.id != b.id {
         return false;
     }
-    let is_same = Arc::ptr_eq(a, b) || (a.name == b.name && a.columns == b.columns && a.indexes == b.indexes);
+    let is_same =
+        Arc::ptr_eq(a, b) || (a.name == b.name && a.columns == b.columns && a.indexes == b.indexes);
     if is_same && !Arc::ptr_eq(a, b) {
         *known = table.clone();
     }
@@ -49,7 +51,8 @@ pub struct TableImages {
     change_count: u64,
     pub(super) insert_count: u64,
     has_deletes: bool,
-    /// The header of the transaction with the latest change. `chunk.through` is the number of that change.
+    /// The header of the transaction with the latest change. `chunk.through` is the number of that
+    /// change.
     last_transaction: TransactionHeader,
     /// The last encoded key and row. Kept to reuse their memory.
     key: Vec<u8>,
@@ -62,7 +65,10 @@ impl TableImages {
         let columns = table.table.columns.iter().enumerate();
         TableImages {
             version: TableVersion::new(table),
-            written_columns: columns.filter(|(_, c)| c.is_writable()).map(|(index, _)| index).collect(),
+            written_columns: columns
+                .filter(|(_, c)| c.is_writable())
+                .map(|(index, _)| index)
+                .collect(),
             images: HashMap::new(),
             row_bytes: 0,
             runs: Vec::new(),
@@ -95,19 +101,23 @@ impl TableImages {
         self.version.key.is_none()
     }
 
-    /// Whether the change has all the values needed to write its row. If not, some values exist only in the
-    /// destination.
+    /// Whether the change has all the values needed to write its row. If not, some values exist
+    /// only in the destination.
     pub fn is_complete(&self, kind: &ChangeKind) -> bool {
-        let has_all =
-            |row: &Row| self.written_columns.iter().all(|index| matches!(row.get(*index), Some(Some(_))));
+        let has_all = |row: &Row| {
+            self.written_columns.iter().all(|index| matches!(row.get(*index), Some(Some(_))))
+        };
         match kind {
             ChangeKind::Insert(row) => has_all(row),
             ChangeKind::Delete(row) => self.version.has_identity(row),
-            ChangeKind::Update { before, after } => self.version.has_identity(before) && has_all(after),
+            ChangeKind::Update { before, after } => {
+                self.version.has_identity(before) && has_all(after)
+            }
         }
     }
 
-    /// Adds a change for which `is_complete` holds. `transaction.chunk.through` must be the number of this change.
+    /// Adds a change for which `is_complete` holds. `transaction.chunk.through` must be the number
+    /// of this change.
     pub(super) fn add_change(&mut self, transaction: TransactionHeader, kind: &ChangeKind) {
         self.last_transaction = transaction;
         self.change_count += 1;
@@ -161,16 +171,18 @@ impl TableImages {
         write_run(spool, images.into_iter().map(|(key, image)| (key, image.tag(), &image.row)))
     }
 
-    /// Returns the images in the order in which they must be written: first all deletes, then all other rows, each by
-    /// key.
+    /// Returns the images in the order in which they must be written: first all deletes, then all
+    /// other rows, each by key.
     ///
-    /// Usually returns one list. If the in-memory images cannot be added to the temporary files, they form a second
-    /// list. Its images are newer, so submit the first list before writing the second.
+    /// Usually returns one list. If the in-memory images cannot be added to the temporary files,
+    /// they form a second list. Its images are newer, so submit the first list before writing the
+    /// second.
     pub fn into_ordered(mut self, temp_dir: &Path) -> Vec<OrderedImages> {
         if !self.runs.is_empty()
             && let Err(error) = move_to_file([&mut self], temp_dir)
         {
-            tracing::debug!(%error, "writing some rows twice, because there is no room for temporary files");
+            tracing::debug!(%error, "writing some rows twice, because there is no room for \
+                temporary files");
         }
         let table = self.version.table;
         let transaction = self.last_transaction;
@@ -191,7 +203,8 @@ impl TableImages {
     }
 }
 
-/// Moves the images of some tables from memory to a temporary file. If this fails, they stay in memory.
+/// Moves the images of some tables from memory to a temporary file. If this fails, they stay in
+/// memory.
 pub(super) fn move_to_file<'a>(
     tables: impl IntoIterator<Item = &'a mut TableImages>,
     temp_dir: &Path,

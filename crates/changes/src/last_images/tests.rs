@@ -25,7 +25,10 @@ fn transaction(commit_ts: u64, changes: Vec<(&TableRef, ChangeKind)>) -> Transac
         commit_ts: CommitTs::new(commit_ts),
         schema_version: SchemaVersion(1),
         chunk: Chunk::WHOLE,
-        changes: changes.into_iter().map(|(table, kind)| RowChange { table: table.clone(), kind }).collect(),
+        changes: changes
+            .into_iter()
+            .map(|(table, kind)| RowChange { table: table.clone(), kind })
+            .collect(),
     }
 }
 
@@ -57,8 +60,9 @@ fn written_lists(mut images: LastImages) -> Vec<Vec<ChangeKind>> {
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
-    /// The destination has the rows of `start`. After a random history, all deletes come first, each row is written once, and the result is that of the
-    /// history. This is the same if all rows fit into memory, and if few do.
+    /// The destination has the rows of `start`. After a random history, all deletes come first,
+    /// each row is written once, and the result is that of the history. This is the same if all
+    /// rows fit into memory, and if few do.
     #[test]
     fn last_images_give_the_result_of_the_history(
         steps in proptest::collection::vec(any::<(u8, u8, u8)>(), 1..300),
@@ -130,8 +134,8 @@ fn apply_to(copies: &mut Copies, changes: &[RowChange]) {
 }
 
 proptest! {
-    /// Net changes of a keyless table are written now and then. The first run is interrupted after some of them. The second run reads the stream from
-    /// its start again, and skips them.
+    /// Net changes of a keyless table are written now and then. The first run is interrupted after
+    /// some of them. The second run reads the stream from its start again, and skips them.
     #[test]
     fn changes_of_keyless_tables_have_their_effect_once(
         steps in proptest::collection::vec(any::<(u8, u8, u8)>(), 1..200),
@@ -232,10 +236,13 @@ fn changes_that_depend_on_their_order_keep_their_numbers() {
 fn a_change_that_keeps_values_of_the_destination_is_applied_after_the_collected_ones() {
     let table = table(1, true);
     let mut images = images(1 << 20);
-    let update =
-        |v: Option<Value>| ChangeKind::Update { before: row(1, 0), after: vec![Some(Value::Int(1)), v] };
+    let update = |v: Option<Value>| ChangeKind::Update {
+        before: row(1, 0),
+        after: vec![Some(Value::Int(1)), v],
+    };
     let text = Some(Value::Text("x".into()));
-    let changes = vec![(&table, update(text.clone())), (&table, update(None)), (&table, update(text))];
+    let changes =
+        vec![(&table, update(text.clone())), (&table, update(None)), (&table, update(text))];
     let steps = images.add_transaction(transaction(10, changes)).unwrap();
     let [Step::Write(first), Step::Apply(second)] = &steps[..] else { panic!("{steps:?}") };
     assert_eq!((first.change_count(), second.chunk), (1, Chunk { before: 1, through: Some(2) }));
@@ -257,8 +264,9 @@ fn rows_stay_in_memory_if_there_is_no_room_for_temporary_files() {
     drop(folder);
     insert(&mut images, 5..15, 2);
     assert!(images.is_full());
-    let rows =
-        |ids: std::ops::Range<i64>, v| ids.map(|id| ChangeKind::Insert(row(id, v))).collect::<Vec<_>>();
+    let rows = |ids: std::ops::Range<i64>, v| {
+        ids.map(|id| ChangeKind::Insert(row(id, v))).collect::<Vec<_>>()
+    };
     assert_eq!(written_lists(images), [rows(0..10, 1), rows(5..15, 2)]);
 }
 

@@ -1,8 +1,8 @@
 //! Net changes: the first and the last image of each row in a range, within a memory limit.
 //!
-//! The table and the key identify a row. A change of the key counts as the deletion of one row and the insertion of
-//! another. In a keyless table, all values together identify a row, and its copies are counted. Net changes that exceed
-//! the memory limit go to temporary files.
+//! The table and the key identify a row. A change of the key counts as the deletion of one row and
+//! the insertion of another. In a keyless table, all values together identify a row, and its copies
+//! are counted. Net changes that exceed the memory limit go to temporary files.
 
 mod net;
 mod temporary_files;
@@ -45,8 +45,8 @@ impl NetChangeBuilder {
         }
     }
 
-    /// Adds a change. Call this in stream order. An unselected change is a conflict if it follows a selected change of
-    /// the same row. Otherwise it has no effect on the result.
+    /// Adds a change. Call this in stream order. An unselected change is a conflict if it follows a
+    /// selected change of the same row. Otherwise it has no effect on the result.
     pub fn add_change(
         &mut self,
         commit_ts: CommitTs,
@@ -89,19 +89,29 @@ impl NetChangeBuilder {
     }
 
     fn add_key_change(&mut self, change: KeyChange<'_>) -> Result<(), Error> {
-        let KeyChange { key, has_key, version_id, before, after, added_copies, commit_ts, is_selected } =
-            change;
+        let KeyChange {
+            key,
+            has_key,
+            version_id,
+            before,
+            after,
+            added_copies,
+            commit_ts,
+            is_selected,
+        } = change;
         let key = key.into_boxed_slice();
         let earlier = self.rows.get_mut(&key);
         if earlier.is_none() && !is_selected && self.temporary_files.is_none() {
             return Ok(());
         }
         let (before, after) = if has_key { (before, after) } else { (None, after.or(before)) };
-        let image =
-            |row: Option<&Row>| row.map(|row| Image { version: version_id, row: codec::copy_row(row) });
+        let image = |row: Option<&Row>| {
+            row.map(|row| Image { version: version_id, row: codec::copy_row(row) })
+        };
         // Only the first selected change needs the image before it.
         let before = before.filter(|_| earlier.as_ref().is_none_or(|net| net.selected_count == 0));
-        let change = NetChange::new(image(before), image(after), added_copies, commit_ts, is_selected);
+        let change =
+            NetChange::new(image(before), image(after), added_copies, commit_ts, is_selected);
         match earlier {
             Some(net) => {
                 let earlier_bytes = net.image_bytes();
@@ -145,7 +155,8 @@ impl NetChangeBuilder {
     }
 }
 
-/// The effect of a change on one key. An update of the key produces two `KeyChange`s: a deletion and an insertion.
+/// The effect of a change on one key. An update of the key produces two `KeyChange`s: a deletion
+/// and an insertion.
 struct KeyChange<'a> {
     key: Vec<u8>,
     /// False: the table is keyless, and `key` has all values of the row.
@@ -171,8 +182,9 @@ pub struct NetChanges {
 }
 
 impl NetChanges {
-    /// Calls `each` for the net change of every row with a selected change. The newest rows come first if all fit into
-    /// memory. Otherwise that holds within groups of rows. Each call has the same order.
+    /// Calls `each` for the net change of every row with a selected change. The newest rows come
+    /// first if all fit into memory. Otherwise that holds within groups of rows. Each call has the
+    /// same order.
     pub fn for_each<E: From<Error>>(
         &mut self,
         mut each: impl FnMut(&TableVersions, &NetChange) -> Result<(), E>,

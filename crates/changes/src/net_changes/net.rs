@@ -45,16 +45,17 @@ impl UnselectedChanges {
     }
 }
 
-/// The net change of one row, identified by its key. In a keyless table, the whole row is the key, and its copies are
-/// counted.
+/// The net change of one row, identified by its key. In a keyless table, the whole row is the key,
+/// and its copies are counted.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct NetChange {
     /// The row before the first selected change. `None`: it did not exist.
     pub before: Option<Image>,
-    /// The row after the last change, selected or not. `None`: it does not exist. In a keyless table: the row whose
-    /// copies are counted.
+    /// The row after the last change, selected or not. `None`: it does not exist. In a keyless
+    /// table: the row whose copies are counted.
     pub after: Option<Image>,
-    /// The number of selected changes. 0: none so far, but a temporary file may have earlier ones of the same row.
+    /// The number of selected changes. 0: none so far, but a temporary file may have earlier ones
+    /// of the same row.
     pub selected_count: u64,
     /// Copies that the selected changes added, minus those that they removed.
     pub added_copies: i64,
@@ -73,11 +74,13 @@ pub(super) const ENTRY_BYTES: usize = size_of::<(Box<[u8]>, NetChange)>() + 48;
 
 impl NetChange {
     pub(super) fn image_bytes(&self) -> usize {
-        let bytes = |image: &Option<Image>| image.as_ref().map_or(0, |image| codec::row_size(&image.row));
+        let bytes =
+            |image: &Option<Image>| image.as_ref().map_or(0, |image| codec::row_size(&image.row));
         bytes(&self.before) + bytes(&self.after)
     }
 
-    /// The net change of a single change. `copies` is the number of copies that it adds to a keyless table.
+    /// The net change of a single change. `copies` is the number of copies that it adds to a
+    /// keyless table.
     pub fn new(
         before: Option<Image>,
         after: Option<Image>,
@@ -94,7 +97,8 @@ impl NetChange {
         } else {
             let first_commit_ts = commit_ts;
             let last_commit_ts = commit_ts;
-            net.earlier_unselected = UnselectedChanges { count: 1, copies, first_commit_ts, last_commit_ts };
+            net.earlier_unselected =
+                UnselectedChanges { count: 1, copies, first_commit_ts, last_commit_ts };
         }
         net
     }
@@ -102,8 +106,8 @@ impl NetChange {
     /// Merges in `later`, which covers subsequent changes of the same row.
     pub fn append(&mut self, later: NetChange) {
         if self.selected_count == 0 {
-            // Keep the unselected changes. If a temporary file has an earlier selected change of this row, they are
-            // conflicts.
+            // Keep the unselected changes. If a temporary file has an earlier selected change of
+            // this row, they are conflicts.
             let mut earlier_unselected = self.earlier_unselected;
             earlier_unselected.add(&later.earlier_unselected);
             *self = NetChange { earlier_unselected, ..later };

@@ -13,11 +13,12 @@ use crate::codec::{put_row, take_row, take_u8, take_u32, take_u64};
 use crate::error::Error;
 use crate::runs::{Merge, damaged, write_run};
 
-/// Rows come back in groups, by a hash of their key. This order must stay: an undo in parts saves a digest of it, and the
-/// next release must be able to resume that undo.
+/// Rows come back in groups, by a hash of their key. This order must stay: an undo in parts saves a
+/// digest of it, and the next release must be able to resume that undo.
 const GROUPS: u64 = 64;
 
-/// The net changes that did not fit into memory. The key of an entry is the row's group, and then its key.
+/// The net changes that did not fit into memory. The key of an entry is the row's group, and then
+/// its key.
 #[derive(Debug)]
 pub(super) struct TemporaryFiles {
     spool: Spool,
@@ -47,7 +48,8 @@ impl TemporaryFiles {
         Ok(())
     }
 
-    /// Calls `each` with the rows of each group. A group that exceeds `max_bytes` comes in several parts.
+    /// Calls `each` with the rows of each group. A group that exceeds `max_bytes` comes in several
+    /// parts.
     pub(super) fn read<E: From<Error>>(
         &self,
         max_bytes: usize,
@@ -57,7 +59,9 @@ impl TemporaryFiles {
         let mut rows = NetChangeMap::new();
         let mut row_bytes = 0;
         let mut last_group = 0;
-        while let Some((group, key, net)) = next_row(&mut merge).map_err(|source| self.error(source))? {
+        while let Some((group, key, net)) =
+            next_row(&mut merge).map_err(|source| self.error(source))?
+        {
             if group != last_group || row_bytes > max_bytes {
                 each(&rows)?;
                 rows.clear();

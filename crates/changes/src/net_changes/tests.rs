@@ -42,7 +42,8 @@ fn contents(mut net_changes: NetChanges) -> Contents {
 }
 
 fn combine(changes: &[(ChangeKind, bool)], table: &TableRef, memory: usize) -> (Contents, bool) {
-    let mut builder = NetChangeBuilder::new(MemoryLimits { max_bytes: memory, ..MemoryLimits::default() });
+    let mut builder =
+        NetChangeBuilder::new(MemoryLimits { max_bytes: memory, ..MemoryLimits::default() });
     for (at, (kind, selected)) in (1u64..).zip(changes) {
         let change = RowChange { table: table.clone(), kind: kind.clone() };
         builder.add_change(CommitTs::new(at), &change, *selected).unwrap();
@@ -121,7 +122,8 @@ fn rows_may_take_a_thousand_times_the_memory() {
 fn rows_from_temporary_files_keep_their_released_order() {
     let table = table(true);
     let mut ids = Vec::new();
-    let mut builder = NetChangeBuilder::new(MemoryLimits { max_bytes: 3_000, ..MemoryLimits::default() });
+    let mut builder =
+        NetChangeBuilder::new(MemoryLimits { max_bytes: 3_000, ..MemoryLimits::default() });
     for id in 0..16 {
         let change = RowChange { table: table.clone(), kind: ChangeKind::Insert(row(id, 1)) };
         builder.add_change(CommitTs::new(id as u64 + 1), &change, true).unwrap();

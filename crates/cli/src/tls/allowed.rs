@@ -1,4 +1,5 @@
-//! Checks clients by their common name: one certificate in the client's chain must have an allowed name.
+//! Checks clients by their common name: one certificate in the client's chain must have an allowed
+//! name.
 
 use std::sync::Arc;
 
@@ -26,12 +27,13 @@ impl AllowedNames {
         AllowedNames { names, roots, algorithms }
     }
 
-    /// Checks that a certificate in the client's chain has an allowed name. As in the Go version of TiDB Binlog, the
-    /// CA's name counts too. `sent` may include unrelated certificates, so this verifies the chain again and considers
-    /// only certificates on the verified path.
+    /// Checks that a certificate in the client's chain has an allowed name. As in the Go version of
+    /// TiDB Binlog, the CA's name counts too. `sent` may include unrelated certificates, so this
+    /// verifies the chain again and considers only certificates on the verified path.
     pub(super) fn check(&self, sent: &[CertificateDer<'_>]) -> Result<(), String> {
         let (client_cert, others) = sent.split_first().ok_or("the client sent no certificate")?;
-        let auth_error = |e: webpki::Error| format!("client certificate authentication failed: {e}");
+        let auth_error =
+            |e: webpki::Error| format!("client certificate authentication failed: {e}");
         let client_cert = EndEntityCert::try_from(client_cert).map_err(auth_error)?;
         let chain = client_cert
             .verify_for_usage(
@@ -45,13 +47,16 @@ impl AllowedNames {
             )
             .map_err(auth_error)?;
         let issuers = chain.intermediate_certificates().map(|cert| cert.subject());
-        let subjects =
-            [client_cert.subject()].into_iter().chain(issuers).chain([chain.anchor().subject.as_ref()]);
+        let subjects = [client_cert.subject()]
+            .into_iter()
+            .chain(issuers)
+            .chain([chain.anchor().subject.as_ref()]);
         if subjects.filter_map(common_name::find).any(|name| self.names.contains(&name)) {
             return Ok(());
         }
         Err(format!(
-            "client certificate authentication failed. The Common Name from the client certificate {} was not found in the configuration cluster-verify-cn with value: {}",
+            "client certificate authentication failed. The Common Name from the client certificate \
+             {} was not found in the configuration cluster-verify-cn with value: {}",
             common_name::find(client_cert.subject()).unwrap_or_default(),
             self.names.join(",")
         ))

@@ -4,7 +4,8 @@ use x509_cert::der::oid::db::rfc4519::COMMON_NAME;
 use x509_cert::der::{Decode as _, Reader as _, SliceReader};
 use x509_cert::name::RelativeDistinguishedName;
 
-/// Returns the first common name of a subject. `names` is the content of the subject's sequence, as `webpki` gives it.
+/// Returns the first common name of a subject. `names` is the content of the subject's sequence, as
+/// `webpki` gives it.
 pub(super) fn find(names: &[u8]) -> Option<String> {
     let mut names = SliceReader::new(names).ok()?;
     while !names.is_finished() {
@@ -41,7 +42,8 @@ mod tests {
 
     #[test]
     fn the_subjects_common_name_is_found() {
-        let subject = [name(&[0x55, 0x04, 0x0a], "PingCAP"), name(COMMON_NAME.as_bytes(), "binlog")].concat();
+        let subject =
+            [name(&[0x55, 0x04, 0x0a], "PingCAP"), name(COMMON_NAME.as_bytes(), "binlog")].concat();
         assert_eq!(find(&subject).as_deref(), Some("binlog"));
         assert_eq!(find(&[]), None);
         assert_eq!(find(&name(&[0x55, 0x04, 0x0a], "PingCAP")), None);

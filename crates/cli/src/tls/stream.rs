@@ -41,12 +41,15 @@ impl Connected for Connection {
 
     fn connect_info(&self) -> Caller {
         match self {
-            Connection::Plain(stream) => Caller { is_local: is_local(stream), has_certificate: false },
+            Connection::Plain(stream) => {
+                Caller { is_local: is_local(stream), has_certificate: false }
+            }
             Connection::Tls(stream) => {
                 let (stream, session) = stream.get_ref();
-                // The server asks for a certificate only if `cert-allowed-cn` is set. The handshake has then
-                // checked it.
-                let has_certificate = session.peer_certificates().is_some_and(|chain| !chain.is_empty());
+                // The server asks for a certificate only if `cert-allowed-cn` is set. The handshake
+                // has then checked it.
+                let has_certificate =
+                    session.peer_certificates().is_some_and(|chain| !chain.is_empty());
                 Caller { is_local: is_local(stream), has_certificate }
             }
             Connection::Unix(_) => Caller { is_local: true, has_certificate: false },
@@ -54,7 +57,8 @@ impl Connected for Connection {
     }
 }
 
-/// Whether the client runs on this machine: it uses a loopback address, or both ends have the same address.
+/// Whether the client runs on this machine: it uses a loopback address, or both ends have the same
+/// address.
 fn is_local(stream: &TcpStream) -> bool {
     let (Ok(client), Ok(server)) = (stream.peer_addr(), stream.local_addr()) else { return false };
     let client = client.ip().to_canonical();
@@ -77,7 +81,11 @@ impl AsyncRead for Connection {
 }
 
 impl AsyncWrite for Connection {
-    fn poll_write(self: Pin<&mut Self>, task: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        task: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
             Connection::Plain(stream) => Pin::new(stream).poll_write(task, bytes),
             Connection::Tls(stream) => Pin::new(stream).poll_write(task, bytes),

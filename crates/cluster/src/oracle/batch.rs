@@ -59,9 +59,11 @@ impl fmt::Debug for Batcher {
 }
 
 impl Batcher {
-    /// Creates a batcher. The first call starts a task on the caller's runtime. If that runtime ends, the
-    /// next call starts another task. The task ends when the last clone is dropped.
-    pub(crate) fn new<S: TimestampSource>(new_source: impl Fn() -> S + Send + Sync + 'static) -> Self {
+    /// Creates a batcher. The first call starts a task on the caller's runtime. If that runtime
+    /// ends, the next call starts another task. The task ends when the last clone is dropped.
+    pub(crate) fn new<S: TimestampSource>(
+        new_source: impl Fn() -> S + Send + Sync + 'static,
+    ) -> Self {
         let start_worker = move |queue| {
             tokio::spawn(serve_requests(new_source(), queue));
         };
@@ -120,8 +122,10 @@ async fn serve_requests<S: TimestampSource>(
         let answer = source.fetch(count).await;
         let mut handed_out = 0;
         for request in batch {
-            let sub_block =
-                answer.as_ref().map(|block| block.sub_block(handed_out, request.count)).map_err(Clone::clone);
+            let sub_block = answer
+                .as_ref()
+                .map(|block| block.sub_block(handed_out, request.count))
+                .map_err(Clone::clone);
             handed_out += request.count;
             // The caller may have given up.
             let _ = request.reply.send(sub_block);
@@ -177,7 +181,8 @@ mod tests {
     fn the_worker_outlives_its_first_runtime() {
         let batcher = Batcher::new(|| Counter { next: 0, requests: Arc::default() });
         for _ in 0..2 {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+            let runtime =
+                tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
             assert_eq!(runtime.block_on(batcher.fetch(1)).unwrap().last, Ts::new(4));
         }
     }

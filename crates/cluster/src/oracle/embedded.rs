@@ -17,8 +17,8 @@ use crate::{EmbeddedCluster, Error};
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Fetches timestamps from the pump that runs the oracle. After a failure, looks up that pump's address again in the
-/// cluster's directory.
+/// Fetches timestamps from the pump that runs the oracle. After a failure, looks up that pump's
+/// address again in the cluster's directory.
 #[derive(Debug)]
 pub(super) struct EmbeddedSource {
     cluster: EmbeddedCluster,
@@ -55,12 +55,19 @@ impl EmbeddedSource {
         };
         let answer = timeout(CALL_TIMEOUT, client.tso(TsoRequest { cluster_id, count }))
             .await
-            .unwrap_or_else(|_| Err(Status::deadline_exceeded(format!("no answer within {CALL_TIMEOUT:?}"))))
+            .unwrap_or_else(|_| {
+                Err(Status::deadline_exceeded(format!("no answer within {CALL_TIMEOUT:?}")))
+            })
             .map_err(call_error)?
             .into_inner();
         if answer.count != count || answer.last < u64::from(count) {
-            let why = format!("{} timestamps up to {}, instead of {count}", answer.count, answer.last);
-            return Err(Error::InvalidAnswer { call: "Store/Tso", endpoint: endpoint.clone(), why });
+            let why =
+                format!("{} timestamps up to {}, instead of {count}", answer.count, answer.last);
+            return Err(Error::InvalidAnswer {
+                call: "Store/Tso",
+                endpoint: endpoint.clone(),
+                why,
+            });
         }
         Ok(TimestampBlock { last: Ts::new(answer.last), count, step: 1 })
     }

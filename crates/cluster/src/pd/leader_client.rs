@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_proto::pdpb;
-use binlog_proto::pdpb::{ErrorType, GetMembersRequest, GetMembersResponse, RequestHeader, ResponseHeader};
+use binlog_proto::pdpb::{
+    ErrorType, GetMembersRequest, GetMembersResponse, RequestHeader, ResponseHeader,
+};
 use binlog_types::{ClusterId, TlsConfig};
 use parking_lot::Mutex;
 use tokio::time::timeout;
@@ -110,7 +112,8 @@ impl LeaderClient {
         *self.members.lock() = members;
         let previous = last_leader.leader.take();
         let (_, leader) = result?;
-        // PD may refuse calls although it has a leader, for example until the first store has joined.
+        // PD may refuse calls although it has a leader, for example until the first store has
+        // joined.
         if previous.is_none_or(|previous| previous.url != leader.url) {
             info!(leader = %leader.url, "PD has a leader again");
         }
@@ -118,11 +121,12 @@ impl LeaderClient {
         Ok(leader)
     }
 
-    /// Notes that a call to the leader at `url` has failed, so that the next call looks for the leader again.
-    /// Does nothing if another task has already found another leader.
+    /// Notes that a call to the leader at `url` has failed, so that the next call looks for the
+    /// leader again. Does nothing if another task has already found another leader.
     pub(super) async fn note_failure(&self, url: &str) {
         let mut last_leader = self.leader.lock().await;
-        last_leader.has_failed |= last_leader.leader.as_ref().is_some_and(|leader| leader.url == url);
+        last_leader.has_failed |=
+            last_leader.leader.as_ref().is_some_and(|leader| leader.url == url);
     }
 
     /// Calls the leader. Retries, following leader changes, until the call succeeds or times out.
@@ -141,12 +145,15 @@ impl LeaderClient {
                 Err(error) => error,
                 Ok(leader) => {
                     let answer = timeout(CALL_TIMEOUT, send(leader.grpc.clone())).await;
-                    let answer = answer.unwrap_or_else(|_| Err(no_answer())).map(Response::into_inner);
+                    let answer =
+                        answer.unwrap_or_else(|_| Err(no_answer())).map(Response::into_inner);
                     let error = match answer {
-                        Ok(answer) => match self.header_error(call, &leader.url, header_of(&answer)) {
-                            None => return Ok(answer),
-                            Some(error) => error,
-                        },
+                        Ok(answer) => {
+                            match self.header_error(call, &leader.url, header_of(&answer)) {
+                                None => return Ok(answer),
+                                Some(error) => error,
+                            }
+                        }
                         Err(status) => {
                             let is_fatal = status.code() == Code::Unimplemented;
                             let error = call_error(call, &leader.url, attempts.elapsed(), status);
@@ -182,7 +189,12 @@ pub(super) fn no_answer() -> Status {
     Status::deadline_exceeded(format!("no answer within {CALL_TIMEOUT:?}"))
 }
 
-pub(super) fn call_error(call: &'static str, endpoint: &str, waited: Duration, status: Status) -> Error {
+pub(super) fn call_error(
+    call: &'static str,
+    endpoint: &str,
+    waited: Duration,
+    status: Status,
+) -> Error {
     Error::CallFailed { call, endpoint: endpoint.to_owned(), waited, status: Box::new(status) }
 }
 
@@ -198,11 +210,15 @@ fn header_error(
         return Some(Error::PdRefused { call, endpoint: endpoint.to_owned(), message });
     }
     let actual = ClusterId(header.cluster_id);
-    (actual != expected).then(|| Error::WrongCluster { endpoint: endpoint.to_owned(), expected, actual })
+    (actual != expected).then(|| Error::WrongCluster {
+        endpoint: endpoint.to_owned(),
+        expected,
+        actual,
+    })
 }
 
-/// Asks the members for the leader, one after the other. Also adds unknown members from the answers to
-/// `members`.
+/// Asks the members for the leader, one after the other. Also adds unknown members from the answers
+/// to `members`.
 async fn find_leader(
     members: &mut Vec<String>,
     tls: Option<&Tls>,
@@ -231,7 +247,9 @@ async fn find_leader(
         let normalize_urls = |urls: &[String]| -> Vec<String> {
             urls.iter().filter_map(|url| normalize_url(url, tls.is_some()).ok()).collect()
         };
-        for member_url in answer.members.iter().flat_map(|member| normalize_urls(&member.client_urls)) {
+        for member_url in
+            answer.members.iter().flat_map(|member| normalize_urls(&member.client_urls))
+        {
             if !members.contains(&member_url) {
                 members.push(member_url);
             }

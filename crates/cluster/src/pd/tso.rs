@@ -67,7 +67,9 @@ impl PdSource {
             }
             Err(status) => return Err(self.note_failure(&stream.url, status).await),
         };
-        if let Some(error) = self.client.header_error(CALL_NAME, &stream.url, answer.header.as_ref()) {
+        if let Some(error) =
+            self.client.header_error(CALL_NAME, &stream.url, answer.header.as_ref())
+        {
             self.client.note_failure(&stream.url).await;
             return Err(error);
         }
@@ -78,8 +80,8 @@ impl PdSource {
         Ok(block)
     }
 
-    /// Opens a stream. The first request has to be sent with the call, because PD sends no headers before its
-    /// first answer.
+    /// Opens a stream. The first request has to be sent with the call, because PD sends no headers
+    /// before its first answer.
     async fn open(&self, request: TsoRequest) -> Result<TsoStream, Error> {
         let mut leader = self.client.leader().await?;
         let (requests, receiver) = mpsc::channel(1);
@@ -87,7 +89,9 @@ impl PdSource {
         let _ = requests.send(request).await;
         let call = timeout(CALL_TIMEOUT, leader.grpc.tso(ReceiverStream::new(receiver))).await;
         match call.unwrap_or_else(|_| Err(no_answer())) {
-            Ok(answers) => Ok(TsoStream { url: leader.url, requests, answers: answers.into_inner() }),
+            Ok(answers) => {
+                Ok(TsoStream { url: leader.url, requests, answers: answers.into_inner() })
+            }
             Err(status) => Err(self.note_failure(&leader.url, status).await),
         }
     }
@@ -117,17 +121,25 @@ impl TimestampSource for PdSource {
     }
 }
 
-/// Validates PD's response, which holds the last timestamp of the block. With local TSO allocators, the lowest
-/// `suffix_bits` of each timestamp identify the allocator.
+/// Validates PD's response, which holds the last timestamp of the block. With local TSO allocators,
+/// the lowest `suffix_bits` of each timestamp identify the allocator.
 fn parse_block(answer: &TsoResponse, count: u32) -> Result<TimestampBlock, String> {
     if answer.count != count {
         return Err(format!("{} timestamps instead of {count}", answer.count));
     }
     let timestamp = answer.timestamp.as_ref().ok_or("no timestamp")?;
-    let (physical, logical) = match (u64::try_from(timestamp.physical), u64::try_from(timestamp.logical)) {
-        (Ok(physical), Ok(logical)) if physical < 1 << (63 - LOGICAL_BITS) => (physical, logical),
-        _ => return Err(format!("invalid timestamp: {}, {}", timestamp.physical, timestamp.logical)),
-    };
+    let (physical, logical) =
+        match (u64::try_from(timestamp.physical), u64::try_from(timestamp.logical)) {
+            (Ok(physical), Ok(logical)) if physical < 1 << (63 - LOGICAL_BITS) => {
+                (physical, logical)
+            }
+            _ => {
+                return Err(format!(
+                    "invalid timestamp: {}, {}",
+                    timestamp.physical, timestamp.logical
+                ));
+            }
+        };
     if timestamp.suffix_bits >= LOGICAL_BITS {
         return Err(format!("{} bits of suffix", timestamp.suffix_bits));
     }
@@ -145,7 +157,11 @@ mod tests {
     use super::*;
 
     fn answer(count: u32, physical: i64, logical: i64, suffix_bits: u32) -> TsoResponse {
-        TsoResponse { header: None, count, timestamp: Some(Timestamp { physical, logical, suffix_bits }) }
+        TsoResponse {
+            header: None,
+            count,
+            timestamp: Some(Timestamp { physical, logical, suffix_bits }),
+        }
     }
 
     #[test]

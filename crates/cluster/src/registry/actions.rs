@@ -1,5 +1,5 @@
-//! The cluster's action log. It records changes made with binlogctl, and binlogs that a drainer skipped with an
-//! operator's permission.
+//! The cluster's action log. It records changes made with binlogctl, and binlogs that a drainer
+//! skipped with an operator's permission.
 //!
 //! The log is a single registry entry, which holds the most recent actions.
 
@@ -18,12 +18,14 @@ const ENTRY: &str = "actions";
 type StoredActions = Vec<Value>;
 
 impl Registry {
-    /// Adds an action to the log, or updates the entry with the same id. An unreadable log is overwritten.
+    /// Adds an action to the log, or updates the entry with the same id. An unreadable log is
+    /// overwritten.
     ///
     /// # Errors
     /// When the registry cannot be reached.
     pub async fn log_action(&self, action: &ActionEntry) -> Result<(), Error> {
-        let action = serde_json::to_value(action.shortened()).map_err(Error::invalid_entry(ENTRY))?;
+        let action =
+            serde_json::to_value(action.shortened()).map_err(Error::invalid_entry(ENTRY))?;
         let add = move |earlier: Option<StoredActions>| {
             let mut actions = earlier.unwrap_or_default();
             add_action(&mut actions, action.clone());
@@ -66,6 +68,9 @@ mod tests {
         }
         add_action(&mut actions, json!({"id": MAX_ACTIONS, "result": "done"}));
         assert_eq!(actions.len(), MAX_ACTIONS);
-        assert_eq!((&actions[0]["id"], &actions[MAX_ACTIONS - 1]["result"]), (&json!(1), &json!("done")));
+        assert_eq!(
+            (&actions[0]["id"], &actions[MAX_ACTIONS - 1]["result"]),
+            (&json!(1), &json!("done"))
+        );
     }
 }

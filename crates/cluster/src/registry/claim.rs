@@ -8,21 +8,22 @@ use tokio::time::{Instant, sleep};
 use super::{Backend, LeaseHolder, NameLease, Registry};
 use crate::{Error, NodeKind, NodeStatus};
 
-/// How long after its last registry update a node of the original (the Go version of TiDB Binlog) may still be running.
-/// Original drainers also need this delay: they poll the registry every ten seconds, and keep a pump's old address
-/// forever unless they see the pump offline.
+/// How long after its last registry update a node of the original (the Go version of TiDB Binlog)
+/// may still be running. Original drainers also need this delay: they poll the registry every ten
+/// seconds, and keep a pump's old address forever unless they see the pump offline.
 const ORIGINAL_STOP_TIME: Duration = Duration::from_secs(12);
 /// Extra time to wait for a name after it should have become free.
 const EXTRA_WAIT: Duration = Duration::from_secs(3);
 
 impl Registry {
-    /// Takes the name lease for a node that starts at `now`. If another process holds the lease, waits for it to
-    /// expire. Original nodes have no lease, so for them it waits until their entry is 12 seconds old. A directory
-    /// registry never waits, because file locks are released when their process exits.
+    /// Takes the name lease for a node that starts at `now`. If another process holds the lease,
+    /// waits for it to expire. Original nodes have no lease, so for them it waits until their entry
+    /// is 12 seconds old. A directory registry never waits, because file locks are released when
+    /// their process exits.
     ///
     /// # Errors
-    /// [`Error::NameInUse`] if another process still uses the name. Otherwise when the registry cannot be
-    /// reached.
+    /// [`Error::NameInUse`] if another process still uses the name. Otherwise when the registry
+    /// cannot be reached.
     pub(crate) async fn claim_name(
         &self,
         kind: NodeKind,
@@ -36,16 +37,19 @@ impl Registry {
             let waited_millis = u64::try_from(started_at.elapsed().as_millis()).unwrap_or(u64::MAX);
             let now_millis = now.physical().saturating_add(waited_millis);
             let entry = self.get(kind, &holder.node_id).await?;
-            let result = match entry.filter(|entry| is_recent_original(entry, &holder.host, now_millis)) {
-                Some(entry) => Err(Error::NameInUse { node: entry.node_id, host: entry.host }),
-                None => self.acquire_name(kind, holder.clone(), ttl).await,
-            };
+            let result =
+                match entry.filter(|entry| is_recent_original(entry, &holder.host, now_millis)) {
+                    Some(entry) => Err(Error::NameInUse { node: entry.node_id, host: entry.host }),
+                    None => self.acquire_name(kind, holder.clone(), ttl).await,
+                };
             let max_wait = ttl.max(ORIGINAL_STOP_TIME) + EXTRA_WAIT;
-            let can_become_free = matches!(self.backend, Backend::Etcd(_)) && started_at.elapsed() < max_wait;
+            let can_become_free =
+                matches!(self.backend, Backend::Etcd(_)) && started_at.elapsed() < max_wait;
             match result {
                 Err(error @ Error::NameInUse { .. }) if can_become_free => {
                     if !is_logged {
-                        tracing::warn!(%error, "this node's name is in use; waiting until the other process has stopped");
+                        tracing::warn!(%error, "this node's name is in use; waiting until the \
+                            other process has stopped");
                         is_logged = true;
                     }
                 }
@@ -56,11 +60,13 @@ impl Registry {
     }
 }
 
-/// Whether `entry` may belong to an original node that is still running. Such a node has no name lease, but updates its
-/// entry every few seconds. It cannot be running at `own_host`, because this process listens there.
+/// Whether `entry` may belong to an original node that is still running. Such a node has no name
+/// lease, but updates its entry every few seconds. It cannot be running at `own_host`, because this
+/// process listens there.
 fn is_recent_original(entry: &NodeStatus, own_host: &str, now_millis: u64) -> bool {
     let changed_at = Ts::new(u64::try_from(entry.update_ts).unwrap_or(0)).physical();
-    let changed_recently = Duration::from_millis(now_millis.saturating_sub(changed_at)) < ORIGINAL_STOP_TIME;
+    let changed_recently =
+        Duration::from_millis(now_millis.saturating_sub(changed_at)) < ORIGINAL_STOP_TIME;
     entry.owner().is_none() && changed_recently && entry.host != own_host
 }
 

@@ -62,7 +62,11 @@ impl Directory {
         files::read_json(&self.path(kind, id))
     }
 
-    pub(super) fn put(&self, kind: NodeKind, status: &NodeStatus) -> Result<Option<NodeStatus>, Error> {
+    pub(super) fn put(
+        &self,
+        kind: NodeKind,
+        status: &NodeStatus,
+    ) -> Result<Option<NodeStatus>, Error> {
         files::create_dir(&self.folder(kind))?;
         let _lock = files::lock_dir(&self.root)?;
         let previous = self.get(kind, &status.node_id).ok().flatten();

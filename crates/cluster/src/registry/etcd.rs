@@ -1,9 +1,10 @@
 //! The registry in etcd.
 //!
-//! `/tidb-binlog/v1/pumps/ID` and `…/drainers/ID` contain the entries of nodes as JSON. They have no etcd lease, so
-//! they stay until deleted. Name leases live separately, under `/tidb-binlog/v1/alive/`, because extra keys in the node
-//! lists would break the original (the Go version of TiDB Binlog). `/tidb-binlog/v1/hold` contains the
-//! [`Hold`](super::Hold), and `/tidb-binlog/v1/actions` the action log.
+//! `/tidb-binlog/v1/pumps/ID` and `…/drainers/ID` contain the entries of nodes as JSON. They have
+//! no etcd lease, so they stay until deleted. Name leases live separately, under
+//! `/tidb-binlog/v1/alive/`, because extra keys in the node lists would break the original (the Go
+//! version of TiDB Binlog). `/tidb-binlog/v1/hold` contains the [`Hold`](super::Hold), and
+//! `/tidb-binlog/v1/actions` the action log.
 
 use std::fmt;
 use std::future::Future;
@@ -36,9 +37,9 @@ const MAX_WRITE_ATTEMPTS: usize = 5;
 /// How often to read the list of etcd's members.
 const MEMBERS_INTERVAL: Duration = Duration::from_secs(30);
 
-/// An etcd client with failover: it uses one endpoint until a call fails, then retries at the next. The client
-/// library's own load balancing would keep sending calls to dead endpoints. Also discovers etcd members that are not
-/// configured.
+/// An etcd client with failover: it uses one endpoint until a call fails, then retries at the next.
+/// The client library's own load balancing would keep sending calls to dead endpoints. Also
+/// discovers etcd members that are not configured.
 pub(super) struct Etcd {
     endpoints: Mutex<Endpoints>,
     tls: Option<Arc<Tls>>,
@@ -63,7 +64,9 @@ impl Endpoint {
 
 impl fmt::Debug for Etcd {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.endpoints.lock().all.iter().map(|endpoint| &endpoint.url)).finish()
+        f.debug_list()
+            .entries(self.endpoints.lock().all.iter().map(|endpoint| &endpoint.url))
+            .finish()
     }
 }
 
@@ -71,7 +74,10 @@ impl Etcd {
     pub(super) fn new(urls: &[String], tls: &TlsConfig) -> Result<Self, Error> {
         let tls = Tls::load(tls)?;
         let all = normalize_urls(urls, tls.is_some())?.into_iter().map(Endpoint::new).collect();
-        Ok(Etcd { endpoints: Mutex::new(Endpoints { all, current_index: 0, members_read_at: None }), tls })
+        Ok(Etcd {
+            endpoints: Mutex::new(Endpoints { all, current_index: 0, members_read_at: None }),
+            tls,
+        })
     }
 
     pub(super) async fn list(&self, kind: NodeKind) -> Result<Listing, Error> {
@@ -97,20 +103,31 @@ impl Etcd {
         Ok(listing)
     }
 
-    pub(super) async fn get(&self, kind: NodeKind, id: &NodeId) -> Result<Option<NodeStatus>, Error> {
+    pub(super) async fn get(
+        &self,
+        kind: NodeKind,
+        id: &NodeId,
+    ) -> Result<Option<NodeStatus>, Error> {
         let key = node_key(kind, id);
         let mut response = self.read(&key).await?;
         match response.take_kvs().first() {
             None => Ok(None),
-            Some(pair) => parse_status(pair.value()).map_err(|why| Error::InvalidEntry { key, why }),
+            Some(pair) => {
+                parse_status(pair.value()).map_err(|why| Error::InvalidEntry { key, why })
+            }
         }
     }
 
-    /// Writes as the original does: reads the entry, then writes it on the condition that nobody has created
-    /// or deleted it in between.
-    pub(super) async fn put(&self, kind: NodeKind, status: &NodeStatus) -> Result<Option<NodeStatus>, Error> {
+    /// Writes as the original does: reads the entry, then writes it on the condition that nobody
+    /// has created or deleted it in between.
+    pub(super) async fn put(
+        &self,
+        kind: NodeKind,
+        status: &NodeStatus,
+    ) -> Result<Option<NodeStatus>, Error> {
         let key = node_key(kind, &status.node_id);
-        let value = serde_json::to_vec(status).expect("a node status has string keys, so it is JSON");
+        let value =
+            serde_json::to_vec(status).expect("a node status has string keys, so it is JSON");
         for _ in 0..MAX_WRITE_ATTEMPTS {
             let response = self.read(&key).await?;
             let previous = response.kvs().first();
@@ -145,7 +162,10 @@ impl Etcd {
         Ok(response.await?.succeeded())
     }
 
-    pub(super) async fn read_entry<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, Error> {
+    pub(super) async fn read_entry<T: DeserializeOwned>(
+        &self,
+        name: &str,
+    ) -> Result<Option<T>, Error> {
         let key = format!("{KEY_PREFIX}/{name}");
         let response = self.read(&key).await?;
         let Some(pair) = response.kvs().first() else { return Ok(None) };
@@ -162,7 +182,8 @@ impl Etcd {
         for _ in 0..MAX_WRITE_ATTEMPTS {
             let response = self.read(&key).await?;
             let entry = response.kvs().first();
-            let new_value = change(entry.and_then(|entry| serde_json::from_slice(entry.value()).ok()));
+            let new_value =
+                change(entry.and_then(|entry| serde_json::from_slice(entry.value()).ok()));
             let bytes = serde_json::to_vec(&new_value).map_err(Error::invalid_entry(&key))?;
             let revision = entry.map_or(0, |entry| entry.mod_revision());
             let txn = Txn::new()
@@ -187,7 +208,11 @@ impl Etcd {
             client.get("/tidb/server/info/", Some(GetOptions::new().with_prefix())).await
         };
         let response = self.call("list", list).await?;
-        Ok(response.kvs().iter().filter_map(|pair| serde_json::from_slice(pair.value()).ok()).collect())
+        Ok(response
+            .kvs()
+            .iter()
+            .filter_map(|pair| serde_json::from_slice(pair.value()).ok())
+            .collect())
     }
 
     /// Lists the first keys with a prefix, without that prefix.
@@ -195,11 +220,15 @@ impl Etcd {
         const MAX_NAMES: i64 = 100;
         let list = |mut client: Client| async move {
             client
-                .get(prefix, Some(GetOptions::new().with_prefix().with_keys_only().with_limit(MAX_NAMES)))
+                .get(
+                    prefix,
+                    Some(GetOptions::new().with_prefix().with_keys_only().with_limit(MAX_NAMES)),
+                )
                 .await
         };
         let response = self.call("list", list).await?;
-        let names = response.kvs().iter().filter_map(|pair| pair.key_str().ok()?.strip_prefix(prefix));
+        let names =
+            response.kvs().iter().filter_map(|pair| pair.key_str().ok()?.strip_prefix(prefix));
         Ok(names.map(str::to_owned).collect())
     }
 
@@ -225,7 +254,8 @@ impl Etcd {
             let response = self.read(&key).await?;
             let existing = response.kvs().first();
             // An unreadable value does not block the claim.
-            let other = existing.and_then(|kv| serde_json::from_slice::<LeaseHolder>(kv.value()).ok());
+            let other =
+                existing.and_then(|kv| serde_json::from_slice::<LeaseHolder>(kv.value()).ok());
             if let Some(other) = other.filter(|other| !holder.may_replace(other)) {
                 return Err(LeaseHolder::name_in_use(&other));
             }
@@ -273,7 +303,9 @@ impl Etcd {
         let revoked = self.call("release", |mut client| async move {
             match client.lease_revoke(lease).await {
                 // The lease may have expired already.
-                Err(etcd_client::Error::GRpcStatus(status)) if status.code() == Code::NotFound => Ok(()),
+                Err(etcd_client::Error::GRpcStatus(status)) if status.code() == Code::NotFound => {
+                    Ok(())
+                }
                 other => other.map(|_| ()),
             }
         });
@@ -291,8 +323,8 @@ impl Etcd {
         Ok(response.kvs().iter().filter_map(|kv| serde_json::from_slice(kv.value()).ok()).collect())
     }
 
-    /// Runs an operation with retries. Retrying is safe: a put writes the same bytes again, and an unused lease
-    /// expires.
+    /// Runs an operation with retries. Retrying is safe: a put writes the same bytes again, and an
+    /// unused lease expires.
     async fn call<T, F, Fut>(&self, operation: &'static str, send: F) -> Result<T, Error>
     where
         F: Fn(Client) -> Fut,
@@ -330,7 +362,10 @@ impl Etcd {
     /// The endpoint to use, and the number of endpoints.
     fn current_endpoint(&self) -> (Arc<Endpoint>, usize) {
         let endpoints = self.endpoints.lock();
-        (Arc::clone(&endpoints.all[endpoints.current_index % endpoints.all.len()]), endpoints.all.len())
+        (
+            Arc::clone(&endpoints.all[endpoints.current_index % endpoints.all.len()]),
+            endpoints.all.len(),
+        )
     }
 
     /// Switches to the next endpoint, unless another task has already done so.
@@ -365,15 +400,16 @@ impl Etcd {
 
     fn start_reading_members(&self) -> bool {
         let mut endpoints = self.endpoints.lock();
-        let is_due = endpoints.members_read_at.is_none_or(|last| last.elapsed() >= MEMBERS_INTERVAL);
+        let is_due =
+            endpoints.members_read_at.is_none_or(|last| last.elapsed() >= MEMBERS_INTERVAL);
         if is_due {
             endpoints.members_read_at = Some(Instant::now());
         }
         is_due
     }
 
-    /// Adds newly discovered etcd members to the endpoints. Former members are never removed, because calling one costs
-    /// only a failed attempt.
+    /// Adds newly discovered etcd members to the endpoints. Former members are never removed,
+    /// because calling one costs only a failed attempt.
     async fn add_members(&self, mut client: Client) {
         let members = match timeout(CALL_TIMEOUT, Box::pin(client.member_list())).await {
             Ok(Ok(members)) => members,
@@ -405,7 +441,10 @@ fn is_transient(error: &etcd_client::Error) -> bool {
         etcd_client::Error::IoError(_) | etcd_client::Error::TransportError(_) => true,
         etcd_client::Error::GRpcStatus(status) => !matches!(
             status.code(),
-            Code::InvalidArgument | Code::Unauthenticated | Code::PermissionDenied | Code::Unimplemented
+            Code::InvalidArgument
+                | Code::Unauthenticated
+                | Code::PermissionDenied
+                | Code::Unimplemented
         ),
         _ => false,
     }

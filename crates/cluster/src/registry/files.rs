@@ -17,8 +17,8 @@ pub(crate) fn create_dir(dir: &Path) -> Result<(), Error> {
     fs::create_dir_all(dir).map_err(Error::file(dir, "cannot make the directory"))
 }
 
-/// Locks the directory for changes, until the returned lock is dropped. Gives up after five seconds, because the lock
-/// holder may be suspended.
+/// Locks the directory for changes, until the returned lock is dropped. Gives up after five
+/// seconds, because the lock holder may be suspended.
 pub(crate) fn lock_dir(dir: &Path) -> Result<FileLock, Error> {
     let path = dir.join("lock");
     wait_for_lock(&path, MAX_LOCK_ATTEMPTS).map_err(Error::file(&path, "cannot lock"))
@@ -40,7 +40,9 @@ fn wait_for_lock(path: &Path, attempts: u32) -> io::Result<FileLock> {
 /// Reads a file. `None` if it does not exist.
 pub(crate) fn read_json<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, Error> {
     match fs::read(path) {
-        Ok(bytes) => serde_json::from_slice(&bytes).map(Some).map_err(Error::invalid_entry(path.display())),
+        Ok(bytes) => {
+            serde_json::from_slice(&bytes).map(Some).map_err(Error::invalid_entry(path.display()))
+        }
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(e) => Err(Error::file(path, "cannot read")(e)),
     }

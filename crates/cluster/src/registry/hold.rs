@@ -1,7 +1,7 @@
 //! The hold: an operator's order to all pumps to keep their binlogs until a certain time.
 //!
-//! The hold is a single registry entry, which every pump reads before each GC. It therefore also applies to pumps that
-//! are down or join later.
+//! The hold is a single registry entry, which every pump reads before each GC. It therefore also
+//! applies to pumps that are down or join later.
 
 use std::collections::BTreeMap;
 
@@ -41,7 +41,8 @@ impl Hold {
         Hold { end_ts, holders: BTreeMap::from([(holder.to_owned(), end_ts)]), ..Hold::default() }
     }
 
-    /// Merges `other` into this hold: keeps the later end time, and the holders and paused drainers of both.
+    /// Merges `other` into this hold: keeps the later end time, and the holders and paused drainers
+    /// of both.
     pub(super) fn extend_by(&mut self, other: Hold) {
         if self.start_ts.is_some_and(|start| other.is_active(start)) {
             self.start_ts = self.start_ts.into_iter().chain(other.start_ts).min();
@@ -56,7 +57,8 @@ impl Hold {
         }
     }
 
-    /// Removes `holder`, or all holders if `None`. Keeps `paused_drainers`, because they still need a restart.
+    /// Removes `holder`, or all holders if `None`. Keeps `paused_drainers`, because they still need
+    /// a restart.
     pub(super) fn release(&mut self, holder: Option<&str>, now: Ts) {
         self.holders.retain(|name, end| holder.is_some_and(|holder| holder != name) && now < *end);
         self.end_ts = self.holders.values().copied().max().unwrap_or_default();
@@ -73,8 +75,8 @@ impl Registry {
         self.read_entry(ENTRY).await
     }
 
-    /// Starts a hold, or extends the existing one; never shortens it. Overwrites an unreadable entry. Returns the
-    /// resulting hold.
+    /// Starts a hold, or extends the existing one; never shortens it. Overwrites an unreadable
+    /// entry. Returns the resulting hold.
     ///
     /// # Errors
     /// When the registry cannot be reached.
@@ -87,8 +89,8 @@ impl Registry {
         self.update_entry(ENTRY, extend).await
     }
 
-    /// Removes `holder` from the hold, or all holders if `None`. Overwrites an unreadable entry. Returns the resulting
-    /// hold.
+    /// Removes `holder` from the hold, or all holders if `None`. Overwrites an unreadable entry.
+    /// Returns the resulting hold.
     ///
     /// # Errors
     /// When the registry cannot be reached.

@@ -1,8 +1,8 @@
 //! Imports of files into the source that name no table anywhere.
 //!
-//! Since 7.1, Lightning in physical mode, `IMPORT INTO` and newer restores of BR have a key in PD's etcd while they run: see
-//! <https://github.com/pingcap/tidb/blob/v7.5.0/br/pkg/utils/register.go>. Pumps note these keys in the registry, so that
-//! readers learn of them later, too.
+//! Since 7.1, Lightning in physical mode, `IMPORT INTO` and newer restores of BR have a key in PD's
+//! etcd while they run: see <https://github.com/pingcap/tidb/blob/v7.5.0/br/pkg/utils/register.go>.
+//! Pumps note these keys in the registry, so that readers learn of them later, too.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +31,8 @@ pub struct Import {
 impl Import {
     /// Returns the doubt for a reader of `range`. `None`: the import ran at another time.
     pub fn doubt_in(&self, range: Range) -> Option<Doubt> {
-        let reason = "Lightning or IMPORT INTO has put rows as files into tables that it does not name, or a restore has";
+        let reason = "Lightning or IMPORT INTO has put rows as files into tables that it does not \
+                      name, or a restore has";
         (range.after < self.last_seen && self.first_seen <= range.through)
             .then(|| Doubt::about_all(self.first_seen, DoubtCause::Import, reason))
     }
@@ -42,7 +43,8 @@ struct Imports {
     /// The version of the format. A later one only adds fields.
     version: u32,
     tasks: BTreeMap<String, Import>,
-    /// When a pump last saw an import whose table the capture names. Such an import is not in `tasks`.
+    /// When a pump last saw an import whose table the capture names. Such an import is not in
+    /// `tasks`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     named_last_seen: Option<CommitTs>,
 }
@@ -65,7 +67,8 @@ impl Imports {
     fn with(self, running: &[String], now: CommitTs) -> Self {
         let mut tasks = self.tasks;
         for name in running {
-            let import = tasks.entry(name.clone()).or_insert(Import { first_seen: now, last_seen: now });
+            let import =
+                tasks.entry(name.clone()).or_insert(Import { first_seen: now, last_seen: now });
             import.last_seen = import.last_seen.max(now);
         }
         let mut tasks: Vec<_> = tasks.into_iter().collect();
@@ -75,19 +78,26 @@ impl Imports {
         if let (Some(earliest), Some((_, oldest))) = (earliest, tasks.first_mut()) {
             oldest.first_seen = oldest.first_seen.min(earliest);
         }
-        Imports { version: 1, tasks: tasks.into_iter().collect(), named_last_seen: self.named_last_seen }
+        Imports {
+            version: 1,
+            tasks: tasks.into_iter().collect(),
+            named_last_seen: self.named_last_seen,
+        }
     }
 }
 
 impl Registry {
-    /// Notes the imports that run now. If the pump `captures`, an `IMPORT INTO` puts only its own table in doubt.
+    /// Notes the imports that run now. If the pump `captures`, an `IMPORT INTO` puts only its own
+    /// table in doubt.
     ///
     /// # Errors
     /// When the registry cannot be reached.
     pub async fn note_imports(&self, now: CommitTs, captures: bool) -> Result<(), Error> {
         let Backend::Etcd(etcd) = &self.backend else { return Ok(()) };
         let mut running = etcd.names_under(TASK_PREFIX).await?;
-        running.retain(|name| [LIGHTNING, IMPORT_INTO, RESTORE].iter().any(|kind| name.starts_with(kind)));
+        running.retain(|name| {
+            [LIGHTNING, IMPORT_INTO, RESTORE].iter().any(|kind| name.starts_with(kind))
+        });
         if !running.is_empty() {
             let add = move |earlier: Option<Imports>| {
                 earlier.unwrap_or_default().with_keys(&running, now, captures)
@@ -127,7 +137,8 @@ mod tests {
     fn the_frozen_imports_are_read_and_written() {
         let frozen = include_str!("../../../../testdata/formats/imports-1.json").trim_end();
         let running = ["lightning/a".to_owned()];
-        let written = Imports::default().with(&running, CommitTs::new(10)).with(&running, CommitTs::new(20));
+        let written =
+            Imports::default().with(&running, CommitTs::new(10)).with(&running, CommitTs::new(20));
         assert_eq!(serde_json::to_string(&written).unwrap(), frozen);
         let read: Imports = serde_json::from_str(frozen).unwrap();
         let ranges = [(0, 9), (0, 10), (19, 30), (20, 30)];

@@ -16,15 +16,16 @@ pub struct LeaseHolder {
     pub node_id: NodeId,
     /// Where others reach the node, as `host:port`.
     pub host: String,
-    /// The id of a resource that only one process can own at a time, such as the UUID of a pump's store.
+    /// The id of a resource that only one process can own at a time, such as the UUID of a pump's
+    /// store.
     pub owner: String,
     /// A number that rises with each start of the same owner.
     pub incarnation: u64,
 }
 
 impl LeaseHolder {
-    /// Whether this holder may take over the lease of `other`: `other` is the same process, or an earlier incarnation
-    /// of the same owner.
+    /// Whether this holder may take over the lease of `other`: `other` is the same process, or an
+    /// earlier incarnation of the same owner.
     pub(super) fn may_replace(&self, other: &LeaseHolder) -> bool {
         self == other || (self.owner == other.owner && self.incarnation > other.incarnation)
     }

@@ -1,8 +1,9 @@
 //! Name leases, which show which nodes are running.
 //!
-//! Registry entries do not expire, as in the original (the Go version of TiDB Binlog), so a killed node stays `online`.
-//! Each of our nodes therefore also holds a lease on its name: a leased key in etcd, or a locked file in a directory.
-//! The lease ends with the process, and prevents a second process from using the name.
+//! Registry entries do not expire, as in the original (the Go version of TiDB Binlog), so a killed
+//! node stays `online`. Each of our nodes therefore also holds a lease on its name: a leased key in
+//! etcd, or a locked file in a directory. The lease ends with the process, and prevents a second
+//! process from using the name.
 
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
@@ -36,7 +37,8 @@ impl Registry {
     /// directory, it ends with the process.
     ///
     /// # Errors
-    /// [`Error::NameInUse`] if another process has the name. Otherwise when the registry cannot be reached.
+    /// [`Error::NameInUse`] if another process has the name. Otherwise when the registry cannot be
+    /// reached.
     pub async fn acquire_name(
         &self,
         kind: NodeKind,
@@ -48,14 +50,18 @@ impl Registry {
             Backend::Directory(directory) => {
                 let holder = holder.clone();
                 Handle::File {
-                    _lock: run_blocking(directory, move |d| lock_name_file(d.root(), kind, &holder)).await?,
+                    _lock: run_blocking(directory, move |d| {
+                        lock_name_file(d.root(), kind, &holder)
+                    })
+                    .await?,
                 }
             }
         };
         Ok(NameLease { registry: self.clone(), kind, holder, ttl, handle })
     }
 
-    /// Returns all nodes that hold a name lease, sorted by name. The original's nodes hold no lease.
+    /// Returns all nodes that hold a name lease, sorted by name. The original's nodes hold no
+    /// lease.
     ///
     /// # Errors
     /// When the registry cannot be reached.
@@ -73,10 +79,11 @@ impl NameLease {
     /// Renews the lease. Takes the name again if the lease has expired.
     ///
     /// # Errors
-    /// [`Error::NameInUse`] if another process has taken the name. Otherwise when the registry cannot be
-    /// reached.
+    /// [`Error::NameInUse`] if another process has taken the name. Otherwise when the registry
+    /// cannot be reached.
     pub async fn renew(&mut self) -> Result<(), Error> {
-        let (Handle::Etcd(lease), Backend::Etcd(etcd)) = (&mut self.handle, &self.registry.backend) else {
+        let (Handle::Etcd(lease), Backend::Etcd(etcd)) = (&mut self.handle, &self.registry.backend)
+        else {
             return Ok(());
         };
         if !etcd.renew(*lease).await? {
@@ -88,8 +95,8 @@ impl NameLease {
     /// Renews the lease until `stop`, then releases the name.
     ///
     /// # Errors
-    /// [`Error::NameInUse`] as soon as another process has taken the name. Call `hold` again to reclaim the name once
-    /// it is free.
+    /// [`Error::NameInUse`] as soon as another process has taken the name. Call `hold` again to
+    /// reclaim the name once it is free.
     pub async fn hold(&mut self, stop: impl Future<Output = ()>) -> Result<(), Error> {
         let mut stop = std::pin::pin!(stop);
         loop {
@@ -101,7 +108,8 @@ impl NameLease {
                 Ok(()) => {}
                 Err(error @ Error::NameInUse { .. }) => return Err(error),
                 Err(error) => {
-                    tracing::error!(%error, "cannot renew the lease on this {}'s name; if it expires, another process can take the name", self.kind);
+                    tracing::error!(%error, "cannot renew the lease on this {}'s name; if it \
+                        expires, another process can take the name", self.kind);
                 }
             }
         }

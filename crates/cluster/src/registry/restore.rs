@@ -1,30 +1,37 @@
 //! Puts entries back that the registry has lost.
 //!
-//! A node writes only its own entry. So if etcd loses its data, a node that is down vanishes: drainers would pass the
-//! binlogs of such a pump, and pumps would delete those that such a drainer needs. Therefore the other nodes remember
-//! the entries. A node leaves the cluster only by going offline.
+//! A node writes only its own entry. So if etcd loses its data, a node that is down vanishes:
+//! drainers would pass the binlogs of such a pump, and pumps would delete those that such a drainer
+//! needs. Therefore the other nodes remember the entries. A node leaves the cluster only by going
+//! offline.
 
 use super::{Backend, Hold, Listing, Registry, run_blocking};
 use crate::{Error, NodeKind, NodeState, NodeStatus};
 
 impl Registry {
-    /// Like [`Self::listing`], but first puts back the nodes of `known` that are missing and were not offline, as paused. Never
-    /// replaces an entry.
+    /// Like [`Self::listing`], but first puts back the nodes of `known` that are missing and were
+    /// not offline, as paused. Never replaces an entry.
     ///
     /// # Errors
     /// When the registry cannot be reached.
-    pub async fn listing_with(&self, kind: NodeKind, known: &[NodeStatus]) -> Result<Listing, Error> {
+    pub async fn listing_with(
+        &self,
+        kind: NodeKind,
+        known: &[NodeStatus],
+    ) -> Result<Listing, Error> {
         let mut listing = self.listing(kind).await?;
         for node in known.iter().filter(|node| node.state != NodeState::Offline) {
             if listing.nodes.iter().any(|listed| listed.node_id == node.node_id) {
                 continue;
             }
-            // A node that runs corrects its state within seconds. TiDB and new pumps must not wait for one that does not.
+            // A node that runs corrects its state within seconds. TiDB and new pumps must not wait
+            // for one that does not.
             let node = &NodeStatus { state: NodeState::Paused, ..node.clone() };
             if self.create(kind, node).await? {
                 tracing::warn!(
                     node = %node.node_id, host = node.host,
-                    "the registry has lost the entry of a {kind}, so it was put back. If this {kind} is gone for good: binlogctl update-{kind} -node-id {} -state offline",
+                    "the registry has lost the entry of a {kind}, so it was put back. If this \
+                     {kind} is gone for good: binlogctl update-{kind} -node-id {} -state offline",
                     node.node_id
                 );
             }

@@ -1,4 +1,5 @@
-//! Orders to skip a transaction or DDL, for drainers that do not run. A drainer takes its orders when it starts.
+//! Orders to skip a transaction or DDL, for drainers that do not run. A drainer takes its orders
+//! when it starts.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,7 +40,11 @@ impl Registry {
     ///
     /// # Errors
     /// When the registry cannot be reached.
-    pub async fn remove_skips(&self, drainer: &NodeId, taken: BTreeSet<CommitTs>) -> Result<(), Error> {
+    pub async fn remove_skips(
+        &self,
+        drainer: &NodeId,
+        taken: BTreeSet<CommitTs>,
+    ) -> Result<(), Error> {
         self.change_skips(drainer, move |skips| skips.retain(|skip| !taken.contains(skip))).await
     }
 

@@ -34,9 +34,13 @@ impl MetaReader {
 
     /// Reads the schema version. None: the cluster has none yet.
     pub(super) async fn version(&self, read_ts: Ts) -> Result<Option<SchemaVersion>, FollowError> {
-        let Some(value) = self.tikv.get(&meta::schema_version_key(), read_ts).await? else { return Ok(None) };
+        let Some(value) = self.tikv.get(&meta::schema_version_key(), read_ts).await? else {
+            return Ok(None);
+        };
         let version = std::str::from_utf8(&value).ok().and_then(|text| text.trim().parse().ok());
-        version.map(|version| Some(SchemaVersion(version))).ok_or_else(|| malformed("schema version", &value))
+        version
+            .map(|version| Some(SchemaVersion(version)))
+            .ok_or_else(|| malformed("schema version", &value))
     }
 
     /// Reads the diffs of versions. Some versions have none.
@@ -56,9 +60,14 @@ impl MetaReader {
     }
 
     /// Reads a page of jobs, starting at `first_id`. Empty: there are no more.
-    pub(super) async fn jobs(&self, first_id: i64, read_ts: Ts) -> Result<Vec<RawJob>, FollowError> {
+    pub(super) async fn jobs(
+        &self,
+        first_id: i64,
+        read_ts: Ts,
+    ) -> Result<Vec<RawJob>, FollowError> {
         let (_, end) = meta::job_history_range();
-        let pairs = self.tikv.scan(&meta::job_key(JobId(first_id)), &end, PAGE_SIZE, read_ts).await?;
+        let pairs =
+            self.tikv.scan(&meta::job_key(JobId(first_id)), &end, PAGE_SIZE, read_ts).await?;
         pairs.into_iter().map(raw_job).collect()
     }
 
@@ -69,7 +78,8 @@ impl MetaReader {
         value.map(|value| raw_job(KeyValue { key, value })).transpose()
     }
 
-    /// Reads the first page of the jobs that are not in the history yet. The running ones are the oldest.
+    /// Reads the first page of the jobs that are not in the history yet. The running ones are the
+    /// oldest.
     pub(super) async fn running_jobs(&self, read_ts: Ts) -> Result<Vec<JobStep>, FollowError> {
         let (start, end) = meta::running_jobs_range();
         let pairs = self.tikv.scan(&start, &end, PAGE_SIZE, read_ts).await?;
@@ -106,7 +116,8 @@ impl MetaReader {
         database.transpose().map_err(invalid_object(format!("database {id}")))
     }
 
-    /// Reads a page of a database's tables, with the version 0. Also returns the start of the next page.
+    /// Reads a page of a database's tables, with the version 0. Also returns the start of the next
+    /// page.
     pub(super) async fn tables(
         &self,
         database: i64,
@@ -118,7 +129,8 @@ impl MetaReader {
         let mut tables = Vec::new();
         for pair in &pairs {
             let table = meta::table_object(&pair.key, database, &pair.value, SchemaVersion(0));
-            tables.extend(table.map_err(invalid_object(format!("a table of database {database}")))?);
+            tables
+                .extend(table.map_err(invalid_object(format!("a table of database {database}")))?);
         }
         Ok((tables, next_page_start(&pairs)))
     }

@@ -1,7 +1,8 @@
 //! Remembers DDL jobs that readers have requested by their ids.
 //!
-//! Jobs, tables, partitions and sequences get their ids from the same counter. So a job that ran for a long
-//! time can have a much lower id than the jobs that finished last, and the follower reads it only on request.
+//! Jobs, tables, partitions and sequences get their ids from the same counter. So a job that ran
+//! for a long time can have a much lower id than the jobs that finished last, and the follower
+//! reads it only on request.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,12 +10,13 @@ use std::time::Duration;
 use binlog_types::{Backoff, ClockHandle, JobId};
 use parking_lot::Mutex;
 
-/// How long to keep looking for a job after its last request. A job can appear late, because TiDB moves it into the
-/// history only when no transaction uses the old schema any more.
+/// How long to keep looking for a job after its last request. A job can appear late, because TiDB
+/// moves it into the history only when no transaction uses the old schema any more.
 const REQUEST_LIFETIME: Duration = Duration::from_secs(3600);
 /// The first pause between two attempts. It doubles each time.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
-/// The maximum number of pending requests. Some binlogs, such as those of `SETVAL`, never get a job.
+/// The maximum number of pending requests. Some binlogs, such as those of `SETVAL`, never get a
+/// job.
 const MAX_REQUESTS: usize = 4096;
 
 /// Jobs that a [`SchemaFollower`](super::SchemaFollower) has to find.
@@ -37,20 +39,26 @@ impl JobRequests {
         JobRequests { clock, requests: Mutex::default() }
     }
 
-    /// Requests a job. Polls look for it with exponential backoff, until it is found or an hour has passed.
+    /// Requests a job. Polls look for it with exponential backoff, until it is found or an hour has
+    /// passed.
     pub fn add(&self, job: JobId) {
         let now = self.clock.monotonic();
         let mut requests = self.requests.lock();
         if requests.len() >= MAX_REQUESTS
             && !requests.contains_key(&job)
-            && let Some(oldest) = requests.iter().min_by_key(|(_, r)| r.expires_at).map(|(id, _)| *id)
+            && let Some(oldest) =
+                requests.iter().min_by_key(|(_, r)| r.expires_at).map(|(id, _)| *id)
         {
             requests.remove(&oldest);
         }
         let expires_at = now + REQUEST_LIFETIME;
         requests.insert(
             job,
-            Request { next_attempt: now, backoff: Backoff::new(FIRST_PAUSE, REQUEST_LIFETIME), expires_at },
+            Request {
+                next_attempt: now,
+                backoff: Backoff::new(FIRST_PAUSE, REQUEST_LIFETIME),
+                expires_at,
+            },
         );
     }
 

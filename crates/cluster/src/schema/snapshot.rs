@@ -7,7 +7,8 @@ use super::FollowError;
 use super::reader::MetaReader;
 use crate::TikvClient;
 
-/// How many versions without a schema diff can follow each other. Each belongs to a failed step of a DDL.
+/// How many versions without a schema diff can follow each other. Each belongs to a failed step of
+/// a DDL.
 const MAX_VERSIONS_WITHOUT_DIFF: i64 = 64;
 
 /// All databases and tables at one moment.
@@ -47,7 +48,8 @@ impl SchemaSnapshot {
     }
 }
 
-/// TiDB raises the version first. The version becomes visible with a second transaction, which writes its diff.
+/// TiDB raises the version first. The version becomes visible with a second transaction, which
+/// writes its diff.
 async fn visible_version(reader: &MetaReader, ts: Ts) -> Result<SchemaVersion, FollowError> {
     let Some(highest) = reader.version(ts).await? else { return Ok(SchemaVersion(0)) };
     let lowest = (highest.0 - MAX_VERSIONS_WITHOUT_DIFF).max(0);

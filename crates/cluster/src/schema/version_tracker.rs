@@ -1,19 +1,21 @@
 //! Tracks up to which schema version the history is complete. Does no I/O.
 //!
-//! A DDL can take several versions: adding a column takes four. Its job names only the last one. TiDB moves a
-//! finished job into the history a little later. So there are three reasons why a version has no job:
+//! A DDL can take several versions: adding a column takes four. Its job names only the last one.
+//! TiDB moves a finished job into the history a little later. So there are three reasons why a
+//! version has no job:
 //!
-//! - It is an intermediate version of a DDL. The tracker knows this once a later job on the same table has
-//!   finished. Rows written at an intermediate version are decoded with the version before.
-//! - It is the last version of a job that TiDB has not moved into the history yet. The tracker waits for the
-//!   job.
+//! - It is an intermediate version of a DDL. The tracker knows this once a later job on the same
+//!   table has finished. Rows written at an intermediate version are decoded with the version
+//!   before.
+//! - It is the last version of a job that TiDB has not moved into the history yet. The tracker
+//!   waits for the job.
 //! - It never gets a job. The tracker assumes this after [`JOB_TIMEOUT`].
 //!
-//! The newest version may even have no diff yet, because TiDB raises the version first. The tracker waits for
-//! the diff, too.
+//! The newest version may even have no diff yet, because TiDB raises the version first. The tracker
+//! waits for the diff, too.
 //!
-//! A pump that joins a cluster may face tens of thousands of versions, so every method makes at most one pass over
-//! them.
+//! A pump that joins a cluster may face tens of thousands of versions, so every method makes at
+//! most one pass over them.
 
 mod diffs;
 mod early_jobs;
@@ -41,8 +43,8 @@ pub(super) struct VersionTracker {
     /// The last version of a finished job on each table or database, by [`object_key`].
     last_finished: HashMap<i64, SchemaVersion>,
     all_complete: bool,
-    /// The full history is needed only after this version. Up to it, only jobs and the diffs of partition exchanges are
-    /// needed.
+    /// The full history is needed only after this version. Up to it, only jobs and the diffs of
+    /// partition exchanges are needed.
     needed_after: SchemaVersion,
 }
 
@@ -51,9 +53,11 @@ struct OpenVersion {
     /// The version's diff. None: not read yet. Some(None): the version has none.
     diff: Option<Option<SchemaDiff>>,
     job: Option<JobVersion>,
-    /// The table whose job was rolled back in this version. Its definition is the same as before the job.
+    /// The table whose job was rolled back in this version. Its definition is the same as before
+    /// the job.
     undone_table: Option<i64>,
-    /// A job exchanged a partition. The job contains only one of the two tables; the diff names both.
+    /// A job exchanged a partition. The job contains only one of the two tables; the diff names
+    /// both.
     is_exchange: bool,
     /// The job that ended with this version, if it is of a kind that can take effect earlier.
     early_job: Option<JobStep>,
@@ -69,7 +73,8 @@ struct JobVersion {
     enforced_indexes: HashMap<i64, SchemaObject>,
     /// The start of the transaction that made the version.
     started_at: Ts,
-    /// The start of its first step. A job may show its result long before it ends, while it waits for a transaction.
+    /// The start of its first step. A job may show its result long before it ends, while it waits
+    /// for a transaction.
     first_step_at: Ts,
 }
 
@@ -79,8 +84,8 @@ pub(super) struct TableWithoutJob {
     pub(super) database: i64,
     pub(super) table: TableId,
     pub(super) version: SchemaVersion,
-    /// The start of the table's next change. A read at this timestamp returns the table as of `version`. `None` if no
-    /// later version changes the table.
+    /// The start of the table's next change. A read at this timestamp returns the table as of
+    /// `version`. `None` if no later version changes the table.
     pub(super) next_change: Option<Ts>,
     /// Whether the version removed this table id.
     pub(super) id_removed: bool,
@@ -89,7 +94,8 @@ pub(super) struct TableWithoutJob {
 impl OpenVersion {
     /// Whether a job on the table ended with this version.
     fn ends_job_on(&self, table: i64) -> bool {
-        self.undone_table == Some(table) || self.job.as_ref().is_some_and(|job| job.tables.contains(&table))
+        self.undone_table == Some(table)
+            || self.job.as_ref().is_some_and(|job| job.tables.contains(&table))
     }
 }
 
@@ -134,8 +140,11 @@ pub(super) struct TableInDdl {
 impl TableInDdl {
     /// Labels `enforced_indexes` with this version and, if known, its timestamp.
     pub(super) fn object_of_version(&self, enforced_indexes: SchemaObject) -> SchemaObject {
-        let finished_ts =
-            if self.newer_than == Ts::ZERO { enforced_indexes.finished_ts } else { self.newer_than.raw() };
+        let finished_ts = if self.newer_than == Ts::ZERO {
+            enforced_indexes.finished_ts
+        } else {
+            self.newer_than.raw()
+        };
         SchemaObject { schema_version: self.version.0, finished_ts, ..enforced_indexes }
     }
 }
@@ -163,7 +172,8 @@ impl VersionTracker {
         self.complete_through
     }
 
-    /// Whether the last call of [`VersionTracker::find_complete_through`] found all versions complete.
+    /// Whether the last call of [`VersionTracker::find_complete_through`] found all versions
+    /// complete.
     pub(super) fn all_complete(&self) -> bool {
         self.all_complete
     }
@@ -198,8 +208,9 @@ impl VersionTracker {
             }
             if may_drop_unique_index(job.job_type) {
                 let existing_tables = objects.iter().filter(is_table).filter(|o| !o.dropped);
-                enforced_indexes
-                    .extend(existing_tables.filter_map(|o| Some((o.id, enforced_indexes_object(o).ok()?))));
+                enforced_indexes.extend(
+                    existing_tables.filter_map(|o| Some((o.id, enforced_indexes_object(o).ok()?))),
+                );
             }
             if matches!(
                 job.job_type,
@@ -207,12 +218,17 @@ impl VersionTracker {
                     | job_type::TRUNCATE_TABLE_PARTITION
                     | job_type::MULTI_SCHEMA_CHANGE
             ) {
-                open.early_job = objects.last().and_then(|job| JobStep::parse(job.json.clone()).ok());
+                open.early_job =
+                    objects.last().and_then(|job| JobStep::parse(job.json.clone()).ok());
             }
             open.is_exchange |= job.job_type == job_type::EXCHANGE_TABLE_PARTITION;
             let first_step_at = Ts::new(job.ran_after().unwrap_or(started));
-            open.job =
-                Some(JobVersion { tables, enforced_indexes, started_at: Ts::new(started), first_step_at });
+            open.job = Some(JobVersion {
+                tables,
+                enforced_indexes,
+                started_at: Ts::new(started),
+                first_step_at,
+            });
         }
     }
 
@@ -223,17 +239,19 @@ impl VersionTracker {
         }
     }
 
-    /// Records a job that cannot be parsed, so that it is not read again. Its version is treated as one
-    /// without a job.
+    /// Records a job that cannot be parsed, so that it is not read again. Its version is treated as
+    /// one without a job.
     pub(super) fn add_unreadable_job(&mut self, id: i64) {
         self.seen_jobs.insert(id);
     }
 
-    /// Skips the intermediate versions up to `version`, or up to the last version whose job had finished at `ts`,
-    /// whichever is higher. Call this after adding all jobs.
+    /// Skips the intermediate versions up to `version`, or up to the last version whose job had
+    /// finished at `ts`, whichever is higher. Call this after adding all jobs.
     pub(super) fn skip_versions_before(&mut self, version: SchemaVersion, ts: Ts) {
-        let is_done = |open: &OpenVersion| open.job.as_ref().is_some_and(|job| job.started_at <= ts);
-        let last = self.versions.iter().rev().find(|(_, open)| is_done(open)).map(|(version, _)| *version);
+        let is_done =
+            |open: &OpenVersion| open.job.as_ref().is_some_and(|job| job.started_at <= ts);
+        let last =
+            self.versions.iter().rev().find(|(_, open)| is_done(open)).map(|(version, _)| *version);
         self.needed_after = last.map_or(version, |last| last.max(version));
     }
 
@@ -241,16 +259,24 @@ impl VersionTracker {
     pub(super) fn unread_diffs(&self, through: SchemaVersion) -> Vec<SchemaVersion> {
         // Always read the last diff. Otherwise the history would never be complete up to `through`.
         let needed_after = self.needed_after.0.min(through.0 - 1);
-        let exchanges = self.versions.range(..=SchemaVersion(needed_after)).filter(|(_, v)| v.is_exchange);
-        let exchanges = exchanges.filter(|(_, open)| open.diff.is_none()).map(|(version, _)| *version);
-        let is_unread = |v: &SchemaVersion| self.versions.get(v).is_none_or(|open| open.diff.is_none());
+        let exchanges =
+            self.versions.range(..=SchemaVersion(needed_after)).filter(|(_, v)| v.is_exchange);
+        let exchanges =
+            exchanges.filter(|(_, open)| open.diff.is_none()).map(|(version, _)| *version);
+        let is_unread =
+            |v: &SchemaVersion| self.versions.get(v).is_none_or(|open| open.diff.is_none());
         let first = self.complete_through.0.max(needed_after).max(0) + 1;
         exchanges.chain((first..=through.0).map(SchemaVersion).filter(is_unread)).collect()
     }
 
-    /// Adds the diff of a version. None: the version has no diff. The version is newer than the timestamp
-    /// `newer_than` (zero: not known).
-    pub(super) fn add_diff(&mut self, version: SchemaVersion, diff: Option<SchemaDiff>, newer_than: Ts) {
+    /// Adds the diff of a version. None: the version has no diff. The version is newer than the
+    /// timestamp `newer_than` (zero: not known).
+    pub(super) fn add_diff(
+        &mut self,
+        version: SchemaVersion,
+        diff: Option<SchemaDiff>,
+        newer_than: Ts,
+    ) {
         let open = self.versions.entry(version).or_default();
         open.diff = Some(diff);
         open.newer_than = newer_than;
@@ -261,13 +287,18 @@ impl VersionTracker {
         self.versions.entry(version).or_default();
     }
 
-    /// Returns the highest version, at most `version`, up to which the history is complete at `now`. Starts the timeout
-    /// of each version that it sees for the first time.
-    pub(super) fn find_complete_through(&mut self, version: SchemaVersion, now: Duration) -> SchemaVersion {
+    /// Returns the highest version, at most `version`, up to which the history is complete at
+    /// `now`. Starts the timeout of each version that it sees for the first time.
+    pub(super) fn find_complete_through(
+        &mut self,
+        version: SchemaVersion,
+        now: Duration,
+    ) -> SchemaVersion {
         let finished = &self.last_finished;
         let mut through = self.complete_through;
         let mut complete = true;
-        // The timeouts of all versions run concurrently, so many versions without a job cause only one delay.
+        // The timeouts of all versions run concurrently, so many versions without a job cause only
+        // one delay.
         for (&open_version, open) in self.versions.range_mut(..=version) {
             let first_seen = *open.first_seen.get_or_insert(now);
             let is_settled = open.job.is_some()
@@ -286,16 +317,22 @@ impl VersionTracker {
         through
     }
 
-    /// Returns the keys ([`object_key`]) of the tables and databases that the incomplete versions created.
-    /// The snapshot must not contain these, because they did not exist before.
+    /// Returns the keys ([`object_key`]) of the tables and databases that the incomplete versions
+    /// created. The snapshot must not contain these, because they did not exist before.
     pub(super) fn created_keys(&self) -> HashSet<i64> {
-        self.versions.values().filter_map(|open| open.diff.as_ref()?.as_ref()).flat_map(created_by).collect()
+        self.versions
+            .values()
+            .filter_map(|open| open.diff.as_ref()?.as_ref())
+            .flat_map(created_by)
+            .collect()
     }
 
-    /// Returns the databases that versions up to `through` created, and whose jobs did not arrive in time.
+    /// Returns the databases that versions up to `through` created, and whose jobs did not arrive
+    /// in time.
     pub(super) fn databases_without_job(&self, through: SchemaVersion) -> Vec<CreatedDatabase> {
         let mut created = Vec::new();
-        // Skip databases that a later version changed, because TiKV no longer shows their initial state.
+        // Skip databases that a later version changed, because TiKV no longer shows their initial
+        // state.
         let mut changed = HashSet::new();
         for (&version, open) in self.versions.iter().rev() {
             let Some(Some(diff)) = &open.diff else { continue };
@@ -312,17 +349,19 @@ impl VersionTracker {
         created
     }
 
-    /// Returns the tables that were changed by a version up to `through`, but are missing from that version's job.
+    /// Returns the tables that were changed by a version up to `through`, but are missing from that
+    /// version's job.
     ///
-    /// A version with no job at all is included only if no later version names the table. Otherwise it is an
-    /// intermediate version, or changed nothing.
+    /// A version with no job at all is included only if no later version names the table. Otherwise
+    /// it is an intermediate version, or changed nothing.
     pub(super) fn tables_without_job(
         &self,
         through: SchemaVersion,
         version: SchemaVersion,
     ) -> Vec<TableWithoutJob> {
         let mut without_job = Vec::new();
-        // For each table, the start time of its next change, if known. The loop runs from newest to oldest.
+        // For each table, the start time of its next change, if known. The loop runs from newest to
+        // oldest.
         let mut next_changes: HashMap<i64, Option<Ts>> = HashMap::new();
         for (&open_version, open) in self.versions.range(..=version).rev() {
             let diff = open.diff.as_ref().and_then(Option::as_ref);
@@ -340,37 +379,52 @@ impl VersionTracker {
                         }
                         (None, Some(_)) => false,
                     };
-                    // Without the start time of the next change, there is no timestamp at which to read this version.
+                    // Without the start time of the next change, there is no timestamp at which to
+                    // read this version.
                     if !is_wanted || next == Some(&None) {
                         continue;
                     }
                     let table = TableId(table);
                     let version = open_version;
                     let next_change = next.copied().flatten();
-                    without_job.push(TableWithoutJob { database, table, version, next_change, id_removed });
+                    without_job.push(TableWithoutJob {
+                        database,
+                        table,
+                        version,
+                        next_change,
+                        id_removed,
+                    });
                 }
             }
             let job = open.job.as_ref();
             let started = job.map(|job| job.first_step_at).filter(|started| *started > Ts::ZERO);
             let by_job = job.into_iter().flat_map(|job| job.tables.iter().copied());
             next_changes.extend(
-                tables.iter().map(|(_, table, _)| *table).chain(by_job).map(|table| (table, started)),
+                tables
+                    .iter()
+                    .map(|(_, table, _)| *table)
+                    .chain(by_job)
+                    .map(|table| (table, started)),
             );
         }
         without_job.reverse();
         without_job
     }
 
-    /// Finds the intermediate versions, up to `through`, of DDLs that may drop unique indexes. Returns two
-    /// lists:
+    /// Finds the intermediate versions, up to `through`, of DDLs that may drop unique indexes.
+    /// Returns two lists:
     ///
     /// - for finished DDLs, the unique indexes that are left;
     /// - for running DDLs, the tables whose unique indexes the caller has to read from TiKV.
-    pub(super) fn enforced_indexes(&self, through: SchemaVersion) -> (Vec<SchemaObject>, Vec<TableInDdl>) {
+    pub(super) fn enforced_indexes(
+        &self,
+        through: SchemaVersion,
+    ) -> (Vec<SchemaObject>, Vec<TableInDdl>) {
         let mut finished_ddls = Vec::new();
         let mut running_ddls = Vec::new();
-        // For each table, the unique indexes left after its next finished job; `None` if that job drops no unique
-        // index. The loop runs from newest to oldest, so it has already seen that job.
+        // For each table, the unique indexes left after its next finished job; `None` if that job
+        // drops no unique index. The loop runs from newest to oldest, so it has already seen that
+        // job.
         let mut next_indexes: HashMap<i64, Option<&SchemaObject>> = HashMap::new();
         for (&version, open) in self.versions.iter().rev() {
             if let Some(Some(diff)) = &open.diff
@@ -382,18 +436,22 @@ impl VersionTracker {
             {
                 let database = diff.schema_id;
                 let table = diff.table_id;
-                let table_in_ddl = TableInDdl { database, table, version, newer_than: open.newer_than };
+                let table_in_ddl =
+                    TableInDdl { database, table, version, newer_than: open.newer_than };
                 match next_indexes.get(&table.0) {
-                    Some(enforced_indexes) => finished_ddls
-                        .extend(enforced_indexes.map(|enforced_indexes| {
+                    Some(enforced_indexes) => {
+                        finished_ddls.extend(enforced_indexes.map(|enforced_indexes| {
                             table_in_ddl.object_of_version(enforced_indexes.clone())
-                        })),
+                        }))
+                    }
                     None => running_ddls.push(table_in_ddl),
                 }
             }
             next_indexes.extend(open.undone_table.map(|table| (table, None)));
             if let Some(job) = &open.job {
-                next_indexes.extend(job.tables.iter().map(|table| (*table, job.enforced_indexes.get(table))));
+                next_indexes.extend(
+                    job.tables.iter().map(|table| (*table, job.enforced_indexes.get(table))),
+                );
             }
         }
         finished_ddls.reverse();
@@ -408,8 +466,8 @@ impl VersionTracker {
         self.last_finished.retain(|_, last| *last > version);
     }
 
-    /// Forgets the jobs with ids below `below`. They are read again only on request, so the tracker need not
-    /// recognise them.
+    /// Forgets the jobs with ids below `below`. They are read again only on request, so the tracker
+    /// need not recognise them.
     pub(super) fn forget_jobs(&mut self, below: i64) {
         self.seen_jobs = self.seen_jobs.split_off(&below);
     }

@@ -1,11 +1,11 @@
-//! Encodes keys in the memcomparable form, which PD uses for the boundaries of regions. TiKV's stores take
-//! keys without this encoding.
+//! Encodes keys in the memcomparable form, which PD uses for the boundaries of regions. TiKV's
+//! stores take keys without this encoding.
 
 const GROUP_BYTES: usize = 8;
 const FULL_GROUP_MARKER: u8 = 0xff;
 
-/// Encodes a key in groups of eight bytes. The last group is padded with zeros. After each group comes `0xff`
-/// minus the number of zeros.
+/// Encodes a key in groups of eight bytes. The last group is padded with zeros. After each group
+/// comes `0xff` minus the number of zeros.
 pub(super) fn encode(key: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity((key.len() / GROUP_BYTES + 1) * (GROUP_BYTES + 1));
     let mut groups = key.chunks_exact(GROUP_BYTES);
@@ -48,9 +48,10 @@ mod tests {
 
     #[test]
     fn encoded_keys_keep_their_order_and_can_be_decoded() {
-        let keys: Vec<Vec<u8>> = ["", "a", "a\0", "abcdefg", "abcdefgh", "abcdefgh\0", "abcdefghi", "b"]
-            .map(|key| key.as_bytes().to_vec())
-            .to_vec();
+        let keys: Vec<Vec<u8>> =
+            ["", "a", "a\0", "abcdefg", "abcdefgh", "abcdefgh\0", "abcdefghi", "b"]
+                .map(|key| key.as_bytes().to_vec())
+                .to_vec();
         let encoded: Vec<Vec<u8>> = keys.iter().map(|key| encode(key)).collect();
         assert!(encoded.is_sorted());
         for (key, encoded) in keys.iter().zip(&encoded) {
@@ -62,7 +63,8 @@ mod tests {
 
     #[test]
     fn malformed_keys_are_refused() {
-        for bad in [&b""[..], b"m", b"m\0\0\0\0\0\0\0\xf0", b"m\0\0\0\0\0\0x\xf8", b"abcdefgh\xff"] {
+        for bad in [&b""[..], b"m", b"m\0\0\0\0\0\0\0\xf0", b"m\0\0\0\0\0\0x\xf8", b"abcdefgh\xff"]
+        {
             assert_eq!(decode(bad), None, "{bad:?}");
         }
         assert_eq!(decode(&[encode(b"m"), encode(b"m")].concat()), None);

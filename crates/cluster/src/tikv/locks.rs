@@ -26,8 +26,8 @@ pub enum SecondaryLocks {
 }
 
 impl TikvClient {
-    /// Reads the first locks in `[start, end)` of transactions that started at or before `through`. Also returns
-    /// the key at which to continue; `None` at the end of the range.
+    /// Reads the first locks in `[start, end)` of transactions that started at or before `through`.
+    /// Also returns the key at which to continue; `None` at the end of the range.
     ///
     /// # Errors
     /// When no store has answered in time, or the store refused the request.
@@ -38,8 +38,9 @@ impl TikvClient {
         through: Ts,
     ) -> Result<(Vec<LockInfo>, Option<Vec<u8>>), Error> {
         const CALL_NAME: &str = "KvScanLock";
-        let end_in =
-            |region: &RegionInfo| if region.contains(end) { end.to_vec() } else { region.end.clone() };
+        let end_in = |region: &RegionInfo| {
+            if region.contains(end) { end.to_vec() } else { region.end.clone() }
+        };
         let send = |mut store: Grpc<Channel>, region: &RegionInfo| {
             let request = ScanLockRequest {
                 context: Some(region.context()),
@@ -50,7 +51,8 @@ impl TikvClient {
             };
             async move { store.kv_scan_lock(request).await }
         };
-        let (answer, region) = self.call_region(CALL_NAME, start, send, |a| a.region_error.as_ref()).await?;
+        let (answer, region) =
+            self.call_region(CALL_NAME, start, send, |a| a.region_error.as_ref()).await?;
         check_refusal(CALL_NAME, start, answer.error.as_ref())?;
         let next = match answer.locks.last() {
             Some(last) if answer.locks.len() >= MAX_LOCKS_PER_REQUEST as usize => {
@@ -58,12 +60,16 @@ impl TikvClient {
             }
             _ => end_in(&region),
         };
-        Ok((answer.locks, Some(next).filter(|next| start < next.as_slice() && next.as_slice() < end)))
+        Ok((
+            answer.locks,
+            Some(next).filter(|next| start < next.as_slice() && next.as_slice() < end),
+        ))
     }
 
     /// Checks the secondary keys of an async commit. Returns one answer for each region.
     ///
-    /// This can change the transaction: TiKV rolls it back if one of the keys has neither a lock nor an outcome.
+    /// This can change the transaction: TiKV rolls it back if one of the keys has neither a lock
+    /// nor an outcome.
     ///
     /// # Errors
     /// When no store has answered in time, or the store refused the request.
@@ -90,7 +96,9 @@ impl TikvClient {
             let before = keys.len();
             keys.retain(|key| !region.contains(key));
             answers.push(match answer.commit_ts {
-                0 if answer.locks.len() >= before - keys.len() => SecondaryLocks::Locked(answer.locks),
+                0 if answer.locks.len() >= before - keys.len() => {
+                    SecondaryLocks::Locked(answer.locks)
+                }
                 0 => SecondaryLocks::RolledBack,
                 commit_ts => SecondaryLocks::Committed(CommitTs::new(commit_ts)),
             });
@@ -98,7 +106,8 @@ impl TikvClient {
         Ok(answers)
     }
 
-    /// Commits all locks of a transaction in the region of `key`. Without a `commit_ts`, rolls them back.
+    /// Commits all locks of a transaction in the region of `key`. Without a `commit_ts`, rolls them
+    /// back.
     ///
     /// TiKV does not check the outcome. A wrong one destroys data.
     ///
@@ -119,11 +128,14 @@ impl TikvClient {
             };
             async move { store.kv_resolve_lock(request).await }
         };
-        let (answer, _) = self.call_region(CALL_NAME, key, send, |a| a.region_error.as_ref()).await?;
+        let (answer, _) =
+            self.call_region(CALL_NAME, key, send, |a| a.region_error.as_ref()).await?;
         check_refusal(CALL_NAME, key, answer.error.as_ref())
     }
 }
 
 fn check_refusal(call: &'static str, key: &[u8], error: Option<&KeyError>) -> Result<(), Error> {
-    error.map_or(Ok(()), |error| Err(Error::KeyRefused { call, key: hex(key), why: format!("{error:?}") }))
+    error.map_or(Ok(()), |error| {
+        Err(Error::KeyRefused { call, key: hex(key), why: format!("{error:?}") })
+    })
 }

@@ -13,16 +13,19 @@ use super::{Grpc, TikvClient};
 use crate::Error;
 use crate::error::hex;
 
-/// How long a lock must have been expired before a pump rolls its transaction back, unless a setting says otherwise.
+/// How long a lock must have been expired before a pump rolls its transaction back, unless a
+/// setting says otherwise.
 ///
-/// An expired lock does not prove that its TiDB is dead: TiDB does not renew the locks of a small optimistic transaction.
-/// It retries the prewrite for 40 s, for example behind another session's lock, the timestamp for 15 s, and the commit
-/// for 41 s. The default `tidb_backoff_weight` doubles each of these, so a living TiDB waits for 192 s at most. See
-/// `PrewriteMaxBackoff`, `TsoMaxBackoff` and `CommitMaxBackoff` in
+/// An expired lock does not prove that its TiDB is dead: TiDB does not renew the locks of a small
+/// optimistic transaction. It retries the prewrite for 40 s, for example behind another session's
+/// lock, the timestamp for 15 s, and the commit for 41 s. The default `tidb_backoff_weight` doubles
+/// each of these, so a living TiDB waits for 192 s at most. See `PrewriteMaxBackoff`,
+/// `TsoMaxBackoff` and `CommitMaxBackoff` in
 /// <https://github.com/tikv/client-go/blob/3f7860f10959/txnkv/transaction/2pc.go>.
 pub const ROLLBACK_AFTER: Duration = Duration::from_secs(200);
 
-/// The time to put into [`CheckTxnStatus::now`], so that TiKV rolls back only locks that expired `rollback_after` ago.
+/// The time to put into [`CheckTxnStatus::now`], so that TiKV rolls back only locks that expired
+/// `rollback_after` ago.
 pub fn expiry_time(now: Ts, rollback_after: Duration) -> Ts {
     now.minus_millis(u64::try_from(rollback_after.as_millis()).unwrap_or(u64::MAX))
 }
@@ -36,13 +39,14 @@ pub struct CheckTxnStatus {
     pub primary: Vec<u8>,
     /// The transaction's start_ts.
     pub start_ts: StartTs,
-    /// TiKV rolls the transaction back if its lock has expired at this time. See [`expiry_time`]. Never pass
-    /// [`Ts::MAX`], which expires every lock.
+    /// TiKV rolls the transaction back if its lock has expired at this time. See [`expiry_time`].
+    /// Never pass [`Ts::MAX`], which expires every lock.
     pub now: Ts,
     /// Also roll back a transaction that has neither a lock nor an outcome. This also kills a live
     /// transaction that has not locked its key yet.
     pub rollback_if_not_exist: bool,
-    /// Treat an async commit like any other transaction: roll it back if its primary lock has expired.
+    /// Treat an async commit like any other transaction: roll it back if its primary lock has
+    /// expired.
     pub force_sync_commit: bool,
 }
 
@@ -58,8 +62,8 @@ pub enum TxnStatus {
     Committed(CommitTs),
     /// The transaction was rolled back, now or earlier.
     RolledBack,
-    /// TiKV found neither a lock nor an outcome, and wrote a rollback as requested. The transaction may still have
-    /// committed, if TiKV's GC has deleted the outcome: see
+    /// TiKV found neither a lock nor an outcome, and wrote a rollback as requested. The transaction
+    /// may still have committed, if TiKV's GC has deleted the outcome: see
     /// [`PdClient::gc_safe_point`](crate::PdClient::gc_safe_point).
     RolledBackUnseen,
     /// There is neither a lock nor an outcome.
@@ -74,10 +78,12 @@ impl TikvClient {
     pub async fn mvcc_get_by_key(&self, key: &[u8]) -> Result<MvccInfo, Error> {
         const CALL_NAME: &str = "MvccGetByKey";
         let send = |mut store: Grpc<Channel>, region: &RegionInfo| {
-            let request = MvccGetByKeyRequest { context: Some(region.context()), key: key.to_vec().into() };
+            let request =
+                MvccGetByKeyRequest { context: Some(region.context()), key: key.to_vec().into() };
             async move { store.mvcc_get_by_key(request).await }
         };
-        let answer = self.call_region(CALL_NAME, key, send, |answer| answer.region_error.as_ref()).await;
+        let answer =
+            self.call_region(CALL_NAME, key, send, |answer| answer.region_error.as_ref()).await;
         let (answer, _) = answer?;
         if !answer.error.is_empty() {
             return Err(Error::KeyRefused { call: CALL_NAME, key: hex(key), why: answer.error });
@@ -85,7 +91,8 @@ impl TikvClient {
         Ok(answer.info.unwrap_or_default())
     }
 
-    /// Asks for the status of a transaction. This can change the transaction, see [`CheckTxnStatus`].
+    /// Asks for the status of a transaction. This can change the transaction, see
+    /// [`CheckTxnStatus`].
     ///
     /// # Errors
     /// When no store has answered in time, or the store refused the request.
@@ -116,10 +123,14 @@ impl TikvClient {
             };
             async move { store.kv_check_txn_status(request).await }
         };
-        let answer = self.call_region(CALL_NAME, key, send, |answer| answer.region_error.as_ref()).await;
+        let answer =
+            self.call_region(CALL_NAME, key, send, |answer| answer.region_error.as_ref()).await;
         let (answer, _) = answer?;
-        let status =
-            parse_status(&answer).map_err(|why| Error::KeyRefused { call: CALL_NAME, key: hex(key), why })?;
+        let status = parse_status(&answer).map_err(|why| Error::KeyRefused {
+            call: CALL_NAME,
+            key: hex(key),
+            why,
+        })?;
         Ok((status, answer.lock_info.filter(|lock| lock.use_async_commit)))
     }
 }
@@ -173,7 +184,8 @@ mod tests {
             parse_status(&CheckTxnStatusResponse { action: unseen, ..answer() }),
             Ok(TxnStatus::RolledBackUnseen)
         );
-        let missing = KeyError { txn_not_found: Some(TxnNotFound::default()), ..KeyError::default() };
+        let missing =
+            KeyError { txn_not_found: Some(TxnNotFound::default()), ..KeyError::default() };
         assert_eq!(
             parse_status(&CheckTxnStatusResponse { error: Some(missing), ..answer() }),
             Ok(TxnStatus::NotFound)

@@ -64,7 +64,8 @@ impl Regions {
             return Ok(Err("PD knows no region".to_owned()));
         };
         let id = region.id;
-        let Some(region_info) = region_info(region, leader).map_err(|why| bad_region(id, why))? else {
+        let Some(region_info) = region_info(region, leader).map_err(|why| bad_region(id, why))?
+        else {
             return Ok(Err(format!("region {id} has no peers")));
         };
         if !region_info.contains(key) {
@@ -82,9 +83,12 @@ impl Regions {
         region.contains(key).then(|| region.clone())
     }
 
-    /// A connection to the store of the region's leader. The inner error says why there is none at the
-    /// moment.
-    pub(super) async fn connection(&self, region: &RegionInfo) -> Result<Result<Connection, String>, Error> {
+    /// A connection to the store of the region's leader. The inner error says why there is none at
+    /// the moment.
+    pub(super) async fn connection(
+        &self,
+        region: &RegionInfo,
+    ) -> Result<Result<Connection, String>, Error> {
         let id = region.leader.store_id;
         if let Some(connection) = self.stores.lock().get(&id) {
             return Ok(Ok(connection.clone()));
@@ -128,7 +132,11 @@ impl Regions {
 }
 
 fn bad_region(id: u64, why: String) -> Error {
-    Error::InvalidAnswer { call: "GetRegion", endpoint: "PD".to_owned(), why: format!("region {id}: {why}") }
+    Error::InvalidAnswer {
+        call: "GetRegion",
+        endpoint: "PD".to_owned(),
+        why: format!("region {id}: {why}"),
+    }
 }
 
 fn region_info(region: Region, leader: Option<Peer>) -> Result<Option<RegionInfo>, String> {
@@ -136,10 +144,13 @@ fn region_info(region: Region, leader: Option<Peer>) -> Result<Option<RegionInfo
         if key.is_empty() {
             return Ok(Vec::new());
         }
-        codec::decode(key).ok_or_else(|| format!("its boundary {} has an unknown encoding", hex(key)))
+        codec::decode(key)
+            .ok_or_else(|| format!("its boundary {} has an unknown encoding", hex(key)))
     };
-    // During an election, PD reports no leader. Use any peer, which will redirect us to the new leader.
-    let Some(leader) = leader.filter(|peer| peer.store_id != 0).or_else(|| region.peers.first().copied())
+    // During an election, PD reports no leader. Use any peer, which will redirect us to the new
+    // leader.
+    let Some(leader) =
+        leader.filter(|peer| peer.store_id != 0).or_else(|| region.peers.first().copied())
     else {
         return Ok(None);
     };

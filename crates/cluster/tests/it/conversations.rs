@@ -1,4 +1,5 @@
-//! Compares our messages to PD and etcd with captured ones of the original's programs, byte for byte.
+//! Compares our messages to PD and etcd with captured ones of the original's programs, byte for
+//! byte.
 
 use binlog_cluster::{NodeKind, NodeStatus, Registry};
 use binlog_proto::pdpb::{
@@ -31,7 +32,8 @@ fn again<M: prost::Message + Default>(bytes: &Bytes) -> M {
 
 #[test]
 fn pd_is_asked_in_the_originals_words_and_understood() {
-    let cluster_id = again::<TsoRequest>(&messages("/pdpb.PD/Tso", true)[0]).header.unwrap().cluster_id;
+    let cluster_id =
+        again::<TsoRequest>(&messages("/pdpb.PD/Tso", true)[0]).header.unwrap().cluster_id;
     let header = || Some(RequestHeader { cluster_id, ..RequestHeader::default() });
     for request in messages("/pdpb.PD/Tso", true) {
         let count = again::<TsoRequest>(&request).count;
@@ -45,7 +47,8 @@ fn pd_is_asked_in_the_originals_words_and_understood() {
         assert!(timestamp.physical >= last && timestamp.logical > 0, "{timestamp:?}");
         last = timestamp.physical;
     }
-    let regions = messages("/pdpb.PD/GetRegion", true).into_iter().zip(messages("/pdpb.PD/GetRegion", false));
+    let regions =
+        messages("/pdpb.PD/GetRegion", true).into_iter().zip(messages("/pdpb.PD/GetRegion", false));
     for (request, response) in regions {
         let region_key = GetRegionRequest::decode(request.clone()).unwrap().region_key;
         let ours = GetRegionRequest { header: header(), region_key: region_key.clone() };
@@ -85,6 +88,7 @@ async fn etcd_is_written_in_the_originals_words() {
     registry.put(NodeKind::Pump, &status).await.unwrap();
     cluster.take_etcd_requests();
     registry.put(NodeKind::Pump, &status).await.unwrap();
-    let expected = [("/etcdserverpb.KV/Range".to_owned(), range), ("/etcdserverpb.KV/Txn".to_owned(), txn)];
+    let expected =
+        [("/etcdserverpb.KV/Range".to_owned(), range), ("/etcdserverpb.KV/Txn".to_owned(), txn)];
     assert_eq!(cluster.take_etcd_requests(), expected);
 }

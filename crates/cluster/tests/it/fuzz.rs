@@ -22,10 +22,16 @@ fn entry(data: &[u8]) {
 #[test]
 fn no_entry_makes_a_reader_panic() {
     let now = Ts::new(470_641_326_871_281_705);
-    let node = NodeStatus::new(NodeId::new("p").unwrap(), "h:1", NodeState::Online).owned_by("o").capturing();
+    let node = NodeStatus::new(NodeId::new("p").unwrap(), "h:1", NodeState::Online)
+        .owned_by("o")
+        .capturing();
     let command = "binlogctl hold".to_owned();
-    let action = ActionEntry { time: now, after: Some(CommitTs::new(7)), command, ..ActionEntry::default() };
-    let seeds =
-        [serde_json::to_vec(&node), serde_json::to_vec(&Hold::new("ann", now)), serde_json::to_vec(&action)];
+    let action =
+        ActionEntry { time: now, after: Some(CommitTs::new(7)), command, ..ActionEntry::default() };
+    let seeds = [
+        serde_json::to_vec(&node),
+        serde_json::to_vec(&Hold::new("ann", now)),
+        serde_json::to_vec(&action),
+    ];
     drive::drive(&[("registry_entry", entry)], &seeds.map(Result::unwrap));
 }

@@ -1,4 +1,5 @@
-//! Tests of the clients with a fake PD and TiKV, which speak the real protocol, and with a real etcd.
+//! Tests of the clients with a fake PD and TiKV, which speak the real protocol, and with a real
+//! etcd.
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
 
 mod collations;

@@ -59,7 +59,11 @@ async fn timestamps_rise_for_each_and_are_never_the_same_for_two() {
     }
     assert_eq!(all.len(), count);
     assert_eq!(cluster.calls("Tso streams"), 1);
-    assert!(cluster.calls("Tso") < 1500, "{} requests for {count} timestamps", cluster.calls("Tso"));
+    assert!(
+        cluster.calls("Tso") < 1500,
+        "{} requests for {count} timestamps",
+        cluster.calls("Tso")
+    );
 }
 
 #[tokio::test]
@@ -80,11 +84,23 @@ async fn a_safe_point_is_held_and_given_up() {
     let cluster = FakeCluster::without_etcd().unwrap();
     let pd = connect(&cluster).await;
     let minute = Duration::from_secs(60);
-    assert_eq!(pd.update_service_safe_point("pump", minute, Ts::new(100)).await.unwrap(), Ts::new(100));
-    assert_eq!(pd.update_service_safe_point("other", minute, Ts::new(200)).await.unwrap(), Ts::new(100));
+    assert_eq!(
+        pd.update_service_safe_point("pump", minute, Ts::new(100)).await.unwrap(),
+        Ts::new(100)
+    );
+    assert_eq!(
+        pd.update_service_safe_point("other", minute, Ts::new(200)).await.unwrap(),
+        Ts::new(100)
+    );
     // Too late: the answer shows that the safe point has no effect.
-    assert_eq!(pd.update_service_safe_point("late", minute, Ts::new(50)).await.unwrap(), Ts::new(100));
-    assert_eq!(pd.update_service_safe_point("pump", Duration::ZERO, Ts::ZERO).await.unwrap(), Ts::new(200));
+    assert_eq!(
+        pd.update_service_safe_point("late", minute, Ts::new(50)).await.unwrap(),
+        Ts::new(100)
+    );
+    assert_eq!(
+        pd.update_service_safe_point("pump", Duration::ZERO, Ts::ZERO).await.unwrap(),
+        Ts::new(200)
+    );
     assert_eq!(cluster.service_safe_points().into_keys().collect::<Vec<_>>(), ["other"]);
 }
 
@@ -110,8 +126,10 @@ async fn leadership_is_followed_and_dead_members_are_left() {
     let first = cluster.url();
     let second = cluster.add_member().unwrap();
     let third = cluster.add_member().unwrap();
-    let pd = PdClient::connect(&[first.clone(), second.clone()], &TlsConfig::default()).await.unwrap();
-    let registry = Registry::etcd(std::slice::from_ref(&first), &TlsConfig::default()).await.unwrap();
+    let pd =
+        PdClient::connect(&[first.clone(), second.clone()], &TlsConfig::default()).await.unwrap();
+    let registry =
+        Registry::etcd(std::slice::from_ref(&first), &TlsConfig::default()).await.unwrap();
     let node = NodeStatus::new(NodeId::new("p").unwrap(), "h:1", NodeState::Online);
     registry.put(NodeKind::Pump, &node).await.unwrap();
     assert_eq!(pd.member_urls(), [first.clone(), second.clone(), third.clone()]);

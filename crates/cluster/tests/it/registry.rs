@@ -87,7 +87,8 @@ async fn a_hold_lasts_until_nobody_needs_it() {
     };
     for registry in [&in_etcd, &in_directory] {
         assert_eq!(registry.hold().await.unwrap(), None);
-        // Two operators at the same time: the longer hold counts, and all paused drainers are known.
+        // Two operators at the same time: the longer hold counts, and all paused drainers are
+        // known.
         let shorter = Hold { paused_drainers: vec![id("d:2")], ..Hold::new("carl", end.prev()) };
         let (longest, other) =
             tokio::join!(registry.extend_hold(hold.clone()), registry.extend_hold(shorter.clone()));
@@ -110,10 +111,15 @@ async fn a_hold_lasts_until_nobody_needs_it() {
         // Nobody else can shorten it by releasing it again.
         assert_eq!(registry.release_hold(Some("anna"), end.prev().prev()).await.unwrap(), rest);
         let released = registry.release_hold(None, end.prev().prev()).await.unwrap();
-        assert!(!released.is_active(Ts::new(1)) && released.paused_drainers.len() == 2, "{released:?}");
+        assert!(
+            !released.is_active(Ts::new(1)) && released.paused_drainers.len() == 2,
+            "{released:?}"
+        );
         // A hold that has ended does not keep the others from ending theirs.
         registry.extend_hold(both.clone()).await.unwrap();
-        assert!(!registry.release_hold(Some("anna"), end.prev()).await.unwrap().is_active(Ts::new(1)));
+        assert!(
+            !registry.release_hold(Some("anna"), end.prev()).await.unwrap().is_active(Ts::new(1))
+        );
     }
     raw.put("/tidb-binlog/v1/hold", "{", None).await.unwrap();
     std::fs::write(dir.path().join("hold.json"), "{").unwrap();
@@ -162,7 +168,8 @@ async fn a_dead_endpoint_and_a_restart_cost_nothing_but_time() {
         let registry = registry.clone();
         async move { registry.put(NodeKind::Pump, &status("b", 2)).await }
     });
-    let _running = tokio::task::spawn_blocking(move || etcd.restart().map(|()| etcd)).await.unwrap().unwrap();
+    let _running =
+        tokio::task::spawn_blocking(move || etcd.restart().map(|()| etcd)).await.unwrap().unwrap();
     during.await.unwrap().unwrap();
     assert_eq!(registry.list_readable(NodeKind::Pump).await.unwrap().len(), 2);
 }
@@ -191,14 +198,22 @@ async fn a_directory_is_never_seen_half_written() {
     let nodes = registry.list_readable(NodeKind::Pump).await.unwrap();
     assert_eq!(nodes.len(), 9);
     assert!(nodes.is_sorted_by_key(|node| node.node_id.clone()));
-    assert_eq!(registry.get(NodeKind::Pump, &id("host:3")).await.unwrap(), Some(status("host:3", 9)));
+    assert_eq!(
+        registry.get(NodeKind::Pump, &id("host:3")).await.unwrap(),
+        Some(status("host:3", 9))
+    );
     assert_eq!(registry.list_readable(NodeKind::Drainer).await.unwrap(), []);
     std::fs::write(dir.path().join("cluster/pumps/x.json"), "{").unwrap();
     assert_eq!(registry.listing(NodeKind::Pump).await.unwrap().invalid_entries.len(), 1);
 }
 
 fn holder(owner: &str, incarnation: u64) -> LeaseHolder {
-    LeaseHolder { node_id: id("pump0"), host: format!("{owner}:1"), owner: owner.to_owned(), incarnation }
+    LeaseHolder {
+        node_id: id("pump0"),
+        host: format!("{owner}:1"),
+        owner: owner.to_owned(),
+        incarnation,
+    }
 }
 
 /// The rules for name leases in both kinds of registry.
@@ -267,8 +282,10 @@ async fn a_name_has_one_owner_in_etcd() {
 async fn a_compaction_is_not_noticed() {
     let etcd = Etcd::start().unwrap();
     let registry = Registry::etcd(&[etcd.url()], &TlsConfig::default()).await.unwrap();
-    let mut mark =
-        registry.acquire_name(NodeKind::Pump, holder("a", 1), Duration::from_secs(60)).await.unwrap();
+    let mut mark = registry
+        .acquire_name(NodeKind::Pump, holder("a", 1), Duration::from_secs(60))
+        .await
+        .unwrap();
     let mut raw = Client::connect([etcd.url()], None).await.unwrap();
     for n in 0..10 {
         registry.put(NodeKind::Pump, &status("pump0", n)).await.unwrap();
@@ -285,8 +302,10 @@ async fn a_loss_of_etcds_leader_costs_nothing_but_time() {
     let mut members = Etcd::start_three().unwrap();
     let urls: Vec<String> = members.iter().map(Etcd::url).collect();
     let registry = Registry::etcd(&urls, &TlsConfig::default()).await.unwrap();
-    let mut mark =
-        registry.acquire_name(NodeKind::Pump, holder("a", 1), Duration::from_secs(60)).await.unwrap();
+    let mut mark = registry
+        .acquire_name(NodeKind::Pump, holder("a", 1), Duration::from_secs(60))
+        .await
+        .unwrap();
     registry.put(NodeKind::Pump, &status("pump0", 1)).await.unwrap();
     let mut leader = None;
     for (n, url) in urls.iter().enumerate() {

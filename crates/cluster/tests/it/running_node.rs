@@ -30,7 +30,11 @@ async fn the_last_request_decides_the_final_state(registry: &Registry) {
         let changes = node.state_changes();
         node.request(action).unwrap();
         assert!(changes.has_changed().unwrap());
-        assert_eq!(node.request(Action::Close), Err(stopping), "only an online node accepts a request");
+        assert_eq!(
+            node.request(Action::Close),
+            Err(stopping),
+            "only an online node accepts a request"
+        );
         lease.hold(ready(())).await.unwrap();
         drop(lease);
         assert_eq!(registry.live_nodes(NodeKind::Drainer).await.unwrap(), [], "the name is free");

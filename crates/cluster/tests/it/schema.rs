@@ -1,4 +1,5 @@
-//! Follows the schema history in a fake TiKV that contains what TiDB writes during each step of a DDL.
+//! Follows the schema history in a fake TiKV that contains what TiDB writes during each step of a
+//! DDL.
 
 mod dropped_tables;
 mod jobs;
@@ -11,7 +12,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_catalog::meta::{self, JobSpec, job_type};
-use binlog_catalog::{ColumnType, Event, Interpreted, Interpreter, SchemaChange, Table, TableBuilder};
+use binlog_catalog::{
+    ColumnType, Event, Interpreted, Interpreter, SchemaChange, Table, TableBuilder,
+};
 use binlog_cluster::{JobRequests, SchemaFollower, SchemaStorage, SchemaStorageError};
 use binlog_proto::PrewriteBody;
 use binlog_proto::store::{ObjectKind, SchemaObject};
@@ -50,7 +53,8 @@ impl Kept {
 
     /// The intermediate versions of DDLs on a table, and the unique indexes that they left.
     fn steps(&self, table: i64) -> Vec<(i64, Vec<String>)> {
-        let of_table = |o: &SchemaObject| o.kind == ObjectKind::EnforcedIndexes as i32 && o.id == table;
+        let of_table =
+            |o: &SchemaObject| o.kind == ObjectKind::EnforcedIndexes as i32 && o.id == table;
         let names = |o: &SchemaObject| {
             let json: serde_json::Value = serde_json::from_slice(&o.json).unwrap();
             let unique = json["unique"].as_array().unwrap().clone();
@@ -130,8 +134,9 @@ impl Site {
 
     /// Writes the schema version and its diff.
     fn put_version(&self, version: i64, kind: u8, table: i64, more: &str) {
-        let diff =
-            format!(r#"{{"version":{version},"type":{kind},"schema_id":{DB},"table_id":{table}{more}}}"#);
+        let diff = format!(
+            r#"{{"version":{version},"type":{kind},"schema_id":{DB},"table_id":{table}{more}}}"#
+        );
         self.put(meta::diff_key(SchemaVersion(version)), diff.as_bytes());
         self.put(meta::schema_version_key(), version.to_string().as_bytes());
     }

@@ -95,7 +95,11 @@ async fn regions_may_split_and_their_leaders_move_under_a_reader() {
         if round % 2 == 1 {
             cluster.move_leaders();
         }
-        assert_eq!(pairs(tikv.scan(b"m", b"n", u32::MAX, Ts::MAX).await.unwrap()), expected, "round {round}");
+        assert_eq!(
+            pairs(tikv.scan(b"m", b"n", u32::MAX, Ts::MAX).await.unwrap()),
+            expected,
+            "round {round}"
+        );
     }
 }
 

@@ -3,7 +3,9 @@
 use std::path::Path;
 use std::time::Duration;
 
-use binlog_cluster::{LeaseHolder, NodeKind, NodeState, NodeStatus, PdClient, Registry, TikvClient};
+use binlog_cluster::{
+    LeaseHolder, NodeKind, NodeState, NodeStatus, PdClient, Registry, TikvClient,
+};
 use binlog_testkit::{Authority, CertFiles, Etcd, FakeCluster};
 use binlog_types::{NodeId, TlsConfig};
 
@@ -38,7 +40,8 @@ async fn etcd_is_used_with_a_certificate_that_may_be_renewed() {
         owner: "o".to_owned(),
         incarnation: 1,
     };
-    let mut mark = registry.acquire_name(NodeKind::Pump, life, Duration::from_secs(60)).await.unwrap();
+    let mut mark =
+        registry.acquire_name(NodeKind::Pump, life, Duration::from_secs(60)).await.unwrap();
 
     // A client without a certificate is refused.
     let anonymous = TlsConfig { ssl_cert: String::new(), ssl_key: String::new(), ..tls.clone() };
@@ -46,8 +49,8 @@ async fn etcd_is_used_with_a_certificate_that_may_be_renewed() {
     let error = refused.list_readable(NodeKind::Pump).await.unwrap_err().to_string();
     assert!(error.contains(&etcd.url()), "{error}");
 
-    // While the file is unreadable, the old certificate stays in use. The next connection uses the renewed
-    // one.
+    // While the file is unreadable, the old certificate stays in use. The next connection uses the
+    // renewed one.
     std::fs::write(&own.cert, "torn").unwrap();
     etcd.restart().unwrap();
     assert_eq!(registry.list_readable(NodeKind::Pump).await.unwrap(), [node("p")]);

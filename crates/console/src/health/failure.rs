@@ -66,7 +66,8 @@ impl Deadline {
         // Boxed, because the futures of the clients are large.
         let question = Box::pin(question);
         async move {
-            let silence = || Failure::new(Cause::Silent, format!("no answer within {:?}", self.timeout));
+            let silence =
+                || Failure::new(Cause::Silent, format!("no answer within {:?}", self.timeout));
             timeout_at(self.end, question).await.map_err(|_| silence())?
         }
     }

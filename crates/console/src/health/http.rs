@@ -77,9 +77,13 @@ impl HttpClient {
         if !self.tls.is_on() {
             let result = send_http(tcp, request).await.map(Reply::of);
             // Servers in Go answer a request without TLS with this code.
-            let is_doubtful = result.as_ref().map_or(true, |reply| reply.status == StatusCode::BAD_REQUEST);
+            let is_doubtful =
+                result.as_ref().map_or(true, |reply| reply.status == StatusCode::BAD_REQUEST);
             if is_doubtful && probe(speaks_tls(host)).await {
-                return Err(Failure::new(Cause::NeedsTls, "it speaks TLS, but no -ssl-ca is given"));
+                return Err(Failure::new(
+                    Cause::NeedsTls,
+                    "it speaks TLS, but no -ssl-ca is given",
+                ));
             }
             return result.map_err(Failure::other);
         }
@@ -90,9 +94,13 @@ impl HttpClient {
         };
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
         let certificate_expiry = chain.first().and_then(certificate::expiry);
-        // With TLS 1.3, a server refuses the client's certificate after the client has finished the handshake.
+        // With TLS 1.3, a server refuses the client's certificate after the client has finished the
+        // handshake.
         let response = send_http(stream, request).await.map_err(|error| {
-            Failure::new(Cause::NotAdmitted, format!("it gives no answer after the TLS handshake: {error}"))
+            Failure::new(
+                Cause::NotAdmitted,
+                format!("it gives no answer after the TLS handshake: {error}"),
+            )
         })?;
         Ok(Reply { certificate_expiry, ..Reply::of(response) })
     }
@@ -108,7 +116,11 @@ async fn connect(host: &str) -> Result<TcpStream, Failure> {
     connected.map_err(|error| Failure::new(Cause::Unreachable, format!("cannot connect: {error}")))
 }
 
-async fn handshake(config: ClientConfig, host: &str, tcp: TcpStream) -> io::Result<TlsStream<TcpStream>> {
+async fn handshake(
+    config: ClientConfig,
+    host: &str,
+    tcp: TcpStream,
+) -> io::Result<TlsStream<TcpStream>> {
     let name = HostPort::parse(host).map(|address| address.host).unwrap_or_default();
     let name = ServerName::try_from(name).map_err(io::Error::other)?;
     TlsConnector::from(Arc::new(config)).connect(name, tcp).await
@@ -147,8 +159,11 @@ async fn speaks_tls(host: &str) -> Option<()> {
     let builder = builder.with_safe_default_protocol_versions().ok()?;
     let config = builder.with_root_certificates(RootCertStore::empty()).with_no_client_auth();
     let error = handshake(config, host, connect(host).await.ok()?).await.err()?;
-    matches!(tls_error(&error)?, rustls::Error::InvalidCertificate(_) | rustls::Error::AlertReceived(_))
-        .then_some(())
+    matches!(
+        tls_error(&error)?,
+        rustls::Error::InvalidCertificate(_) | rustls::Error::AlertReceived(_)
+    )
+    .then_some(())
 }
 
 /// Sends a request without TLS, and therefore without the token.

@@ -13,9 +13,11 @@ impl Metrics {
         })
     }
 
-    /// The sum of the series that have all these labels, each written as `name="value"`. None: there is no such series.
+    /// The sum of the series that have all these labels, each written as `name="value"`. None:
+    /// there is no such series.
     pub(crate) fn sum(&self, name: &str, labels: &[&str]) -> Option<u64> {
-        let matching = self.series(name).filter(|(own, _)| labels.iter().all(|label| own.contains(label)));
+        let matching =
+            self.series(name).filter(|(own, _)| labels.iter().all(|label| own.contains(label)));
         matching.map(|(_, value)| value as u64).reduce(u64::saturating_add)
     }
 
@@ -37,9 +39,13 @@ mod tests {
 
     #[test]
     fn the_metrics_of_an_original_pump_are_read() {
-        let metrics = Metrics(include_str!("../../../../testdata/surface/pump-metrics.txt").to_owned());
+        let metrics =
+            Metrics(include_str!("../../../../testdata/surface/pump-metrics.txt").to_owned());
         let size = |label| metrics.sum("binlog_pump_storage_storage_size_bytes", &[label]);
-        assert_eq!((size("type=\"available\""), size("type=\"other\"")), (Some(72_310_603_776), None));
+        assert_eq!(
+            (size("type=\"available\""), size("type=\"other\"")),
+            (Some(72_310_603_776), None)
+        );
         let calls = |labels| metrics.sum("binlog_pump_rpc_duration_seconds_count", labels);
         assert_eq!(calls(&["label=\"succ\"", "method=\"WriteBinlog\""]), Some(234_862));
         assert_eq!(calls(&[]), Some(234_866));

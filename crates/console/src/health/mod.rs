@@ -1,8 +1,11 @@
-//! Asks a cluster for its state, and makes findings of it. `binlogctl doctor` and the console show them.
+//! Asks a cluster for its state, and makes findings of it. `binlogctl doctor` and the console show
+//! them.
 //!
-//! - [`Doctor`]: asks PD, TiDB, the pumps and the drainers. It changes nothing, and never fails as a whole.
+//! - [`Doctor`]: asks PD, TiDB, the pumps and the drainers. It changes nothing, and never fails as
+//!   a whole.
 //! - [`State`]: their answers, and a [`Failure`] for each answer that is missing.
-//! - [`Report`]: the [`Finding`]s, and whether one could [`Restore`] now. It depends only on the state.
+//! - [`Report`]: the [`Finding`]s, and whether one could [`Restore`] now. It depends only on the
+//!   state.
 //! - [`HttpClient`]: sends a request to a node.
 
 mod ask;
@@ -26,6 +29,7 @@ pub use report::Report;
 pub use restore::{Restore, Verdict};
 pub use state::Restorable;
 pub use state::{
-    Answer, ClockOffset, ClusterTime, Disk, Drainer, DrainerStatus, Node, Pump, Server, State, Tidb, TidbNode,
+    Answer, ClockOffset, ClusterTime, Disk, Drainer, DrainerStatus, Node, Pump, Server, State,
+    Tidb, TidbNode,
 };
 pub use words::{counted, duration_text, time_text};

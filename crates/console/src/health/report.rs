@@ -35,7 +35,8 @@ impl Report {
         Report { time: state.now, restore, findings, counts }
     }
 
-    /// 0: all is well. 1: there are warnings. 2: there are problems. Monitoring plugins use the same codes.
+    /// 0: all is well. 1: there are warnings. 2: there are problems. Monitoring plugins use the
+    /// same codes.
     pub fn exit_code(&self) -> u8 {
         match self.findings.iter().map(|finding| finding.severity).max() {
             None | Some(Severity::Note) => 0,
@@ -46,7 +47,8 @@ impl Report {
 
     /// What was checked and found, in one line.
     pub fn summary(&self) -> String {
-        let count = |severity| self.findings.iter().filter(|finding| finding.severity == severity).count();
+        let count =
+            |severity| self.findings.iter().filter(|finding| finding.severity == severity).count();
         let [tidb, pumps, drainers] = self.counts;
         format!(
             "Checked {}, {} and {}: {}, {}.",
@@ -84,7 +86,13 @@ impl fmt::Display for Report {
         writeln!(f, "{} {}\n", self.restore.verdict.headline(), plain(&self.restore.text))?;
         for Finding { severity, subject, text, advice, .. } in &self.findings {
             let severity = severity.to_string().to_uppercase();
-            writeln!(f, "{severity:<8} {}: {}\n         {}\n", plain(subject), plain(text), plain(advice))?;
+            writeln!(
+                f,
+                "{severity:<8} {}: {}\n         {}\n",
+                plain(subject),
+                plain(text),
+                plain(advice)
+            )?;
         }
         writeln!(f, "{}", self.summary())
     }

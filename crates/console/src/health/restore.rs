@@ -39,7 +39,8 @@ impl Verdict {
     }
 }
 
-/// Whether one could restore now, and why. It is only about binlogs: a restore also needs a full backup from the range.
+/// Whether one could restore now, and why. It is only about binlogs: a restore also needs a full
+/// backup from the range.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Restore {
     /// The short answer.
@@ -54,7 +55,10 @@ impl Restore {
     /// Judges a source that does not grow, such as a directory or an archive.
     pub fn of_source(restorable: &Restorable) -> Self {
         let Some((newest, older)) = restorable.ranges.split_last() else {
-            return Self::without_range(Verdict::No, "There is no complete range of binlogs.".to_owned());
+            return Self::without_range(
+                Verdict::No,
+                "There is no complete range of binlogs.".to_owned(),
+            );
         };
         let after = newest.after.ts();
         let through = newest.through.ts();
@@ -103,7 +107,8 @@ impl Restore {
         let mut restore = Self::of_source(&restorable);
         let Some(range) = restore.range else { return restore };
         if state.pumps.iter().any(|node| node.is_original()) {
-            restore.text += " They may begin later: an original pump does not tell its oldest binlog.";
+            restore.text +=
+                " They may begin later: an original pump does not tell its oldest binlog.";
         }
         let age = state.age(range.through.ts());
         if age > MAX_WATERMARK_AGE {
@@ -135,13 +140,15 @@ fn why_not_asked(state: &State) -> String {
     let missing = state.pumps.iter().filter(|pump| pump.server.answer.given().is_none());
     let missing: Vec<String> = missing.map(|pump| format!("pump {}", pump.entry.node_id)).collect();
     if state.registry_failure.is_some() {
-        "The registry cannot be read. Reparo can still read the pumps if -from names all their addresses."
+        "The registry cannot be read. Reparo can still read the pumps if -from names all their \
+         addresses."
             .to_owned()
     } else if missing.is_empty() {
         "No pump records changes.".to_owned()
     } else {
         format!(
-            "Reparo cannot read {}. If a pump cannot run, give reparo its data directory or its archive.",
+            "Reparo cannot read {}. If a pump cannot run, give reparo its data directory or its \
+             archive.",
             missing.join(", ")
         )
     }

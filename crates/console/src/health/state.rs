@@ -17,7 +17,8 @@ const FIRST_WITHOUT_BINLOG: (u32, u32) = (8, 4);
 /// The state of a cluster at one moment.
 #[derive(Clone, Debug, Default)]
 pub struct State {
-    /// When the nodes were asked, by the oracle's clock. If the oracle does not answer, by this machine's clock.
+    /// When the nodes were asked, by the oracle's clock. If the oracle does not answer, by this
+    /// machine's clock.
     pub now: Ts,
     /// The answer of the oracle.
     pub oracle: Answer<ClusterTime>,
@@ -52,7 +53,8 @@ impl State {
         !self.pumps.is_empty() && self.pumps.iter().all(|pump| pump.entry.captures())
     }
 
-    /// How long it takes until GC may delete the binlogs after a drainer's checkpoint. None: no pump names a limit.
+    /// How long it takes until GC may delete the binlogs after a drainer's checkpoint. None: no
+    /// pump names a limit.
     pub fn time_until_gc(&self, checkpoint: CommitTs) -> Option<Duration> {
         let limit = self.answering_pumps().filter_map(|(_, pump)| pump.retention_limit).min()?;
         Some(limit.saturating_sub(self.age(checkpoint.ts())))
@@ -201,9 +203,11 @@ pub struct Disk {
     pub capacity: u64,
     /// The pump refuses prewrites if fewer bytes are free. 0: not known.
     pub reserve: u64,
-    /// How long the free bytes last if the store grows as it has so far. None: GC keeps its size, or it is not known.
+    /// How long the free bytes last if the store grows as it has so far. None: GC keeps its size,
+    /// or it is not known.
     pub lasts: Option<Duration>,
-    /// Whether the store has binlogs older than the retention. Then it grows only if something holds GC back.
+    /// Whether the store has binlogs older than the retention. Then it grows only if something
+    /// holds GC back.
     pub is_past_retention: bool,
 }
 
@@ -232,7 +236,8 @@ pub struct DrainerStatus {
     pub accepted_gaps: Vec<SourceGap>,
     /// The transactions that it has skipped on an operator's order.
     pub skips: Vec<IgnoredAny>,
-    /// The tables of its destination that may differ from the source. A table appears once for each cause.
+    /// The tables of its destination that may differ from the source. A table appears once for each
+    /// cause.
     pub tables_in_doubt: Vec<TableInDoubt>,
     /// The tables that it has copied or compared.
     pub tables: Vec<binlog_monitor::TableReport>,
@@ -300,7 +305,8 @@ pub struct Restorable {
     pub ranges: Vec<Range>,
     /// Whether older ranges are left out, because there are too many gaps.
     pub has_more: bool,
-    /// An offline pump, without whose store the older binlogs of the other pumps cannot be restored.
+    /// An offline pump, without whose store the older binlogs of the other pumps cannot be
+    /// restored.
     pub offline_pump: Option<NodeId>,
 }
 
@@ -308,13 +314,15 @@ impl Restorable {
     /// What reparo finds in an open source.
     pub fn of(feed: &RangeFeed) -> Self {
         let holdings = feed.holdings();
-        let gap_ends = || holdings.iter().flat_map(|holding| &holding.gaps).map(|gap| gap.range.through);
+        let gap_ends =
+            || holdings.iter().flat_map(|holding| &holding.gaps).map(|gap| gap.range.through);
         if gap_ends().count() <= MAX_GAPS {
             let ranges = feed.complete_ranges();
             let start = ranges.first().map(|range| range.after);
             let offline = if let RangeFeed::Pumps(pumps) = feed { &pumps.offline[..] } else { &[] };
             let has_older = holdings.iter().all(|holding| Some(holding.range.after) < start);
-            let limiting = offline.iter().find(|(_, seen)| has_older && Some(CommitTs::from(*seen)) == start);
+            let limiting =
+                offline.iter().find(|(_, seen)| has_older && Some(CommitTs::from(*seen)) == start);
             return Restorable {
                 ranges,
                 has_more: false,

@@ -20,7 +20,10 @@ pub fn duration_text(duration: Duration) -> String {
 /// A time to the second, in the zone of the program's output: `2026-11-22 13:57:55 CET`.
 pub fn time_text(ts: Ts) -> String {
     let time = Timestamp::from_millisecond(i64::try_from(ts.physical()).unwrap_or(i64::MAX));
-    time.unwrap_or(Timestamp::MAX).to_zoned(output_zone()).strftime("%Y-%m-%d %H:%M:%S %Z").to_string()
+    time.unwrap_or(Timestamp::MAX)
+        .to_zoned(output_zone())
+        .strftime("%Y-%m-%d %H:%M:%S %Z")
+        .to_string()
 }
 
 /// A number with a noun: `1 pump`, `2 pumps`.

@@ -10,7 +10,8 @@ use maud::{Markup, Render, html};
 use super::samples::Sample;
 use super::summary::tone;
 use crate::health::{
-    Answer, Disk, Drainer, Node, Pump, Report, Severity, State, TidbNode, counted, duration_text, time_text,
+    Answer, Disk, Drainer, Node, Pump, Report, Severity, State, TidbNode, counted, duration_text,
+    time_text,
 };
 
 /// A younger prewrite belongs to a transaction that is just committing.
@@ -47,7 +48,8 @@ pub(super) fn flow(sample: &Sample, report: &Report) -> Markup {
 /// The card of what the findings call `subject`. It is marked with the worst of them.
 fn card(report: &Report, subject: &str, status: &str, host: &str, lines: Facts) -> Markup {
     let own = report.findings.iter().filter(|finding| finding.subject == subject);
-    let worst = own.map(|finding| finding.severity).max().filter(|severity| *severity > Severity::Note);
+    let worst =
+        own.map(|finding| finding.severity).max().filter(|severity| *severity > Severity::Note);
     let tone = worst.map_or(Tone::Good, tone);
     let status = worst.map_or(status.to_owned(), |severity| format!("{status} · {severity}"));
     html! {
@@ -66,9 +68,15 @@ fn node_card<T>(
     version: Option<&String>,
     lines: Facts,
 ) -> Markup {
-    let status = if node.server.answer.failure().is_some() { "no answer" } else { node.entry.state.as_str() };
-    let version = if node.is_original() { Some("the original") } else { version.map(String::as_str) };
-    let host = version.map_or(node.entry.host.clone(), |version| format!("{} · {version}", node.entry.host));
+    let status = if node.server.answer.failure().is_some() {
+        "no answer"
+    } else {
+        node.entry.state.as_str()
+    };
+    let version =
+        if node.is_original() { Some("the original") } else { version.map(String::as_str) };
+    let host = version
+        .map_or(node.entry.host.clone(), |version| format!("{} · {version}", node.entry.host));
     card(report, &format!("{kind} {}", node.entry.node_id), status, &host, lines)
 }
 
@@ -97,8 +105,11 @@ fn pump(sample: &Sample, report: &Report, node: &Node<Pump>) -> Markup {
     };
     let rate = |counter| sample.rate(|state| &state.pumps, node, counter);
     let bytes = rate(|pump| pump.bytes).map(|bytes| format!("{}/s", ByteSize(bytes as u64)));
-    let start =
-        if node.is_original() { pump.safe_point.ts() } else { pump.safe_point.ts().max(pump.began_at) };
+    let start = if node.is_original() {
+        pump.safe_point.ts()
+    } else {
+        pump.safe_point.ts().max(pump.began_at)
+    };
     let mut lines = vec![
         (
             "Rate",
@@ -126,7 +137,11 @@ fn pump(sample: &Sample, report: &Report, node: &Node<Pump>) -> Markup {
 }
 
 fn pump_waits_for(state: &State, node: &Node<Pump>, pump: &Pump) -> String {
-    match pump.oldest_unresolved.map(|start_ts| state.age(start_ts)).filter(|age| *age >= OLD_PREWRITE) {
+    match pump
+        .oldest_unresolved
+        .map(|start_ts| state.age(start_ts))
+        .filter(|age| *age >= OLD_PREWRITE)
+    {
         _ if pump.refusal.is_some() => "a repair".to_owned(),
         Some(age) => format!("the outcome of a transaction that began {} ago", duration_text(age)),
         None if node.entry.state == NodeState::Closing => "the drainers".to_owned(),
@@ -170,7 +185,9 @@ fn drainer(sample: &Sample, report: &Report, node: &Node<Drainer>) -> Markup {
 fn destination(node: &Node<Drainer>) -> Markup {
     let status = node.server.answer.given().and_then(|drainer| drainer.status.as_ref());
     let mut lines = Facts::new();
-    lines.extend(node.position().map(|checkpoint| ("Checkpoint", time_text(checkpoint.ts()).render())));
+    lines.extend(
+        node.position().map(|checkpoint| ("Checkpoint", time_text(checkpoint.ts()).render())),
+    );
     if let Some(status) =
         status.filter(|status| !(status.accepted_gaps.is_empty() && status.skips.is_empty()))
     {
@@ -194,7 +211,9 @@ fn destination(node: &Node<Drainer>) -> Markup {
 
 fn lag(state: &State, position: Option<CommitTs>) -> Markup {
     let position = position.filter(|position| *position != CommitTs::ZERO);
-    position.map_or("not known".to_owned(), |position| duration_text(state.age(position.ts()))).render()
+    position
+        .map_or("not known".to_owned(), |position| duration_text(state.age(position.ts())))
+        .render()
 }
 
 fn per_second(rate: Option<f64>, unit: &str) -> Markup {

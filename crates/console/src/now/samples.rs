@@ -21,8 +21,8 @@ pub(super) struct Sample {
 }
 
 impl Sample {
-    /// How much a counter of a node has risen in a second. `nodes` selects the pumps or the drainers. None: there is
-    /// no earlier value, or the node has restarted.
+    /// How much a counter of a node has risen in a second. `nodes` selects the pumps or the
+    /// drainers. None: there is no earlier value, or the node has restarted.
     pub(super) fn rate<T>(
         &self,
         nodes: fn(&State) -> &[Node<T>],
@@ -30,11 +30,13 @@ impl Sample {
         counter: fn(&T) -> Option<u64>,
     ) -> Option<f64> {
         let previous = self.previous.as_ref()?;
-        let earlier = nodes(previous).iter().find(|earlier| earlier.entry.node_id == node.entry.node_id)?;
+        let earlier =
+            nodes(previous).iter().find(|earlier| earlier.entry.node_id == node.entry.node_id)?;
         let value = |node: &Node<T>| counter(node.server.answer.given()?);
         let rise = value(node)?.checked_sub(value(earlier)?)?;
         let interval = self.state.age(previous.now);
-        (!interval.is_zero() && interval <= MAX_INTERVAL).then(|| rise as f64 / interval.as_secs_f64())
+        (!interval.is_zero() && interval <= MAX_INTERVAL)
+            .then(|| rise as f64 / interval.as_secs_f64())
     }
 }
 

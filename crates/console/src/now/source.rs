@@ -1,4 +1,5 @@
-//! What is known about a source without a registry: directories, archives, or pumps that the user has named.
+//! What is known about a source without a registry: directories, archives, or pumps that the user
+//! has named.
 
 use binlog_range::{Error, RangeFeed};
 use binlog_types::CommitTs;
@@ -16,7 +17,9 @@ pub(super) fn describe(feed: &Result<RangeFeed, Error>) -> Markup {
         }
     };
     let restore = Restore::of_source(&Restorable::of(feed));
-    let time = |ts: CommitTs| if ts == CommitTs::ZERO { "not known".to_owned() } else { time_text(ts.ts()) };
+    let time = |ts: CommitTs| {
+        if ts == CommitTs::ZERO { "not known".to_owned() } else { time_text(ts.ts()) }
+    };
     html! {
         (summary::verdict(&restore))
         @for note in restore.range.map(|range| feed.notes(range)).unwrap_or_default() { div.notice.plain { (note) } }
@@ -33,7 +36,8 @@ pub(super) fn describe(feed: &Result<RangeFeed, Error>) -> Markup {
             }
         }
         p.dim {
-            "This source names no cluster, so nothing is known about TiDB, running nodes, or later changes. To see them, start the console with "
+            "This source names no cluster, so nothing is known about TiDB, running nodes, or later \
+             changes. To see them, start the console with "
             code { "-from pd://HOST:PORT" } "."
         }
     }

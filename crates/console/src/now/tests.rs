@@ -30,5 +30,8 @@ fn a_rate_needs_a_recent_state_of_the_same_process() {
 fn names_are_escaped_and_nothing_can_have_the_focus() {
     let page = cluster_now(&Sample { state: state(0, 0), previous: None }).into_string();
     assert!(page.contains("pump &lt;b&gt;") && !page.contains("<b>"), "{page}");
-    assert!(["<a ", "<button", "<input", "<summary"].iter().all(|element| !page.contains(element)), "{page}");
+    assert!(
+        ["<a ", "<button", "<input", "<summary"].iter().all(|element| !page.contains(element)),
+        "{page}"
+    );
 }

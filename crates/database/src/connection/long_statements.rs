@@ -10,14 +10,15 @@ use super::Connection;
 use crate::MySqlDestination;
 use crate::opening::{self, SessionId};
 
-/// How often to ask the server whether it still runs a long statement. A read timeout replaces this interval.
+/// How often to ask the server whether it still runs a long statement. A read timeout replaces this
+/// interval.
 const DEFAULT_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// How long to wait for an answer after the server says that it has finished the statement.
 const LAST_ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Connection {
-    /// Runs a statement once, without a time limit. Periodically checks that the server is still running the statement,
-    /// because a silently broken connection would otherwise hang forever.
+    /// Runs a statement once, without a time limit. Periodically checks that the server is still
+    /// running the statement, because a silently broken connection would otherwise hang forever.
     pub(super) async fn execute_long(&mut self, sql: &Arc<String>) -> sqlx::Result<u64> {
         let query = sqlx::raw_sql(AssertSqlSafe(Arc::clone(sql)));
         self.session().await?;
@@ -37,7 +38,8 @@ impl Connection {
         let (Some(session), Some(session_id)) = (&mut self.session, &self.last_session_id) else {
             return Err(sqlx::Error::WorkerCrashed);
         };
-        let result = wait_while_running(&self.destination, session_id, query.fetch_all(session)).await;
+        let result =
+            wait_while_running(&self.destination, session_id, query.fetch_all(session)).await;
         self.drop_if_lost(result)
     }
 }

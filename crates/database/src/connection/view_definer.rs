@@ -19,16 +19,16 @@ impl Connection {
             Err(error) => return Err(error),
             Ok(rows) => {
                 let warnings = self.fetch_once("SHOW WARNINGS").await?;
-                if !warnings
-                    .iter()
-                    .any(|row| row.try_get_unchecked::<u32, _>(1).is_ok_and(|code| code == NO_DEFINER))
-                {
+                if !warnings.iter().any(|row| {
+                    row.try_get_unchecked::<u32, _>(1).is_ok_and(|code| code == NO_DEFINER)
+                }) {
                     return Ok(rows);
                 }
             }
         }
         tracing::info!(
-            "the destination does not take the definer of a view: the view runs with the rights of its users"
+            "the destination does not take the definer of a view: the view runs with the rights of \
+             its users"
         );
         self.execute_once(for_invoker).await
     }

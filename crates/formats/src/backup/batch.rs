@@ -11,7 +11,8 @@ use crate::backup::files::{BackupTable, DataFile};
 use crate::backup::form::DumpForm;
 use crate::backup::sql_rows::SqlRows;
 
-/// A batch ends when it reaches this size. Never change the value: an interrupted load resumes by batch number.
+/// A batch ends when it reaches this size. Never change the value: an interrupted load resumes by
+/// batch number.
 const BATCH_BYTES: usize = 1 << 20;
 
 /// Some rows of a table, as SQL.
@@ -29,7 +30,8 @@ pub struct Batch {
 pub struct BatchReader {
     path: PathBuf,
     rows: Rows,
-    /// A row that was read ahead, and starts the next batch. This happens when the column list changes.
+    /// A row that was read ahead, and starts the next batch. This happens when the column list
+    /// changes.
     next_row: Option<String>,
 }
 
@@ -39,11 +41,12 @@ enum Rows {
 }
 
 impl BatchReader {
-    /// Opens a data file. `columns` holds the table's column names, which are used to detect a CSV header. The reader
-    /// adds the bytes that it reads from disk to `bytes_read`.
+    /// Opens a data file. `columns` holds the table's column names, which are used to detect a CSV
+    /// header. The reader adds the bytes that it reads from disk to `bytes_read`.
     ///
     /// # Errors
-    /// [`Error::Read`] if the file cannot be opened, and [`Error::Invalid`] if its SHA-256 does not match.
+    /// [`Error::Read`] if the file cannot be opened, and [`Error::Invalid`] if its SHA-256 does not
+    /// match.
     pub fn open(
         table: &BackupTable,
         file: &DataFile,
@@ -125,7 +128,8 @@ mod tests {
         let path = dir.path().join("d.t.0.sql");
         let row = format!("(1,'{}')", "x".repeat(400_000));
         let text = format!(
-            "/*!40103 SET TIME_ZONE='+08:00' */;\nINSERT INTO t VALUES {row},{row},{row},{row};INSERT INTO t (a) VALUES (1),(2);"
+            "/*!40103 SET TIME_ZONE='+08:00' */;\nINSERT INTO t VALUES \
+             {row},{row},{row},{row};INSERT INTO t (a) VALUES (1),(2);"
         );
         fs::write(&path, text).unwrap();
         let file = DataFile {
@@ -142,7 +146,8 @@ mod tests {
             rows: None,
         };
         let mut reader =
-            BatchReader::open(&table, &file, Vec::new(), DumpForm::default(), Arc::default()).unwrap();
+            BatchReader::open(&table, &file, Vec::new(), DumpForm::default(), Arc::default())
+                .unwrap();
         assert_eq!(reader.time_zone().unwrap().as_deref(), Some("+08:00"));
         let mut batches = Vec::new();
         while let Some(batch) = reader.next_batch().unwrap() {

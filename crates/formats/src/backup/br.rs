@@ -11,12 +11,13 @@ use crate::backup::full_backup::{Backup, BackupKind, TableName, checked_tso};
 
 /// The size limit for a metadata file. Even a backup with millions of tables stays below it.
 const MAX_META_BYTES: u64 = 2 << 30;
-/// The field of `BackupMeta` that lists the data files. In a `MetaFile`, it has raw ranges, which are not needed either.
+/// The field of `BackupMeta` that lists the data files. In a `MetaFile`, it has raw ranges, which
+/// are not needed either.
 const FILES_FIELD: u64 = 4;
 /// The most metadata files that are read for the list of tables.
 const MAX_META_FILES: usize = 1000;
-/// BR saves the system tables in databases with this prefix, and drops these after a restore. See `TemporaryDBName` in
-/// <https://github.com/pingcap/tidb/blob/v6.5.0/br/pkg/utils/schema.go>.
+/// BR saves the system tables in databases with this prefix, and drops these after a restore. See
+/// `TemporaryDBName` in <https://github.com/pingcap/tidb/blob/v6.5.0/br/pkg/utils/schema.go>.
 const TEMPORARY_DATABASE: &str = "__TiDB_BR_Temporary_";
 
 /// The metadata of TiDB's backup tool BR: the fields of `backup.BackupMeta` that are needed.
@@ -41,7 +42,8 @@ struct BackupMeta {
     is_txn_kv: bool,
 }
 
-/// `backup.MetaFile`: holds schemas, and names further metadata files in the directory of `backupmeta`.
+/// `backup.MetaFile`: holds schemas, and names further metadata files in the directory of
+/// `backupmeta`.
 #[derive(Clone, PartialEq, prost::Message)]
 struct MetaFile {
     #[prost(message, repeated, tag = "1")]
@@ -73,8 +75,8 @@ pub(crate) fn read(file: &Location) -> Result<Backup, String> {
     parse(&read_bytes(file).map_err(|e| e.to_string())?, &file.directory())
 }
 
-/// Reads a metadata file without the fields that list data files, which take most of its size. In a file that is no
-/// protocol buffer, the result ends early, and cannot be decoded.
+/// Reads a metadata file without the fields that list data files, which take most of its size. In a
+/// file that is no protocol buffer, the result ends early, and cannot be decoded.
 fn read_bytes(file: &Location) -> io::Result<Vec<u8>> {
     let mut content = file.open()?;
     let mut bytes = Vec::new();
@@ -107,7 +109,9 @@ fn read_bytes(file: &Location) -> io::Result<Vec<u8>> {
 /// Copies a variable-length number, and returns it. `None`: there is no whole one.
 fn copy_varint(content: &mut impl io::BufRead, out: &mut Vec<u8>) -> io::Result<Option<u64>> {
     let mut byte = [0];
-    match varint::read(|| content.read_exact(&mut byte).map(|()| byte[0]).inspect(|byte| out.push(*byte))) {
+    match varint::read(|| {
+        content.read_exact(&mut byte).map(|()| byte[0]).inspect(|byte| out.push(*byte))
+    }) {
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(None),
         number => number,
     }
@@ -115,42 +119,55 @@ fn copy_varint(content: &mut impl io::BufRead, out: &mut Vec<u8>) -> io::Result<
 
 fn parse(bytes: &[u8], dir: &Location) -> Result<Backup, String> {
     let meta = BackupMeta::decode(bytes).map_err(|e| {
-        format!("it is not a backupmeta, or is encrypted: {e}. Give the backup's end-version as -after-tso")
+        format!(
+            "it is not a backupmeta, or is encrypted: {e}. Give the backup's end-version as \
+             -after-tso"
+        )
     })?;
     if meta.is_raw_kv || meta.is_txn_kv {
         return Err("it is a backup of raw keys, which has no tables".to_owned());
     }
     let tso = checked_tso(meta.end_version, "end_version")?;
     let mut schemas = meta.schemas.clone();
-    let result = meta.schema_index.as_ref().map(|index| read_schemas(index, dir, &mut 0, &mut schemas));
+    let result =
+        meta.schema_index.as_ref().map(|index| read_schemas(index, dir, &mut 0, &mut schemas));
     let incomplete_note = match result {
         Some(Err(why)) => format!(" (its list of tables is incomplete: {why})"),
         _ => String::new(),
     };
-    schemas.retain(|s| !json_name(&s.db, "db_name").is_some_and(|name| name.starts_with(TEMPORARY_DATABASE)));
+    schemas.retain(|s| {
+        !json_name(&s.db, "db_name").is_some_and(|name| name.starts_with(TEMPORARY_DATABASE))
+    });
     let table_count = schemas.iter().filter(|s| !s.table.is_empty()).count();
-    let mut databases: Vec<String> = schemas.iter().filter_map(|s| json_name(&s.db, "db_name")).collect();
+    let mut databases: Vec<String> =
+        schemas.iter().filter_map(|s| json_name(&s.db, "db_name")).collect();
     databases.sort();
     databases.dedup();
     let knows_all_tables = incomplete_note.is_empty();
     let contents = match databases.len() {
         0 => incomplete_note,
-        _ => format!(" with {table_count} tables of the databases {}{incomplete_note}", databases.join(", ")),
+        _ => format!(
+            " with {table_count} tables of the databases {}{incomplete_note}",
+            databases.join(", ")
+        ),
     };
     let incremental_note = match meta.start_version {
         start if start == 0 || start == meta.end_version => String::new(),
         start => format!(" (incremental, with the changes after {start})"),
     };
-    let description =
-        format!("backup by BR{incremental_note} of cluster {}{contents}: BackupTS {tso}", meta.cluster_id);
+    let description = format!(
+        "backup by BR{incremental_note} of cluster {}{contents}: BackupTS {tso}",
+        meta.cluster_id
+    );
     let cluster = Some(ClusterId(meta.cluster_id)).filter(|c| c.0 != 0);
-    let tables = if knows_all_tables { schemas.iter().filter_map(table_name).collect() } else { Vec::new() };
+    let tables =
+        if knows_all_tables { schemas.iter().filter_map(table_name).collect() } else { Vec::new() };
     let is_incremental = !incremental_note.is_empty();
     Ok(Backup { tso, cluster, description, kind: BackupKind::Br { tables, is_incremental } })
 }
 
-/// Recursively collects the schemas from `index` and the files that it names. A failure is not fatal: a restore works
-/// without the list of tables.
+/// Recursively collects the schemas from `index` and the files that it names. A failure is not
+/// fatal: a restore works without the list of tables.
 fn read_schemas(
     index: &MetaFile,
     dir: &Location,
@@ -164,12 +181,14 @@ fn read_schemas(
             return Err(format!("it has more than {MAX_META_FILES} files"));
         }
         // Ignore any directory in `name`: the files are next to `backupmeta`.
-        let name =
-            Path::new(name).file_name().ok_or_else(|| format!("{name:?} is not the name of a file"))?;
+        let name = Path::new(name)
+            .file_name()
+            .ok_or_else(|| format!("{name:?} is not the name of a file"))?;
         let file = dir.join(&name.to_string_lossy());
         let with_path = |why: String| format!("{}: {why}", file.path().display());
         let bytes = read_bytes(&file).map_err(|e| with_path(e.to_string()))?;
-        let nested_index = MetaFile::decode(bytes.as_slice()).map_err(|e| with_path(e.to_string()))?;
+        let nested_index =
+            MetaFile::decode(bytes.as_slice()).map_err(|e| with_path(e.to_string()))?;
         read_schemas(&nested_index, dir, files, out)?;
     }
     Ok(())
@@ -228,7 +247,11 @@ mod tests {
         assert_eq!((backup.tso.raw(), backup.cluster), (TSO, Some(ClusterId(7))));
         let tables = vec![("Shop".to_owned(), "t".to_owned())];
         assert_eq!(backup.kind, BackupKind::Br { tables, is_incremental: false });
-        assert!(backup.description.contains("1 tables of the databases Shop"), "{}", backup.description);
+        assert!(
+            backup.description.contains("1 tables of the databases Shop"),
+            "{}",
+            backup.description
+        );
         let raw = BackupMeta { is_raw_kv: true, ..meta.clone() };
         assert!(of(&raw.encode_to_vec()).unwrap_err().contains("raw keys"));
         assert!(of(&BackupMeta { end_version: 0, ..meta.clone() }.encode_to_vec()).is_err());
@@ -240,7 +263,10 @@ mod tests {
         let second = BackupMeta { schemas: Vec::new(), schema_index: Some(index), ..meta.clone() };
         let of_second = || of(&second.encode_to_vec()).unwrap().description;
         assert!(of_second().contains("its list of tables is incomplete"), "{}", of_second());
-        let first = MetaFile { meta_files: vec![file("backupmeta.schema.2")], schemas: meta.schemas.clone() };
+        let first = MetaFile {
+            meta_files: vec![file("backupmeta.schema.2")],
+            schemas: meta.schemas.clone(),
+        };
         fs::write(here.path().join("backupmeta.schema.1"), first.encode_to_vec()).unwrap();
         let last = MetaFile { meta_files: Vec::new(), schemas: meta.schemas };
         fs::write(here.path().join("backupmeta.schema.2"), last.encode_to_vec()).unwrap();

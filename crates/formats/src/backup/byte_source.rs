@@ -17,8 +17,8 @@ const ZSTD: &[u8] = &[0x28, 0xb5, 0x2f, 0xfd];
 /// The decompressed content of a file.
 pub(crate) type PlainBytes = BufReader<Box<dyn Read + Send>>;
 
-/// Opens a file, and detects its compression from the magic bytes. The reader adds the bytes that it reads from disk to
-/// `bytes_read`.
+/// Opens a file, and detects its compression from the magic bytes. The reader adds the bytes that
+/// it reads from disk to `bytes_read`.
 ///
 /// If `sha256` is given, verifies the whole file first, so that no row of a corrupt file is loaded.
 pub(crate) fn open(
@@ -32,7 +32,11 @@ pub(crate) fn open(
     let file = location.open().map_err(Error::reading(location))?;
     let mut stored = BufReader::with_capacity(BUFFER_BYTES, CountedFile { file, bytes_read });
     let mut head = Vec::with_capacity(ZSTD.len());
-    stored.by_ref().take(ZSTD.len() as u64).read_to_end(&mut head).map_err(Error::reading(location))?;
+    stored
+        .by_ref()
+        .take(ZSTD.len() as u64)
+        .read_to_end(&mut head)
+        .map_err(Error::reading(location))?;
     let is_gzip = head.starts_with(GZIP);
     let is_zstd = head.starts_with(ZSTD);
     let stored = io::Cursor::new(head).chain(stored);
@@ -74,7 +78,8 @@ pub(crate) fn check_sha256(location: &Location, expected: &str) -> Result<(), Er
     if format!("{:x}", digest.finalize()).eq_ignore_ascii_case(expected) {
         return Ok(());
     }
-    let why = "its SHA-256 is not that of checksums.json: the file was changed or damaged after the backup";
+    let why = "its SHA-256 is not that of checksums.json: the file was changed or damaged after \
+               the backup";
     Err(Error::invalid(location, why))
 }
 
@@ -140,8 +145,9 @@ mod tests {
     fn all_frames_of_zstd_are_read_and_a_part_of_one_is_an_error() {
         let zeros = vec![0; 3_000_000];
         let numbers: Vec<u8> = (0..300_000u32).flat_map(u32::to_le_bytes).collect();
-        let stored =
-            [&zeros[..], b"", &numbers].map(|plain| zstd::bulk::compress(plain, 3).unwrap()).concat();
+        let stored = [&zeros[..], b"", &numbers]
+            .map(|plain| zstd::bulk::compress(plain, 3).unwrap())
+            .concat();
         assert!(plain(&stored).unwrap() == [zeros, numbers].concat());
 
         let error = plain(&stored[..stored.len() - 5]).unwrap_err();

@@ -1,4 +1,5 @@
-//! `checksums.json`, which `reparo backup` writes: the number of rows of each table, and the size and SHA-256 of each file.
+//! `checksums.json`, which `reparo backup` writes: the number of rows of each table, and the size
+//! and SHA-256 of each file.
 
 use std::io::{BufReader, ErrorKind, Seek as _, SeekFrom};
 
@@ -51,9 +52,11 @@ impl Checksums {
             ));
         }
         content.rewind().map_err(Error::reading(&file))?;
-        serde_json::from_reader(BufReader::new(content)).map(Some).map_err(|error| match error.is_io() {
-            true => Error::reading(&file)(error.into()),
-            false => Error::invalid(&file, format!("it has an unknown form: {error}")),
+        serde_json::from_reader(BufReader::new(content)).map(Some).map_err(|error| {
+            match error.is_io() {
+                true => Error::reading(&file)(error.into()),
+                false => Error::invalid(&file, format!("it has an unknown form: {error}")),
+            }
         })
     }
 }

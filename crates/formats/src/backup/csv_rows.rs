@@ -28,8 +28,11 @@ impl CsvRows {
     pub(crate) fn next_row(&mut self) -> io::Result<Option<String>> {
         let Some(mut values) = self.next_values()? else { return Ok(None) };
         if std::mem::take(&mut self.is_first) && self.is_header(&values) {
-            let names: Vec<String> =
-                values.iter().flatten().map(|name| backtick(&String::from_utf8_lossy(name))).collect();
+            let names: Vec<String> = values
+                .iter()
+                .flatten()
+                .map(|name| backtick(&String::from_utf8_lossy(name)))
+                .collect();
             self.columns = format!("({})", names.join(","));
             match self.next_values()? {
                 Some(first) => values = first,
@@ -99,7 +102,10 @@ impl CsvRows {
                 b'"' if is_quoted && self.peek()? == Some(b'"') => value.extend(self.take()?),
                 b'"' => is_quoted = !is_quoted,
                 b',' if !is_quoted => {
-                    values.push((std::mem::take(&mut written) != null).then_some(std::mem::take(&mut value)));
+                    values.push(
+                        (std::mem::take(&mut written) != null)
+                            .then_some(std::mem::take(&mut value)),
+                    );
                 }
                 b'\r' if !is_quoted && self.peek()? == Some(b'\n') => {}
                 b'\n' if !is_quoted => {
@@ -143,7 +149,11 @@ mod tests {
     fn rows_become_sql() {
         assert_eq!(
             rows("\"id\",\"na,me\"\n1,\"a\\\"b\\n\\\\N,\"\n-2.5,\\N\r\n3,\"\""),
-            ["(`id`,`na,me`)('1','a\"b\n\\\\N,')", "(`id`,`na,me`)('-2.5',NULL)", "(`id`,`na,me`)('3','')"]
+            [
+                "(`id`,`na,me`)('1','a\"b\n\\\\N,')",
+                "(`id`,`na,me`)('-2.5',NULL)",
+                "(`id`,`na,me`)('3','')"
+            ]
         );
         assert_eq!(rows("1,\"it's\"\n"), ["('1','it\\'s')"], "without a header");
         assert_eq!((rows(""), rows("\"id\"\n")), (vec![], vec![]));

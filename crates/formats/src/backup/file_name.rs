@@ -31,8 +31,8 @@ const ENDINGS: [(&str, Content); 8] = [
     ("-schema", Content::Table),
 ];
 
-/// Splits a file name into its stem, which names the database or table, and the kind of content. None: the file
-/// contains neither rows nor definitions.
+/// Splits a file name into its stem, which names the database or table, and the kind of content.
+/// None: the file contains neither rows nor definitions.
 ///
 /// # Errors
 /// If the file uses an unsupported compression format.
@@ -40,7 +40,8 @@ pub(crate) fn parse(name: &str) -> Result<Option<(&str, Content)>, &'static str>
     for ending in [".snappy", ".lz4", ".xz", ".bz2"] {
         if name.ends_with(ending) {
             return Err(
-                "reparo reads only plain files, .zst and .gz. Decompress it, or write the backup again",
+                "reparo reads only plain files, .zst and .gz. Decompress it, or write the backup \
+                 again",
             );
         }
     }
@@ -49,7 +50,8 @@ pub(crate) fn parse(name: &str) -> Result<Option<(&str, Content)>, &'static str>
         return Ok(Some((stem, Content::CsvRows)));
     }
     let Some(stem) = name.strip_suffix(".sql") else { return Ok(None) };
-    let known = ENDINGS.iter().find_map(|(ending, content)| Some((stem.strip_suffix(ending)?, *content)));
+    let known =
+        ENDINGS.iter().find_map(|(ending, content)| Some((stem.strip_suffix(ending)?, *content)));
     Ok(Some(known.unwrap_or((stem, Content::SqlRows))))
 }
 
@@ -64,8 +66,9 @@ pub(crate) fn decode(name: &str) -> String {
     let mut bytes = Vec::with_capacity(name.len());
     let mut rest = name.as_bytes();
     while let [first, after @ ..] = rest {
-        let digits =
-            after.get(..2).filter(|digits| *first == b'%' && digits.iter().all(u8::is_ascii_hexdigit));
+        let digits = after
+            .get(..2)
+            .filter(|digits| *first == b'%' && digits.iter().all(u8::is_ascii_hexdigit));
         let digits = digits.and_then(|digits| std::str::from_utf8(digits).ok());
         let escaped = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok());
         bytes.push(escaped.unwrap_or(*first));

@@ -23,7 +23,8 @@ pub struct BackupFiles {
     pub other_objects: Vec<OtherObject>,
     /// Files with triggers, functions and other objects that TiDB does not have.
     pub unsupported_files: Vec<String>,
-    /// Whether the backup has `checksums.json`. If so, `reparo backup` wrote it, and its TIMESTAMPs are in UTC.
+    /// Whether the backup has `checksums.json`. If so, `reparo backup` wrote it, and its TIMESTAMPs
+    /// are in UTC.
     pub has_checksums: bool,
 }
 
@@ -90,8 +91,8 @@ impl BackupFiles {
     /// Reads the names of all files, and all definitions. Reads no rows.
     ///
     /// # Errors
-    /// If a data file belongs to an unknown table, if the files do not match `checksums.json`, or if a file cannot be
-    /// read.
+    /// If a data file belongs to an unknown table, if the files do not match `checksums.json`, or
+    /// if a file cannot be read.
     pub fn read(dir: &Path) -> Result<Self, Error> {
         let dir = &Location::new(dir)?;
         let mut backup = BackupFiles::default();
@@ -123,12 +124,15 @@ impl BackupFiles {
                     backup.databases.push(BackupDatabase { name, statement });
                 }
                 Content::Table => {
-                    let (database, name, statement) = read_object(&location, stem, &database_stems)?;
-                    let table = BackupTable { database, name, statement, files: Vec::new(), rows: None };
+                    let (database, name, statement) =
+                        read_object(&location, stem, &database_stems)?;
+                    let table =
+                        BackupTable { database, name, statement, files: Vec::new(), rows: None };
                     tables.insert(stem.to_owned(), table);
                 }
                 Content::View | Content::Sequence => {
-                    let (database, name, statement) = read_object(&location, stem, &database_stems)?;
+                    let (database, name, statement) =
+                        read_object(&location, stem, &database_stems)?;
                     let is_sequence = content == Content::Sequence;
                     let last_value = if is_sequence { read_last_value(&location)? } else { None };
                     backup.other_objects.push(OtherObject {
@@ -141,19 +145,23 @@ impl BackupFiles {
                 }
                 Content::SqlRows | Content::CsvRows => {
                     let is_csv = content == Content::CsvRows;
-                    data_files.push((stem.to_owned(), DataFile { location, bytes, is_csv, sha256: None }));
+                    data_files.push((
+                        stem.to_owned(),
+                        DataFile { location, bytes, is_csv, sha256: None },
+                    ));
                 }
                 Content::Unsupported => backup.unsupported_files.push(name),
             }
         }
         if let Some(name) = unknown_files.iter().find(|name| may_have_rows(name, &tables)) {
-            let why = "it may have rows of a table, but reparo reads only SQL and CSV. Write the backup again with --filetype sql, \
-                       or move the file away if it has no rows";
+            let why = "it may have rows of a table, but reparo reads only SQL and CSV. Write the \
+                       backup again with --filetype sql, or move the file away if it has no rows";
             return Err(Error::invalid(&dir.join(name), why));
         }
         for (stem, file) in data_files {
             let Some(table) = table_of(&mut tables, &stem) else {
-                let why = "the backup has no CREATE TABLE for these rows. Write it again with the schemas";
+                let why = "the backup has no CREATE TABLE for these rows. Write it again with the \
+                           schemas";
                 return Err(Error::invalid(&file.location, why));
             };
             table.files.push(file);
@@ -175,53 +183,67 @@ impl BackupFiles {
         let of_tables = self.tables.iter().map(|table| &table.database);
         for name in of_tables.chain(self.other_objects.iter().map(|object| &object.database)) {
             if !self.databases.iter().any(|database| database.name == *name) {
-                self.databases.push(BackupDatabase { name: name.clone(), statement: String::new() });
+                self.databases
+                    .push(BackupDatabase { name: name.clone(), statement: String::new() });
             }
         }
         self.databases.sort_by(|a, b| a.name.cmp(&b.name));
         self.tables.sort_by(|a, b| (&a.database, &a.name).cmp(&(&b.database, &b.name)));
     }
 
-    /// Checks the names and sizes of the data files against `checksums.json`. Their SHA-256 is verified later, when
-    /// they are opened.
+    /// Checks the names and sizes of the data files against `checksums.json`. Their SHA-256 is
+    /// verified later, when they are opened.
     fn check(&mut self, dir: &Location, checksums: Checksums) -> Result<(), Error> {
         self.has_checksums = true;
         for expected in checksums.tables {
             let mut tables = self.tables.iter_mut();
-            let Some(table) = tables.find(|t| t.database == expected.db && t.name == expected.table) else {
-                let why = format!("the definition of table {}.{} is missing", expected.db, expected.table);
+            let Some(table) =
+                tables.find(|t| t.database == expected.db && t.name == expected.table)
+            else {
+                let why = format!(
+                    "the definition of table {}.{} is missing",
+                    expected.db, expected.table
+                );
                 return Err(Error::invalid(dir, why));
             };
             table.rows = Some(expected.rows);
             for file in expected.files {
-                let Some(found) = table.files.iter_mut().find(|found| found.name() == file.name) else {
+                let Some(found) = table.files.iter_mut().find(|found| found.name() == file.name)
+                else {
                     let why = "the file is missing, but checksums.json lists it";
                     return Err(Error::invalid(&dir.join(&file.name), why));
                 };
                 if found.bytes != file.bytes {
-                    let why = format!("it has {} bytes, but {} in checksums.json", found.bytes, file.bytes);
+                    let why = format!(
+                        "it has {} bytes, but {} in checksums.json",
+                        found.bytes, file.bytes
+                    );
                     return Err(Error::invalid(&found.location, why));
                 }
                 found.sha256 = Some(file.sha256);
             }
         }
-        let unlisted = self.tables.iter().flat_map(|table| &table.files).find(|file| file.sha256.is_none());
+        let unlisted =
+            self.tables.iter().flat_map(|table| &table.files).find(|file| file.sha256.is_none());
         match unlisted {
-            Some(file) => Err(Error::invalid(&file.location, "checksums.json does not list this file")),
+            Some(file) => {
+                Err(Error::invalid(&file.location, "checksums.json does not list this file"))
+            }
             None => Ok(()),
         }
     }
 }
 
-/// Reads a CREATE TABLE, VIEW or SEQUENCE. Returns the database, the name and the statement. `database_stems` pairs
-/// each known database's file name stem with its name.
+/// Reads a CREATE TABLE, VIEW or SEQUENCE. Returns the database, the name and the statement.
+/// `database_stems` pairs each known database's file name stem with its name.
 fn read_object(
     location: &Location,
     stem: &str,
     database_stems: &[(String, String)],
 ) -> Result<(String, String, String), Error> {
     let statement = read_create(location)?;
-    // Old versions of mydumper do not escape dots in names, so pick the longest database stem that matches.
+    // Old versions of mydumper do not escape dots in names, so pick the longest database stem that
+    // matches.
     let known = database_stems
         .iter()
         .filter(|(database, _)| {
@@ -230,8 +252,8 @@ fn read_object(
         .max_by_key(|(database, _)| database.len())
         .map(|(_, name)| name.clone());
     let Some(database) = known.or_else(|| Some(file_name::decode(stem.split_once('.')?.0))) else {
-        let why =
-            "its name has no database. reparo reads files with the names that Dumpling gives by default";
+        let why = "its name has no database. reparo reads files with the names that Dumpling gives \
+                   by default";
         return Err(Error::invalid(location, why));
     };
     match Statement::parse(&statement).subject {
@@ -243,16 +265,22 @@ fn read_object(
     }
 }
 
-/// Finds the table that a data file belongs to. `stem` may end with up to two numbers: a part and a sub-part.
-fn table_of<'a>(tables: &'a mut BTreeMap<String, BackupTable>, stem: &str) -> Option<&'a mut BackupTable> {
+/// Finds the table that a data file belongs to. `stem` may end with up to two numbers: a part and a
+/// sub-part.
+fn table_of<'a>(
+    tables: &'a mut BTreeMap<String, BackupTable>,
+    stem: &str,
+) -> Option<&'a mut BackupTable> {
     let once = file_name::without_number(stem);
     let twice = once.and_then(file_name::without_number);
-    let name = [Some(stem), once, twice].into_iter().flatten().find(|name| tables.contains_key(*name))?;
+    let name =
+        [Some(stem), once, twice].into_iter().flatten().find(|name| tables.contains_key(*name))?;
     tables.get_mut(name)
 }
 
-/// Whether a file of an unknown kind is named like rows of one of the tables, as `shop.orders.000000000.parquet` is.
-/// A file that belongs to a known one, such as `shop.orders.sql.md5`, is not.
+/// Whether a file of an unknown kind is named like rows of one of the tables, as
+/// `shop.orders.000000000.parquet` is. A file that belongs to a known one, such as
+/// `shop.orders.sql.md5`, is not.
 fn may_have_rows(name: &str, tables: &BTreeMap<String, BackupTable>) -> bool {
     let mut stems = name.match_indices('.').filter_map(|(dot, _)| name.get(..dot));
     !stems.clone().any(|stem| matches!(file_name::parse(stem), Ok(Some(_))))
@@ -282,18 +310,26 @@ mod tests {
                     "shop-schema-create.sql",
                     "CREATE DATABASE `shop` /*!40100 DEFAULT CHARACTER SET utf8mb4 */;",
                 ),
-                ("shop.a%2Eb-schema.sql", "/*!40101 SET NAMES binary*/;\nCREATE TABLE `a.b` (`id` int);"),
+                (
+                    "shop.a%2Eb-schema.sql",
+                    "/*!40101 SET NAMES binary*/;\nCREATE TABLE `a.b` (`id` int);",
+                ),
                 ("shop.a%2Eb.0000000010000.sql", "x"),
                 ("shop.a%2Eb.0000000000000.sql", "xy"),
                 ("shop.v-schema.sql", "CREATE TABLE `v` (`id` int);"),
-                ("shop.v-schema-view.sql", "DROP TABLE IF EXISTS `v`;\nCREATE VIEW `v` (`id`) AS SELECT 1;"),
+                (
+                    "shop.v-schema-view.sql",
+                    "DROP TABLE IF EXISTS `v`;\nCREATE VIEW `v` (`id`) AS SELECT 1;",
+                ),
                 ("old.t-schema.sql", "CREATE TABLE `t` (`id` int);"),
             ],
         );
         let backup = BackupFiles::read(dir.path()).unwrap();
-        let names: Vec<&str> = backup.databases.iter().map(|database| database.name.as_str()).collect();
+        let names: Vec<&str> =
+            backup.databases.iter().map(|database| database.name.as_str()).collect();
         assert_eq!(names, ["old", "shop"]);
-        let tables: Vec<_> = backup.tables.iter().map(|t| (t.name.as_str(), t.files.len())).collect();
+        let tables: Vec<_> =
+            backup.tables.iter().map(|t| (t.name.as_str(), t.files.len())).collect();
         assert_eq!(tables, [("t", 0), ("a.b", 2)]);
         assert_eq!(backup.tables[1].files[0].bytes, 2, "the first part comes first");
         assert_eq!(backup.other_objects[0].name, "v");
@@ -313,7 +349,10 @@ mod tests {
             ],
         );
         let table = &BackupFiles::read(dir.path()).unwrap().tables[0];
-        assert_eq!((table.database.as_str(), table.name.as_str(), table.files.len()), ("we.ird", "a.b", 1));
+        assert_eq!(
+            (table.database.as_str(), table.name.as_str(), table.files.len()),
+            ("we.ird", "a.b", 1)
+        );
     }
 
     #[test]

@@ -1,7 +1,8 @@
-//! How the files of a dump write backslashes and NULL. Dumpling has options for both, and does not record them.
+//! How the files of a dump write backslashes and NULL. Dumpling has options for both, and does not
+//! record them.
 //!
-//! Its default form never has a raw line end or a doubled quote in a string, and has only a few escapes. In CSV it quotes
-//! everything except numbers and NULL. See `escapeSQL` and `escapeCSV` in
+//! Its default form never has a raw line end or a doubled quote in a string, and has only a few
+//! escapes. In CSV it quotes everything except numbers and NULL. See `escapeSQL` and `escapeCSV` in
 //! <https://github.com/pingcap/tidb/blob/v6.5.0/dumpling/export/sql_type.go>.
 
 use std::collections::BTreeSet;
@@ -46,7 +47,8 @@ struct Signs {
 }
 
 impl DumpForm {
-    /// Finds what is not known yet, and reads the files as far as that takes. Adds the bytes that it reads to `bytes_read`.
+    /// Finds what is not known yet, and reads the files as far as that takes. Adds the bytes that
+    /// it reads to `bytes_read`.
     ///
     /// # Errors
     /// If a file cannot be read, or if the files do not tell how they write NULL.
@@ -68,7 +70,8 @@ impl DumpForm {
             }
         }
         if let Some(file) = last_csv {
-            let why = "its values have no quotes, so it does not show what stands for NULL. Give Dumpling's --csv-null-value as -backup-null";
+            let why = "its values have no quotes, so it does not show what stands for NULL. Give \
+                       Dumpling's --csv-null-value as -backup-null";
             self.null = Some(signs.null().ok_or_else(|| Error::invalid(&file.location, why))?);
         }
         Ok(DumpForm { has_escapes: signs.has_escapes, ..self })
@@ -86,7 +89,10 @@ impl DumpForm {
 pub(crate) fn too_long(limit: usize) -> io::Error {
     io::Error::new(
         io::ErrorKind::InvalidData,
-        format!("a row or statement has more than {limit} bytes; -backup-max-row sets the limit for rows"),
+        format!(
+            "a row or statement has more than {limit} bytes; -backup-max-row sets the limit for \
+             rows"
+        ),
     )
 }
 
@@ -126,7 +132,8 @@ impl Signs {
                         (self.read_string(&mut bytes, byte, true, limit).map(|()| true)?, true)
                 }
                 b',' | b'\n' if is_csv => {
-                    let is_number = str::from_utf8(&word).is_ok_and(|text| text.parse::<f64>().is_ok());
+                    let is_number =
+                        str::from_utf8(&word).is_ok_and(|text| text.parse::<f64>().is_ok());
                     let is_kept = self.words.len() < 2
                         || word.is_empty()
                         || word == DEFAULT_NULL
@@ -167,7 +174,8 @@ impl Signs {
                     // Without escapes, this quote would end the value, or be doubled.
                     Some(escaped) if escaped == quote => {
                         let next = bytes.peek().and_then(|next| next.as_ref().ok());
-                        next.filter(|next| !b",)\r\n".contains(next) && **next != quote).map(|_| true)
+                        next.filter(|next| !b",)\r\n".contains(next) && **next != quote)
+                            .map(|_| true)
                     }
                     _ => None,
                 },
@@ -189,7 +197,10 @@ fn take(bytes: &mut Bytes<impl Iterator<Item = io::Result<u8>>>, wanted: u8) -> 
 }
 
 /// Skips the bytes up to and with `end`, which has one or two.
-fn skip_through(bytes: &mut Bytes<impl Iterator<Item = io::Result<u8>>>, end: &[u8]) -> io::Result<()> {
+fn skip_through(
+    bytes: &mut Bytes<impl Iterator<Item = io::Result<u8>>>,
+    end: &[u8],
+) -> io::Result<()> {
     while let Some(byte) = bytes.next().transpose()? {
         if end.first() == Some(&byte) && end.get(1).is_none_or(|second| take(bytes, *second)) {
             break;

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use binlog_types::{ClusterId, CommitTs};
 
-/// The physical times that a real TSO can have: the years 2010 to 2100, in milliseconds since 1970. A MySQL binlog
-/// offset, read as a TSO, falls far below this range.
+/// The physical times that a real TSO can have: the years 2010 to 2100, in milliseconds since 1970.
+/// A MySQL binlog offset, read as a TSO, falls far below this range.
 const PLAUSIBLE_MILLIS: std::ops::Range<u64> = 1_262_304_000_000..4_102_444_800_000;
 
 /// A database and a table.
@@ -27,7 +27,8 @@ pub struct Backup {
 /// How a backup can be loaded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BackupKind {
-    /// A directory of Dumpling, mydumper or `reparo backup`. [`BackupFiles`](crate::backup::BackupFiles) reads it.
+    /// A directory of Dumpling, mydumper or `reparo backup`.
+    /// [`BackupFiles`](crate::backup::BackupFiles) reads it.
     Directory(PathBuf),
     /// A single-file dump, which must be loaded with a client such as `mysql`.
     OneFile,

@@ -11,8 +11,10 @@ use prost::encoding::{bytes, uint64};
 
 use crate::backup::{Backup, BackupFiles, BatchReader};
 
-const CREATE: &str = "/*!40101 SET NAMES binary*/;\nCREATE TABLE `t` (`a` INT, `b` TEXT DEFAULT ';');\n";
-const ROWS: &str = "/*!40103 SET TIME_ZONE='+00:00' */;\n-- x\nINSERT INTO `t` (`a`,`b`) VALUES\n(1,'x\\'y'),\n(NULL,CONVERT(\"{}\" USING utf8mb4));\n";
+const CREATE: &str =
+    "/*!40101 SET NAMES binary*/;\nCREATE TABLE `t` (`a` INT, `b` TEXT DEFAULT ';');\n";
+const ROWS: &str = "/*!40103 SET TIME_ZONE='+00:00' */;\n-- x\nINSERT INTO `t` (`a`,`b`) VALUES\n\
+    (1,'x\\'y'),\n(NULL,CONVERT(\"{}\" USING utf8mb4));\n";
 
 /// Reads the bytes as each file that has no rows.
 fn metadata(data: &[u8]) {
@@ -34,7 +36,8 @@ fn no_metadata_makes_a_reader_panic() {
     uint64::encode(6, &470_641_326_871_281_705, &mut br);
     bytes::encode(7, &table, &mut br);
     let texts = [
-        "Started dump at: 2024-01-02 03:04:05\nSHOW MASTER STATUS:\n\tLog: tidb-binlog\n\tPos: 470641326871281705\n\nFinished dump at: 2024-01-02 03:04:06\n",
+        "Started dump at: 2024-01-02 03:04:05\nSHOW MASTER STATUS:\n\tLog: tidb-binlog\n\tPos: \
+         470641326871281705\n\nFinished dump at: 2024-01-02 03:04:06\n",
         r#"{"definitions":[],"tables":[{"db":"d","table":"t","rows":1,"files":[{"name":"d.t.0.sql","bytes":9,"sha256":"00"}]}]}"#,
         "d%2E.t.000000001.sql.gz",
         CREATE,
@@ -51,9 +54,11 @@ fn rows(data: &[u8]) {
         let table = BackupFiles::read(dir).unwrap().tables.remove(0);
         for file in &table.files {
             let columns = vec!["a".to_owned(), "b".to_owned()];
-            let form =
-                crate::backup::DumpForm::default().complete([file], &Arc::default()).unwrap_or_default();
-            let mut reader = BatchReader::open(&table, file, columns, form, Arc::default()).unwrap();
+            let form = crate::backup::DumpForm::default()
+                .complete([file], &Arc::default())
+                .unwrap_or_default();
+            let mut reader =
+                BatchReader::open(&table, file, columns, form, Arc::default()).unwrap();
             while let Ok(Some(_)) = reader.next_batch() {}
         }
     });

@@ -1,7 +1,7 @@
 //! Writes values as SQL literals that are valid UTF-8.
 //!
-//! The server reads the literals under `SET NAMES utf8mb4`, so any value that is not valid UTF-8 becomes a hexadecimal
-//! literal.
+//! The server reads the literals under `SET NAMES utf8mb4`, so any value that is not valid UTF-8
+//! becomes a hexadecimal literal.
 
 /// Appends `value` as a string literal, or as a hexadecimal literal if it is not valid UTF-8.
 pub(crate) fn push_value(out: &mut String, value: &[u8]) {
@@ -33,8 +33,8 @@ fn push_hex(out: &mut String, value: &[u8]) {
     out.push('\'');
 }
 
-/// Converts `sql` to a `String`, rewriting non-UTF-8 string literals as hexadecimal literals. Returns `None` if invalid
-/// UTF-8 occurs outside a literal.
+/// Converts `sql` to a `String`, rewriting non-UTF-8 string literals as hexadecimal literals.
+/// Returns `None` if invalid UTF-8 occurs outside a literal.
 pub(crate) fn to_text(sql: Vec<u8>) -> Option<String> {
     let sql = match String::from_utf8(sql) {
         Ok(text) => return Some(text),
@@ -57,7 +57,8 @@ pub(crate) fn to_text(sql: Vec<u8>) -> Option<String> {
     Some(out)
 }
 
-/// Returns the value and the length of the literal at the start of `sql`. None: the literal is unterminated.
+/// Returns the value and the length of the literal at the start of `sql`. None: the literal is
+/// unterminated.
 fn unquote(sql: &[u8]) -> Option<(Vec<u8>, usize)> {
     let quote = *sql.first()?;
     let mut value = Vec::new();
@@ -75,7 +76,8 @@ fn unquote(sql: &[u8]) -> Option<(Vec<u8>, usize)> {
             let escaped = *sql.get(at)?;
             at += 1;
             match escaped {
-                // As in MySQL, `\%` and `\_` keep their backslash. They are escapes only in LIKE patterns.
+                // As in MySQL, `\%` and `\_` keep their backslash. They are escapes only in LIKE
+                // patterns.
                 b'%' | b'_' => value.extend([b'\\', escaped]),
                 escaped => value.push(unescape(escaped)),
             }

@@ -1,9 +1,10 @@
-//! Reads full backups: those of Dumpling, mydumper and `reparo backup`, and the metadata of BR. Writes nothing.
-//! A backup can be in a bucket: each path may be a URL.
+//! Reads full backups: those of Dumpling, mydumper and `reparo backup`, and the metadata of BR.
+//! Writes nothing. A backup can be in a bucket: each path may be a URL.
 //!
 //! - [`Backup`]: the position of a backup, and how to load it. Start here.
 //! - [`BackupFiles`]: the databases and tables of a directory, with their files.
-//! - [`BatchReader`]: reads the rows of a file as SQL, in batches. It never has more than one batch in memory.
+//! - [`BatchReader`]: reads the rows of a file as SQL, in batches. It never has more than one batch
+//!   in memory.
 
 mod batch;
 mod br;

@@ -1,6 +1,7 @@
 //! Reads the TSO of a full backup from its metadata.
 //!
-//! A backup contains every commit at or below its TSO, so the binlogs to apply start after that TSO.
+//! A backup contains every commit at or below its TSO, so the binlogs to apply start after that
+//! TSO.
 
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
@@ -19,8 +20,8 @@ pub(crate) const METADATA: &str = "metadata";
 const BR_METADATA: &str = "backupmeta";
 
 impl Backup {
-    /// Reads the metadata of a backup. `path` is a directory of Dumpling, mydumper or BR, or one file: `metadata`, `backupmeta` or an SQL
-    /// dump.
+    /// Reads the metadata of a backup. `path` is a directory of Dumpling, mydumper or BR, or one
+    /// file: `metadata`, `backupmeta` or an SQL dump.
     ///
     /// # Errors
     /// [`Error::Invalid`] if the metadata does not contain the TSO.
@@ -28,7 +29,8 @@ impl Backup {
         Self::read_with_tso(path, None)
     }
 
-    /// Like [`Backup::read`]. A dump whose metadata has no TSO gets the one that the user has `given`.
+    /// Like [`Backup::read`]. A dump whose metadata has no TSO gets the one that the user has
+    /// `given`.
     ///
     /// # Errors
     /// As [`Backup::read`].
@@ -45,7 +47,9 @@ impl Backup {
         let read = file.open().and_then(|f| f.take(DUMP_HEAD_BYTES).read_to_end(&mut head));
         read.map_err(|e| backup_error(e.to_string()))?;
         let mut backup = match (parse_dump(&String::from_utf8_lossy(&head)), given) {
-            (Err(_), Some(tso)) => dump_of("a tool that saves no TSO", "-after-tso", Some(tso.raw())),
+            (Err(_), Some(tso)) => {
+                dump_of("a tool that saves no TSO", "-after-tso", Some(tso.raw()))
+            }
             (parsed, _) => parsed,
         }
         .map_err(backup_error)?;
@@ -56,7 +60,8 @@ impl Backup {
     }
 }
 
-/// Returns `path` if it is a backup. Otherwise, returns the backups in its immediate subdirectories.
+/// Returns `path` if it is a backup. Otherwise, returns the backups in its immediate
+/// subdirectories.
 ///
 /// # Errors
 /// [`Error::Invalid`] if there is none.
@@ -85,8 +90,8 @@ fn find_metadata(dir: &Location) -> Result<Option<Location>, Error> {
 fn no_metadata(dir: &Location) -> Error {
     Error::invalid(
         dir,
-        "it has neither `metadata` (Dumpling, mydumper) nor `backupmeta` (BR). Name the directory of a full backup, or give its TSO as \
-         -after-tso",
+        "it has neither `metadata` (Dumpling, mydumper) nor `backupmeta` (BR). Name the directory \
+         of a full backup, or give its TSO as -after-tso",
     )
 }
 
@@ -97,7 +102,11 @@ fn no_metadata(dir: &Location) -> Error {
 fn parse_dump(text: &str) -> Result<Backup, String> {
     for key in ["MASTER_LOG_POS", "SOURCE_LOG_POS"] {
         if let Some((_, rest)) = text.split_once(key) {
-            return dump_of("mysqldump", key, parse_number(rest.trim_start().trim_start_matches('=')));
+            return dump_of(
+                "mysqldump",
+                key,
+                parse_number(rest.trim_start().trim_start_matches('=')),
+            );
         }
     }
     for line in text.lines() {
@@ -106,16 +115,18 @@ fn parse_dump(text: &str) -> Result<Backup, String> {
         if name.trim().eq_ignore_ascii_case("pos") || name.trim().eq_ignore_ascii_case("position") {
             if rest.trim().get(4..5) == Some("-") {
                 return Err(format!(
-                    "its position is the time {}, and no TSO. Dumpling has read that time in the zone of TiDB. Add its TSO as -after-tso: \
-                     the milliseconds since 1970, times 262144",
+                    "its position is the time {}, and no TSO. Dumpling has read that time in the \
+                     zone of TiDB. Add its TSO as -after-tso: the milliseconds since 1970, times \
+                     262144",
                     rest.trim()
                 ));
             }
             return dump_of("reparo, Dumpling or mydumper", name.trim(), parse_number(rest));
         }
     }
-    Err("it has no position, such as `Pos: …` in the `metadata` of Dumpling and mydumper, or MASTER_LOG_POS in a dump by mysqldump \
-         --master-data. Add the TSO of the backup as -after-tso"
+    Err("it has no position, such as `Pos: …` in the `metadata` of Dumpling and mydumper, or \
+         MASTER_LOG_POS in a dump by mysqldump --master-data. Add the TSO of the backup as \
+         -after-tso"
         .to_owned())
 }
 
@@ -143,7 +154,8 @@ mod tests {
     fn the_position_of_a_dump_is_read() {
         let of = |text: &str| parse_dump(text).map(|b| b.tso.raw());
         let dumpling = format!(
-            "Started dump at: 2020-11-10 10:40:19\nSHOW MASTER STATUS:\n\tLog: tidb-binlog\n\tPos: {TSO}\n\nFinished dump at: x\n"
+            "Started dump at: 2020-11-10 10:40:19\nSHOW MASTER STATUS:\n\tLog: tidb-binlog\n\tPos: \
+             {TSO}\n\nFinished dump at: x\n"
         );
         assert_eq!(of(&dumpling), Ok(TSO));
         assert_eq!(
@@ -151,7 +163,8 @@ mod tests {
             Ok(TSO)
         );
         let mysqldump = format!(
-            "-- MySQL dump\n-- CHANGE MASTER TO MASTER_LOG_FILE='tidb-binlog', MASTER_LOG_POS={TSO};\n"
+            "-- MySQL dump\n-- CHANGE MASTER TO MASTER_LOG_FILE='tidb-binlog', \
+             MASTER_LOG_POS={TSO};\n"
         );
         assert_eq!(of(&mysqldump), Ok(TSO));
         assert!(
@@ -167,9 +180,13 @@ mod tests {
     fn metadata_is_found_in_a_directory() {
         let dir = tempfile::tempdir().unwrap();
         assert!(matches!(Backup::read(dir.path()), Err(Error::Invalid { .. })));
-        fs::write(dir.path().join("metadata"), format!("SHOW MASTER STATUS:\n\tPos: {TSO}\n")).unwrap();
+        fs::write(dir.path().join("metadata"), format!("SHOW MASTER STATUS:\n\tPos: {TSO}\n"))
+            .unwrap();
         let backup = Backup::read(dir.path()).unwrap();
-        assert_eq!((backup.tso.raw(), backup.kind), (TSO, BackupKind::Directory(dir.path().to_owned())));
+        assert_eq!(
+            (backup.tso.raw(), backup.kind),
+            (TSO, BackupKind::Directory(dir.path().to_owned()))
+        );
     }
 
     #[test]

@@ -10,10 +10,12 @@ use binlog_catalog::sql::tokens;
 use crate::backup::byte_source;
 use crate::backup::error::Error;
 
-/// The size limit for a schema file. Even a table with thousands of columns and partitions stays below it.
+/// The size limit for a schema file. Even a table with thousands of columns and partitions stays
+/// below it.
 const MAX_BYTES: u64 = 64 << 20;
 
-/// Returns the first CREATE statement of a schema file. The other statements only set up the session.
+/// Returns the first CREATE statement of a schema file. The other statements only set up the
+/// session.
 pub(crate) fn read_create(location: &Location) -> Result<String, Error> {
     let text = read_text(location)?;
     first_create(&text)
@@ -21,10 +23,13 @@ pub(crate) fn read_create(location: &Location) -> Result<String, Error> {
         .ok_or_else(|| Error::invalid(location, "it has no CREATE statement"))
 }
 
-/// Returns the value in the `SELECT SETVAL(name, value)` that Dumpling writes after a CREATE SEQUENCE.
+/// Returns the value in the `SELECT SETVAL(name, value)` that Dumpling writes after a CREATE
+/// SEQUENCE.
 pub(crate) fn read_last_value(location: &Location) -> Result<Option<i64>, Error> {
     let text = read_text(location)?;
-    let comma = tokens(&text).skip_while(|token| !token.is_word("setval")).find(|token| token.is_symbol(','));
+    let comma = tokens(&text)
+        .skip_while(|token| !token.is_word("setval"))
+        .find(|token| token.is_symbol(','));
     Ok(comma.and_then(|comma| text.get(comma.end()..)?.split(')').next()?.trim().parse().ok()))
 }
 
@@ -60,7 +65,8 @@ mod tests {
 
     #[test]
     fn settings_before_the_statement_are_skipped() {
-        let text = "/*!40014 SET FOREIGN_KEY_CHECKS=0*/;\n/*!40101 SET NAMES binary*/;\nCREATE TABLE `t` (\n  `a` text COMMENT 'x;y'\n);\n";
+        let text = "/*!40014 SET FOREIGN_KEY_CHECKS=0*/;\n/*!40101 SET NAMES binary*/;\nCREATE \
+                    TABLE `t` (\n  `a` text COMMENT 'x;y'\n);\n";
         assert_eq!(first_create(text), Some("CREATE TABLE `t` (\n  `a` text COMMENT 'x;y'\n)"));
         let view = "DROP VIEW IF EXISTS `v`;\nSET @a=1;\nCREATE VIEW `v` AS SELECT 1";
         assert_eq!(first_create(view), Some("CREATE VIEW `v` AS SELECT 1"));

@@ -67,15 +67,18 @@ impl SqlRows {
         Ok(true)
     }
 
-    /// Advances to the first row of the next INSERT, or past the next statement if that is not an INSERT. Returns false
-    /// at the end of the file.
+    /// Advances to the first row of the next INSERT, or past the next statement if that is not an
+    /// INSERT. Returns false at the end of the file.
     fn find_values(&mut self) -> io::Result<bool> {
         let mut head = Vec::new();
         loop {
-            let is_special = |byte| matches!(byte, b';' | b'(' | b'\'' | b'"' | b'`' | b'/' | b'-' | b'#');
+            let is_special =
+                |byte| matches!(byte, b';' | b'(' | b'\'' | b'"' | b'`' | b'/' | b'-' | b'#');
             let stop = self.copy_until(&mut head, MAX_HEAD_BYTES, is_special)?;
             match stop {
-                None if tokens(&String::from_utf8_lossy(&head)).next().is_none() => return Ok(false),
+                None if tokens(&String::from_utf8_lossy(&head)).next().is_none() => {
+                    return Ok(false);
+                }
                 None => return Err(cut_off()),
                 Some(b';') => {
                     self.take()?;
@@ -92,7 +95,9 @@ impl SqlRows {
                     }
                     self.copy_brackets(&mut head, MAX_HEAD_BYTES)?;
                 }
-                Some(quote @ (b'\'' | b'"' | b'`')) => self.copy_quoted(&mut head, quote, MAX_HEAD_BYTES)?,
+                Some(quote @ (b'\'' | b'"' | b'`')) => {
+                    self.copy_quoted(&mut head, quote, MAX_HEAD_BYTES)?
+                }
                 Some(first) => self.copy_comment(&mut head, first)?,
             }
         }
@@ -107,7 +112,8 @@ impl SqlRows {
             (b'/', Some(b'*')) => {
                 // `/*/` does not end the comment.
                 while head.len() < start + 4 || !head.ends_with(b"*/") {
-                    let Some(_) = self.copy_until(head, MAX_HEAD_BYTES, |byte| byte == b'/')? else {
+                    let Some(_) = self.copy_until(head, MAX_HEAD_BYTES, |byte| byte == b'/')?
+                    else {
                         return Err(cut_off());
                     };
                     head.extend(self.take()?);
@@ -136,14 +142,17 @@ impl SqlRows {
             return Err(invalid(format!("cannot find the table in {:?}", shorten(head))));
         };
         if !name.eq_ignore_ascii_case(&self.table) {
-            return Err(invalid(format!("it has rows of table {name}, but belongs to table {}", self.table)));
+            return Err(invalid(format!(
+                "it has rows of table {name}, but belongs to table {}",
+                self.table
+            )));
         }
         self.columns = head.get(end..values.start).unwrap_or_default().trim().to_owned();
         Ok(())
     }
 
-    /// Handles a statement other than INSERT, and records any time zone that it sets. Rejects statements that could
-    /// change rows, because reparo does not run them.
+    /// Handles a statement other than INSERT, and records any time zone that it sets. Rejects
+    /// statements that could change rows, because reparo does not run them.
     fn read_other_statement(&mut self, statement: &str) -> io::Result<()> {
         let words: Vec<Token<'_>> = tokens(statement).collect();
         let mut cursor = Cursor::new(&words);
@@ -152,11 +161,15 @@ impl SqlRows {
         }
         let harmless = ["set", "lock", "unlock", "begin", "start", "commit", "alter"];
         if !cursor.take_any(&harmless) {
-            return Err(invalid(format!("a file with rows must not contain {:?}", shorten(statement))));
+            return Err(invalid(format!(
+                "a file with rows must not contain {:?}",
+                shorten(statement)
+            )));
         }
         if cursor.skip_past("time_zone =")
             && let Some(value) = cursor.peek()
-            && let Some(name) = value.text.strip_prefix('\'').and_then(|text| text.strip_suffix('\''))
+            && let Some(name) =
+                value.text.strip_prefix('\'').and_then(|text| text.strip_suffix('\''))
         {
             self.time_zone = Some(name.to_owned());
         }
@@ -228,8 +241,8 @@ impl SqlRows {
         Ok(byte)
     }
 
-    /// Copies bytes to `out` until `is_stop` matches. Returns the matching byte without consuming it, or `None` at the
-    /// end of the file.
+    /// Copies bytes to `out` until `is_stop` matches. Returns the matching byte without consuming
+    /// it, or `None` at the end of the file.
     fn copy_until(
         &mut self,
         out: &mut Vec<u8>,
@@ -268,7 +281,8 @@ mod tests {
     fn rows(sql: &[u8]) -> Result<Vec<String>, String> {
         for size in [1, 3, 1000] {
             let source: Box<dyn Read + Send> = Box::new(io::Cursor::new(sql.to_vec()));
-            let mut reader = SqlRows::new(BufReader::with_capacity(size, source), "t", DumpForm::default());
+            let mut reader =
+                SqlRows::new(BufReader::with_capacity(size, source), "t", DumpForm::default());
             let mut rows = Vec::new();
             loop {
                 match reader.next_row() {
@@ -285,12 +299,16 @@ mod tests {
 
     #[test]
     fn rows_of_dumpling_and_mydumper_are_split() {
-        let dumpling = b"/*!40014 SET FOREIGN_KEY_CHECKS=0*/;\n/*!40101 SET NAMES binary*/;\nINSERT INTO `t` VALUES\n(1,'a),(b;'),\n(2,'it''s \\'),(\\\\');\nINSERT INTO `t` (`a`,`b)`) VALUES\n(NULL,x'00ff');\n";
+        let dumpling = b"/*!40014 SET FOREIGN_KEY_CHECKS=0*/;\n/*!40101 SET NAMES binary*/;\n\
+                        INSERT INTO `t` VALUES\n(1,'a),(b;'),\n(2,'it''s \\'),(\\\\');\nINSERT \
+                        INTO `t` (`a`,`b)`) VALUES\n(NULL,x'00ff');\n";
         assert_eq!(
             rows(dumpling).unwrap(),
             ["(1,'a),(b;')", "(2,'it''s \\'),(\\\\')", "(`a`,`b)`)(NULL,x'00ff')"]
         );
-        let mydumper = b"/*!40103 SET TIME_ZONE='+00:00' */;\nINSERT INTO `t` VALUES(1,\"a\\\"\",CONVERT(\"{}\" USING UTF8MB4))\n,(-2,\"\xff\",NULL);\n-- end ' \n";
+        let mydumper = b"/*!40103 SET TIME_ZONE='+00:00' */;\nINSERT INTO `t` \
+                        VALUES(1,\"a\\\"\",CONVERT(\"{}\" USING UTF8MB4))\n,(-2,\"\xff\",NULL);\n\
+                        -- end ' \n";
         assert_eq!(
             rows(mydumper).unwrap(),
             ["(1,\"a\\\"\",CONVERT(\"{}\" USING UTF8MB4))", "(-2,X'FF',NULL)"]

@@ -1,7 +1,8 @@
 //! Writes events to binlog files in a bucket.
 //!
-//! A [`Writer`] fills a local file. When the file is large or old enough, it is closed and uploaded, and never changes
-//! again. A file is closed only between two commit_ts, so the last object alone tells where to continue after a crash.
+//! A [`Writer`] fills a local file. When the file is large or old enough, it is closed and
+//! uploaded, and never changes again. A file is closed only between two commit_ts, so the last
+//! object alone tells where to continue after a crash.
 
 use std::fs;
 use std::time::Duration;
@@ -56,8 +57,8 @@ struct FirstRecord {
 }
 
 impl BucketWriter {
-    /// Locks the prefix, and continues after its last object. The directory of `spool` is for this writer alone. Its
-    /// `max_file_bytes` is not used.
+    /// Locks the prefix, and continues after its last object. The directory of `spool` is for this
+    /// writer alone. Its `max_file_bytes` is not used.
     ///
     /// # Errors
     /// When another writer has the lock, or the bucket or the directory cannot be read or written.
@@ -66,8 +67,12 @@ impl BucketWriter {
         let lock = bucket.lock(&options.owner)?;
         let copies = upload_dir::prepare(&spool.dir, &bucket)?;
         let clock = spool.clock.clone();
-        let sizes =
-            || copies.iter().map(|path| fs::metadata(path).map(|file| file.len()).ok()).collect::<Vec<_>>();
+        let sizes = || {
+            copies
+                .iter()
+                .map(|path| fs::metadata(path).map(|file| file.len()).ok())
+                .collect::<Vec<_>>()
+        };
         let sizes_before = sizes();
         // Objects are complete, so the writer needs no checkpoint to tell what a crash has damaged.
         let mut writer = Writer::open(WriterOptions { max_file_bytes: u64::MAX, ..spool }, None)?;
@@ -113,8 +118,9 @@ impl BucketWriter {
         Ok(())
     }
 
-    /// Says that no further event has a commit_ts at or below `complete_through`. Returns a number: these events are in
-    /// the bucket as soon as [`BucketWriter::uploaded`] reaches it. Call this regularly, because it closes an old file.
+    /// Says that no further event has a commit_ts at or below `complete_through`. Returns a number:
+    /// these events are in the bucket as soon as [`BucketWriter::uploaded`] reaches it. Call this
+    /// regularly, because it closes an old file.
     ///
     /// # Errors
     /// When the local file cannot be written, or an upload has failed for good.
@@ -123,7 +129,8 @@ impl BucketWriter {
         if self.last <= complete_through && self.is_due() {
             self.close_file()?;
         }
-        let needs_current_file = self.first_record.is_some_and(|first| first.commit_ts <= complete_through);
+        let needs_current_file =
+            self.first_record.is_some_and(|first| first.commit_ts <= complete_through);
         Ok(self.closed + u64::from(needs_current_file))
     }
 
@@ -132,8 +139,8 @@ impl BucketWriter {
         self.closed - self.uploader.waiting() as u64
     }
 
-    /// Uploads the events up to `complete_through` now, unless the current file also has later ones. Waits some seconds
-    /// for the uploads, but not for the end of an outage.
+    /// Uploads the events up to `complete_through` now, unless the current file also has later
+    /// ones. Waits some seconds for the uploads, but not for the end of an outage.
     ///
     /// # Errors
     /// When the local file cannot be written.
@@ -145,8 +152,8 @@ impl BucketWriter {
         Ok(())
     }
 
-    /// Starts to delete the oldest objects, as long as they are at least `retention` old. Keeps the newest one, and
-    /// those from the number `keep_from` on.
+    /// Starts to delete the oldest objects, as long as they are at least `retention` old. Keeps the
+    /// newest one, and those from the number `keep_from` on.
     pub fn delete_old_files(&self, retention: Duration, keep_from: u64) {
         let limit = Duration::from_millis(self.clock.unix_millis()).saturating_sub(retention);
         self.uploader.delete(OldObjects { through_millis: limit.as_millis() as u64, keep_from });
@@ -164,7 +171,8 @@ impl BucketWriter {
     pub fn close(self) -> Result<(), Error> {
         if self.uploader.waiting() > 0 || self.first_record.is_some() {
             tracing::warn!(
-                "stopping before all binlogs are uploaded; the next start continues from the checkpoint"
+                "stopping before all binlogs are uploaded; the next start continues from the \
+                 checkpoint"
             );
         }
         self.uploader.stop(RELEASE_TIMEOUT);
@@ -174,11 +182,13 @@ impl BucketWriter {
     fn is_due(&self) -> bool {
         self.first_record.is_some_and(|first| {
             self.writer.file_bytes() >= self.options.object_bytes
-                || self.clock.monotonic().saturating_sub(first.written_at) >= self.options.object_age
+                || self.clock.monotonic().saturating_sub(first.written_at)
+                    >= self.options.object_age
         })
     }
 
-    /// Passes the current file to the uploader, unless it is empty. Its last commit_ts must be complete.
+    /// Passes the current file to the uploader, unless it is empty. Its last commit_ts must be
+    /// complete.
     fn close_file(&mut self) -> Result<(), Error> {
         let Some(first) = self.first_record.take() else { return Ok(()) };
         self.writer.sync(self.last)?;

@@ -15,8 +15,9 @@ const TAR_SIZE: std::ops::Range<usize> = 124..136;
 /// The uncompressed bytes of a binlog file.
 pub(crate) type ByteStream = Box<dyn Read + Send>;
 
-/// Opens a binlog file, and returns its uncompressed bytes. The first bytes show whether the file is
-/// compressed with gzip, and whether it is a tar archive. Such an archive contains a single binlog file.
+/// Opens a binlog file, and returns its uncompressed bytes. The first bytes show whether the file
+/// is compressed with gzip, and whether it is a tar archive. Such an archive contains a single
+/// binlog file.
 pub(crate) fn open(file: &Location) -> io::Result<ByteStream> {
     let mut file = BufReader::with_capacity(BUFFER_BYTES, file.open()?);
     let head = read_head(&mut file, GZIP.len())?;
@@ -36,7 +37,9 @@ pub(crate) fn open(file: &Location) -> io::Result<ByteStream> {
     });
     match size {
         Some(size) => Ok(Box::new(unpacked.take(size))),
-        None => Err(io::Error::new(io::ErrorKind::InvalidData, "the tar header has no valid file size")),
+        None => {
+            Err(io::Error::new(io::ErrorKind::InvalidData, "the tar header has no valid file size"))
+        }
     }
 }
 

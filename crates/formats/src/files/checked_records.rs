@@ -57,7 +57,8 @@ impl Seek for SharedFile {
     }
 }
 
-/// Reads each record twice: first to check it, then as a stream. So a record can be larger than memory.
+/// Reads each record twice: first to check it, then as a stream. So a record can be larger than
+/// memory.
 #[derive(Debug)]
 pub struct CheckedRecords {
     /// Its limit is the unread rest of the current payload.
@@ -108,9 +109,10 @@ impl CheckedRecords {
                 CheckedRecord::Intact { commit_ts, end: self.next_offset }
             }
             Record::Damaged(_) => {
-                self.next_offset = next_record(&reader.get_ref().file, offset + 1)?.unwrap_or(self.file_len);
-                let is_interrupted =
-                    self.next_offset == self.file_len && is_interrupted(&reader.get_ref().file, offset)?;
+                self.next_offset =
+                    next_record(&reader.get_ref().file, offset + 1)?.unwrap_or(self.file_len);
+                let is_interrupted = self.next_offset == self.file_len
+                    && is_interrupted(&reader.get_ref().file, offset)?;
                 self.payload_end = reader.seek(SeekFrom::Start(self.next_offset))?;
                 CheckedRecord::Damaged { offset, is_interrupted }
             }

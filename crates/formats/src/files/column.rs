@@ -42,7 +42,8 @@ pub fn column_of_type(offset: usize, name: &str, mysql_type: &str) -> Result<Col
     Ok(column(offset, name, tp, mysql_type))
 }
 
-/// Converts a value that the Go version writes as text or bytes. A TIMESTAMP is a local time in `zone`.
+/// Converts a value that the Go version writes as text or bytes. A TIMESTAMP is a local time in
+/// `zone`.
 pub fn typed_value(column: &Column, bytes: Bytes, zone: &TimeZone) -> Result<Value, String> {
     ValueFormat::Typed(zone.clone()).bytes(column, bytes)
 }
@@ -59,7 +60,9 @@ pub(crate) enum ValueFormat {
 impl ValueFormat {
     /// The form for a TIMESTAMP whose UTC offset the file tells, in seconds.
     pub(crate) fn at_utc_offset(seconds: i32) -> Result<Self, String> {
-        Ok(ValueFormat::Typed(Offset::from_seconds(seconds).map_err(|e| e.to_string())?.to_time_zone()))
+        Ok(ValueFormat::Typed(
+            Offset::from_seconds(seconds).map_err(|e| e.to_string())?.to_time_zone(),
+        ))
     }
 
     pub(crate) fn value(&self, column: &Column, encoded: Bytes) -> Result<Value, String> {
@@ -78,9 +81,9 @@ impl ValueFormat {
                 _ => Value::UInt(number),
             },
             Datum::Float(number) => Value::Double(number),
-            Datum::Decimal { precision, scale, digits } => {
-                Value::Decimal(decode_decimal(precision, scale, &digits).map_err(|e| e.to_string())?)
-            }
+            Datum::Decimal { precision, scale, digits } => Value::Decimal(
+                decode_decimal(precision, scale, &digits).map_err(|e| e.to_string())?,
+            ),
             Datum::Duration(nanos) => Value::Duration { nanos, fsp: 6 },
             Datum::Json(json) => Value::Json(json),
             Datum::Bytes(bytes) | Datum::Vector(bytes) => self.bytes(column, bytes)?,
@@ -107,7 +110,8 @@ impl ValueFormat {
     }
 }
 
-/// Gives a value of a file the form that it has in events from a pump. This needs the column's whole definition.
+/// Gives a value of a file the form that it has in events from a pump. This needs the column's
+/// whole definition.
 pub(crate) fn fit(value: Value, column: &Column) -> Result<Value, String> {
     let ty = &column.ty;
     Ok(match value {
@@ -128,7 +132,8 @@ pub(crate) fn fit(value: Value, column: &Column) -> Result<Value, String> {
     })
 }
 
-/// Whether rows have no value for the column. The files have NULL there, or a value that the Go version has computed.
+/// Whether rows have no value for the column. The files have NULL there, or a value that the Go
+/// version has computed.
 pub(crate) fn is_virtual(column: &Column) -> bool {
     column.is_generated() && !column.generated_stored
 }
@@ -137,7 +142,8 @@ fn json_value(text: &str) -> Result<Value, String> {
     Ok(Value::Json(JsonBinary::try_from(&json::parse(text)?).map_err(|e| e.to_string())?))
 }
 
-/// Converts a datetime from `zone` to UTC, and keeps its number of decimals. The zero date stays unchanged.
+/// Converts a datetime from `zone` to UTC, and keeps its number of decimals. The zero date stays
+/// unchanged.
 fn to_utc(text: &str, zone: &TimeZone) -> Result<String, String> {
     let civil = match text.parse::<DateTime>() {
         Ok(civil) => civil,

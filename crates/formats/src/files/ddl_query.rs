@@ -27,14 +27,18 @@ pub struct DdlText<'a> {
 
 /// Returns the text. None: the Go version must not execute the DDL.
 pub fn ddl_text(ddl: &Ddl) -> Option<DdlText<'_>> {
-    // A DDL that was skipped or filtered has no changes. The real DDL of an early index drop follows later.
+    // A DDL that was skipped or filtered has no changes. The real DDL of an early index drop
+    // follows later.
     if ddl.changes.is_empty() || ddl.early_index_drop {
         return None;
     }
-    let drops_database = ddl.changes.iter().any(|change| matches!(change, SchemaChange::DropDatabase { .. }));
+    let drops_database =
+        ddl.changes.iter().any(|change| matches!(change, SchemaChange::DropDatabase { .. }));
     // TiDB's job has the name in lower case.
-    let is_default = |(database, _): &(&str, &str)| database.to_lowercase() == ddl.schema.to_lowercase();
-    let (database, table) = ddl.changes.iter().map(names).find(is_default).unwrap_or((&ddl.schema, ""));
+    let is_default =
+        |(database, _): &(&str, &str)| database.to_lowercase() == ddl.schema.to_lowercase();
+    let (database, table) =
+        ddl.changes.iter().map(names).find(is_default).unwrap_or((&ddl.schema, ""));
     let query = match ddl.job_type {
         job_type::DROP_SCHEMA if !drops_database => drop_selected_tables(&ddl.changes)?,
         _ => ddl.query.clone(),
@@ -67,7 +71,9 @@ fn names(change: &SchemaChange) -> (&str, &str) {
         | SchemaChange::RenameTable { after: table, .. }
         | SchemaChange::TruncateTable { after: table, .. }
         | SchemaChange::DropPartitions { after: table, .. }
-        | SchemaChange::ExchangePartition { plain: table, .. } => (&table.schema, &table.table.name),
+        | SchemaChange::ExchangePartition { plain: table, .. } => {
+            (&table.schema, &table.table.name)
+        }
     }
 }
 

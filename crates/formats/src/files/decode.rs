@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use binlog_catalog::ddl::{Name, Statement, StatementEffect, Subject};
 use binlog_catalog::{
-    ChangeKind, Column, Ddl, Event, Index, IndexColumn, Row, RowChange, Table, TableRef, Transaction, tp,
+    ChangeKind, Column, Ddl, Event, Index, IndexColumn, Row, RowChange, Table, TableRef,
+    Transaction, tp,
 };
 use binlog_proto::pb_binlog::{self, ColumnFlag};
 use binlog_types::{JobId, SchemaVersion, TableId};
@@ -16,8 +17,8 @@ use prost::Message as _;
 use crate::files::column::{ValueFormat, column, fit, is_virtual};
 use crate::files::{Error, Part};
 
-/// Converts records of binlog files to events. The records of our drainer give the same events as a pump. Those of the Go
-/// version carry less information:
+/// Converts records of binlog files to events. The records of our drainer give the same events as a
+/// pump. Those of the Go version carry less information:
 ///
 /// - A table has only the columns that are in the row, and no key. See [`has_definition`].
 /// - The schema version is 0.
@@ -34,13 +35,15 @@ pub struct Decoder {
 const MAX_COLUMN_SETS: usize = 8;
 
 impl Decoder {
-    /// Creates a decoder that keeps the values of the Go version as stored, to match the output of the original reparo.
+    /// Creates a decoder that keeps the values of the Go version as stored, to match the output of
+    /// the original reparo.
     pub fn as_written() -> Self {
         Self::new(ValueFormat::Text)
     }
 
-    /// Makes a decoder that returns values as pumps send them. TIMESTAMPs in the files are in `zone`, the
-    /// time zone of the drainer's host, and are converted to UTC. Records of our drainer need no `zone`.
+    /// Makes a decoder that returns values as pumps send them. TIMESTAMPs in the files are in
+    /// `zone`, the time zone of the drainer's host, and are converted to UTC. Records of our
+    /// drainer need no `zone`.
     pub fn typed(zone: TimeZone) -> Self {
         Self::new(ValueFormat::Typed(zone))
     }
@@ -49,7 +52,8 @@ impl Decoder {
         Decoder { format, tables: HashMap::new(), generated: HashMap::new() }
     }
 
-    /// Tracks which columns are generated. Rows contain values for these columns, but statements must not write them.
+    /// Tracks which columns are generated. Rows contain values for these columns, but statements
+    /// must not write them.
     fn track_generated_columns(&mut self, query: &str) {
         let statement = Statement::parse(query);
         let lower = |(schema, table): &Name| {
@@ -72,14 +76,16 @@ impl Decoder {
                 }
                 StatementEffect::ChangeColumns(name, columns) => {
                     if let Some(known) = self.generated.get_mut(&lower(&name)) {
-                        known.retain(|known| !columns.iter().any(|c| c.eq_ignore_ascii_case(known)));
+                        known
+                            .retain(|known| !columns.iter().any(|c| c.eq_ignore_ascii_case(known)));
                     }
                 }
                 _ => {}
             }
         }
         let (columns, like) = statement.generated_columns();
-        let copied = like.and_then(|like| self.generated.get(&lower(&like)).cloned()).unwrap_or_default();
+        let copied =
+            like.and_then(|like| self.generated.get(&lower(&like)).cloned()).unwrap_or_default();
         if let Subject::Tables(tables) = &statement.subject
             && let Some(table) = tables.first()
             && !(columns.is_empty() && copied.is_empty())
@@ -97,12 +103,14 @@ impl Decoder {
     pub fn events(&mut self, part: Part) -> Result<Vec<Event>, Error> {
         let commit_ts = part.commit_ts();
         let Part { path, offset, binlog, start_ts, ddls, schema_version, chunk, tables, .. } = part;
-        let unreadable = |what: String| Error::Unreadable { path: path.clone(), offset, commit_ts, what };
+        let unreadable =
+            |what: String| Error::Unreadable { path: path.clone(), offset, commit_ts, what };
         let mut events: Vec<Event> = ddls.into_iter().map(Event::Ddl).collect();
         match pb_binlog::BinlogType::try_from(binlog.tp) {
             Ok(pb_binlog::BinlogType::Ddl) => {
                 let query = String::from_utf8(binlog.ddl_query.unwrap_or_default().into());
-                let query = query.map_err(|error| unreadable(format!("the DDL is not UTF-8: {error}")))?;
+                let query =
+                    query.map_err(|error| unreadable(format!("the DDL is not UTF-8: {error}")))?;
                 self.track_generated_columns(&query);
                 if events.is_empty() {
                     events.push(Event::Ddl(Ddl {
@@ -153,13 +161,16 @@ impl Decoder {
             .row
             .into_iter()
             .map(|bytes| {
-                pb_binlog::Column::decode(bytes).map_err(|e| format!("{place}: cannot decode a column: {e}"))
+                pb_binlog::Column::decode(bytes)
+                    .map_err(|e| format!("{place}: cannot decode a column: {e}"))
             })
             .collect::<Result<_, String>>()?;
         let is_defined = definition.is_some();
-        let table = definition.map_or_else(|| self.table(schema, table, &entries, has_details), Ok)?;
+        let table =
+            definition.map_or_else(|| self.table(schema, table, &entries, has_details), Ok)?;
         let format = if is_defined { &ValueFormat::Text } else { &self.format };
-        let converts_timestamps = is_defined || has_details && matches!(format, ValueFormat::Typed(_));
+        let converts_timestamps =
+            is_defined || has_details && matches!(format, ValueFormat::Typed(_));
         let update = kind == pb_binlog::EventType::Update;
         let width = table.table.columns.len();
         let mut before: Row = vec![None; width];
@@ -176,13 +187,16 @@ impl Decoder {
             let read = |bytes: Option<Bytes>, utc_offset: Option<i32>| {
                 let bytes = bytes.unwrap_or_default();
                 let value = match utc_offset {
-                    _ if !converts_timestamps || column.ty.tp != tp::TIMESTAMP => format.value(column, bytes),
+                    _ if !converts_timestamps || column.ty.tp != tp::TIMESTAMP => {
+                        format.value(column, bytes)
+                    }
                     Some(seconds) => {
                         ValueFormat::at_utc_offset(seconds).and_then(|at| at.value(column, bytes))
                     }
                     None => ValueFormat::Text.value(column, bytes),
                 };
-                let value = if is_defined { value.and_then(|value| fit(value, column)) } else { value };
+                let value =
+                    if is_defined { value.and_then(|value| fit(value, column)) } else { value };
                 value.map_err(|e| format!("{place}, column {}: {e}", column.name))
             };
             before[at] = Some(read(pb.value, pb.value_utc_offset)?);
@@ -198,7 +212,8 @@ impl Decoder {
         Ok(RowChange { table, kind })
     }
 
-    /// Returns a table definition with these columns. Rows with the same columns share one cached definition.
+    /// Returns a table definition with these columns. Rows with the same columns share one cached
+    /// definition.
     fn table(
         &mut self,
         schema: String,
@@ -208,8 +223,9 @@ impl Decoder {
     ) -> Result<TableRef, String> {
         let new_column = |(at, pb): (usize, &pb_binlog::Column)| {
             let type_byte = pb.tp.as_ref().and_then(|tp| tp.first().copied());
-            let type_byte = type_byte
-                .ok_or_else(|| format!("{schema}.{name}, column {}: the type is missing", pb.name))?;
+            let type_byte = type_byte.ok_or_else(|| {
+                format!("{schema}.{name}, column {}: the type is missing", pb.name)
+            })?;
             let mut column = column(at, &pb.name, type_byte, &pb.mysql_type);
             if has_flag(pb, ColumnFlag::Unsigned) {
                 column.ty = column.ty.unsigned();
@@ -218,8 +234,10 @@ impl Decoder {
         };
         let mut columns: Vec<Column> =
             entries.iter().enumerate().map(new_column).collect::<Result<_, String>>()?;
-        let generated =
-            self.generated.get(&(schema.to_lowercase(), name.to_lowercase())).filter(|_| !has_details);
+        let generated = self
+            .generated
+            .get(&(schema.to_lowercase(), name.to_lowercase()))
+            .filter(|_| !has_details);
         let mut key = Vec::new();
         for (column, pb) in columns.iter_mut().zip(entries) {
             if has_flag(pb, ColumnFlag::Generated)
@@ -228,13 +246,18 @@ impl Decoder {
                 "(in the table's definition)".clone_into(&mut column.generated_expr);
             }
             if has_flag(pb, ColumnFlag::Key) {
-                key.push(IndexColumn { name: pb.name.clone(), offset: column.offset, prefix: None });
+                key.push(IndexColumn {
+                    name: pb.name.clone(),
+                    offset: column.offset,
+                    prefix: None,
+                });
             }
         }
         let indexes = Vec::from_iter((!key.is_empty()).then(|| primary_key(key)));
         let column_sets = self.tables.entry((schema.clone(), name.clone())).or_default();
-        if let Some(known) =
-            column_sets.iter().find(|known| known.table.columns == columns && known.table.indexes == indexes)
+        if let Some(known) = column_sets
+            .iter()
+            .find(|known| known.table.columns == columns && known.table.indexes == indexes)
         {
             return Ok(known.clone());
         }
@@ -248,7 +271,8 @@ impl Decoder {
     }
 }
 
-/// Whether a row of binlog files has the whole definition of its table, and not only the columns that are in the row.
+/// Whether a row of binlog files has the whole definition of its table, and not only the columns
+/// that are in the row.
 pub fn has_definition(change: &RowChange) -> bool {
     change.table.table.id != TableId(0)
 }
@@ -260,7 +284,16 @@ fn has_flag(column: &pb_binlog::Column, flag: ColumnFlag) -> bool {
 fn primary_key(columns: Vec<IndexColumn>) -> Index {
     let name = "PRIMARY".to_owned();
     let comment = String::new();
-    Index { id: 1, name, columns, unique: true, primary: true, public: true, invisible: false, comment }
+    Index {
+        id: 1,
+        name,
+        columns,
+        unique: true,
+        primary: true,
+        public: true,
+        invisible: false,
+        comment,
+    }
 }
 
 #[cfg(test)]
@@ -273,7 +306,8 @@ mod tests {
 
     fn event(decoder: &mut Decoder, binlog: pb_binlog::Binlog) -> Event {
         let mut parts = Splitter::Small(Some(binlog.encode_to_vec().into()));
-        let part = Part::read("binlog-1".as_ref(), 0, &mut parts, &mut HashMap::new()).unwrap().unwrap();
+        let part =
+            Part::read("binlog-1".as_ref(), 0, &mut parts, &mut HashMap::new()).unwrap().unwrap();
         decoder.events(part).unwrap().remove(0)
     }
 

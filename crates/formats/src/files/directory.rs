@@ -34,8 +34,8 @@ pub struct Archive {
 }
 
 impl Archive {
-    /// Lists a directory, which may be a URL. If a file's name contains no commit_ts, reads it from the file's first
-    /// record. Logs and ignores files that are not binlog files.
+    /// Lists a directory, which may be a URL. If a file's name contains no commit_ts, reads it from
+    /// the file's first record. Logs and ignores files that are not binlog files.
     ///
     /// # Errors
     /// When the directory has no binlog file, or two files have the same number.
@@ -80,8 +80,8 @@ impl Archive {
         self.files.iter().find_map(|f| f.first)
     }
 
-    /// The gaps caused by missing files. Each gap names the missing file numbers. Numbering starts at 0, so old files
-    /// that the drainer has purged also count as missing.
+    /// The gaps caused by missing files. Each gap names the missing file numbers. Numbering starts
+    /// at 0, so old files that the drainer has purged also count as missing.
     pub fn gaps(&self) -> Vec<Gap> {
         let mut gaps = Vec::new();
         let mut next = 0;
@@ -105,13 +105,14 @@ impl Archive {
 
     /// Returns a reader for the records of `range`. It opens only files that may have such records.
     pub fn records(&self, range: Range) -> Records {
-        // Nothing tells the commit_ts of a corrupt record, so it may belong to any range that ends after the file before.
+        // Nothing tells the commit_ts of a corrupt record, so it may belong to any range that ends
+        // after the file before.
         let is_corrupt = |f: &FileInfo| self.corrupt_starts.contains(&f.name.index);
         let nonempty_files: Vec<&FileInfo> =
             self.files.iter().filter(|f| f.first.is_some() || is_corrupt(f)).collect();
         let last_nonempty = nonempty_files.last().map(|f| f.path.clone());
-        // Start with the last file whose first record is at or before the start of the range. Earlier files
-        // end before it.
+        // Start with the last file whose first record is at or before the start of the range.
+        // Earlier files end before it.
         let from = nonempty_files
             .iter()
             .rposition(|f| f.first.is_some_and(|first| first <= range.after))
@@ -137,7 +138,9 @@ fn list_files_at(dir: &Location) -> Result<Vec<FileInfo>, Error> {
             continue;
         }
         match FileName::parse(&text) {
-            Ok(name) => files.push(FileInfo { path: dir.join(&text).path().to_owned(), name, first: None }),
+            Ok(name) => {
+                files.push(FileInfo { path: dir.join(&text).path().to_owned(), name, first: None })
+            }
             Err(_) => tracing::info!(name = text, "ignoring a file that is not a binlog file"),
         }
     }
@@ -173,8 +176,12 @@ fn first_commit_ts(file: &Location, spool_dir: &Path) -> Result<(Option<CommitTs
     };
     match first_record() {
         Ok(Some(record)) => {
-            let part =
-                Part::read(path, record.offset, &mut Splitter::new(record.payload), &mut Definitions::new())?;
+            let part = Part::read(
+                path,
+                record.offset,
+                &mut Splitter::new(record.payload),
+                &mut Definitions::new(),
+            )?;
             Ok((part.map(|part| part.commit_ts()), is_corrupt))
         }
         Ok(None) => Ok((None, is_corrupt)),

@@ -1,6 +1,7 @@
 //! Encodes events as the payloads of binlog files. `pb_binlog.proto` describes them.
 //!
-//! This writes the protobuf fields directly. Building messages would allocate several times for each value.
+//! This writes the protobuf fields directly. Building messages would allocate several times for
+//! each value.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -34,8 +35,9 @@ pub(crate) struct Encoder {
     /// The tables that the file with the number `file_index` has defined.
     layouts: HashMap<TableId, Layout>,
     file_index: u64,
-    /// The early index drops for the next record. They get no record of their own, because a restarted drainer may
-    /// produce other ones, and the writer recognises the records that it has written by counting them.
+    /// The early index drops for the next record. They get no record of their own, because a
+    /// restarted drainer may produce other ones, and the writer recognises the records that it has
+    /// written by counting them.
     early_index_drops: Vec<DdlDetails>,
 }
 
@@ -65,14 +67,18 @@ impl Encoder {
     /// Appends the whole payload of a DDL.
     pub(crate) fn ddl(&mut self, ddl: &Ddl, query: String, out: &mut Vec<u8>) {
         let ddl_query = Some(query.into());
-        out.extend(pb_binlog::Binlog { ddl_query, ..head(BinlogType::Ddl, ddl.commit_ts) }.encode_to_vec());
+        out.extend(
+            pb_binlog::Binlog { ddl_query, ..head(BinlogType::Ddl, ddl.commit_ts) }.encode_to_vec(),
+        );
         let ddls = self.early_index_drops.drain(..).chain([DdlDetails::from(ddl)]).collect();
         out.extend(
-            RecordDetails { start_ts: ddl.start_ts.raw(), ddls, ..RecordDetails::default() }.encode_to_vec(),
+            RecordDetails { start_ts: ddl.start_ts.raw(), ddls, ..RecordDetails::default() }
+                .encode_to_vec(),
         );
     }
 
-    /// Appends the start of the payload of a transaction, for the file with the number `file_index`.
+    /// Appends the start of the payload of a transaction, for the file with the number
+    /// `file_index`.
     pub(crate) fn transaction_start(
         &mut self,
         transaction: &Transaction,
@@ -92,9 +98,11 @@ impl Encoder {
         out.extend(details.encode_to_vec());
     }
 
-    /// Appends row changes to the payload of a transaction. Protobuf merges the results of several calls.
+    /// Appends row changes to the payload of a transaction. Protobuf merges the results of several
+    /// calls.
     ///
-    /// Returns the size of the rows alone. It does not depend on which definitions the file already has.
+    /// Returns the size of the rows alone. It does not depend on which definitions the file already
+    /// has.
     pub(crate) fn changes(&mut self, changes: &[RowChange], out: &mut Vec<u8>) -> u64 {
         let mut row_bytes = 0;
         for changes in changes.chunk_by(|a, b| is_same(&a.table, &b.table)) {
@@ -103,7 +111,8 @@ impl Encoder {
             let layout = match self.layouts.entry(table.table.id) {
                 Entry::Occupied(known) if is_same(&known.get().table, table) => known.into_mut(),
                 entry => {
-                    let details = RecordDetails { tables: vec![table.into()], ..RecordDetails::default() };
+                    let details =
+                        RecordDetails { tables: vec![table.into()], ..RecordDetails::default() };
                     out.extend(details.encode_to_vec());
                     entry.insert_entry(Layout::new(table)).into_mut()
                 }
@@ -119,9 +128,11 @@ impl Encoder {
         row_bytes
     }
 
-    /// Appends the note that the next record has the same commit_ts, and whether it continues this transaction.
+    /// Appends the note that the next record has the same commit_ts, and whether it continues this
+    /// transaction.
     pub(crate) fn continuation(is_continued: bool, out: &mut Vec<u8>) {
-        let details = RecordDetails { is_continued, shares_commit_ts: true, ..RecordDetails::default() };
+        let details =
+            RecordDetails { is_continued, shares_commit_ts: true, ..RecordDetails::default() };
         out.extend(details.encode_to_vec());
     }
 }
@@ -145,7 +156,8 @@ impl Layout {
                 (column.is_generated(), ColumnFlag::Generated),
                 (column.ty.is_unsigned() && column.ty.is_integer(), ColumnFlag::Unsigned),
             ];
-            let flags: u32 = flags.iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| *flag as u32).sum();
+            let flags: u32 =
+                flags.iter().filter(|(is_set, _)| *is_set).map(|(_, flag)| *flag as u32).sum();
             let fields = pb_binlog::Column {
                 name: column.name.clone(),
                 tp: Some(vec![column.ty.tp].into()),
@@ -159,7 +171,12 @@ impl Layout {
         put_nested(1, &mut names, |out| out.extend(table.schema.as_bytes()));
         put_nested(2, &mut names, |out| out.extend(table.table.name.as_bytes()));
         let columns = table.table.columns.iter().enumerate().map(column).collect();
-        Layout { table: table.clone(), names, columns, details: RowDetails::of(&table.table).encode_to_vec() }
+        Layout {
+            table: table.clone(),
+            names,
+            columns,
+            details: RowDetails::of(&table.table).encode_to_vec(),
+        }
     }
 
     fn put_event(&self, kind: &ChangeKind, zone: &TimeZone, out: &mut Vec<u8>) {
@@ -177,7 +194,9 @@ impl Layout {
             // These are the columns that the Go version writes.
             let (value, changed_value) = match (value, changed_row) {
                 (Some(value), None) => (value, None),
-                (None, None) if tp == EventType::Insert && column.is_generated() => (&Value::Null, None),
+                (None, None) if tp == EventType::Insert && column.is_generated() => {
+                    (&Value::Null, None)
+                }
                 (Some(value), Some(changed)) if column.is_writable() => match changed.get(offset) {
                     Some(Some(changed_value)) => (value, Some(changed_value)),
                     _ => continue,
@@ -224,7 +243,8 @@ fn put_value(
     put_nested(field, out, |out| datum.encode(out));
 }
 
-/// Converts a TIMESTAMP from UTC. Returns it with the zone's offset in seconds. None: it stays as it is.
+/// Converts a TIMESTAMP from UTC. Returns it with the zone's offset in seconds. None: it stays as
+/// it is.
 pub fn in_zone(packed: u64, zone: &TimeZone) -> Option<(PackedTime, i32)> {
     let utc = PackedTime::unpack(packed).ok()?;
     let seconds = utc.seconds()?;

@@ -29,18 +29,23 @@ pub enum Error {
     #[error(transparent)]
     Bucket(#[from] binlog_bucket::Error),
     /// The thread that uploads has panicked, or has reported its error before.
-    #[error("the upload of the binlog files has failed; start again to continue from the checkpoint")]
+    #[error(
+        "the upload of the binlog files has failed; start again to continue from the checkpoint"
+    )]
     UploadsEnded,
     /// The last object was copied from the directory of a killed drainer.
     #[error(
-        "{url} ends with an incomplete record, and an object cannot be repaired. Start a drainer on the directory that it came from, pause it, and copy the file again"
+        "{url} ends with an incomplete record, and an object cannot be repaired. Start a drainer \
+         on the directory that it came from, pause it, and copy the file again"
     )]
     IncompleteObject {
         /// The object.
         url: String,
     },
     /// A few rows are larger than a record can be.
-    #[error("the rows of the transaction at commit_ts {commit_ts} are too large for a record of 2 GiB")]
+    #[error(
+        "the rows of the transaction at commit_ts {commit_ts} are too large for a record of 2 GiB"
+    )]
     TooLarge {
         /// The transaction's commit_ts.
         commit_ts: CommitTs,
@@ -52,7 +57,9 @@ pub enum Error {
         dir: PathBuf,
     },
     /// Two files have the same number.
-    #[error("{first} and {second} have the same number; move away the one that does not belong here")]
+    #[error(
+        "{first} and {second} have the same number; move away the one that does not belong here"
+    )]
     DuplicateIndex {
         /// The first file.
         first: PathBuf,
@@ -61,8 +68,9 @@ pub enum Error {
     },
     /// A record is corrupt.
     #[error(
-        "{path}: the record at offset {offset} is corrupt: {corruption}. Records up to commit_ts {last} are complete. \
-         Replace the file by a good copy, or add -allow-gaps to skip the corrupt part"
+        "{path}: the record at offset {offset} is corrupt: {corruption}. Records up to commit_ts \
+         {last} are complete. Replace the file by a good copy, or add -allow-gaps to skip the \
+         corrupt part"
     )]
     Corrupt {
         /// The file.
@@ -88,7 +96,8 @@ pub enum Error {
     },
     /// A record is older than the one before it, and not a duplicate.
     #[error(
-        "{path}: the record at offset {offset} is out of order: its commit_ts {commit_ts} is below {last}, the one before it"
+        "{path}: the record at offset {offset} is out of order: its commit_ts {commit_ts} is below \
+         {last}, the one before it"
     )]
     OutOfOrder {
         /// The file.

@@ -26,7 +26,8 @@ const MAX_INDEX_DIGITS: usize = 16;
 impl FileName {
     /// The name of a new file. `created` is a local time.
     pub(crate) fn new(index: u64, created: jiff::civil::DateTime) -> Self {
-        let text = format!("binlog-{index:0MAX_INDEX_DIGITS$}-{}", created.strftime("%Y%m%d%H%M%S"));
+        let text =
+            format!("binlog-{index:0MAX_INDEX_DIGITS$}-{}", created.strftime("%Y%m%d%H%M%S"));
         FileName { index, first: None, text }
     }
 
@@ -41,7 +42,8 @@ impl FileName {
         if *prefix != "binlog" || rest.len() > 2 {
             return Err(invalid());
         }
-        let digits: String = index.chars().take(MAX_INDEX_DIGITS).take_while(char::is_ascii_digit).collect();
+        let digits: String =
+            index.chars().take(MAX_INDEX_DIGITS).take_while(char::is_ascii_digit).collect();
         let index: u64 = digits.parse().map_err(|_| invalid())?;
         let first = match rest {
             [_, last] => {
@@ -54,9 +56,12 @@ impl FileName {
         Ok(FileName { index, first, text: text.to_owned() })
     }
 
-    /// Whether `text` names one of the drainer's auxiliary files, such as a lock file or a checkpoint.
+    /// Whether `text` names one of the drainer's auxiliary files, such as a lock file or a
+    /// checkpoint.
     pub fn is_companion(text: &str) -> bool {
-        [".lock", ".tmp", "checkpoint", "savepoint", "pumps.json"].iter().any(|end| text.ends_with(end))
+        [".lock", ".tmp", "checkpoint", "savepoint", "pumps.json"]
+            .iter()
+            .any(|end| text.ends_with(end))
     }
 }
 
@@ -72,16 +77,23 @@ mod tests {
 
     #[test]
     fn names_are_parsed_as_in_the_original() {
-        let read = |text: &str| FileName::parse(text).map(|n| (n.index, n.first.map(CommitTs::raw)));
+        let read =
+            |text: &str| FileName::parse(text).map(|n| (n.index, n.first.map(CommitTs::raw)));
         assert_eq!(read("binlog-0000000000000000-20190101010101"), Ok((0, None)));
         assert_eq!(read("binlog-0000000000000012"), Ok((12, None)));
         assert_eq!(read("binlog-0000000000000001.gz"), Ok((1, None)));
         let four = "binlog-0000000000000002-20190101010101-407623959013752832.tar.gz";
         assert_eq!(read(four), Ok((2, Some(407_623_959_013_752_832))));
         assert_eq!(read("binlog-0000000000000002-20190101010101-0"), Ok((2, None)));
-        for bad in
-            ["binlog", "binlog-", "binlog-x", "xbinlog-1", "binlog-1-2-3-4", "binlog-1-2-x", "savepoint"]
-        {
+        for bad in [
+            "binlog",
+            "binlog-",
+            "binlog-x",
+            "xbinlog-1",
+            "binlog-1-2-3-4",
+            "binlog-1-2-x",
+            "savepoint",
+        ] {
             assert!(read(bad).is_err(), "{bad}");
         }
     }

@@ -2,7 +2,8 @@
 
 use serde_json::{Number, Value};
 
-/// Floats are passed through `serde_json` as strings with this prefix, because it would round their last digit.
+/// Floats are passed through `serde_json` as strings with this prefix, because it would round their
+/// last digit.
 const FLOAT_PREFIX: &str = "\u{0}float ";
 
 /// Parses JSON. The error says why `text` is not JSON.
@@ -13,7 +14,8 @@ pub(crate) fn parse(text: &str) -> Result<Value, String> {
         let len = match first {
             '"' => string_len(rest),
             '-' | '0'..='9' => {
-                let is_part = |c: char| c.is_ascii_digit() || matches!(c, '.' | '-' | '+' | 'e' | 'E');
+                let is_part =
+                    |c: char| c.is_ascii_digit() || matches!(c, '.' | '-' | '+' | 'e' | 'E');
                 rest.find(|c| !is_part(c)).unwrap_or(rest.len())
             }
             other => other.len_utf8(),
@@ -65,13 +67,23 @@ mod tests {
 
     #[test]
     fn floats_are_not_rounded() {
-        for text in ["123456789.12345679", "1e-7", "-0.5", "3.0023997515803305e15", "1.7976931348623157e308"]
-        {
+        for text in [
+            "123456789.12345679",
+            "1e-7",
+            "-0.5",
+            "3.0023997515803305e15",
+            "1.7976931348623157e308",
+        ] {
             let expected: f64 = text.parse().unwrap();
-            assert_eq!(parse(text).unwrap().as_f64().unwrap().to_bits(), expected.to_bits(), "{text}");
+            assert_eq!(
+                parse(text).unwrap().as_f64().unwrap().to_bits(),
+                expected.to_bits(),
+                "{text}"
+            );
         }
-        let json =
-            parse(r#"{"1.5": [1, 123456789.12345679, "2.5e3 \" 7.5"], "b": {"c": -18446744073709551615}}"#);
+        let json = parse(
+            r#"{"1.5": [1, 123456789.12345679, "2.5e3 \" 7.5"], "b": {"c": -18446744073709551615}}"#,
+        );
         let json = json.unwrap();
         assert_eq!(json["1.5"][1].as_f64(), Some(123_456_789.123_456_79));
         assert_eq!((&json["1.5"][0], &json["1.5"][2]), (&1.into(), &"2.5e3 \" 7.5".into()));

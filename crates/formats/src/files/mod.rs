@@ -1,5 +1,5 @@
-//! Reads and writes the binlog files of the drainer's destination `file`. The format is that of the original, the Go
-//! version.
+//! Reads and writes the binlog files of the drainer's destination `file`. The format is that of the
+//! original, the Go version.
 //!
 //! ```text
 //! DIR/binlog-0000000000000000-20190101010101      record record record …
@@ -8,8 +8,9 @@
 //! record = magic u32 │ length u64 │ payload │ CRC-32C u32      (little-endian)
 //! ```
 //!
-//! A payload is a `pb_binlog.Binlog`: the row changes of a transaction, or the text of a DDL. Each row has
-//! its column names and types. The files have no cluster id. Only those of our drainer have table definitions.
+//! A payload is a `pb_binlog.Binlog`: the row changes of a transaction, or the text of a DDL. Each
+//! row has its column names and types. The files have no cluster id. Only those of our drainer have
+//! table definitions.
 //!
 //! - [`Writer`] appends events to the files of a directory, [`BucketWriter`] to those in a bucket.
 //! - [`Archive`] lists the files of a directory, [`FileName`] parses their names.

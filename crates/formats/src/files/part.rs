@@ -27,15 +27,18 @@ pub struct Part {
     pub bytes: usize,
     /// The fields that both drainers write.
     pub binlog: pb_binlog::Binlog,
-    /// The Go version writes no start_ts. Its records with the same commit_ts get 0, 1, 2, …, to tell them apart.
+    /// The Go version writes no start_ts. Its records with the same commit_ts get 0, 1, 2, …, to
+    /// tell them apart.
     pub start_ts: StartTs,
-    /// The early index drops before the record, and then its own DDL. Empty in records of the Go version.
+    /// The early index drops before the record, and then its own DDL. Empty in records of the Go
+    /// version.
     pub ddls: Vec<Ddl>,
     pub(crate) schema_version: SchemaVersion,
     pub(crate) chunk: Chunk,
     /// Whether the next record has the same commit_ts.
     pub(crate) shares_commit_ts: bool,
-    /// The definition for each row. `None`: the Go version wrote the row, or the definition was in a corrupt record.
+    /// The definition for each row. `None`: the Go version wrote the row, or the definition was in
+    /// a corrupt record.
     pub(crate) tables: Vec<Option<TableRef>>,
 }
 
@@ -49,11 +52,8 @@ impl Part {
     ) -> Result<Option<Self>, Error> {
         let decode = |payload| Part::decode(path, offset, payload, definitions);
         let payload = parts.next_part().map_err(|error| error.to_string());
-        payload.and_then(|payload| payload.map(decode).transpose()).map_err(|what| Error::Unreadable {
-            path: path.to_owned(),
-            offset,
-            commit_ts: CommitTs::ZERO,
-            what,
+        payload.and_then(|payload| payload.map(decode).transpose()).map_err(|what| {
+            Error::Unreadable { path: path.to_owned(), offset, commit_ts: CommitTs::ZERO, what }
         })
     }
 
@@ -72,18 +72,26 @@ impl Part {
             definitions.insert(table.table.id.0, table);
         }
         let definition = |row: &RowDetails| {
-            definitions.get(&row.table_id).filter(|known| RowDetails::of(&known.table) == *row).cloned()
+            definitions
+                .get(&row.table_id)
+                .filter(|known| RowDetails::of(&known.table) == *row)
+                .cloned()
         };
-        let tables: Vec<_> = details.dml_data.unwrap_or_default().events.iter().map(definition).collect();
+        let tables: Vec<_> =
+            details.dml_data.unwrap_or_default().events.iter().map(definition).collect();
         let commit_ts = CommitTs::new(binlog.commit_ts as u64);
-        let mut ddls: Vec<Ddl> =
-            details.ddls.into_iter().map(|ddl| ddl.into_ddl(commit_ts)).collect::<Result<_, _>>()?;
-        // Sinks need each event's identity to be above the last one. An early index drop may come from an earlier record,
-        // which the filter has removed.
+        let mut ddls: Vec<Ddl> = details
+            .ddls
+            .into_iter()
+            .map(|ddl| ddl.into_ddl(commit_ts))
+            .collect::<Result<_, _>>()?;
+        // Sinks need each event's identity to be above the last one. An early index drop may come
+        // from an earlier record, which the filter has removed.
         for (early, distance) in ddls.iter_mut().rev().filter(|ddl| ddl.early_index_drop).zip(1..) {
             early.start_ts = StartTs::new(details.start_ts.saturating_sub(distance));
         }
-        let chunk = Chunk { before: 0, through: details.is_continued.then_some(tables.len() as u64) };
+        let chunk =
+            Chunk { before: 0, through: details.is_continued.then_some(tables.len() as u64) };
         let start_ts = StartTs::new(details.start_ts);
         let schema_version = SchemaVersion(details.schema_version);
         let shares_commit_ts = details.shares_commit_ts;

@@ -14,11 +14,11 @@ pub(crate) const HEADER_LEN: usize = 12;
 pub(crate) const CHECKSUM_LEN: usize = 4;
 /// The maximum length of a payload, which is that of a protobuf message.
 pub const MAX_PAYLOAD: u64 = i32::MAX as u64;
-/// How many bytes to read at once. The buffer grows in these steps, so a corrupt length cannot cause a large
-/// allocation.
+/// How many bytes to read at once. The buffer grows in these steps, so a corrupt length cannot
+/// cause a large allocation.
 const READ_BYTES: usize = 1 << 16;
-/// A larger record waits in a spool while its checksum is verified. Reading it twice would need no spool. But a compressed
-/// file cannot go back, and a file can change.
+/// A larger record waits in a spool while its checksum is verified. Reading it twice would need no
+/// spool. But a compressed file cannot go back, and a file can change.
 const MAX_BUFFERED_RECORD: usize = 16 << 20;
 
 /// A record with the right checksum.
@@ -81,8 +81,8 @@ impl<R: Read> RecordReader<R> {
         self.offset
     }
 
-    /// Reads the next record; `None` at the end of the file. After a corrupt record, the position stays
-    /// unchanged.
+    /// Reads the next record; `None` at the end of the file. After a corrupt record, the position
+    /// stays unchanged.
     ///
     /// # Errors
     /// When the file cannot be read, or the record is corrupt.
@@ -96,7 +96,8 @@ impl<R: Read> RecordReader<R> {
         Ok(Some(RawRecord { offset, checksum, payload: Payload { buffered, spooled } }))
     }
 
-    /// Checks the next record, and stays before it. Returns the length and the checksum of its payload.
+    /// Checks the next record, and stays before it. Returns the length and the checksum of its
+    /// payload.
     fn check(&mut self) -> Result<Option<(usize, u32)>, ReadError> {
         let have = self.fill(HEADER_LEN)?;
         if have == 0 {
@@ -104,7 +105,8 @@ impl<R: Read> RecordReader<R> {
         }
         let torn = |have: usize| ReadError::Corrupt(CorruptRecord::Torn { have: have as u64 });
         let header = self.peek(HEADER_LEN);
-        let magic = header.first_chunk::<4>().map(|b| u32::from_le_bytes(*b)).ok_or_else(|| torn(have))?;
+        let magic =
+            header.first_chunk::<4>().map(|b| u32::from_le_bytes(*b)).ok_or_else(|| torn(have))?;
         if magic != MAGIC {
             return Err(ReadError::Corrupt(CorruptRecord::Magic { found: magic }));
         }
@@ -114,9 +116,11 @@ impl<R: Read> RecordReader<R> {
             return Err(ReadError::Corrupt(CorruptRecord::Length { length }));
         }
         let whole = HEADER_LEN + length as usize + CHECKSUM_LEN;
-        let have = if whole <= MAX_BUFFERED_RECORD { self.fill(whole)? } else { self.spool(whole)? };
+        let have =
+            if whole <= MAX_BUFFERED_RECORD { self.fill(whole)? } else { self.spool(whole)? };
         if have < whole {
-            // The length is wrong if the rest of the file is a complete record. A writer corrects the highest length later.
+            // The length is wrong if the rest of the file is a complete record. A writer corrects
+            // the highest length later.
             let rest = have.saturating_sub(HEADER_LEN + CHECKSUM_LEN) as u64;
             let is_complete = length < MAX_PAYLOAD && rest > 0 && self.check_payload(rest).is_ok();
             return Err(if is_complete {
@@ -142,8 +146,8 @@ impl<R: Read> RecordReader<R> {
         }
     }
 
-    /// Skips bytes up to the next good record, and returns its offset. Returns `None` if there is none; the
-    /// reader is then at its end.
+    /// Skips bytes up to the next good record, and returns its offset. Returns `None` if there is
+    /// none; the reader is then at its end.
     pub(crate) fn find_next(&mut self) -> Result<Option<u64>, ReadError> {
         loop {
             self.skip(1);
@@ -198,7 +202,8 @@ impl<R: Read> RecordReader<R> {
         self.at = 0;
     }
 
-    /// Buffers the next `len` bytes. Returns how many are available: fewer than `len` only at the end of the file.
+    /// Buffers the next `len` bytes. Returns how many are available: fewer than `len` only at the
+    /// end of the file.
     fn fill(&mut self, len: usize) -> Result<usize, ReadError> {
         if self.at > READ_BYTES || self.at == self.buffer.len() {
             self.discard_read();
@@ -325,9 +330,12 @@ mod tests {
 
     #[test]
     fn a_good_record_is_found_far_after_a_corrupt_one() {
-        for (before, damaged) in
-            [(10, 3 * READ_BYTES), (READ_BYTES + 5, 10), (READ_BYTES + 5, 2 * READ_BYTES), (0, READ_BYTES)]
-        {
+        for (before, damaged) in [
+            (10, 3 * READ_BYTES),
+            (READ_BYTES + 5, 10),
+            (READ_BYTES + 5, 2 * READ_BYTES),
+            (0, READ_BYTES),
+        ] {
             let mut bytes = record(&vec![1; before]);
             bytes.extend(record(&vec![2; damaged]));
             let last = bytes.len() - 1;
@@ -338,7 +346,10 @@ mod tests {
             let mut reader = reader(&bytes);
             assert!(matches!(reader.read(), Ok(Some(_))));
             assert!(matches!(reader.read(), Err(ReadError::Corrupt(_))));
-            assert!(matches!(reader.find_next(), Ok(Some(found)) if found == good), "{before}, {damaged}");
+            assert!(
+                matches!(reader.find_next(), Ok(Some(found)) if found == good),
+                "{before}, {damaged}"
+            );
             assert_eq!(next_payload(&mut reader), b"good");
             assert_eq!(next_payload(&mut reader).len(), READ_BYTES);
             assert!(matches!(reader.read(), Ok(None)));

@@ -8,8 +8,8 @@ use crate::files::record::{HEADER_LEN, MAGIC, MAX_PAYLOAD};
 
 /// A file that is open for appending. A record can be larger than memory.
 ///
-/// A record begins with its length, which is known only at its end. Until then, the file has the highest possible length
-/// there. So readers take the record for an incomplete one.
+/// A record begins with its length, which is known only at its end. Until then, the file has the
+/// highest possible length there. So readers take the record for an incomplete one.
 #[derive(Debug)]
 #[expect(clippy::len_without_is_empty, reason = "the length is a size in bytes")]
 pub struct RecordFile {
@@ -32,8 +32,9 @@ impl RecordFile {
     /// Adds bytes to the payload of the unfinished record. Begins a record if there is none.
     pub fn add(&mut self, bytes: &[u8]) -> io::Result<()> {
         if self.file.end() == self.len() {
-            self.file
-                .add(|out| out.extend(MAGIC.to_le_bytes().into_iter().chain(MAX_PAYLOAD.to_le_bytes())))?;
+            self.file.add(|out| {
+                out.extend(MAGIC.to_le_bytes().into_iter().chain(MAX_PAYLOAD.to_le_bytes()))
+            })?;
             self.checksum = 0;
         }
         self.checksum = crc32c::crc32c_append(self.checksum, bytes);

@@ -14,8 +14,8 @@ use crate::files::record::{RawRecord, ReadError, RecordReader};
 use crate::files::splitter::Splitter;
 use crate::files::{CorruptRecord, Error};
 
-/// How many records to remember, to detect duplicates. A restarted drainer repeats the records of a few
-/// seconds.
+/// How many records to remember, to detect duplicates. A restarted drainer repeats the records of a
+/// few seconds.
 const MAX_REMEMBERED: usize = 1 << 18;
 
 /// Where the files end, if they end before the requested range does.
@@ -31,20 +31,22 @@ pub struct EarlyEnd {
 
 /// Reads the records of a range, in the order of commit_ts.
 ///
-/// A drainer that was killed leaves an incomplete record. After a restart, it repeats the records since its
-/// last saved position. These duplicates are skipped and counted.
+/// A drainer that was killed leaves an incomplete record. After a restart, it repeats the records
+/// since its last saved position. These duplicates are skipped and counted.
 ///
-/// An incomplete record at the end of the last file is not an error, because the drainer may still be writing it. In
-/// any other file, an incomplete record is reported as corrupt.
+/// An incomplete record at the end of the last file is not an error, because the drainer may still
+/// be writing it. In any other file, an incomplete record is reported as corrupt.
 ///
-/// A large record comes in parts, and only after its checksum is verified. It needs a temporary file, but little memory.
+/// A large record comes in parts, and only after its checksum is verified. It needs a temporary
+/// file, but little memory.
 pub struct Records {
     files: IntoIter<Location>,
     current: Option<(PathBuf, RecordReader<ByteStream>)>,
     definitions: Definitions,
     /// The record whose parts are being read.
     record: Option<CurrentRecord>,
-    /// The identity of a transaction that continues in the next part, and the number of its rows so far.
+    /// The identity of a transaction that continues in the next part, and the number of its rows so
+    /// far.
     continued: Option<((CommitTs, StartTs), u64)>,
     /// The commit_ts of the last part, if more with this commit_ts must follow.
     unfinished: Option<CommitTs>,
@@ -120,8 +122,8 @@ impl Records {
     /// Reads the next record, or the next part of a large one; `None` at the end.
     ///
     /// # Errors
-    /// After [`Error::Corrupt`], call [`Records::skip_corrupt`] to continue. After other errors, reading
-    /// cannot continue.
+    /// After [`Error::Corrupt`], call [`Records::skip_corrupt`] to continue. After other errors,
+    /// reading cannot continue.
     #[expect(
         clippy::should_implement_trait,
         reason = "callers must stop at an error, or skip the corrupt record"
@@ -134,7 +136,8 @@ impl Records {
             let before = continued.map_or(0, |(_, rows)| rows);
             part.chunk = Chunk { before, through: part.chunk.through.map(|rows| before + rows) };
             self.continued = part.chunk.through.map(|rows| (identity, rows));
-            self.unfinished = (self.continued.is_some() || part.shares_commit_ts).then_some(identity.0);
+            self.unfinished =
+                (self.continued.is_some() || part.shares_commit_ts).then_some(identity.0);
             if part.commit_ts() > self.range.through {
                 self.early_end = None;
                 self.record = None;
@@ -146,7 +149,8 @@ impl Records {
         Ok(None)
     }
 
-    /// Like [`Records::next`], but skips corrupt records. For a first pass over a range that is read again later.
+    /// Like [`Records::next`], but skips corrupt records. For a first pass over a range that is
+    /// read again later.
     ///
     /// # Errors
     /// When reading cannot continue.
@@ -161,7 +165,8 @@ impl Records {
 
     fn next_part(&mut self) -> Result<Option<Part>, Error> {
         if let (Some((path, _)), Some(record)) = (&self.current, &mut self.record)
-            && let Some(part) = Part::read(path, record.offset, &mut record.parts, &mut self.definitions)?
+            && let Some(part) =
+                Part::read(path, record.offset, &mut record.parts, &mut self.definitions)?
         {
             return Ok(Some(Part { start_ts: record.start_ts, ..part }));
         }
@@ -182,7 +187,8 @@ impl Records {
                     if self.last_file.as_ref() == Some(path) && !reader.has_later_record() =>
                 {
                     let offset = reader.offset();
-                    tracing::warn!(file = %path.display(), offset, "the last record is incomplete; the drainer may still be writing it");
+                    tracing::warn!(file = %path.display(), offset, "the last record is incomplete; \
+                        the drainer may still be writing it");
                     self.close_file(Some(offset));
                     self.ended = true;
                     continue;
@@ -192,15 +198,20 @@ impl Records {
                 }
             };
             let mut parts = Splitter::new(payload);
-            let Some(mut part) = Part::read(path, offset, &mut parts, &mut self.definitions)? else {
+            let Some(mut part) = Part::read(path, offset, &mut parts, &mut self.definitions)?
+            else {
                 continue;
             };
             if self.is_duplicate(&part, checksum)? {
                 continue;
             }
             if part.start_ts == StartTs::ZERO {
-                let earlier =
-                    self.seen.iter().rev().skip(1).take_while(|seen| seen.commit_ts == part.commit_ts());
+                let earlier = self
+                    .seen
+                    .iter()
+                    .rev()
+                    .skip(1)
+                    .take_while(|seen| seen.commit_ts == part.commit_ts());
                 part.start_ts = StartTs::new(earlier.count() as u64);
             }
             self.record = Some(CurrentRecord { offset, start_ts: part.start_ts, parts });
@@ -209,8 +220,8 @@ impl Records {
         Ok(None)
     }
 
-    /// Skips a corrupt record: continues with the next good one, which may be in the next file. Returns the
-    /// number of skipped bytes, or 0 if the rest of the file cannot be decompressed.
+    /// Skips a corrupt record: continues with the next good one, which may be in the next file.
+    /// Returns the number of skipped bytes, or 0 if the rest of the file cannot be decompressed.
     ///
     /// # Errors
     /// When the file cannot be read.
@@ -237,8 +248,8 @@ impl Records {
         match self.files.next() {
             Some(file) => {
                 let path = file.path().to_owned();
-                let bytes =
-                    open(&file).map_err(|e| read_error(&path, 0, self.highest_commit_ts, e.into()))?;
+                let bytes = open(&file)
+                    .map_err(|e| read_error(&path, 0, self.highest_commit_ts, e.into()))?;
                 self.current = Some((path, RecordReader::new(bytes, self.spool_dir.clone())));
                 self.definitions.clear();
             }
@@ -249,8 +260,11 @@ impl Records {
 
     fn close_file(&mut self, incomplete_record_offset: Option<u64>) {
         if let Some((path, _)) = self.current.take() {
-            self.early_end =
-                Some(EarlyEnd { path, incomplete_record_offset, last_commit_ts: self.highest_commit_ts });
+            self.early_end = Some(EarlyEnd {
+                path,
+                incomplete_record_offset,
+                last_commit_ts: self.highest_commit_ts,
+            });
         }
     }
 
@@ -259,17 +273,20 @@ impl Records {
         let commit_ts = part.commit_ts();
         let has_details = part.binlog.has_details();
         let from = self.seen.partition_point(|seen| seen.commit_ts < commit_ts);
-        let mut same_commit_ts = self.seen.range(from..).take_while(|seen| seen.commit_ts == commit_ts);
-        // The Go version may repeat what our drainer has written, with other bytes. Ours never repeats a record.
-        if !has_details && same_commit_ts.any(|seen| seen.checksum == checksum || seen.has_details) {
+        let mut same_commit_ts =
+            self.seen.range(from..).take_while(|seen| seen.commit_ts == commit_ts);
+        // The Go version may repeat what our drainer has written, with other bytes. Ours never
+        // repeats a record.
+        if !has_details && same_commit_ts.any(|seen| seen.checksum == checksum || seen.has_details)
+        {
             self.duplicates += 1;
             return Ok(true);
         }
         if commit_ts < self.highest_commit_ts {
             let oldest = self.seen.front().map_or(CommitTs::ZERO, |seen| seen.commit_ts);
             if self.seen.len() == MAX_REMEMBERED && commit_ts < oldest {
-                // The record is older than all remembered ones: the drainer restarted from an old savepoint
-                // and repeats records that are no longer remembered.
+                // The record is older than all remembered ones: the drainer restarted from an old
+                // savepoint and repeats records that are no longer remembered.
                 self.duplicates += 1;
                 return Ok(true);
             }

@@ -1,5 +1,5 @@
-//! Table definitions and the schema changes of a DDL, as protobuf messages. Records carry them in fields that the Go
-//! version ignores.
+//! Table definitions and the schema changes of a DDL, as protobuf messages. Records carry them in
+//! fields that the Go version ignores.
 
 use std::sync::Arc;
 
@@ -13,7 +13,8 @@ use prost::Message;
 pub struct TableDetails {
     #[prost(string, tag = "1")]
     schema: String,
-    /// The name and the id count more than those in `json`. Some DDL jobs change them without a new JSON.
+    /// The name and the id count more than those in `json`. Some DDL jobs change them without a new
+    /// JSON.
     #[prost(string, tag = "2")]
     name: String,
     #[prost(int64, tag = "3")]
@@ -27,7 +28,8 @@ pub struct TableDetails {
 
 impl From<&TableRef> for TableDetails {
     fn from(TableRef { schema, table }: &TableRef) -> Self {
-        let json = if table.json.is_empty() { meta::table_json(table).into() } else { table.json.clone() };
+        let json =
+            if table.json.is_empty() { meta::table_json(table).into() } else { table.json.clone() };
         let schema = schema.to_string();
         let name = table.name.clone();
         TableDetails { schema, name, id: table.id.0, version: table.version.0, json }
@@ -44,7 +46,10 @@ impl TableDetails {
         // The copy lets the caller free the record.
         let table = meta::parse_table(&Bytes::copy_from_slice(&json), SchemaVersion(version))
             .map_err(|error| format!("the definition of {schema}.{name}: {error}"))?;
-        Ok(TableRef { schema: schema.into(), table: Arc::new(Table { id: TableId(id), name, ..table }) })
+        Ok(TableRef {
+            schema: schema.into(),
+            table: Arc::new(Table { id: TableId(id), name, ..table }),
+        })
     }
 }
 
@@ -65,7 +70,8 @@ pub struct DdlDetails {
     query: String,
     #[prost(string, tag = "7")]
     user_query: String,
-    /// The session's time zone, as in TiDB's job: an offset in seconds, or a name if the offset is 0.
+    /// The session's time zone, as in TiDB's job: an offset in seconds, or a name if the offset
+    /// is 0.
     #[prost(string, tag = "8")]
     zone_name: String,
     #[prost(sint32, tag = "9")]
@@ -112,7 +118,11 @@ impl DdlDetails {
             query: self.query,
             user_query: self.user_query,
             zone: Zone::of_location(&self.zone_name, self.zone_offset),
-            changes: self.changes.into_iter().map(ChangeDetails::into_change).collect::<Result<_, _>>()?,
+            changes: self
+                .changes
+                .into_iter()
+                .map(ChangeDetails::into_change)
+                .collect::<Result<_, _>>()?,
             early_index_drop: self.early_index_drop,
         })
     }
@@ -150,7 +160,9 @@ impl From<&SchemaChange> for ChangeDetails {
             AlterDatabase { before, after } => {
                 (ALTER_DATABASE, before.iter().chain([after]).collect(), vec![])
             }
-            DropDatabase { database, tables } => (DROP_DATABASE, vec![database], tables.iter().collect()),
+            DropDatabase { database, tables } => {
+                (DROP_DATABASE, vec![database], tables.iter().collect())
+            }
             CreateTable(table) => (CREATE_TABLE, vec![], vec![table]),
             AlterTable { before, after } => (ALTER_TABLE, vec![], vec![before, after]),
             RenameTable { before, after } => (RENAME_TABLE, vec![], vec![before, after]),
@@ -164,7 +176,10 @@ impl From<&SchemaChange> for ChangeDetails {
         };
         ChangeDetails {
             kind,
-            databases: databases.into_iter().map(|database| DatabaseDetails::from(&**database)).collect(),
+            databases: databases
+                .into_iter()
+                .map(|database| DatabaseDetails::from(&**database))
+                .collect(),
             tables: tables.into_iter().map(TableDetails::from).collect(),
         }
     }
@@ -193,7 +208,9 @@ impl ChangeDetails {
             (EXCHANGE_PARTITION, [], [a, b]) => {
                 ExchangePartition { partitioned: a.clone(), plain: b.clone() }
             }
-            (kind, ..) => return Err(format!("unknown schema change {kind}; a newer version may read it")),
+            (kind, ..) => {
+                return Err(format!("unknown schema change {kind}; a newer version may read it"));
+            }
         })
     }
 }

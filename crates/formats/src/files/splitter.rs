@@ -1,4 +1,5 @@
-//! Splits the payload of a large record into smaller payloads. Each has the first fields, and some of the rows.
+//! Splits the payload of a large record into smaller payloads. Each has the first fields, and some
+//! of the rows.
 
 use std::io::{self, BufReader, Read};
 
@@ -29,7 +30,8 @@ pub(crate) struct Fields {
     from: io::Take<BufReader<Box<dyn Read + Send>>>,
     /// The numbers before the first rows, such as the commit_ts.
     head: Vec<u8>,
-    /// How many bytes are left at the end of the current list of rows. `None`: before the first list.
+    /// How many bytes are left at the end of the current list of rows. `None`: before the first
+    /// list.
     rows_end: Option<u64>,
 }
 
@@ -62,7 +64,10 @@ impl Fields {
         while self.from.limit() > 0 {
             let is_row = self.rows_end.is_some_and(|end| self.from.limit() > end);
             if is_row && has_rows && part.len() >= PART_BYTES {
-                part.extend(RecordDetails { is_continued: true, ..RecordDetails::default() }.encode_to_vec());
+                part.extend(
+                    RecordDetails { is_continued: true, ..RecordDetails::default() }
+                        .encode_to_vec(),
+                );
                 break;
             }
             let key = self.varint()?;
@@ -104,7 +109,9 @@ impl Fields {
     fn length(&mut self) -> io::Result<u64> {
         match self.varint()? {
             len if len <= self.from.limit() => Ok(len),
-            len => Err(io::Error::other(format!("a field of {len} bytes does not fit into the record"))),
+            len => Err(io::Error::other(format!(
+                "a field of {len} bytes does not fit into the record"
+            ))),
         }
     }
 

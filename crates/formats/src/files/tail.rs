@@ -23,7 +23,8 @@ pub(crate) struct LastRecords {
 }
 
 impl LastRecords {
-    /// Whether the files have the next record of a stream that is written again. Call this once for each.
+    /// Whether the files have the next record of a stream that is written again. Call this once for
+    /// each.
     pub(crate) fn has_next(&mut self, commit_ts: CommitTs) -> bool {
         let is_among_last = commit_ts == self.commit_ts && self.count > 0;
         self.count -= u32::from(is_among_last);
@@ -58,7 +59,9 @@ pub(crate) fn repair(path: &Path, checkpoint: Option<CommitTs>) -> io::Result<La
     let file = OpenOptions::new().read(true).write(true).open(path)?;
     let (last, cut_at) = scan(&file, checkpoint)?;
     if cut_at == Some(0) && !may_be_binlog_file(&file)? {
-        return Err(io::Error::other("it has the name of a binlog file, but other contents; move it away"));
+        return Err(io::Error::other(
+            "it has the name of a binlog file, but other contents; move it away",
+        ));
     }
     crate::append_file::repair_end(&file, path, cut_at)?;
     Ok(last)
@@ -71,10 +74,12 @@ fn may_be_binlog_file(file: &File) -> io::Result<bool> {
     Ok(start.iter().zip(MAGIC.to_le_bytes()).all(|(found, expected)| [0, expected].contains(found)))
 }
 
-/// Checks the records of a file. Returns the last ones, and the offset of the first damage after the checkpoint.
+/// Checks the records of a file. Returns the last ones, and the offset of the first damage after
+/// the checkpoint.
 ///
-/// Everything up to the checkpoint was synced, and nobody will write it again. So damage there must stay, for readers to
-/// report. Without a checkpoint, only damage after the last intact record counts.
+/// Everything up to the checkpoint was synced, and nobody will write it again. So damage there must
+/// stay, for readers to report. Without a checkpoint, only damage after the last intact record
+/// counts.
 fn scan(file: &File, checkpoint: Option<CommitTs>) -> io::Result<(LastRecords, Option<u64>)> {
     let file_len = file.metadata()?.len();
     let mut reader = BufReader::with_capacity(1 << 20, file);
@@ -94,8 +99,9 @@ fn scan(file: &File, checkpoint: Option<CommitTs>) -> io::Result<(LastRecords, O
                 cut_at = None;
             }
             Record::Damaged(commit_ts) => {
-                let was_synced =
-                    commit_ts.zip(checkpoint).is_some_and(|(commit_ts, checkpoint)| commit_ts <= checkpoint);
+                let was_synced = commit_ts
+                    .zip(checkpoint)
+                    .is_some_and(|(commit_ts, checkpoint)| commit_ts <= checkpoint);
                 cut_at = cut_at.or(Some(offset).filter(|_| !was_synced));
                 offset = next_record(file, offset + 1)?.unwrap_or(file_len);
                 reader.seek(SeekFrom::Start(offset))?;
@@ -140,8 +146,8 @@ fn parse_commit_ts(first_fields: &[u8]) -> Option<CommitTs> {
     decode_varint(&mut &*rest).ok().filter(|_| is_whole).map(CommitTs::new)
 }
 
-/// Corrects the first bytes of a payload of `length` bytes, if one flipped bit in them explains the `difference` between
-/// its computed and its stored checksum.
+/// Corrects the first bytes of a payload of `length` bytes, if one flipped bit in them explains the
+/// `difference` between its computed and its stored checksum.
 fn correct_bit(first: &[u8], length: u64, difference: u32) -> Option<Vec<u8>> {
     let checksum = crc32c::crc32c(first);
     let rest_len = length as usize - first.len();
@@ -154,12 +160,13 @@ fn correct_bit(first: &[u8], length: u64, difference: u32) -> Option<Vec<u8>> {
     })
 }
 
-/// Whether the bytes from `offset` to the end of the file are a record that a crash has interrupted: its end is missing, or
-/// has only zeros.
+/// Whether the bytes from `offset` to the end of the file are a record that a crash has
+/// interrupted: its end is missing, or has only zeros.
 pub(crate) fn is_interrupted(mut file: &File, offset: u64) -> io::Result<bool> {
     let mut header = [0; HEADER_LEN];
     file.read_at(&mut header, offset)?;
-    // A writer corrects this length when a large record is complete. Reading such a record would copy it to a temporary file.
+    // A writer corrects this length when a large record is complete. Reading such a record would
+    // copy it to a temporary file.
     if header[..] == [&MAGIC.to_le_bytes()[..], &MAX_PAYLOAD.to_le_bytes()].concat() {
         return Ok(true);
     }

@@ -38,15 +38,19 @@ fn complete_values(values: Row, in_file: &Table, table: &Table) -> Result<Row, S
             let b = &found.ty;
             if a.is_string() { b.is_string() && a.is_bytes() == b.is_bytes() } else { a.tp == b.tp }
         };
-        let at_same_offset = table.columns.get(found.offset).filter(|column| column.name == found.name);
-        let Some(column) = at_same_offset.or_else(|| table.column(&found.name)).filter(is_same_type) else {
+        let at_same_offset =
+            table.columns.get(found.offset).filter(|column| column.name == found.name);
+        let Some(column) =
+            at_same_offset.or_else(|| table.column(&found.name)).filter(is_same_type)
+        else {
             return Err(format!(
                 "column {}: the DDLs define no such column of type {}",
                 found.name,
                 found.ty.name()
             ));
         };
-        let value = value.filter(|_| !is_virtual(column)).map(|value| fit(value, column)).transpose();
+        let value =
+            value.filter(|_| !is_virtual(column)).map(|value| fit(value, column)).transpose();
         row[column.offset] = value.map_err(|why| format!("column {}: {why}", column.name))?;
     }
     Ok(row)

@@ -1,6 +1,7 @@
 //! The local directory in which binlog files wait for their upload.
 //!
-//! A closed file has its final name, which ends with the commit_ts of its first record. Its bytes no longer change.
+//! A closed file has its final name, which ends with the commit_ts of its first record. Its bytes
+//! no longer change.
 
 use std::fs::{self, OpenOptions};
 use std::io;
@@ -32,17 +33,22 @@ pub(crate) fn close_file(path: &Path, index: u64, first: CommitTs) -> Result<Fil
     let text = format!("{}-{first}", FileName::new(index, TimeZone::UTC.to_datetime(time)));
     let closed = path.with_file_name(&text);
     binlog_disk::rename(path, &closed).map_err(Error::writing(path))?;
-    Ok(FileInfo { path: closed, name: FileName { index, first: Some(first), text }, first: Some(first) })
+    Ok(FileInfo {
+        path: closed,
+        name: FileName { index, first: Some(first), text },
+        first: Some(first),
+    })
 }
 
-/// Prepares `dir` for a new writer. Afterwards it has only copies of the last objects, which tell the writer where to
-/// continue. Returns their paths.
+/// Prepares `dir` for a new writer. Afterwards it has only copies of the last objects, which tell
+/// the writer where to continue. Returns their paths.
 pub(crate) fn prepare(dir: &Path, bucket: &Bucket) -> Result<Vec<PathBuf>, Error> {
     binlog_disk::create_dir(dir).map_err(Error::writing(dir))?;
     let files = list_files(dir)?;
-    let mut objects: Vec<FileName> = list_objects(bucket)?.into_iter().map(|(name, _)| name).collect();
-    // The store may still complete the upload that the last process began. So upload the same file, and not another one
-    // with its number.
+    let mut objects: Vec<FileName> =
+        list_objects(bucket)?.into_iter().map(|(name, _)| name).collect();
+    // The store may still complete the upload that the last process began. So upload the same file,
+    // and not another one with its number.
     if let Some(file) = interrupted_upload(&files, &objects) {
         bucket.upload(&file.name.text, &file.path)?;
         tracing::info!(file = file.name.text, "uploaded a binlog file of the last run");
@@ -65,25 +71,34 @@ pub(crate) fn prepare(dir: &Path, bucket: &Bucket) -> Result<Vec<PathBuf>, Error
     Ok(copies)
 }
 
-/// Copies an object to `path`, and returns its size. An incomplete copy has another name, so that it never looks like a
-/// closed file.
+/// Copies an object to `path`, and returns its size. An incomplete copy has another name, so that
+/// it never looks like a closed file.
 fn download(bucket: &Bucket, name: &str, path: &Path) -> Result<u64, Error> {
     let mut object = bucket.reader(name)?;
     let temporary = path.with_file_name("download.tmp");
-    tracing::info!(file = name, bytes = object.size(), "reading the last binlog file, to see where it ends");
+    tracing::info!(
+        file = name,
+        bytes = object.size(),
+        "reading the last binlog file, to see where it ends"
+    );
     let mut copy = || {
-        let mut file =
-            OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&temporary)?;
+        let mut file = OpenOptions::new()
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .mode(0o600)
+            .open(&temporary)?;
         let bytes = io::copy(&mut object, &mut file)?;
         fs::rename(&temporary, path).map(|()| bytes)
     };
     copy().map_err(|error| error.downcast().map_or_else(Error::writing(path), Error::Bucket))
 }
 
-/// The closed file that continues the objects. There is none if another writer has continued them since.
+/// The closed file that continues the objects. There is none if another writer has continued them
+/// since.
 fn interrupted_upload<'a>(files: &'a [FileInfo], objects: &[FileName]) -> Option<&'a FileInfo> {
     let next_index = objects.last().map_or(0, |name| name.index + 1);
-    // Only the oldest file can have been under way. A later one may not fit: another writer gives its objects the same
-    // names, but can end them elsewhere.
+    // Only the oldest file can have been under way. A later one may not fit: another writer gives
+    // its objects the same names, but can end them elsewhere.
     files.first().filter(|file| file.name.index == next_index && file.name.first.is_some())
 }

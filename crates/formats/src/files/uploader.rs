@@ -1,6 +1,7 @@
 //! Uploads closed binlog files on its own thread, and deletes old objects.
 //!
-//! **Invariant:** an upload begins only after the one before it is complete. So the bucket never has a gap.
+//! **Invariant:** an upload begins only after the one before it is complete. So the bucket never
+//! has a gap.
 
 use std::collections::VecDeque;
 use std::fs;
@@ -27,7 +28,8 @@ pub(crate) struct OldObjects {
     pub(crate) keep_from: u64,
 }
 
-/// The handle of the thread. Dropping it stops the thread after its current request, and does not wait.
+/// The handle of the thread. Dropping it stops the thread after its current request, and does not
+/// wait.
 #[derive(Debug)]
 pub(crate) struct Uploader {
     shared: Arc<Shared>,
@@ -107,10 +109,13 @@ impl Uploader {
 
     /// Waits until all files are uploaded. Does not wait for the end of an outage.
     pub(crate) fn wait_for_uploads(&self, timeout: Duration) {
-        self.shared.wait(timeout, |state| state.files.is_empty() || state.is_failing || state.end.is_some());
+        self.shared.wait(timeout, |state| {
+            state.files.is_empty() || state.is_failing || state.end.is_some()
+        });
     }
 
-    /// Stops the thread, and waits until it has released the lock. Does not wait for the end of an outage.
+    /// Stops the thread, and waits until it has released the lock. Does not wait for the end of an
+    /// outage.
     pub(crate) fn stop(self, timeout: Duration) {
         self.shared.change(|state| state.must_stop = true);
         self.shared.wait(timeout, |state| state.is_failing || state.end.is_some());
@@ -133,8 +138,9 @@ impl Worker {
     fn run(&self) -> Result<(), Error> {
         loop {
             let mut state = self.shared.state.lock();
-            let is_idle =
-                |state: &mut State| !state.must_stop && state.files.is_empty() && state.to_delete.is_none();
+            let is_idle = |state: &mut State| {
+                !state.must_stop && state.files.is_empty() && state.to_delete.is_none()
+            };
             self.shared.changed.wait_while(&mut state, is_idle);
             if state.must_stop {
                 return Ok(());
@@ -155,12 +161,14 @@ impl Worker {
     fn upload(&self, file: &FileInfo) -> Result<(), Error> {
         let name = &file.name.text;
         let mut backoff = Backoff::new(FIRST_PAUSE, MAX_PAUSE);
-        while let Err(error) = self.lock.check().and_then(|()| self.bucket.upload(name, &file.path)) {
+        while let Err(error) = self.lock.check().and_then(|()| self.bucket.upload(name, &file.path))
+        {
             if !error.is_transient() {
                 return Err(error.into());
             }
             let pause = backoff.next_pause();
-            tracing::warn!(%error, file = name, ?pause, "cannot upload a binlog file; the checkpoint waits. Trying again");
+            tracing::warn!(%error, file = name, ?pause, "cannot upload a binlog file; the \
+                checkpoint waits. Trying again");
             self.shared.change(|state| state.is_failing = true);
             if self.shared.wait(pause, |state| state.must_stop) {
                 return Ok(());
@@ -182,13 +190,16 @@ impl Worker {
         let mut objects = list_objects(&self.bucket)?;
         // The next start needs the number and the last record of the newest object.
         objects.pop();
-        let old = objects
-            .iter()
-            .take_while(|(name, object)| name.index < keep_from && object.modified_millis <= through_millis);
+        let old = objects.iter().take_while(|(name, object)| {
+            name.index < keep_from && object.modified_millis <= through_millis
+        });
         for (name, _) in old.take_while(|_| !self.must_stop()) {
             self.lock.check()?;
             self.bucket.delete(&name.text)?;
-            tracing::info!(file = name.text, "deleted a binlog file that is older than the retention");
+            tracing::info!(
+                file = name.text,
+                "deleted a binlog file that is older than the retention"
+            );
         }
         Ok(())
     }

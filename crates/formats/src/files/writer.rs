@@ -1,7 +1,7 @@
 //! Writes events to the binlog files of a directory.
 //!
-//! **Invariant:** the files have each event once. After a crash, the caller appends the events after its checkpoint
-//! again, and the writer skips those that the files already have.
+//! **Invariant:** the files have each event once. After a crash, the caller appends the events
+//! after its checkpoint again, and the writer skips those that the files already have.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -57,14 +57,16 @@ struct Unfinished {
     commit_ts: CommitTs,
     start_ts: StartTs,
     bytes: u64,
-    /// The size of its rows alone. It decides where a record ends, so that each run decides the same.
+    /// The size of its rows alone. It decides where a record ends, so that each run decides the
+    /// same.
     row_bytes: u64,
     /// The files already have this record.
     is_skipped: bool,
 }
 
 impl Writer {
-    /// Continues the last file of the directory. `checkpoint` is the position of the last [`Writer::sync`].
+    /// Continues the last file of the directory. `checkpoint` is the position of the last
+    /// [`Writer::sync`].
     ///
     /// # Errors
     /// When the directory cannot be read or written.
@@ -78,7 +80,9 @@ impl Writer {
         }
         // A new file may still be empty, and the records of one commit_ts can be in several files.
         for FileInfo { path, .. } in newest {
-            if existing.count > 0 && checkpoint.is_some_and(|checkpoint| checkpoint >= existing.commit_ts) {
+            if existing.count > 0
+                && checkpoint.is_some_and(|checkpoint| checkpoint >= existing.commit_ts)
+            {
                 break;
             }
             let earlier = tail::last_records(path).map_err(Error::writing(path))?;
@@ -93,7 +97,16 @@ impl Writer {
         };
         let file = open_file(&options.dir, &path)?;
         let encoder = Encoder::new(options.zone.clone());
-        Ok(Writer { options, encoder, file, path, index, unfinished: None, existing, payload: Vec::new() })
+        Ok(Writer {
+            options,
+            encoder,
+            file,
+            path,
+            index,
+            unfinished: None,
+            existing,
+            payload: Vec::new(),
+        })
     }
 
     /// The commit_ts of the last record that the files had when they were opened.
@@ -121,11 +134,14 @@ impl Writer {
             Event::Transaction(transaction) => {
                 let commit_ts = transaction.commit_ts;
                 let start_ts = transaction.start_ts;
-                let is_same =
-                    |record: &&Unfinished| (record.commit_ts, record.start_ts) == (commit_ts, start_ts);
+                let is_same = |record: &&Unfinished| {
+                    (record.commit_ts, record.start_ts) == (commit_ts, start_ts)
+                };
                 for changes in transaction.changes.chunks(CHANGES_AT_ONCE) {
-                    let written = self.unfinished.as_ref().filter(is_same).map(|record| record.row_bytes);
-                    // Protobuf limits the size of a record. A larger transaction continues in the next one.
+                    let written =
+                        self.unfinished.as_ref().filter(is_same).map(|record| record.row_bytes);
+                    // Protobuf limits the size of a record. A larger transaction continues in the
+                    // next one.
                     let is_full = written.is_some_and(|bytes| bytes >= MAX_PAYLOAD / 4 * 3);
                     if is_full || written.is_none() {
                         self.finish_record_before(commit_ts, is_full)?;
@@ -139,7 +155,8 @@ impl Writer {
         }
     }
 
-    /// Makes the events up to `complete_through` durable. No further event may have a commit_ts at or below it.
+    /// Makes the events up to `complete_through` durable. No further event may have a commit_ts at
+    /// or below it.
     ///
     /// # Errors
     /// When a file cannot be written.
@@ -150,14 +167,16 @@ impl Writer {
         self.file.sync().map_err(Error::writing(&self.path))
     }
 
-    /// Deletes the oldest files, as long as their last write is at least `retention` ago. Keeps the current file,
-    /// and those from the number `keep_from` on.
+    /// Deletes the oldest files, as long as their last write is at least `retention` ago. Keeps the
+    /// current file, and those from the number `keep_from` on.
     ///
     /// # Errors
     /// When a file cannot be deleted.
     pub fn delete_old_files(&self, retention: Duration, keep_from: u64) -> Result<(), Error> {
         let keep_from = keep_from.min(self.index);
-        for file in list_files(&self.options.dir)?.iter().take_while(|file| file.name.index < keep_from) {
+        for file in
+            list_files(&self.options.dir)?.iter().take_while(|file| file.name.index < keep_from)
+        {
             if !delete_if_old(&file.path, &self.options.clock, retention)
                 .map_err(Error::writing(&file.path))?
             {
@@ -167,7 +186,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Closes the file. Removes the record that [`Writer::sync`] has not completed, if there is one.
+    /// Closes the file. Removes the record that [`Writer::sync`] has not completed, if there is
+    /// one.
     ///
     /// # Errors
     /// When the file cannot be written.
@@ -176,7 +196,11 @@ impl Writer {
     }
 
     /// Moves `payload` to the unfinished record. Begins a record if there is none.
-    fn add_payload(&mut self, commit_ts: CommitTs, start_ts: StartTs) -> Result<&mut Unfinished, Error> {
+    fn add_payload(
+        &mut self,
+        commit_ts: CommitTs,
+        start_ts: StartTs,
+    ) -> Result<&mut Unfinished, Error> {
         let existing = &mut self.existing;
         let record = self.unfinished.get_or_insert_with(|| Unfinished {
             commit_ts,
@@ -196,10 +220,11 @@ impl Writer {
         Ok(record)
     }
 
-    /// Finishes the record, because one with the commit_ts `next` follows. If they share it, they stay in one file. So a
-    /// missing file never hides a part of a commit_ts.
+    /// Finishes the record, because one with the commit_ts `next` follows. If they share it, they
+    /// stay in one file. So a missing file never hides a part of a commit_ts.
     fn finish_record_before(&mut self, next: CommitTs, is_continued: bool) -> Result<(), Error> {
-        let Some(record) = self.unfinished.as_ref().filter(|record| record.commit_ts == next) else {
+        let Some(record) = self.unfinished.as_ref().filter(|record| record.commit_ts == next)
+        else {
             return self.finish_record();
         };
         Encoder::continuation(is_continued, &mut self.payload);
@@ -226,8 +251,8 @@ impl Writer {
         Ok(!record.is_skipped)
     }
 
-    /// Syncs the current file, and begins the next one. No record may be unfinished. Returns the number and the path of
-    /// the synced file.
+    /// Syncs the current file, and begins the next one. No record may be unfinished. Returns the
+    /// number and the path of the synced file.
     pub(crate) fn next_file(&mut self) -> Result<(u64, PathBuf), Error> {
         self.file.sync().map_err(Error::writing(&self.path))?;
         let (index, path) = new_path(&self.options, self.index + 1);

@@ -8,7 +8,9 @@ use bytes::Bytes;
 use prost::Message;
 
 use crate::messages::Decoder;
-use crate::messages::message::{Binlog, BinlogType, ColumnInfo, DdlData, DmlData, Key, Mutation, Table};
+use crate::messages::message::{
+    Binlog, BinlogType, ColumnInfo, DdlData, DmlData, Key, Mutation, Table,
+};
 
 /// A [`Binlog`] whose row changes are still encoded.
 #[derive(Message)]
@@ -64,12 +66,13 @@ impl Chunks {
         if commit_ts <= 0 {
             return Err("it has no commit_ts".to_owned());
         }
-        let split = |TableOutline { schema_name, table_name, column_info, mutations, unique_keys }| {
-            (
-                Table { schema_name, table_name, column_info, unique_keys, ..Table::default() },
-                mutations.into(),
-            )
-        };
+        let split =
+            |TableOutline { schema_name, table_name, column_info, mutations, unique_keys }| {
+                (
+                    Table { schema_name, table_name, column_info, unique_keys, ..Table::default() },
+                    mutations.into(),
+                )
+            };
         let tables = dml_data.into_iter().flat_map(|data| data.tables);
         Ok(Chunks {
             head: Binlog { tp, commit_ts, ddl_data, ..Binlog::default() },
@@ -98,7 +101,11 @@ impl Chunks {
     ///
     /// # Errors
     /// What is wrong with the message.
-    pub fn decode_next(&mut self, decoder: &mut Decoder, max_bytes: usize) -> Result<Event, String> {
+    pub fn decode_next(
+        &mut self,
+        decoder: &mut Decoder,
+        max_bytes: usize,
+    ) -> Result<Event, String> {
         let before = self.decoded_changes;
         let mut bytes = 0;
         let mut tables = Vec::new();
@@ -110,14 +117,17 @@ impl Chunks {
                 && let Some(mutation) = encoded.pop_front()
             {
                 bytes += mutation.len();
-                table.mutations.push(Mutation::decode(mutation).map_err(|error| error.to_string())?);
+                table
+                    .mutations
+                    .push(Mutation::decode(mutation).map_err(|error| error.to_string())?);
                 self.decoded_changes += 1;
             }
             tables.push(table);
             self.tables.pop_front_if(|(_, encoded)| encoded.is_empty());
         }
-        let mut event =
-            decoder.event(Binlog { dml_data: Some(DmlData { tables }), ..self.head.clone() })?.into_event();
+        let mut event = decoder
+            .event(Binlog { dml_data: Some(DmlData { tables }), ..self.head.clone() })?
+            .into_event();
         if let Event::Transaction(txn) = &mut event {
             txn.chunk = Chunk { before, through: self.has_more().then_some(self.decoded_changes) };
         }

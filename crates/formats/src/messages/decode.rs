@@ -22,7 +22,8 @@ pub enum Decoded {
     /// The message is the original's, so the event lacks much:
     ///
     /// - start_ts and schema version are 0.
-    /// - A table does not tell which columns are generated, nor the collations and prefixes of its keys.
+    /// - A table does not tell which columns are generated, nor the collations and prefixes of its
+    ///   keys.
     /// - A DDL has its text and its default database, but no schema changes.
     Partial(Event),
 }
@@ -44,7 +45,8 @@ pub struct Decoder {
 }
 
 impl Decoder {
-    /// Creates a decoder. `zone` is the time zone of the original drainer's machine. Our messages need none.
+    /// Creates a decoder. `zone` is the time zone of the original drainer's machine. Our messages
+    /// need none.
     pub fn new(zone: TimeZone) -> Self {
         Decoder { zone, tables: HashMap::new() }
     }
@@ -69,7 +71,8 @@ impl Decoder {
         let mut changes = Vec::new();
         for mut fields in binlog.dml_data.unwrap_or_default().tables {
             let mutations = mem::take(&mut fields.mutations);
-            let in_table = |why| format!("table {}.{}: {why}", fields.schema_name(), fields.table_name());
+            let in_table =
+                |why| format!("table {}.{}: {why}", fields.schema_name(), fields.table_name());
             let table = self.table(&fields).map_err(in_table)?;
             for mutation in mutations {
                 let kind = self.change(mutation, &table).map_err(in_table)?;
@@ -84,7 +87,11 @@ impl Decoder {
             chunk: Chunk { before: details.chunk_before, through: details.chunk_through },
             changes,
         });
-        Ok(if binlog.transaction_details.is_some() { Decoded::Exact(event) } else { Decoded::Partial(event) })
+        Ok(if binlog.transaction_details.is_some() {
+            Decoded::Exact(event)
+        } else {
+            Decoded::Partial(event)
+        })
     }
 
     fn table(&mut self, fields: &message::Table) -> Result<TableRef, String> {
@@ -116,10 +123,15 @@ impl Decoder {
     fn row(&self, row: message::Row, table: &TableRef) -> Result<Row, String> {
         let columns = &table.table.columns;
         if row.columns.len() != columns.len() {
-            return Err(format!("a row has {} values for {} columns", row.columns.len(), columns.len()));
+            return Err(format!(
+                "a row has {} values for {} columns",
+                row.columns.len(),
+                columns.len()
+            ));
         }
         let values = row.columns.into_iter().zip(columns).map(|(fields, column)| {
-            value::decode(fields, column, &self.zone).map_err(|why| format!("column {}: {why}", column.name))
+            value::decode(fields, column, &self.zone)
+                .map_err(|why| format!("column {}: {why}", column.name))
         });
         values.collect()
     }

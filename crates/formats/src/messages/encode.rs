@@ -27,7 +27,8 @@ impl Encoder {
         Encoder { zone, tables: HashMap::new() }
     }
 
-    /// Returns the message of an event. `None`: the event changes nothing, for example because of a filter.
+    /// Returns the message of an event. `None`: the event changes nothing, for example because of a
+    /// filter.
     pub fn message(&mut self, event: &Event) -> Option<Binlog> {
         match event {
             Event::Transaction(txn) => (!txn.changes.is_empty()).then(|| self.transaction(txn)),
@@ -65,7 +66,8 @@ impl Encoder {
         }
         let row = |row: &Row| {
             let values = row.iter().zip(&table.table.columns);
-            let columns = values.map(|(value, column)| value::encode(value.as_ref(), column, &self.zone));
+            let columns =
+                values.map(|(value, column)| value::encode(value.as_ref(), column, &self.zone));
             message::Row { columns: columns.collect() }
         };
         let mutation = |change: &RowChange| {
@@ -100,7 +102,8 @@ pub(crate) fn is_same(a: &TableRef, b: &TableRef) -> bool {
     Arc::ptr_eq(&a.table, &b.table) && (Arc::ptr_eq(&a.schema, &b.schema) || a.schema == b.schema)
 }
 
-/// If the original must not execute the DDL, the message looks like a transaction without rows to it.
+/// If the original must not execute the DDL, the message looks like a transaction without rows to
+/// it.
 fn ddl_message(ddl: &Ddl) -> Binlog {
     let ddl_data = ddl_text(ddl).map(DdlData::from);
     Binlog {

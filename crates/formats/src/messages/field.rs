@@ -10,7 +10,8 @@ use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint};
 use crate::files::conventions::in_zone;
 use crate::messages::message;
 
-/// Borrows its bytes where it can. A [`message::Column`] is large, and making one for each value is slow.
+/// Borrows its bytes where it can. A [`message::Column`] is large, and making one for each value is
+/// slow.
 #[derive(Debug)]
 pub(crate) enum Field<'a> {
     Null,
@@ -22,10 +23,12 @@ pub(crate) enum Field<'a> {
 }
 
 impl<'a> Field<'a> {
-    /// Converts a value of `column`. A TIMESTAMP becomes a local time in `zone`. No value becomes the column's first default.
+    /// Converts a value of `column`. A TIMESTAMP becomes a local time in `zone`. No value becomes
+    /// the column's first default.
     pub(crate) fn of(value: Option<&'a Value>, column: &Column, zone: &TimeZone) -> Self {
         let Some(value) = value else {
-            let default = if column.is_generated() { None } else { column.origin_value().ok().flatten() };
+            let default =
+                if column.is_generated() { None } else { column.origin_value().ok().flatten() };
             return Field::of(Some(&default.unwrap_or(Value::Null)), column, zone).into_owned();
         };
         let text = || Cow::Owned(value.to_text(column).unwrap_or_default().into());
@@ -67,7 +70,9 @@ impl<'a> Field<'a> {
             Field::Int(number) => encoded_len_varint(*number as u64),
             Field::UInt(number) => encoded_len_varint(*number),
             Field::Double(_) => 8,
-            Field::Bytes(bytes) | Field::Text(bytes) => encoded_len_varint(bytes.len() as u64) + bytes.len(),
+            Field::Bytes(bytes) | Field::Text(bytes) => {
+                encoded_len_varint(bytes.len() as u64) + bytes.len()
+            }
         }
     }
 

@@ -88,8 +88,8 @@ pub struct Table {
     pub mutations: Vec<Mutation>,
     #[prost(message, repeated, tag = "5")]
     pub unique_keys: Vec<Key>,
-    /// A [`crate::files::TableDetails`], compressed with deflate. Each message has it, so that a reader can begin at
-    /// any message.
+    /// A [`crate::files::TableDetails`], compressed with deflate. Each message has it, so that a
+    /// reader can begin at any message.
     #[prost(bytes = "bytes", optional, tag = "100")]
     pub definition: Option<Bytes>,
 }

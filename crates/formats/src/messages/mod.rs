@@ -1,8 +1,9 @@
-//! Converts between events and *secondary binlogs*: the messages that the original, the Go version, writes to its relay
-//! log and to Kafka. Opens no files.
+//! Converts between events and *secondary binlogs*: the messages that the original, the Go version,
+//! writes to its relay log and to Kafka. Opens no files.
 //!
-//! A message has the rows of a transaction, with the names, types and keys of their tables, or the text of a DDL. Those
-//! of our relay log also have *details*, in fields that the original ignores. With them, a message gives back the same event.
+//! A message has the rows of a transaction, with the names, types and keys of their tables, or the
+//! text of a DDL. Those of our relay log also have *details*, in fields that the original ignores.
+//! With them, a message gives back the same event.
 //!
 //! - [`message`] defines the messages.
 //! - [`Packer`] makes the messages for Kafka, which have no details.

@@ -1,8 +1,8 @@
 //! Makes the messages for Kafka: exactly the original's bytes, without details.
 //!
-//! Consumers drop a message whose commit_ts is not above that of the last one. So all chunks of a transaction, and all
-//! transactions with one commit_ts, become one message. A DDL cannot share its message. If it shares its commit_ts, the
-//! later message states the next higher one.
+//! Consumers drop a message whose commit_ts is not above that of the last one. So all chunks of a
+//! transaction, and all transactions with one commit_ts, become one message. A DDL cannot share its
+//! message. If it shares its commit_ts, the later message states the next higher one.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -40,7 +40,8 @@ pub struct Packer {
 }
 
 impl Packer {
-    /// Creates a packer that writes TIMESTAMPs as local times in `zone`. It keeps no message of more than `max_bytes`.
+    /// Creates a packer that writes TIMESTAMPs as local times in `zone`. It keeps no message of
+    /// more than `max_bytes`.
     pub fn new(zone: TimeZone, max_bytes: usize) -> Self {
         let finished = Vec::new();
         let raised = VecDeque::new();
@@ -73,13 +74,15 @@ impl Packer {
                     ..Binlog::default()
                 };
                 let size = message.encoded_len();
-                let bytes = if size > self.max_bytes { Err(size) } else { Ok(message.encode_to_vec()) };
+                let bytes =
+                    if size > self.max_bytes { Err(size) } else { Ok(message.encode_to_vec()) };
                 self.finished.push(Packed { commit_ts: ddl.commit_ts, bytes });
             }
         }
     }
 
-    /// Returns the finished messages. The caller promises that no more events come at or below `complete_through`.
+    /// Returns the finished messages. The caller promises that no more events come at or below
+    /// `complete_through`.
     pub fn take_finished(&mut self, complete_through: CommitTs) -> Vec<Packed> {
         self.finish_through(complete_through);
         std::mem::take(&mut self.finished)
@@ -90,8 +93,9 @@ impl Packer {
         self.open.is_some()
     }
 
-    /// Whether a new packer that starts after `position` would state the same commit_ts values as this one. If not,
-    /// consumers could drop its first message, so `position` must not become the checkpoint. Positions must not fall.
+    /// Whether a new packer that starts after `position` would state the same commit_ts values as
+    /// this one. If not, consumers could drop its first message, so `position` must not become the
+    /// checkpoint. Positions must not fall.
     pub fn can_resume_after(&mut self, position: CommitTs) -> bool {
         while self.raised.pop_front_if(|raised| raised.end <= position).is_some() {}
         !self.raised.front().is_some_and(|raised| raised.contains(&position))
@@ -102,7 +106,8 @@ impl Packer {
         self.finish_through(CommitTs::MAX);
         let stated = commit_ts.max(CommitTs::new(self.last_stated.raw() + 1));
         if stated > commit_ts {
-            tracing::warn!(%commit_ts, %stated, "a DDL shares its commit_ts; a message states a higher one, so that consumers do not drop it");
+            tracing::warn!(%commit_ts, %stated, "a DDL shares its commit_ts; a message states a \
+                higher one, so that consumers do not drop it");
             self.raised.push_back(commit_ts..stated);
         }
         self.last_stated = stated;
@@ -110,21 +115,25 @@ impl Packer {
     }
 
     fn finish_through(&mut self, through: CommitTs) {
-        if let Some((commit_ts, message)) = self.open.take_if(|(commit_ts, _)| *commit_ts <= through) {
+        if let Some((commit_ts, message)) =
+            self.open.take_if(|(commit_ts, _)| *commit_ts <= through)
+        {
             self.finished.push(Packed { commit_ts, bytes: message.finish() });
         }
     }
 }
 
-/// Finds a table that a RENAME moves to another database, and that the statement names without its old database. The
-/// statement works only there. TiDB's job and the original name the new database.
+/// Finds a table that a RENAME moves to another database, and that the statement names without its
+/// old database. The statement works only there. TiDB's job and the original name the new database.
 fn moved_from_default_database(ddl: &Ddl) -> Option<&TableRef> {
     let is_name = |token: &Token<'_>, name: &str| {
         token.text.replace('`', "").to_lowercase() == name.replace('`', "").to_lowercase()
     };
     let has_database = |old: &TableRef| {
         tokens(&ddl.query).collect::<Vec<_>>().windows(3).any(|name| {
-            is_name(&name[0], &old.schema) && name[1].is_symbol('.') && is_name(&name[2], &old.table.name)
+            is_name(&name[0], &old.schema)
+                && name[1].is_symbol('.')
+                && is_name(&name[2], &old.table.name)
         })
     };
     ddl.changes.iter().find_map(|change| match change {

@@ -42,7 +42,11 @@ struct OpenTable {
 
 impl RowsMessage {
     pub(crate) fn new(commit_ts: CommitTs, max_bytes: usize) -> Self {
-        let head = Binlog { tp: BinlogType::Dml.into(), commit_ts: commit_ts.as_i64(), ..Binlog::default() };
+        let head = Binlog {
+            tp: BinlogType::Dml.into(),
+            commit_ts: commit_ts.as_i64(),
+            ..Binlog::default()
+        };
         let mut bytes = head.encode_to_vec();
         encoding::encode_key(BINLOG_DML_DATA, WireType::LengthDelimited, &mut bytes);
         RowsMessage { data_start: bytes.len(), bytes, max_bytes, dropped: 0, table: None }
@@ -118,11 +122,21 @@ fn fields_of<'a>(
 }
 
 /// Writes a [`message::Mutation`] as a field of its table.
-fn write_mutation(tp: MutationType, row: &[Field<'_>], old_row: Option<&[Field<'_>]>, out: &mut Vec<u8>) {
+fn write_mutation(
+    tp: MutationType,
+    row: &[Field<'_>],
+    old_row: Option<&[Field<'_>]>,
+    out: &mut Vec<u8>,
+) {
     let sized = |row| (row, size_of_row(row));
     let rows = [(MUTATION_ROW, Some(sized(row))), (MUTATION_CHANGE_ROW, old_row.map(sized))];
-    let size: usize = rows.iter().filter_map(|(_, row)| row.map(|(_, size)| nested_size(size))).sum();
-    begin_nested(TABLE_MUTATIONS, encoding::int32::encoded_len(MUTATION_TP, &tp.into()) + size, out);
+    let size: usize =
+        rows.iter().filter_map(|(_, row)| row.map(|(_, size)| nested_size(size))).sum();
+    begin_nested(
+        TABLE_MUTATIONS,
+        encoding::int32::encoded_len(MUTATION_TP, &tp.into()) + size,
+        out,
+    );
     encoding::int32::encode(MUTATION_TP, &tp.into(), out);
     for (tag, row) in rows {
         let Some((fields, size)) = row else { continue };

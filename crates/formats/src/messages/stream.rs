@@ -1,7 +1,7 @@
 //! Reads messages that follow each other without a separator.
 //!
-//! Protobuf reads such bytes as one message with the tables of all. So a large transaction can be written and read in
-//! chunks, while the original sees a single message.
+//! Protobuf reads such bytes as one message with the tables of all. So a large transaction can be
+//! written and read in chunks, while the original sees a single message.
 
 use std::io::{self, BufRead, Read as _};
 

@@ -55,11 +55,13 @@ pub(crate) fn encode_plain(table: &TableRef) -> message::Table {
     }
 }
 
-/// Returns the table that `fields` describes. In the original's messages, it has only columns and unique keys.
+/// Returns the table that `fields` describes. In the original's messages, it has only columns and
+/// unique keys.
 pub(crate) fn decode(fields: &message::Table) -> Result<TableRef, String> {
     if let Some(compressed) = &fields.definition {
         let mut bytes = Vec::new();
-        let read = DeflateDecoder::new(&compressed[..]).take(MAX_DEFINITION_BYTES).read_to_end(&mut bytes);
+        let read =
+            DeflateDecoder::new(&compressed[..]).take(MAX_DEFINITION_BYTES).read_to_end(&mut bytes);
         read.map_err(|error| format!("cannot decompress the definition: {error}"))?;
         return TableDetails::decode(&bytes[..]).map_err(|error| error.to_string())?.into_table();
     }
@@ -67,7 +69,8 @@ pub(crate) fn decode(fields: &message::Table) -> Result<TableRef, String> {
     let columns: Vec<Column> = columns.collect::<Result<_, _>>()?;
     let indexes = (1..).zip(&fields.unique_keys).map(|(id, key)| index(id, key, &columns));
     let indexes = indexes.collect::<Result<_, _>>()?;
-    let table = Table { name: fields.table_name().to_owned(), columns, indexes, ..Table::default() };
+    let table =
+        Table { name: fields.table_name().to_owned(), columns, indexes, ..Table::default() };
     Ok(TableRef { schema: fields.schema_name().into(), table: Arc::new(table) })
 }
 
@@ -82,7 +85,9 @@ fn column(offset: usize, info: &ColumnInfo) -> Result<Column, String> {
 }
 
 fn index(id: i64, key: &Key, columns: &[Column]) -> Result<Index, String> {
-    let part = |name: &String| match columns.iter().position(|column| column.name.eq_ignore_ascii_case(name))
+    let part = |name: &String| match columns
+        .iter()
+        .position(|column| column.name.eq_ignore_ascii_case(name))
     {
         Some(offset) => Ok(IndexColumn { name: name.clone(), offset, prefix: None }),
         None => Err(format!("key {} has the unknown column {name}", key.name())),

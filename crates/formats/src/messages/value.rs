@@ -17,7 +17,9 @@ pub(crate) fn encode(value: Option<&Value>, column: &Column, zone: &TimeZone) ->
         Some(Value::Json(json)) => {
             fields.binary_json = Some([&[json.type_code], &json.body[..]].concat().into())
         }
-        Some(Value::Time { kind: TimeKind::Timestamp, packed, .. }) => fields.utc_time = Some(*packed),
+        Some(Value::Time { kind: TimeKind::Timestamp, packed, .. }) => {
+            fields.utc_time = Some(*packed)
+        }
         Some(_) => {}
     }
     fields
@@ -37,16 +39,18 @@ pub(crate) fn decode(
         Fields { utc_time: Some(packed), .. } => {
             Value::Time { kind: TimeKind::Timestamp, packed, fsp: ty.fsp() }
         }
-        Fields { binary_json: Some(bytes), .. } => {
-            Value::Json(JsonBinary::decode(&mut Reader::new(bytes)).map_err(|error| error.to_string())?)
-        }
+        Fields { binary_json: Some(bytes), .. } => Value::Json(
+            JsonBinary::decode(&mut Reader::new(bytes)).map_err(|error| error.to_string())?,
+        ),
         Fields { int64_value: Some(number), .. } => Value::Int(number),
         Fields { uint64_value: Some(number), .. } => match ty.tp {
             tp::ENUM => Value::Enum(number),
             tp::SET => Value::Set(number),
             _ => Value::UInt(number),
         },
-        Fields { double_value: Some(number), .. } if ty.tp == tp::FLOAT => Value::Float(number as f32),
+        Fields { double_value: Some(number), .. } if ty.tp == tp::FLOAT => {
+            Value::Float(number as f32)
+        }
         Fields { double_value: Some(number), .. } => Value::Double(number),
         Fields { bytes_value: Some(bytes), .. } => match ty.tp {
             tp::BIT => parse(&bytes, column)?,
@@ -54,10 +58,13 @@ pub(crate) fn decode(
             _ => Value::Bytes(bytes),
         },
         Fields { string_value: Some(text), .. } => match ty.tp {
-            tp::YEAR | tp::DATE | tp::NEW_DATE | tp::DATETIME | tp::DURATION => parse(&text, column)?,
-            tp::TIMESTAMP => {
-                parse(&typed_value(column, text, zone)?.to_text(column).unwrap_or_default(), column)?
+            tp::YEAR | tp::DATE | tp::NEW_DATE | tp::DATETIME | tp::DURATION => {
+                parse(&text, column)?
             }
+            tp::TIMESTAMP => parse(
+                &typed_value(column, text, zone)?.to_text(column).unwrap_or_default(),
+                column,
+            )?,
             tp::NEW_DECIMAL => typed_value(column, text, zone)?,
             _ => Value::Text(text),
         },

@@ -8,8 +8,8 @@ use binlog_catalog::{ColumnType, Value, tp};
 use bytes::BufMut as _;
 use encoding_rs::{Encoding, GB18030, GBK, UTF_8, WINDOWS_1252};
 
-/// MySQL's collations that TiDB has too, each with its id and the bytes of its longest character. The default of a
-/// character set comes first.
+/// MySQL's collations that TiDB has too, each with its id and the bytes of its longest character.
+/// The default of a character set comes first.
 pub const COLLATIONS: [(&str, usize, usize); 15] = [
     ("binary", 63, 1),
     ("utf8mb4_0900_ai_ci", 255, 4),
@@ -45,8 +45,9 @@ pub(super) struct ColumnFormat {
 
 impl ColumnFormat {
     pub(super) fn of(ty: &ColumnType) -> Self {
-        let of_charset =
-            || COLLATIONS.into_iter().find(|(name, ..)| name.split('_').next() == Some(&ty.charset));
+        let of_charset = || {
+            COLLATIONS.into_iter().find(|(name, ..)| name.split('_').next() == Some(&ty.charset))
+        };
         let (name, collation, character) = COLLATIONS
             .into_iter()
             .find(|(name, ..)| *name == ty.collate)
@@ -76,9 +77,11 @@ impl ColumnFormat {
             tp::LONGLONG => plain(8),
             tp::FLOAT | tp::JSON => sized(ty.tp, 4),
             tp::DOUBLE => sized(ty.tp, 8),
-            tp::NEW_DECIMAL => {
-                (ty.tp, vec![if length == 0 { 10 } else { length as u8 }, ty.decimal.max(0) as u8], 0)
-            }
+            tp::NEW_DECIMAL => (
+                ty.tp,
+                vec![if length == 0 { 10 } else { length as u8 }, ty.decimal.max(0) as u8],
+                0,
+            ),
             tp::BIT => (ty.tp, vec![bits as u8 % 8, bits as u8 / 8], bits.div_ceil(8)),
             tp::DATE | tp::NEW_DATE => (tp::DATE, Vec::new(), 0),
             tp::TIMESTAMP => time(TIMESTAMP2),
@@ -93,11 +96,13 @@ impl ColumnFormat {
             tp::MEDIUM_BLOB => sized(tp::BLOB, 3),
             _ => sized(tp::BLOB, 4),
         };
-        let max_bytes = if matches!(code, tp::BLOB | tp::JSON) { (1 << (8 * width)) - 1 } else { bytes };
+        let max_bytes =
+            if matches!(code, tp::BLOB | tp::JSON) { (1 << (8 * width)) - 1 } else { bytes };
         ColumnFormat { code, metadata, collation, width, max_bytes, encoding }
     }
 
-    /// Converts TiDB's UTF-8 to the column's character set. Also returns whether it has replaced characters.
+    /// Converts TiDB's UTF-8 to the column's character set. Also returns whether it has replaced
+    /// characters.
     pub(super) fn text<'a>(&self, text: &'a [u8]) -> (Cow<'a, [u8]>, bool) {
         match (self.encoding, std::str::from_utf8(text)) {
             (None, _) => (text.into(), false),
@@ -116,7 +121,8 @@ impl ColumnFormat {
         (bytes.len() <= self.max_bytes).then(|| out.extend_from_slice(bytes))
     }
 
-    /// Appends a value that is not NULL. `None`: the column cannot hold it. With `may_change`, it holds any character.
+    /// Appends a value that is not NULL. `None`: the column cannot hold it. With `may_change`, it
+    /// holds any character.
     pub(super) fn put(&self, out: &mut Vec<u8>, value: &Value, may_change: bool) -> Option<()> {
         let micros_in_unit = || 100_i64.pow(3 - self.width as u32);
         match (self.code, value) {
@@ -124,7 +130,9 @@ impl ColumnFormat {
                 out.put_int_le(*number, self.width)
             }
             (tp::TINY | tp::SHORT | tp::INT24 | tp::LONG | tp::LONGLONG, Value::UInt(number))
-            | (tp::STRING, Value::Enum(number) | Value::Set(number)) => out.put_uint_le(*number, self.width),
+            | (tp::STRING, Value::Enum(number) | Value::Set(number)) => {
+                out.put_uint_le(*number, self.width)
+            }
             (tp::BIT, Value::Bit(bits)) => out.put_uint(*bits, self.width),
             (tp::YEAR, Value::Year(year)) => {
                 out.push(u8::try_from(if *year == 0 { 0 } else { year - 1900 }).ok()?)
@@ -143,11 +151,15 @@ impl ColumnFormat {
                 let time = PackedTime::unpack(*packed).ok()?;
                 match self.code {
                     DATETIME2 => out.put_uint((1 << 39) + (packed >> 24), 5),
-                    TIMESTAMP2 => {
-                        out.put_i32(if *packed == 0 { 0 } else { time.seconds()?.try_into().ok()? })
-                    }
+                    TIMESTAMP2 => out.put_i32(if *packed == 0 {
+                        0
+                    } else {
+                        time.seconds()?.try_into().ok()?
+                    }),
                     _ => out.put_uint_le(
-                        u64::from(time.year) << 9 | u64::from(time.month) << 5 | u64::from(time.day),
+                        u64::from(time.year) << 9
+                            | u64::from(time.month) << 5
+                            | u64::from(time.day),
                         3,
                     ),
                 }

@@ -122,7 +122,10 @@ impl Event<'_> {
     /// The GTID, if the event begins a group.
     pub fn gtid(&self) -> Option<Gtid> {
         let mut body = self.body().get(1..).filter(|_| self.header.kind == kind::GTID)?;
-        Some(Gtid { uuid: Uuid::from_u128(body.try_get_u128().ok()?), number: body.try_get_u64_le().ok()? })
+        Some(Gtid {
+            uuid: Uuid::from_u128(body.try_get_u128().ok()?),
+            number: body.try_get_u64_le().ok()?,
+        })
     }
 
     /// The commit_ts, if the event ends a group.
@@ -144,8 +147,8 @@ impl Event<'_> {
 pub fn format_description() -> Vec<u8> {
     /// The length of the fixed part of each type of event.
     const FIXED_LENGTHS: [u8; 41] = [
-        0, 13, 0, 8, 0, 0, 0, 0, 4, 0, 4, 0, 0, 0, 98, 0, 4, 26, 8, 0, 0, 0, 8, 8, 8, 2, 0, 0, 0, 10, 10, 10,
-        42, 42, 0, 18, 52, 0, 10, 40, 0,
+        0, 13, 0, 8, 0, 0, 0, 0, 4, 0, 4, 0, 0, 0, 98, 0, 4, 26, 8, 0, 0, 0, 8, 8, 8, 2, 0, 0, 0,
+        10, 10, 10, 42, 42, 0, 18, 52, 0, 10, 40, 0,
     ];
     const CRC32: u8 = 1;
     let version = format!("{SERVER_VERSION:\0<50}");
@@ -212,7 +215,9 @@ impl Query<'_> {
         out.extend([0; 8]);
         out.extend([self.database.len() as u8, 0, 0]);
         out.put_u16_le(settings.iter().map(|setting| setting.len() as u16).sum());
-        for part in settings.into_iter().chain([self.database.as_bytes(), &[0], self.sql.as_bytes()]) {
+        for part in
+            settings.into_iter().chain([self.database.as_bytes(), &[0], self.sql.as_bytes()])
+        {
             out.extend_from_slice(part);
         }
         if let Some(commit_ts) = ends_at {

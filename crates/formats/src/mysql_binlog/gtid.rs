@@ -58,7 +58,13 @@ impl GtidSet {
     pub fn next(&self, uuid: Uuid) -> Gtid {
         Gtid {
             uuid,
-            number: self.0.iter().filter(|range| range.0 == uuid).map(|range| range.1.end).max().unwrap_or(1),
+            number: self
+                .0
+                .iter()
+                .filter(|range| range.0 == uuid)
+                .map(|range| range.1.end)
+                .max()
+                .unwrap_or(1),
         }
     }
 
@@ -79,7 +85,9 @@ impl GtidSet {
     /// Whether each range of `other` lies in one of its own.
     pub fn includes(&self, other: &GtidSet) -> bool {
         other.0.iter().all(|(uuid, part)| {
-            self.0.iter().any(|(own, all)| own == uuid && all.start <= part.start && part.end <= all.end)
+            self.0
+                .iter()
+                .any(|(own, all)| own == uuid && all.start <= part.start && part.end <= all.end)
         })
     }
 

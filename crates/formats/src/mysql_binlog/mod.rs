@@ -1,7 +1,8 @@
 //! MySQL's binlog files, in row format with GTIDs and checksums:
 //! <https://dev.mysql.com/doc/dev/mysql-server/latest/page_protocol_replication_binlog_event.html>.
 //!
-//! A *group* is the events of one GTID. Its last event has the commit_ts: as the XID, or in a comment of its DDL.
+//! A *group* is the events of one GTID. Its last event has the commit_ts: as the XID, or in a
+//! comment of its DDL.
 
 mod column;
 pub mod event;

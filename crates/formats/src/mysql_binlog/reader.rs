@@ -1,4 +1,5 @@
-//! Lists the files of a directory, and reads their events. It checks each event's place and checksum.
+//! Lists the files of a directory, and reads their events. It checks each event's place and
+//! checksum.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
@@ -23,7 +24,9 @@ pub fn file_name(number: u64) -> String {
 pub fn file_numbers(dir: &Path) -> io::Result<Vec<u64>> {
     let mut numbers = Vec::new();
     for entry in std::fs::read_dir(dir)? {
-        numbers.extend(Position::new(&entry?.file_name().to_string_lossy(), 0).map(|position| position.file));
+        numbers.extend(
+            Position::new(&entry?.file_name().to_string_lossy(), 0).map(|position| position.file),
+        );
     }
     numbers.sort_unstable();
     Ok(numbers)
@@ -100,15 +103,22 @@ impl FileReader {
     pub fn at_first_group(dir: &Path, file: u64, limit: Position) -> io::Result<(Self, Point)> {
         let mut reader = FileReader::open(dir, Position::start_of(file), limit)?;
         reader.next_event()?;
-        let earlier = reader.next_event()?.filter(|event| event.header.kind == kind::PREVIOUS_GTIDS);
-        let gtids = earlier.and_then(|event| GtidSet::decode(event.body())).ok_or_else(|| reader.damage())?;
+        let earlier =
+            reader.next_event()?.filter(|event| event.header.kind == kind::PREVIOUS_GTIDS);
+        let gtids = earlier
+            .and_then(|event| GtidSet::decode(event.body()))
+            .ok_or_else(|| reader.damage())?;
         let point = Point { position: reader.position, gtids, commit_ts: CommitTs::ZERO };
         Ok((reader, point))
     }
 
     /// Lets it read up to `limit`.
     pub fn set_limit(&mut self, limit: Position) -> io::Result<()> {
-        self.end = if limit.file == self.position.file { limit.offset } else { self.file.metadata()?.len() };
+        self.end = if limit.file == self.position.file {
+            limit.offset
+        } else {
+            self.file.metadata()?.len()
+        };
         if self.position.offset > self.end { Err(self.damage()) } else { Ok(()) }
     }
 
@@ -119,7 +129,10 @@ impl FileReader {
 
     /// The error for a file that lacks the next event.
     pub fn damage(&self) -> io::Error {
-        io::Error::new(io::ErrorKind::InvalidData, format!("no intact event begins at {}", self.position))
+        io::Error::new(
+            io::ErrorKind::InvalidData,
+            format!("no intact event begins at {}", self.position),
+        )
     }
 
     fn peek(&mut self, len: usize) -> io::Result<&[u8]> {

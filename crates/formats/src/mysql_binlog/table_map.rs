@@ -14,7 +14,8 @@ const SET_VALUES: u8 = 5;
 const ENUM_VALUES: u8 = 6;
 const PRIMARY_KEY: u8 = 8;
 const PRIMARY_KEY_WITH_PREFIXES: u8 = 9;
-/// The first collation, and then the exceptions. Debezium 3.0 fails on the other form, a plain list.
+/// The first collation, and then the exceptions. Debezium 3.0 fails on the other form, a plain
+/// list.
 const ENUM_AND_SET_CHARSETS: u8 = 10;
 const VISIBILITY: u8 = 12;
 
@@ -40,7 +41,10 @@ fn put_bits(out: &mut Vec<u8>, bits: impl IntoIterator<Item = bool>) {
 
 impl TableMap {
     /// `stored_type` gives the type that a column has in MySQL.
-    pub fn new(TableRef { schema, table }: &TableRef, stored_type: impl Fn(&Column) -> ColumnType) -> Self {
+    pub fn new(
+        TableRef { schema, table }: &TableRef,
+        stored_type: impl Fn(&Column) -> ColumnType,
+    ) -> Self {
         let visible = table.columns.iter().enumerate().filter(|(_, column)| column.is_visible());
         let stored: Vec<Column> = visible
             .map(|(offset, column)| Column { offset, ty: stored_type(column), ..column.clone() })
@@ -68,20 +72,27 @@ impl TableMap {
         let mut collations = Vec::new();
         for (Column { name, ty, .. }, (_, format)) in stored.iter().zip(&columns) {
             put_counted(fields.entry(NAMES).or_default(), name.as_bytes());
-            if ty.is_integer() || matches!(ty.tp, tp::FLOAT | tp::DOUBLE | tp::NEW_DECIMAL | tp::YEAR) {
+            if ty.is_integer()
+                || matches!(ty.tp, tp::FLOAT | tp::DOUBLE | tp::NEW_DECIMAL | tp::YEAR)
+            {
                 signs.push(ty.is_unsigned() || ty.tp == tp::YEAR);
             } else if matches!(ty.tp, tp::ENUM | tp::SET) {
                 collations.push(format.collation);
-                let values =
-                    fields.entry(if ty.tp == tp::SET { SET_VALUES } else { ENUM_VALUES }).or_default();
+                let values = fields
+                    .entry(if ty.tp == tp::SET { SET_VALUES } else { ENUM_VALUES })
+                    .or_default();
                 put_length(values, ty.elems.len());
-                ty.elems.iter().for_each(|value| put_counted(values, &format.text(value.as_bytes()).0));
+                ty.elems
+                    .iter()
+                    .for_each(|value| put_counted(values, &format.text(value.as_bytes()).0));
             } else if matches!(format.code, tp::VARCHAR | tp::STRING | tp::BLOB) {
                 put_length(fields.entry(CHARSETS).or_default(), format.collation);
             }
         }
-        let exceptions =
-            collations.iter().enumerate().filter(|(_, collation)| Some(*collation) != collations.first());
+        let exceptions = collations
+            .iter()
+            .enumerate()
+            .filter(|(_, collation)| Some(*collation) != collations.first());
         for number in collations
             .first()
             .copied()
@@ -99,8 +110,9 @@ impl TableMap {
         let key = table.row_key().map(|key| key.columns.as_slice()).unwrap_or_default();
         let has_prefix = key.iter().any(|part| part.prefix.is_some());
         for part in key {
-            let out =
-                fields.entry(if has_prefix { PRIMARY_KEY_WITH_PREFIXES } else { PRIMARY_KEY }).or_default();
+            let out = fields
+                .entry(if has_prefix { PRIMARY_KEY_WITH_PREFIXES } else { PRIMARY_KEY })
+                .or_default();
             put_length(out, stored.partition_point(|column| column.offset < part.offset));
             if has_prefix {
                 put_length(out, part.prefix.unwrap_or(0) as usize);
@@ -127,11 +139,15 @@ impl TableMap {
         out.put_u16_le(NO_EXTRA_DATA);
         put_length(out, self.columns.len());
         for image in images {
-            put_bits(out, self.columns.iter().map(|(offset, _)| matches!(image.get(*offset), Some(Some(_)))));
+            put_bits(
+                out,
+                self.columns.iter().map(|(offset, _)| matches!(image.get(*offset), Some(Some(_)))),
+            );
         }
     }
 
-    /// Appends the values that a row has. With `may_change`, it replaces characters that a column cannot hold.
+    /// Appends the values that a row has. With `may_change`, it replaces characters that a column
+    /// cannot hold.
     ///
     /// # Errors
     /// The position of a column that cannot hold its value.
@@ -143,6 +159,8 @@ impl TableMap {
         };
         put_bits(out, values().map(|(.., value)| matches!(value, Value::Null)));
         let mut values = values().filter(|(.., value)| !matches!(value, Value::Null));
-        values.try_for_each(|(offset, format, value)| format.put(out, value, may_change).ok_or(offset))
+        values.try_for_each(|(offset, format, value)| {
+            format.put(out, value, may_change).ok_or(offset)
+        })
     }
 }

@@ -1,7 +1,8 @@
 //! Appends groups to the files of a directory, and numbers them.
 //!
-//! **Invariant:** the files have each group once, and a synced group never changes. After a crash, the caller writes
-//! the groups after its checkpoint again, and the writer skips those that the files have.
+//! **Invariant:** the files have each group once, and a synced group never changes. After a crash,
+//! the caller writes the groups after its checkpoint again, and the writer skips those that the
+//! files have.
 
 use std::fs::OpenOptions;
 use std::io;
@@ -33,7 +34,8 @@ pub struct Writer {
 
 /// Reads a file up to its end or its first damage. Returns the end of its groups, and their number.
 fn scan(dir: &Path, file: u64, last: &mut LastRecords) -> io::Result<(Point, u64)> {
-    let (mut reader, mut end) = FileReader::at_first_group(dir, file, Position::start_of(u64::MAX))?;
+    let (mut reader, mut end) =
+        FileReader::at_first_group(dir, file, Position::start_of(u64::MAX))?;
     let mut groups = 0;
     loop {
         match reader.next_group(&mut end) {
@@ -56,12 +58,14 @@ fn create_file(
     let mut bytes = MAGIC.to_vec();
     let mut gtids = Vec::new();
     earlier.encode(&mut gtids);
-    for (kind, flags, body) in
-        [(kind::FORMAT_DESCRIPTION, 0, event::format_description()), (kind::PREVIOUS_GTIDS, IGNORABLE, gtids)]
-    {
+    for (kind, flags, body) in [
+        (kind::FORMAT_DESCRIPTION, 0, event::format_description()),
+        (kind::PREVIOUS_GTIDS, IGNORABLE, gtids),
+    ] {
         let seconds = (options.clock.unix_millis() / 1000) as u32;
         let offset = bytes.len() as u64;
-        Header { seconds, kind, server_id, flags, ..Header::default() }.put_at(&mut bytes, offset, &body);
+        Header { seconds, kind, server_id, flags, ..Header::default() }
+            .put_at(&mut bytes, offset, &body);
     }
     let path = options.dir.join(file_name(file));
     binlog_disk::replace_file(&path, &bytes)?;
@@ -80,7 +84,8 @@ impl Writer {
         let (mut end, groups_in_file) = last.unwrap_or_default();
         if end.position < synced {
             return Err(io::Error::other(format!(
-                "the files were synced up to {synced}, but are intact only up to {}. Move them away, and write them again",
+                "the files were synced up to {synced}, but are intact only up to {}. Move them \
+                 away, and write them again",
                 end.position
             )));
         }
@@ -148,7 +153,8 @@ impl Writer {
         self.end_group()
     }
 
-    /// Makes all whole groups durable. No further group may have a commit_ts at or below `complete_through`.
+    /// Makes all whole groups durable. No further group may have a commit_ts at or below
+    /// `complete_through`.
     pub fn sync(&mut self, complete_through: CommitTs) -> io::Result<()> {
         self.rotate(complete_through)?;
         self.file.sync()
@@ -172,7 +178,12 @@ impl Writer {
         self.file.close()
     }
 
-    fn begin_group(&mut self, uuid: Uuid, commit_ts: CommitTs, has_statement: bool) -> io::Result<()> {
+    fn begin_group(
+        &mut self,
+        uuid: Uuid,
+        commit_ts: CommitTs,
+        has_statement: bool,
+    ) -> io::Result<()> {
         if self.existing.has_next(commit_ts) {
             return Ok(());
         }
@@ -180,7 +191,9 @@ impl Writer {
         let gtid = self.end.gtids.next(uuid);
         let earlier = self.groups_in_file;
         self.group = Some((gtid, commit_ts));
-        self.build(kind::GTID, |body| event::put_gtid(body, gtid, earlier, commit_ts, has_statement))
+        self.build(kind::GTID, |body| {
+            event::put_gtid(body, gtid, earlier, commit_ts, has_statement)
+        })
     }
 
     fn end_group(&mut self) -> io::Result<()> {
@@ -194,12 +207,17 @@ impl Writer {
 
     /// Begins the next file if this one is full. The groups of one commit_ts stay in one file.
     fn rotate(&mut self, complete_through: CommitTs) -> io::Result<()> {
-        let is_full = self.groups_in_file > 0 && self.file.complete() >= self.options.max_file_bytes;
+        let is_full =
+            self.groups_in_file > 0 && self.file.complete() >= self.options.max_file_bytes;
         if !is_full || self.group.is_some() || self.end.commit_ts > complete_through {
             return Ok(());
         }
         let next = Position::start_of(self.end.position.file + 1);
-        self.append(kind::ROTATE, self.end.commit_ts, &event::rotate(&file_name(next.file), next.offset))?;
+        self.append(
+            kind::ROTATE,
+            self.end.commit_ts,
+            &event::rotate(&file_name(next.file), next.offset),
+        )?;
         self.file.finish()?;
         self.file.sync()?;
         self.file = create_file(&self.options, self.server_id, next.file, &self.end.gtids)?;
@@ -217,12 +235,15 @@ impl Writer {
 
     fn append(&mut self, kind: u8, commit_ts: CommitTs, body: &[u8]) -> io::Result<()> {
         if HEADER_LEN + body.len() + CHECKSUM_LEN > MAX_EVENT_LEN {
-            return Err(io::Error::other(format!("a row at commit_ts {commit_ts} has more than 1 GiB")));
+            return Err(io::Error::other(format!(
+                "a row at commit_ts {commit_ts} has more than 1 GiB"
+            )));
         }
         let seconds = (commit_ts.ts().physical() / 1000) as u32;
         let offset = self.file.end();
         let flags = if kind == kind::QUERY { Query::SUPPRESS_USE } else { 0 };
-        let header = Header { seconds, kind, server_id: self.server_id, flags, ..Header::default() };
+        let header =
+            Header { seconds, kind, server_id: self.server_id, flags, ..Header::default() };
         self.file.add(|out| header.put_at(out, offset, body))
     }
 }

@@ -1,6 +1,8 @@
-//! Reads and writes the file `relay.checkpoint`, which says for which checkpoints the relay log is complete.
+//! Reads and writes the file `relay.checkpoint`, which says for which checkpoints the relay log is
+//! complete.
 //!
-//! The records cannot tell: a log whose drainer has continued without it looks like the log of an idle cluster.
+//! The records cannot tell: a log whose drainer has continued without it looks like the log of an
+//! idle cluster.
 
 use std::path::Path;
 use std::{fs, io};
@@ -28,8 +30,8 @@ pub struct Coverage {
     pub needed_through: CommitTs,
     /// Whether the checkpoint at `through` is consistent.
     pub is_consistent: bool,
-    /// The files have a record with this commit_ts, unless it is deleted. Without this, a copy that lacks its last records
-    /// would look like the log of an idle cluster. 0: not known.
+    /// The files have a record with this commit_ts, unless it is deleted. Without this, a copy that
+    /// lacks its last records would look like the log of an idle cluster. 0: not known.
     #[serde(default)]
     pub last_record: CommitTs,
 }
@@ -38,8 +40,8 @@ impl Coverage {
     /// The Go version ignores files whose names end with `checkpoint`.
     pub const FILE_NAME: &str = "relay.checkpoint";
 
-    /// Whether a drainer has begun to apply events after a clean stop, without writing to this log. The arguments are
-    /// those of the destination's checkpoint.
+    /// Whether a drainer has begun to apply events after a clean stop, without writing to this log.
+    /// The arguments are those of the destination's checkpoint.
     pub fn was_bypassed(self, commit_ts: CommitTs, is_consistent: bool) -> bool {
         self.is_consistent && !is_consistent && commit_ts == self.through
     }
@@ -67,7 +69,9 @@ impl Coverage {
     pub fn save(&self, dir: &Path) -> Result<(), Error> {
         let path = dir.join(Self::FILE_NAME);
         let text = serde_json::to_string_pretty(self).map_err(io::Error::from);
-        text.and_then(|text| replace_file(&path, binlog_disk::checksum::add_to_json(&text).as_bytes()))
-            .map_err(Error::file("write", &path))
+        text.and_then(|text| {
+            replace_file(&path, binlog_disk::checksum::add_to_json(&text).as_bytes())
+        })
+        .map_err(Error::file("write", &path))
     }
 }

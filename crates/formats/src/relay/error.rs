@@ -23,7 +23,8 @@ pub enum Error {
     #[error(transparent)]
     Files(#[from] crate::files::Error),
     /// A record is damaged, and not merely the incomplete last one.
-    #[error("the relay log is damaged in {} at offset {offset}; it is complete only through commit_ts {through}", path.display())]
+    #[error("the relay log is damaged in {} at offset {offset}; it is complete only through \
+             commit_ts {through}", path.display())]
     Damaged {
         /// The file.
         path: PathBuf,
@@ -33,7 +34,8 @@ pub enum Error {
         through: CommitTs,
     },
     /// A file is missing.
-    #[error("file number {index} of the relay log is missing in {}; the log is complete only through commit_ts {through}", dir.display())]
+    #[error("file number {index} of the relay log is missing in {}; the log is complete only \
+             through commit_ts {through}", dir.display())]
     MissingFile {
         /// The directory.
         dir: PathBuf,

@@ -1,6 +1,7 @@
 //! Reads the relay log of a drainer, ours or the original's. The drainer has the only writer.
 //!
-//! The files have the names and the framing of binlog files. Their payloads are [messages](crate::messages).
+//! The files have the names and the framing of binlog files. Their payloads are
+//! [messages](crate::messages).
 //!
 //! - [`Reader`] reads the events after a [`Bookmark`].
 //! - [`Coverage`] is the file that says for which range the log is complete.

@@ -33,7 +33,8 @@ pub struct OpenLog {
 }
 
 impl OpenLog {
-    /// Whether the directory has a relay log, and not the binlog files of a drainer. Both have the same file names.
+    /// Whether the directory has a relay log, and not the binlog files of a drainer. Both have the
+    /// same file names.
     pub fn is_in(dir: &Path) -> bool {
         if dir.join(Coverage::FILE_NAME).is_file() {
             return true;
@@ -55,7 +56,8 @@ impl OpenLog {
     }
 
     fn open_once(dir: &Path) -> Result<Self, Error> {
-        // The drainer writes the events before the coverage that names them. So the files are opened after it.
+        // The drainer writes the events before the coverage that names them. So the files are
+        // opened after it.
         let coverage = Coverage::load(dir)?;
         let first_file = coverage.map_or(0, |coverage| coverage.first_file);
         let mut files = Vec::new();
@@ -85,7 +87,8 @@ impl OpenLog {
         match coverage.filter(|_| end.is_ours) {
             Some(coverage) => {
                 let lacks_tail = coverage.last_record > end.commit_ts.max(coverage.after);
-                let through = if lacks_tail { end.commit_ts } else { coverage.through.max(end.commit_ts) };
+                let through =
+                    if lacks_tail { end.commit_ts } else { coverage.through.max(end.commit_ts) };
                 log.range = Range { after: coverage.after.min(through), through };
                 log.cluster = Some(coverage.cluster);
             }
@@ -134,10 +137,12 @@ impl OpenLog {
         self.cluster
     }
 
-    /// Reads the complete commits above `after`. `zone` is the time zone of the original drainer's machine.
+    /// Reads the complete commits above `after`. `zone` is the time zone of the original drainer's
+    /// machine.
     pub fn reader(&self, after: CommitTs, zone: TimeZone) -> Reader {
         let first_file = self.files.first().map_or(0, |file| file.info.name.index);
-        let mut reader = self.reader_from(first_file, Range { after, through: self.last_complete }, zone);
+        let mut reader =
+            self.reader_from(first_file, Range { after, through: self.last_complete }, zone);
         if self.cluster.is_some() {
             reader.skip_earlier_files();
         }
@@ -170,11 +175,13 @@ fn first_payload(file: &FileInfo) -> Option<Vec<u8>> {
     Some(payload)
 }
 
-/// Whether a record is a message of a relay log. The two formats number their fields alike, but nest them differently.
+/// Whether a record is a message of a relay log. The two formats number their fields alike, but
+/// nest them differently.
 fn is_message(payload: &[u8]) -> bool {
     let Ok(message) = Binlog::decode(payload) else { return false };
     let has_ddl = message.ddl_data.is_some_and(|ddl| ddl.ddl_query.is_some());
-    let has_rows =
-        message.dml_data.is_some_and(|rows| rows.tables.iter().any(|table| !table.mutations.is_empty()));
+    let has_rows = message
+        .dml_data
+        .is_some_and(|rows| rows.tables.iter().any(|table| !table.mutations.is_empty()));
     has_ddl || has_rows
 }

@@ -37,7 +37,8 @@ pub(super) struct LogFile {
     pub(super) handle: Option<Arc<File>>,
 }
 
-/// Reads the messages after a bookmark. Skips those that the Go version has written again after a restart.
+/// Reads the messages after a bookmark. Skips those that the Go version has written again after a
+/// restart.
 #[derive(Debug)]
 pub struct Reader {
     dir: PathBuf,
@@ -57,11 +58,17 @@ pub struct Reader {
 }
 
 impl Reader {
-    /// Reads from `from` up to and including the commit_ts `through`, which the log must have. `CommitTs::MAX`: to its end.
+    /// Reads from `from` up to and including the commit_ts `through`, which the log must have.
+    /// `CommitTs::MAX`: to its end.
     ///
     /// # Errors
     /// When the directory cannot be read.
-    pub fn open(dir: &Path, from: Bookmark, through: CommitTs, zone: TimeZone) -> Result<Self, Error> {
+    pub fn open(
+        dir: &Path,
+        from: Bookmark,
+        through: CommitTs,
+        zone: TimeZone,
+    ) -> Result<Self, Error> {
         let files = list_files(dir)?.into_iter().map(|info| LogFile { info, handle: None });
         Ok(Self::of_files(dir, files.collect(), from, through, zone))
     }
@@ -88,8 +95,9 @@ impl Reader {
         }
     }
 
-    /// Passes over the files that end at or below the start, without reading them. A retention may keep thousands. Call this
-    /// first, and only for a log of our drainer: the Go version writes earlier events again after a restart.
+    /// Passes over the files that end at or below the start, without reading them. A retention may
+    /// keep thousands. Call this first, and only for a log of our drainer: the Go version writes
+    /// earlier events again after a restart.
     pub fn skip_earlier_files(&mut self) {
         let begins_earlier = |file: &LogFile| {
             first_commit_ts(&file.info.path).is_some_and(|first| first <= self.complete.commit_ts)
@@ -148,7 +156,8 @@ impl Reader {
                     Err(error) => return Err(self.unreadable(error.to_string())),
                 }
             }
-            self.record = if self.complete.commit_ts < self.through { self.next_record()? } else { None };
+            self.record =
+                if self.complete.commit_ts < self.through { self.next_record()? } else { None };
             if self.record.is_none() {
                 if self.through < CommitTs::MAX && self.complete.commit_ts < self.through {
                     let path = self.dir.clone();
@@ -171,7 +180,9 @@ impl Reader {
                 continue;
             };
             match records.advance().map_err(Error::file("read", path))? {
-                Some(CheckedRecord::Intact { commit_ts, end }) if commit_ts <= self.complete.commit_ts => {
+                Some(CheckedRecord::Intact { commit_ts, end })
+                    if commit_ts <= self.complete.commit_ts =>
+                {
                     // All later events follow this record, so the damage before it does not matter.
                     self.damage = None;
                     self.complete.offset = end;
@@ -181,7 +192,8 @@ impl Reader {
                     return self.damage.take().map_or(Ok(Some(end)), Err);
                 }
                 // A crash has interrupted the last write. So the sink has not got these events.
-                Some(CheckedRecord::Damaged { is_interrupted: true, .. }) if self.files.len() == 0 => {}
+                Some(CheckedRecord::Damaged { is_interrupted: true, .. })
+                    if self.files.len() == 0 => {}
                 Some(CheckedRecord::Damaged { offset, .. }) => {
                     let path = path.clone();
                     let through = self.complete.commit_ts;

@@ -28,7 +28,9 @@ fn a_damaged_segment_is_named_and_a_missing_one_is_a_gap() {
     let intact = fs::read(second).unwrap();
     let mut flipped = intact.clone();
     flipped[30] ^= 1;
-    for damaged in [flipped, intact[..intact.len() / 2].to_vec(), fs::read(first).unwrap(), Vec::new()] {
+    for damaged in
+        [flipped, intact[..intact.len() / 2].to_vec(), fs::read(first).unwrap(), Vec::new()]
+    {
         fs::write(second, damaged).unwrap();
         let archive = pump.archive_alone().unwrap();
         let error = read(&archive, ALL).unwrap_err();
@@ -42,7 +44,9 @@ fn a_damaged_segment_is_named_and_a_missing_one_is_a_gap() {
     assert!(read(&listed_before, ALL).unwrap_err().is_damage(), "it is not skipped in silence");
     let archive = pump.archive_alone().unwrap();
     let [gap] = &archive.snapshot().gaps()[..] else { panic!() };
-    assert!(gap.range.contains(hour(2)) && !gap.range.contains(hour(1)) && !gap.range.contains(hour(3)));
+    assert!(
+        gap.range.contains(hour(2)) && !gap.range.contains(hour(1)) && !gap.range.contains(hour(3))
+    );
     let mut found: Vec<CommitTs> =
         read(&archive, ALL).unwrap().iter().map(|fragment| fragment.commit_ts).collect();
     found.dedup();
@@ -61,7 +65,10 @@ fn without_the_newest_manifest_the_one_before_counts() {
         assert!(pump.archive_alone().unwrap_err().to_string().contains(reason));
     }
     fs::remove_file(newest).unwrap();
-    assert_eq!(read(&pump.archive_alone().unwrap(), ALL).unwrap().last().unwrap().commit_ts, hour(2));
+    assert_eq!(
+        read(&pump.archive_alone().unwrap(), ALL).unwrap().last().unwrap().commit_ts,
+        hour(2)
+    );
     fs::write(&pump.objects("gz")[0], "x").unwrap();
     assert!(pump.archive_alone().unwrap_err().to_string().contains("checksum does not match"));
 }
@@ -81,13 +88,18 @@ fn a_flipped_bit_in_any_object_never_changes_a_result() {
     let pump = three_segments();
     let mut random = StdRng::seed_from_u64(seed());
     let facts = |archive: &History| {
-        format!("{:?}", (read(archive, ALL).ok(), archive.snapshot().gaps(), archive.store().origin()))
+        format!(
+            "{:?}",
+            (read(archive, ALL).ok(), archive.snapshot().gaps(), archive.store().origin())
+        )
     };
     let intact = facts(&pump.archive_alone().unwrap());
     let segment = pump.objects("sst").remove(1);
     let manifest = pump.objects("json").pop().unwrap();
     let name = |path: &Path| path.file_name().unwrap().to_str().unwrap().to_owned();
-    for (object, count) in [(segment.clone(), 10), (manifest, 40), (pump.objects("gz").pop().unwrap(), 4)] {
+    for (object, count) in
+        [(segment.clone(), 10), (manifest, 40), (pump.objects("gz").pop().unwrap(), 4)]
+    {
         for _ in 0..rounds(count) {
             let bit = random.random_range(0..bits(&object));
             flip_bit(&object, bit);

@@ -8,7 +8,9 @@ use binlog_history::{Archive, Archiver, Error, History, Upload};
 use binlog_index::IndexDirectory;
 use binlog_storage::{Commit, Options, Prewrite, Store, Write};
 use binlog_testkit::{S3Server, wait_until};
-use binlog_types::{ClusterId, CommitTs, Fragment, NodeId, Range, SchemaVersion, StartTs, SystemClock, Ts};
+use binlog_types::{
+    ClusterId, CommitTs, Fragment, NodeId, Range, SchemaVersion, StartTs, SystemClock, Ts,
+};
 use tempfile::TempDir;
 
 pub(crate) const ALL: Range = Range { after: CommitTs::ZERO, through: CommitTs::MAX };
@@ -29,7 +31,8 @@ impl Pump {
     pub(crate) fn start() -> Self {
         let server = S3Server::start();
         let dir = tempfile::tempdir().unwrap();
-        let mut options = Options::new(ClusterId(7), NodeId::new("pump").unwrap(), SystemClock::handle());
+        let mut options =
+            Options::new(ClusterId(7), NodeId::new("pump").unwrap(), SystemClock::handle());
         options.oracle_ts = CommitTs::MAX;
         options.sync = false;
         options.tuning.fragment_bytes = 4096;
@@ -66,13 +69,18 @@ impl Pump {
         }
         for index in 0..sizes.len() {
             store
-                .write(Write::Commit(Commit { start_ts: start_ts(index), commit_ts, extra: "e".into() }))
+                .write(Write::Commit(Commit {
+                    start_ts: start_ts(index),
+                    commit_ts,
+                    extra: "e".into(),
+                }))
                 .unwrap();
         }
         store.offer_ts(CommitTs::new(commit_ts.raw() + 1));
         assert!(wait_until(Duration::from_secs(30), || store.watermark() > commit_ts));
-        self.fragments
-            .extend(store.scan(Range { after, through: commit_ts }).unwrap().next_batch(1 << 30).unwrap());
+        self.fragments.extend(
+            store.scan(Range { after, through: commit_ts }).unwrap().next_batch(1 << 30).unwrap(),
+        );
     }
 
     pub(crate) fn connect(&self) -> Archiver {
@@ -108,7 +116,11 @@ impl Pump {
     }
 
     pub(crate) fn written(&self, range: Range) -> Vec<Fragment> {
-        self.fragments.iter().filter(|fragment| range.contains(fragment.commit_ts)).cloned().collect()
+        self.fragments
+            .iter()
+            .filter(|fragment| range.contains(fragment.commit_ts))
+            .cloned()
+            .collect()
     }
 }
 

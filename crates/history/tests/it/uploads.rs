@@ -11,23 +11,33 @@ use crate::pump::{ALL, Pump, hour, read};
 
 #[test]
 fn every_range_has_what_was_written() {
-    let seed =
-        std::env::var("BINLOG_SEED").ok().and_then(|text| text.parse().ok()).unwrap_or_else(rand::random);
+    let seed = std::env::var("BINLOG_SEED")
+        .ok()
+        .and_then(|text| text.parse().ok())
+        .unwrap_or_else(rand::random);
     println!("to repeat: BINLOG_SEED={seed}");
     let mut rng = SmallRng::seed_from_u64(seed);
     let mut pump = Pump::start();
     let mut archiver = None;
     for number in 1..=30 {
-        let sizes: Vec<usize> =
-            (0..rng.random_range(0..4)).map(|_| *[1, 500, 10_000].choose(&mut rng).unwrap()).collect();
+        let sizes: Vec<usize> = (0..rng.random_range(0..4))
+            .map(|_| *[1, 500, 10_000].choose(&mut rng).unwrap())
+            .collect();
         pump.commit(hour(number), &sizes);
         let upload = Upload { max_bytes: rng.random_range(1..30_000), ..pump.upload() };
-        let faults =
-            [S3Fault::None, S3Fault::None, S3Fault::FailEvery(4), S3Fault::LoseEvery(5), S3Fault::ReadOnly];
+        let faults = [
+            S3Fault::None,
+            S3Fault::None,
+            S3Fault::FailEvery(4),
+            S3Fault::LoseEvery(5),
+            S3Fault::ReadOnly,
+        ];
         pump.server.set_fault(*faults.choose(&mut rng).unwrap());
-        let connected =
-            archiver.take().map_or_else(|| Archiver::connect(&pump.history, "pump", CommitTs::ZERO), Ok);
-        archiver = connected.and_then(|mut archiver| archiver.upload(upload).map(|_| archiver)).ok();
+        let connected = archiver
+            .take()
+            .map_or_else(|| Archiver::connect(&pump.history, "pump", CommitTs::ZERO), Ok);
+        archiver =
+            connected.and_then(|mut archiver| archiver.upload(upload).map(|_| archiver)).ok();
         pump.server.set_fault(S3Fault::None);
         if rng.random_bool(0.2) && archiver.take().is_some() {
             // A crash after the segment, and before its manifest. GC has not seen this manifest.
@@ -40,8 +50,10 @@ fn every_range_has_what_was_written() {
     archiver.upload(pump.upload()).unwrap();
     let alone = pump.archive_alone().unwrap();
     pump.commit(hour(31), &[7]);
-    let ranges = (0..5)
-        .map(|_| Range { after: hour(rng.random_range(0..32)), through: hour(rng.random_range(0..32)) });
+    let ranges = (0..5).map(|_| Range {
+        after: hour(rng.random_range(0..32)),
+        through: hour(rng.random_range(0..32)),
+    });
     for range in ranges.chain([ALL]) {
         assert!(read(&pump.history, range).unwrap() == pump.written(range), "{range}");
         let archived = Range { through: range.through.min(hour(30)), ..range };
@@ -108,13 +120,16 @@ fn expired_segments_are_purged_and_deleted() {
     pump.store().gc(hour(26)).unwrap();
     archiver.upload(Upload { expires_through: hour(50), ..pump.upload() }).unwrap();
     archiver.clean_up().unwrap();
-    // Left are the last manifest of the second day, the one that was replaced less than an hour ago, and the newest two.
+    // Left are the last manifest of the second day, the one that was replaced less than an hour
+    // ago, and the newest two.
     assert_eq!(["sst", "json", "gz"].map(|kind| pump.objects(kind).len()), [4, 4, 2]);
     let safe_point = CommitTs::new(hour(25).raw() + 1);
     let alone = pump.archive_alone().unwrap();
     let kept = Range { after: safe_point, ..ALL };
     assert_eq!(read(&alone, ALL), Err(binlog_storage::Error::Purged { safe_point }.into()));
-    assert!(read(&alone, kept).unwrap() == pump.written(kept) && alone.snapshot().gaps().is_empty());
+    assert!(
+        read(&alone, kept).unwrap() == pump.written(kept) && alone.snapshot().gaps().is_empty()
+    );
 }
 
 #[test]
@@ -127,7 +142,10 @@ fn before_the_bucket_answers_archived_binlogs_are_not_called_purged() {
     let restarted = History::new(pump.store().clone(), pump.history.index().clone());
     assert_eq!(restarted.safe_point(), hour(1));
     let restarted = restarted.with_archive(&bucket, &std::env::temp_dir());
-    assert_eq!((restarted.safe_point(), read(&restarted, ALL)), (CommitTs::ZERO, Err(Error::NotConnected)));
+    assert_eq!(
+        (restarted.safe_point(), read(&restarted, ALL)),
+        (CommitTs::ZERO, Err(Error::NotConnected))
+    );
 }
 
 #[test]
@@ -144,7 +162,9 @@ fn an_old_copy_of_the_store_records_a_gap_and_does_not_hide_archived_records() {
     let mut archiver = Archiver::connect(&pump.history, "pump", hour(3)).unwrap();
     pump.commit(hour(4), &[10]);
     archiver.upload(pump.upload()).unwrap();
-    let gaps = |history: &History| history.snapshot().gaps().iter().map(|gap| gap.range).collect::<Vec<_>>();
+    let gaps = |history: &History| {
+        history.snapshot().gaps().iter().map(|gap| gap.range).collect::<Vec<_>>()
+    };
     assert_eq!(gaps(&pump.history), [Range { after: copied, through: hour(3) }]);
     assert_eq!(gaps(&pump.archive_alone().unwrap()), [Range { after: archived, through: hour(3) }]);
 }
@@ -155,7 +175,8 @@ fn a_start_with_another_prefix_does_not_cost_the_schema_history() {
     pump.commit(hour(1), &[10]);
     pump.connect().upload(pump.upload()).unwrap();
     pump.store().gc(hour(1)).unwrap();
-    let mistyped = binlog_bucket::Bucket::open(&pump.server.url("archiv").parse().unwrap()).unwrap();
+    let mistyped =
+        binlog_bucket::Bucket::open(&pump.server.url("archiv").parse().unwrap()).unwrap();
     let other = pump.history.clone().with_archive(&mistyped, &std::env::temp_dir());
     Archiver::connect(&other, "pump", hour(1)).unwrap().upload(pump.upload()).unwrap();
     assert_eq!((other.safe_point(), other.schema_needed_after()), (hour(1), CommitTs::ZERO));

@@ -20,14 +20,20 @@ struct Activity {
     transactions: u64,
     /// Inserted, updated and deleted rows by interval and table.
     rows: BTreeMap<(u64, String, String), [u64; 3]>,
-    /// The commit_ts of the largest transactions, of those that took longest, and of the one that deleted most.
+    /// The commit_ts of the largest transactions, of those that took longest, and of the one that
+    /// deleted most.
     largest: Vec<CommitTs>,
     longest: Vec<CommitTs>,
     most_deleted: Vec<CommitTs>,
 }
 
-fn top(transactions: &[Transaction], count: usize, measure: impl Fn(&Transaction) -> u64) -> Vec<CommitTs> {
-    let mut sorted: Vec<&Transaction> = transactions.iter().filter(|txn| measure(txn) > 0).collect();
+fn top(
+    transactions: &[Transaction],
+    count: usize,
+    measure: impl Fn(&Transaction) -> u64,
+) -> Vec<CommitTs> {
+    let mut sorted: Vec<&Transaction> =
+        transactions.iter().filter(|txn| measure(txn) > 0).collect();
     // The sort is stable, so the first of equal ones wins.
     sorted.sort_by_key(|txn| std::cmp::Reverse(measure(txn)));
     sorted.iter().take(count).map(|txn| txn.commit_ts).collect()
@@ -38,7 +44,10 @@ fn activity(received: Received, tables: &TableFilter, interval_millis: u64) -> A
     for counts in received.counts {
         activity.transactions += counts.transactions;
         for table in counts.tables {
-            let rows = activity.rows.entry((counts.start_millis, table.database, table.table)).or_default();
+            let rows = activity
+                .rows
+                .entry((counts.start_millis, table.database, table.table))
+                .or_default();
             rows.iter_mut()
                 .zip([table.inserted, table.updated, table.deleted])
                 .for_each(|(sum, n)| *sum += n);
@@ -63,7 +72,8 @@ fn activity(received: Received, tables: &TableFilter, interval_millis: u64) -> A
         }
     }
     let deleted = |txn: &Transaction| {
-        txn.changes.iter().filter(|change| matches!(change.kind, ChangeKind::Delete(_))).count() as u64
+        txn.changes.iter().filter(|change| matches!(change.kind, ChangeKind::Delete(_))).count()
+            as u64
     };
     activity.largest = top(&transactions, TOP, |txn| txn.changes.len() as u64);
     activity.longest =
@@ -84,7 +94,8 @@ fn counts_equal_those_of_a_full_scan() {
     for round in 0..60 {
         let mut ends = [0; 2].map(|_| everything.choose(&mut rng).unwrap().commit_ts);
         ends.sort();
-        let range = if rng.random_bool(0.3) { all } else { Range { after: ends[0], through: ends[1] } };
+        let range =
+            if rng.random_bool(0.3) { all } else { Range { after: ends[0], through: ends[1] } };
         let names = (0..rng.random_range(0..4)).map(|_| {
             let change = &everything.choose(&mut rng).unwrap().changes[0];
             (change.table.schema.to_string(), change.table.table.name.clone())
@@ -93,12 +104,16 @@ fn counts_equal_those_of_a_full_scan() {
         let tables = TableFilter::user_tables(&[], &names, &[], &[]).unwrap();
         let interval_millis = [10_000, 60_000, 3_600_000][rng.random_range(0..3)];
         let complete = read(&log, range, None);
-        let duplicates = log.directories.iter().flat_map(|directory| possible_duplicates(directory, range));
+        let duplicates =
+            log.directories.iter().flat_map(|directory| possible_duplicates(directory, range));
         let mut uncounted = duplicates.collect();
         Range::join(&mut uncounted);
         let counting = Some(Counting { interval_millis, top: TOP, uncounted });
-        let mut counted =
-            read(&log, range, Some(&Selection { tables: tables.clone(), keys: Vec::new(), counting }));
+        let mut counted = read(
+            &log,
+            range,
+            Some(&Selection { tables: tables.clone(), keys: Vec::new(), counting }),
+        );
         skipped += counted.skipped_bytes;
         counted.transactions = counted.among(&complete.transactions);
         let expected = activity(complete, &tables, interval_millis);

@@ -21,7 +21,8 @@ fn files(log: &RandomLog) -> Vec<PathBuf> {
 }
 
 fn read_table(log: &RandomLog, after: CommitTs) -> Received {
-    let tables = TableFilter::new(&[], &[("shop".to_owned(), "nothing".to_owned())], &[], &[]).unwrap();
+    let tables =
+        TableFilter::new(&[], &[("shop".to_owned(), "nothing".to_owned())], &[], &[]).unwrap();
     let selection = Selection { tables, ..Selection::default() };
     read(log, Range { after, through: CommitTs::MAX }, Some(&selection))
 }
@@ -82,7 +83,11 @@ fn a_flipped_byte_hides_no_row() {
         let found = read(&log, all, Some(&selection)).transactions;
         let has_row = |txn: &Transaction| txn.changes.contains(wanted);
         let expected = everything.iter().filter(|txn| has_row(txn)).count();
-        assert_eq!(found.iter().filter(|txn| has_row(txn)).count(), expected, "round {round}: {path:?} {at}");
+        assert_eq!(
+            found.iter().filter(|txn| has_row(txn)).count(),
+            expected,
+            "round {round}: {path:?} {at}"
+        );
         fs::write(path, bytes).unwrap();
     }
 }

@@ -1,4 +1,5 @@
-//! Writes random transactions and DDLs to the stores of two pumps, over several hours of TiDB's time.
+//! Writes random transactions and DDLs to the stores of two pumps, over several hours of TiDB's
+//! time.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -39,7 +40,8 @@ pub(crate) struct RandomLog {
 }
 
 pub(crate) fn seed() -> u64 {
-    let seed = std::env::var("BINLOG_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or_else(rand::random);
+    let seed =
+        std::env::var("BINLOG_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or_else(rand::random);
     println!("to repeat: BINLOG_SEED={seed}");
     seed
 }
@@ -86,7 +88,8 @@ impl RandomLog {
         log
     }
 
-    /// Writes `steps` random transactions and DDLs. Builds the index at the same time, as a pump does.
+    /// Writes `steps` random transactions and DDLs. Builds the index at the same time, as a pump
+    /// does.
     pub(crate) fn write(&mut self, steps: usize) {
         let mut indexers = self.open_indexers();
         for _ in 0..steps {
@@ -112,7 +115,9 @@ impl RandomLog {
 
     fn open_indexers(&self) -> Vec<Indexer> {
         let stores = self.stores.iter().zip(&self.directories);
-        stores.map(|(store, directory)| Indexer::new(store.clone(), directory.clone()).unwrap()).collect()
+        stores
+            .map(|(store, directory)| Indexer::new(store.clone(), directory.clone()).unwrap())
+            .collect()
     }
 
     /// Builds what is missing in the index, as a pump does after a restart.
@@ -162,7 +167,8 @@ impl RandomLog {
         let commit_ts = CommitTs::from(self.ts());
         let start_ts = StartTs::new(start_ts.raw());
         let commit_by_tidb = self.rng.random_range(0..self.stores.len());
-        // If a pump does not answer, TiDB writes the prewrite to another one, too, and sends the commit only there.
+        // If a pump does not answer, TiDB writes the prewrite to another one, too, and sends the
+        // commit only there.
         let has_duplicate = self.rng.random_bool(0.02);
         let prewrite = Prewrite {
             start_ts,
@@ -326,7 +332,10 @@ fn random_table(rng: &mut SmallRng, id: TableId, name: &str, version: SchemaVers
     let ci = |ty: ColumnType| ColumnType { collate: "utf8mb4_general_ci".to_owned(), ..ty };
     let builder = TableBuilder::new(id, name, version);
     let table = match rng.random_range(0..5) {
-        0 => builder.column("id", ColumnType::bigint()).column("v", ColumnType::int()).primary_key(&["id"]),
+        0 => builder
+            .column("id", ColumnType::bigint())
+            .column("v", ColumnType::int())
+            .primary_key(&["id"]),
         1 => builder
             .column("n", ColumnType::int().not_null())
             .column("word", ci(ColumnType::varchar(20)).not_null())

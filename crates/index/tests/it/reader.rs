@@ -3,7 +3,9 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use binlog_catalog::{ChangeKind, Event, Interpreted, Interpreter, Row, RowChange, Start, Transaction};
+use binlog_catalog::{
+    ChangeKind, Event, Interpreted, Interpreter, Row, RowChange, Start, Transaction,
+};
 use binlog_index::{RowKey, Selection, SelectiveScan, fold_text};
 use binlog_proto::PrewriteBody;
 use binlog_proto::store::IntervalCounts;
@@ -24,8 +26,9 @@ pub(crate) struct Received {
 impl Received {
     /// Those of `transactions` that this scan has received, too.
     ///
-    /// A reader that starts while a DDL runs learns from the records whether to use the schema before or after it. So readers with different
-    /// selections can decode the same rows differently. Tests of the selection decode them once.
+    /// A reader that starts while a DDL runs learns from the records whether to use the schema
+    /// before or after it. So readers with different selections can decode the same rows
+    /// differently. Tests of the selection decode them once.
     pub(crate) fn among(&self, transactions: &[Transaction]) -> Vec<Transaction> {
         let id = |txn: &Transaction| (txn.commit_ts, txn.start_ts);
         let received: HashSet<_> = self.transactions.iter().map(id).collect();
@@ -82,20 +85,24 @@ fn decode(log: &RandomLog, after: CommitTs, fragments: &[Fragment]) -> Vec<Trans
 pub(crate) fn key_of(change: &RowChange) -> Option<(Vec<String>, Vec<Vec<u8>>)> {
     let table = &change.table.table;
     let columns = table.key_columns()?;
-    let (ChangeKind::Insert(row) | ChangeKind::Delete(row) | ChangeKind::Update { before: row, .. }) =
-        &change.kind;
+    let (ChangeKind::Insert(row)
+    | ChangeKind::Delete(row)
+    | ChangeKind::Update { before: row, .. }) = &change.kind;
     let text = |offset: &usize| row[*offset].as_ref()?.to_text(&table.columns[*offset]);
     let names = columns.iter().map(|offset| table.columns[*offset].name.clone()).collect();
     Some((names, columns.iter().map(text).collect::<Option<_>>()?))
 }
 
-/// Whether a change is one of the row with this key. Compares texts as the collation of the column does.
+/// Whether a change is one of the row with this key. Compares texts as the collation of the column
+/// does.
 pub(crate) fn is_of_row(change: &RowChange, key: &RowKey) -> bool {
     let table = &change.table.table;
     let columns = match key.columns.is_empty() {
         true => table.key_columns().filter(|columns| columns.len() == key.values.len()),
         false => {
-            let offset = |name: &String| table.columns.iter().position(|c| c.name.eq_ignore_ascii_case(name));
+            let offset = |name: &String| {
+                table.columns.iter().position(|c| c.name.eq_ignore_ascii_case(name))
+            };
             key.columns.iter().map(offset).collect()
         }
     };

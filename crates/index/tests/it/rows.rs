@@ -40,7 +40,8 @@ fn scans_with_the_index_find_every_change() {
     let mut read_bytes = 0;
     let mut skipped_bytes = 0;
     for round in 0..150 {
-        let wanted = everything.transactions.choose(&mut rng).unwrap().changes.choose(&mut rng).unwrap();
+        let wanted =
+            everything.transactions.choose(&mut rng).unwrap().changes.choose(&mut rng).unwrap();
         // Start anywhere: also between the moment when a schema is used and the binlog of its DDL.
         let after = match rng.random_bool(0.3) {
             true => CommitTs::ZERO,
@@ -66,8 +67,11 @@ fn scans_with_the_index_find_every_change() {
         };
         let complete = read(&log, range, None).transactions;
         let expected = changes(&complete, is_wanted);
-        let selection =
-            Selection { tables: tables.clone(), keys: key.clone().into_iter().collect(), counting: None };
+        let selection = Selection {
+            tables: tables.clone(),
+            keys: key.clone().into_iter().collect(),
+            counting: None,
+        };
         let selected = read(&log, range, Some(&selection));
         let found = changes(&selected.among(&complete), is_wanted);
         assert_eq!(found, expected, "round {round}: {range}, {:?}, {key:?}", tables.lists());

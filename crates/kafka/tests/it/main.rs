@@ -15,8 +15,14 @@ const REQUEST_LIMIT: usize = 200_000;
 
 fn settings(addrs: String, topic: &str, properties: &[(&str, &str)]) -> ProducerSettings {
     let properties = properties.iter().copied().collect();
-    let client = ClientSettings { addrs, client_id: "test".into(), properties, ..Default::default() };
-    ProducerSettings { client, topic: topic.into(), max_message_bytes: 1 << 30, batch_messages: 1024 }
+    let client =
+        ClientSettings { addrs, client_id: "test".into(), properties, ..Default::default() };
+    ProducerSettings {
+        client,
+        topic: topic.into(),
+        max_message_bytes: 1 << 30,
+        batch_messages: 1024,
+    }
 }
 
 /// Sends messages of these sizes, and returns them. The commit_ts of a message is its number.
@@ -36,7 +42,8 @@ async fn messages_arrive_once_in_order_and_without_a_hole() {
     let authority = Authority::new("kafka test").unwrap();
     let topic_limit = TOPIC_LIMIT.to_string();
     let request_limit = REQUEST_LIMIT.to_string();
-    let limits = [("message.max.bytes", &*topic_limit), ("socket.request.max.bytes", &*request_limit)];
+    let limits =
+        [("message.max.bytes", &*topic_limit), ("socket.request.max.bytes", &*request_limit)];
     let mut broker = KafkaBroker::start_secure(&authority, &limits).unwrap();
     no_message_follows_a_refused_one(&broker).await;
     the_limit_applies_after_compression(&broker).await;
@@ -45,14 +52,16 @@ async fn messages_arrive_once_in_order_and_without_a_hole() {
 }
 
 async fn no_message_follows_a_refused_one(broker: &KafkaBroker) {
-    // With 0 before it, the broker does not know the producer yet. 500 small messages exceed the limit together.
+    // With 0 before it, the broker does not know the producer yet. 500 small messages exceed the
+    // limit together.
     for (before, size, advice) in [
         (0, 2 * TOPIC_LIMIT, "max.message.bytes"),
         (500, 2 * TOPIC_LIMIT, "max.message.bytes"),
         (3, 2 * REQUEST_LIMIT, "socket.request.max.bytes"),
     ] {
         let topic = format!("refused-{before}");
-        let mut producer = Producer::connect(settings(broker.address(), &topic, &[])).await.unwrap();
+        let mut producer =
+            Producer::connect(settings(broker.address(), &topic, &[])).await.unwrap();
         let sent = send(&mut producer, &[vec![100; before], vec![size], vec![100; 500]].concat());
         let error = producer.wait_for(u64::MAX).await.unwrap_err();
         let Error::TooLarge { commit_ts, bytes, setting, .. } = error else { panic!("{error}") };
@@ -77,11 +86,15 @@ async fn the_limit_applies_after_compression(broker: &KafkaBroker) {
 
 async fn tls_and_sasl_work(broker: &KafkaBroker, authority: &Authority) {
     let own = authority.issue("client", "client").unwrap();
-    let [ssl_ca, ssl_cert, ssl_key] = [authority.ca(), own.cert, own.key].map(|it| it.display().to_string());
+    let [ssl_ca, ssl_cert, ssl_key] =
+        [authority.ca(), own.cert, own.key].map(|it| it.display().to_string());
     let tls = TlsConfig { ssl_ca, ssl_cert, ssl_key, ..TlsConfig::default() };
     let with_password = |password| {
-        let account =
-            [("sasl.mechanism", "PLAIN"), ("sasl.username", KafkaBroker::USER), ("sasl.password", password)];
+        let account = [
+            ("sasl.mechanism", "PLAIN"),
+            ("sasl.username", KafkaBroker::USER),
+            ("sasl.password", password),
+        ];
         let mut settings = settings(broker.secure_address(), "secure", &account);
         settings.client.tls = tls.clone();
         settings
@@ -100,7 +113,11 @@ async fn a_killed_broker_gets_each_message_once(broker: &mut KafkaBroker) {
     producer.wait_for(100).await.unwrap();
     broker.kill9();
     sent.extend(send(&mut producer, &[1000; 100]));
-    assert!(tokio::time::timeout(Duration::from_millis(300), producer.wait_for(u64::MAX)).await.is_err());
+    assert!(
+        tokio::time::timeout(Duration::from_millis(300), producer.wait_for(u64::MAX))
+            .await
+            .is_err()
+    );
     assert!(producer.acknowledged() <= 2000);
     broker.restart().unwrap();
     producer.wait_for(u64::MAX).await.unwrap();
@@ -109,7 +126,8 @@ async fn a_killed_broker_gets_each_message_once(broker: &mut KafkaBroker) {
 
 #[test]
 fn settings_that_could_lose_messages_are_refused() {
-    let check = |name, value| Producer::check(&settings("localhost:1".into(), "t", &[(name, value)]));
+    let check =
+        |name, value| Producer::check(&settings("localhost:1".into(), "t", &[(name, value)]));
     for (name, value) in [
         ("acks", "1"),
         ("request.required.acks", "0"),

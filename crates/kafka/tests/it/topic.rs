@@ -11,8 +11,10 @@ const LIMIT: Duration = Duration::from_secs(60);
 
 /// Returns the values in partition 0. Checks that no message has a key or a header.
 pub(crate) fn read(broker: &KafkaBroker, topic: &str) -> Vec<Vec<u8>> {
-    let settings = ClientSettings { addrs: broker.address(), client_id: "test".into(), ..Default::default() };
-    let properties = [("group.id", "test"), ("enable.auto.commit", "false"), ("fetch.wait.max.ms", "10")];
+    let settings =
+        ClientSettings { addrs: broker.address(), client_id: "test".into(), ..Default::default() };
+    let properties =
+        [("group.id", "test"), ("enable.auto.commit", "false"), ("fetch.wait.max.ms", "10")];
     let consumer: BaseConsumer<_> = settings.create(&properties, &[], Context::default()).unwrap();
     let (_, count) = consumer.fetch_watermarks(topic, 0, LIMIT).unwrap();
     let mut partitions = TopicPartitionList::new();

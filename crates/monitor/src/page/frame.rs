@@ -6,10 +6,11 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use maud::{DOCTYPE, Markup, html};
 
-/// Allows scripts only from files of the same server, so that a value cannot become code. Charts need `style`
-/// attributes.
-const CONTENT_POLICY: &str = "default-src 'none'; style-src 'self' 'unsafe-inline'; script-src 'self'; \
-    connect-src 'self'; img-src 'self' data:; form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
+/// Allows scripts only from files of the same server, so that a value cannot become code. Charts
+/// need `style` attributes.
+const CONTENT_POLICY: &str = "default-src 'none'; style-src 'self' 'unsafe-inline'; script-src \
+    'self'; connect-src 'self'; img-src 'self' data:; form-action 'self'; base-uri 'none'; \
+    frame-ancestors 'none'";
 
 /// An entry of the navigation.
 #[derive(Clone, Debug)]
@@ -83,6 +84,7 @@ impl Page {
 /// The routes for the files that the frame links to.
 pub fn assets<S: Clone + Send + Sync + 'static>() -> Router<S> {
     let style = ([(header::CONTENT_TYPE, "text/css; charset=utf-8")], include_str!("page.css"));
-    let script = ([(header::CONTENT_TYPE, "text/javascript; charset=utf-8")], include_str!("refresh.js"));
+    let script =
+        ([(header::CONTENT_TYPE, "text/javascript; charset=utf-8")], include_str!("refresh.js"));
     Router::new().route("/page.css", get(style)).route("/refresh.js", get(script))
 }

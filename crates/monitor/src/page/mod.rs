@@ -1,4 +1,5 @@
-//! The frame and the style sheet of all web pages: the console, and the own pages of pump and drainer.
+//! The frame and the style sheet of all web pages: the console, and the own pages of pump and
+//! drainer.
 //!
 //! Pages are [`maud`] templates, which escape every value. A page loads nothing from the network.
 //!

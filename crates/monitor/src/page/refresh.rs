@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use maud::{Markup, html};
 
-/// Shows `content`, and loads it again every two seconds. A page can have one such part. It should have no links,
-/// because they would lose the focus.
+/// Shows `content`, and loads it again every two seconds. A page can have one such part. It should
+/// have no links, because they would lose the focus.
 ///
-/// If the server does not answer within `timeout`, the last content stays, under the notice `silence`.
+/// If the server does not answer within `timeout`, the last content stays, under the notice
+/// `silence`.
 pub fn refreshing(content: &Markup, silence: &str, timeout: Duration) -> Markup {
     html! {
         p.notice.bad id="silent" role="alert" hidden { (silence) }

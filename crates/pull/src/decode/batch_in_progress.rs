@@ -7,7 +7,8 @@ use tokio::time::Instant;
 use crate::pump::budget::Permit;
 use crate::{EventBatch, RecordBatch};
 
-/// A batch that is being decoded. The stream keeps it between calls, so that `next` can be cancelled at any await.
+/// A batch that is being decoded. The stream keeps it between calls, so that `next` can be
+/// cancelled at any await.
 #[derive(Debug)]
 pub(crate) struct BatchInProgress {
     pub(crate) batch: RecordBatch,
@@ -36,8 +37,11 @@ impl BatchInProgress {
 
     /// Every record at or below this commit_ts is decoded.
     pub(crate) fn complete_through(&self) -> CommitTs {
-        let next =
-            self.batch.records.get(self.next_index).map(|next| CommitTs::from(next.commit_ts.ts().prev()));
+        let next = self
+            .batch
+            .records
+            .get(self.next_index)
+            .map(|next| CommitTs::from(next.commit_ts.ts().prev()));
         next.unwrap_or(self.batch.complete_through)
     }
 
@@ -56,11 +60,18 @@ impl BatchInProgress {
         self.finish_record();
     }
 
-    /// Notes which part of the schema the record at `next_index` lacks. The wait begins when it first lacks this part.
-    pub(crate) fn wait_for_schema(&mut self, missing: MissingSchema, commit_ts: CommitTs) -> SchemaWait {
+    /// Notes which part of the schema the record at `next_index` lacks. The wait begins when it
+    /// first lacks this part.
+    pub(crate) fn wait_for_schema(
+        &mut self,
+        missing: MissingSchema,
+        commit_ts: CommitTs,
+    ) -> SchemaWait {
         let now = Instant::now();
-        let new_wait = SchemaWait { missing, commit_ts, since: now, last_logged: now, pumps_asked: false };
-        let schema_wait = self.schema_wait.filter(|wait| wait.missing == missing).unwrap_or(new_wait);
+        let new_wait =
+            SchemaWait { missing, commit_ts, since: now, last_logged: now, pumps_asked: false };
+        let schema_wait =
+            self.schema_wait.filter(|wait| wait.missing == missing).unwrap_or(new_wait);
         *self.schema_wait.insert(schema_wait)
     }
 
@@ -107,7 +118,8 @@ pub(crate) enum MissingSchema {
     Job(JobId),
 }
 
-/// Estimates the memory that an event takes as values and as text of SQL statements, without the bytes that it shares with its record.
+/// Estimates the memory that an event takes as values and as text of SQL statements, without the
+/// bytes that it shares with its record.
 pub(crate) fn memory_of(event: &Event) -> usize {
     let Event::Transaction(txn) = event else { return size_of::<Event>() };
     let rows = txn.changes.iter().map(|change| match &change.kind {

@@ -18,13 +18,18 @@ pub(crate) type WantsTable = Box<dyn Fn(&str, &str) -> bool + Send + Sync>;
 pub(crate) type ExcludesTransaction = Box<dyn FnMut(&Transaction) -> bool + Send>;
 
 impl EventFilter {
-    /// Creates a filter from a function that gets the events in order. The function returns the part of each event that passes, or None.
+    /// Creates a filter from a function that gets the events in order. The function returns the
+    /// part of each event that passes, or None.
     pub fn new(filter_event: impl FnMut(Event) -> Option<Event> + Send + 'static) -> Self {
-        EventFilter { filter_event: Box::new(filter_event), excludes_transaction: None, wants_table: None }
+        EventFilter {
+            filter_event: Box::new(filter_event),
+            excludes_transaction: None,
+            wants_table: None,
+        }
     }
 
-    /// Adds a function that can exclude a whole transaction by its rows. If a large transaction comes in chunks, the stream checks all
-    /// chunks before it returns the first.
+    /// Adds a function that can exclude a whole transaction by its rows. If a large transaction
+    /// comes in chunks, the stream checks all chunks before it returns the first.
     #[must_use]
     pub fn with_transaction_filter(
         mut self,
@@ -34,8 +39,8 @@ impl EventFilter {
         self
     }
 
-    /// Adds a function that gets a database and a table, and says whether to decode the table's rows. The stream skips all other rows
-    /// undecoded.
+    /// Adds a function that gets a database and a table, and says whether to decode the table's
+    /// rows. The stream skips all other rows undecoded.
     #[must_use]
     pub fn with_table_filter(
         mut self,

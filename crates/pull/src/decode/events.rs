@@ -1,4 +1,5 @@
-//! Decodes the merged binlogs of all pumps into events (transactions and DDLs). Fetches the schema as needed, and applies the filter.
+//! Decodes the merged binlogs of all pumps into events (transactions and DDLs). Fetches the schema
+//! as needed, and applies the filter.
 
 mod missing_schema;
 mod records;
@@ -16,8 +17,8 @@ use crate::{
     SkippedCommits, StreamOptions, StreamStatus,
 };
 
-/// Reads the events of all pumps in order: a [`MergedStream`] with a [`SchemaFetcher`], an [`Interpreter`] and a filter. Drainer, reparo
-/// and tools read binlogs through it.
+/// Reads the events of all pumps in order: a [`MergedStream`] with a [`SchemaFetcher`], an
+/// [`Interpreter`] and a filter. Drainer, reparo and tools read binlogs through it.
 #[derive(Debug)]
 pub struct EventStream {
     stream: MergedStream,
@@ -41,13 +42,19 @@ pub struct EventStream {
     decoded_batch: Option<EventBatch>,
     /// The end of the stream, if it has one.
     through: Option<CommitTs>,
-    /// While a DDL has come before its record: the position before the first such DDL, and the schema version there.
+    /// While a DDL has come before its record: the position before the first such DDL, and the
+    /// schema version there.
     before_early_ddl: Option<(CommitTs, SchemaVersion)>,
 }
 
 impl EventStream {
     /// Starts reading and decoding. Call this inside a Tokio runtime.
-    pub fn open(options: StreamOptions, members: Vec<Member>, start: Start, filter: TableFilter) -> Self {
+    pub fn open(
+        options: StreamOptions,
+        members: Vec<Member>,
+        start: Start,
+        filter: TableFilter,
+    ) -> Self {
         let table_filter = filter.clone();
         let event_filter = EventFilter::new(move |event| match event {
             // The table filter below has already skipped the rows of other tables.
@@ -67,7 +74,11 @@ impl EventStream {
         mut filter: EventFilter,
     ) -> Self {
         let schema = SchemaFetcher::new(options.cluster, members.clone())
-            .with_options(options.connect.clone(), SchemaStart::of(start), options.schema_source.clone())
+            .with_options(
+                options.connect.clone(),
+                SchemaStart::of(start),
+                options.schema_source.clone(),
+            )
             .with_only_tables(options.only_schema_of.clone())
             .with_stored_histories(options.stored_histories.clone());
         let mut interpreter = Interpreter::new(start);
@@ -124,7 +135,8 @@ impl EventStream {
                 let bytes = decoded_batch.memory_bytes;
                 if !self.event_budget.try_reserve(permit, bytes) {
                     *self.status.other_wait.lock() =
-                        "the destination, which has not applied the events in memory yet".to_owned();
+                        "the destination, which has not applied the events in memory yet"
+                            .to_owned();
                     self.event_budget.reserve(permit, bytes).await;
                     self.status.other_wait.lock().clear();
                 }
@@ -171,15 +183,18 @@ impl EventStream {
     /// Adds the state of the schema at `complete_through`.
     fn add_schema_state(&mut self, batch: &mut EventBatch) {
         batch.has_events_above = self.highest_commit_ts > batch.complete_through;
-        // A reader that restarts at `complete_through` gets the DDLs above it again, so it must start with the schema before them.
+        // A reader that restarts at `complete_through` gets the DDLs above it again, so it must
+        // start with the schema before them.
         batch.schema_version = match batch.has_events_above {
             true => self.schema_before_highest,
             false => self.interpreter.schema_version(),
         };
-        // A reader that restarted between an early DDL and its record would get the DDL again, at another place.
+        // A reader that restarted between an early DDL and its record would get the DDL again, at
+        // another place.
         if let Some((before, schema_version)) = self.before_early_ddl {
             if batch.is_last
-                || !self.interpreter.is_inside_ddl(batch.complete_through) && !batch.has_events_above
+                || !self.interpreter.is_inside_ddl(batch.complete_through)
+                    && !batch.has_events_above
             {
                 self.before_early_ddl = None;
             } else if batch.complete_through > before {

@@ -5,11 +5,13 @@ use std::sync::Arc;
 use binlog_catalog::ddl::{join_batch, split_batch};
 use binlog_catalog::{Event, SchemaChange, TableFilter, TableRef};
 
-/// Returns what the filter leaves of an event. None: nothing is left. This also drops a DDL without changes, which a sink does not need.
+/// Returns what the filter leaves of an event. None: nothing is left. This also drops a DDL without
+/// changes, which a sink does not need.
 pub fn filter_event(event: Event, filter: &TableFilter) -> Option<Event> {
     match event {
         Event::Transaction(mut txn) => {
-            // The changes of a table follow each other, so ask the filter only when the table changes.
+            // The changes of a table follow each other, so ask the filter only when the table
+            // changes.
             let mut last_table: Option<(TableRef, bool)> = None;
             txn.changes.retain(|change| match &last_table {
                 Some((table, is_allowed)) if is_same(table, &change.table) => *is_allowed,
@@ -24,7 +26,8 @@ pub fn filter_event(event: Event, filter: &TableFilter) -> Option<Event> {
         Event::Ddl(mut ddl) => {
             let all_changes = std::mem::take(&mut ddl.changes);
             let count = all_changes.len();
-            ddl.changes = all_changes.into_iter().flat_map(|change| filter_change(change, filter)).collect();
+            ddl.changes =
+                all_changes.into_iter().flat_map(|change| filter_change(change, filter)).collect();
             // Files and messages have the text, so it must not create the other tables of a batch.
             if ddl.changes.len() < count
                 && let Some(parts) = split_batch(&ddl)
@@ -45,11 +48,16 @@ fn allows_table(filter: &TableFilter, table: &TableRef) -> bool {
 }
 
 fn filter_change(change: SchemaChange, filter: &TableFilter) -> Vec<SchemaChange> {
-    let keep_if =
-        |is_selected: bool, change: SchemaChange| if is_selected { vec![change] } else { Vec::new() };
+    let keep_if = |is_selected: bool, change: SchemaChange| {
+        if is_selected { vec![change] } else { Vec::new() }
+    };
     match change {
-        SchemaChange::CreateDatabase(ref database) => keep_if(filter.needs_database(&database.name), change),
-        SchemaChange::AlterDatabase { ref after, .. } => keep_if(filter.needs_database(&after.name), change),
+        SchemaChange::CreateDatabase(ref database) => {
+            keep_if(filter.needs_database(&database.name), change)
+        }
+        SchemaChange::AlterDatabase { ref after, .. } => {
+            keep_if(filter.needs_database(&after.name), change)
+        }
         SchemaChange::DropDatabase { database, tables } => {
             let tables: Vec<TableRef> =
                 tables.into_iter().filter(|table| allows_table(filter, table)).collect();
@@ -65,17 +73,23 @@ fn filter_change(change: SchemaChange, filter: &TableFilter) -> Vec<SchemaChange
         | SchemaChange::RecoverTable(ref table) => keep_if(allows_table(filter, table), change),
         SchemaChange::AlterTable { ref after, .. }
         | SchemaChange::TruncateTable { ref after, .. }
-        | SchemaChange::DropPartitions { ref after, .. } => keep_if(allows_table(filter, after), change),
+        | SchemaChange::DropPartitions { ref after, .. } => {
+            keep_if(allows_table(filter, after), change)
+        }
         SchemaChange::RenameTable { ref before, ref after } => {
             match (allows_table(filter, before), allows_table(filter, after)) {
                 (true, true) => vec![change],
                 (false, false) => Vec::new(),
                 (true, false) => {
-                    tracing::warn!(from = %full_name(before), to = %full_name(after), "a table was renamed to a name that the filter excludes: the destination keeps it under the old name, without further changes");
+                    tracing::warn!(from = %full_name(before), to = %full_name(after), "a table was \
+                        renamed to a name that the filter excludes: the destination keeps it under \
+                        the old name, without further changes");
                     Vec::new()
                 }
                 (false, true) => {
-                    tracing::warn!(from = %full_name(before), to = %full_name(after), "a table was renamed from a name that the filter excludes: the destination creates it without its earlier rows; copy them from the source");
+                    tracing::warn!(from = %full_name(before), to = %full_name(after), "a table was \
+                        renamed from a name that the filter excludes: the destination creates it \
+                        without its earlier rows; copy them from the source");
                     vec![SchemaChange::CreateTable(after.clone())]
                 }
             }
@@ -118,7 +132,9 @@ mod tests {
             early_index_drop: false,
         };
         let filter = TableFilter::new(&[], &[("d".to_owned(), "t".to_owned())], &[], &[]).unwrap();
-        let Some(Event::Ddl(left)) = filter_event(Event::Ddl(batch), &filter) else { panic!("no DDL") };
+        let Some(Event::Ddl(left)) = filter_event(Event::Ddl(batch), &filter) else {
+            panic!("no DDL")
+        };
         assert_eq!(left.query, "CREATE TABLE t (a INT);");
     }
 }

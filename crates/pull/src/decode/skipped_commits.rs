@@ -7,8 +7,8 @@ use std::sync::Arc;
 use binlog_types::CommitTs;
 use parking_lot::RwLock;
 
-/// The commit_ts of the transactions and DDLs to skip. A skipped DDL still changes the schema, if it can be decoded. Clones share the list,
-/// so commits can be added while a stream reads.
+/// The commit_ts of the transactions and DDLs to skip. A skipped DDL still changes the schema, if
+/// it can be decoded. Clones share the list, so commits can be added while a stream reads.
 #[derive(Clone, Debug, Default)]
 pub struct SkippedCommits(Arc<RwLock<BTreeSet<CommitTs>>>);
 

@@ -1,4 +1,5 @@
-//! Decodes the records that an operator skips, as far as needed to follow the schema and to name the tables in doubt.
+//! Decodes the records that an operator skips, as far as needed to follow the schema and to name
+//! the tables in doubt.
 
 use std::time::Duration;
 
@@ -7,23 +8,27 @@ use binlog_types::{CommitTs, Doubt, DoubtCause};
 
 use crate::{Error, Record};
 
-/// How long to wait for the DDL job of a skipped DDL. This is long, because TiDB stores a finished job only when no transaction uses the
-/// old schema any more.
+/// How long to wait for the DDL job of a skipped DDL. This is long, because TiDB stores a finished
+/// job only when no transaction uses the old schema any more.
 pub(super) const SKIPPED_JOB_TIMEOUT: Duration = Duration::from_secs(600);
 /// How long to wait for the schema of a skipped transaction, which only names its tables.
 pub(super) const SKIPPED_VERSION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Decodes a record. If the operator skips it, `skip_doubts` is given. A record that cannot be decoded then has no effect.
+/// Decodes a record. If the operator skips it, `skip_doubts` is given. A record that cannot be
+/// decoded then has no effect.
 pub(super) fn interpret_record(
     interpreter: &mut Interpreter,
     record: &Record,
     skip_doubts: Option<&mut Vec<Doubt>>,
 ) -> Result<Interpreted, Error> {
     let commit_ts = record.commit_ts;
-    let interpreted =
-        record.body().map_err(|source| Error::InvalidPayload { commit_ts, source }).and_then(|body| {
+    let interpreted = record
+        .body()
+        .map_err(|source| Error::InvalidPayload { commit_ts, source })
+        .and_then(|body| {
             let interpreted = interpreter.interpret(record.start_ts, commit_ts, &body);
-            interpreted.map_err(|source| Error::InvalidRecord { commit_ts, source: Box::new(source) })
+            interpreted
+                .map_err(|source| Error::InvalidRecord { commit_ts, source: Box::new(source) })
         });
     match (interpreted, skip_doubts) {
         (Err(error), Some(doubts)) => {
@@ -34,8 +39,8 @@ pub(super) fn interpret_record(
     }
 }
 
-/// Removes the changes from a skipped event. The sink still gets the empty DDL: it then reads the destination's columns again, because
-/// somebody may have changed them by hand instead.
+/// Removes the changes from a skipped event. The sink still gets the empty DDL: it then reads the
+/// destination's columns again, because somebody may have changed them by hand instead.
 pub(super) fn without_effect(event: Event) -> Option<Event> {
     match event {
         Event::Ddl(ddl) => Some(Event::Ddl(Ddl { changes: Vec::new(), ..ddl })),
@@ -61,12 +66,18 @@ pub(super) fn skipped_tables<'a>(
     tracing::warn!(%commit_ts, "skipped as the operator ordered: its changes are not applied");
     let selected = tables.filter(|table| interpreter.selects(table));
     selected
-        .map(|table| doubt_about(table, commit_ts, DoubtCause::Skip, "an operator has skipped a change"))
+        .map(|table| {
+            doubt_about(table, commit_ts, DoubtCause::Skip, "an operator has skipped a change")
+        })
         .collect()
 }
 
 /// Returns the doubt for a skipped record whose tables are not known.
 pub(super) fn unreadable_skip(commit_ts: CommitTs, why: &str) -> Doubt {
     tracing::warn!(%commit_ts, why, "skipped as the operator ordered: its changes are not applied");
-    Doubt::about_all(commit_ts, DoubtCause::Skip, "an operator has skipped a record that cannot be read")
+    Doubt::about_all(
+        commit_ts,
+        DoubtCause::Skip,
+        "an operator has skipped a record that cannot be read",
+    )
 }

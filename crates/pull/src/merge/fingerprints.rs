@@ -28,15 +28,19 @@ impl Fingerprints {
     /// Logs if a replica's copy differs from the record that was returned.
     pub(super) fn compare(&mut self, pump: &NodeId, copy: &BudgetedRecord) {
         let id = copy.record.id();
-        let returned =
-            self.recent.binary_search_by_key(&id, |(id, _)| *id).ok().and_then(|at| self.recent.get(at));
+        let returned = self
+            .recent
+            .binary_search_by_key(&id, |(id, _)| *id)
+            .ok()
+            .and_then(|at| self.recent.get(at));
         if returned.is_some_and(|(_, returned)| *returned != fingerprint(copy)) {
             self.differences += 1;
             // If one record differs, many do. So log fewer and fewer of them.
             if self.differences.is_power_of_two() {
                 tracing::warn!(
                     %pump, record = %id, differences = self.differences,
-                    "two pumps have captured different contents for a transaction; using those of the other pump. Check that all pumps have the same version"
+                    "two pumps have captured different contents for a transaction; using those of \
+                     the other pump. Check that all pumps have the same version"
                 );
             }
         }

@@ -12,7 +12,8 @@ pub(super) struct MemberQueue {
     pub(super) records: VecDeque<BudgetedRecord>,
     /// Every record of the member up to this id was received.
     pub(super) received_through: RecordId,
-    /// False once the member has left. Then the merge no longer waits for it, but still returns the records that it has sent.
+    /// False once the member has left. Then the merge no longer waits for it, but still returns the
+    /// records that it has sent.
     pub(super) is_live: bool,
     pub(super) is_replica: bool,
     /// The ranges in which a replica lacks records.
@@ -48,8 +49,11 @@ impl MemberQueue {
 
     /// The position up to which this replica has sent all records after `position`.
     pub(super) fn gapless_through(&self, position: RecordId) -> RecordId {
-        let later_gaps = self.gaps.iter().filter(|gap| RecordId::last_at(gap.range.through) > position);
-        later_gaps.map(|gap| RecordId::last_at(gap.range.after)).fold(self.received_through, Ord::min)
+        let later_gaps =
+            self.gaps.iter().filter(|gap| RecordId::last_at(gap.range.through) > position);
+        later_gaps
+            .map(|gap| RecordId::last_at(gap.range.after))
+            .fold(self.received_through, Ord::min)
     }
 
     /// The gap that contains the commit_ts after `position`.

@@ -1,13 +1,14 @@
 //! Merges the records of several pumps into one stream, ordered by (commit_ts, start_ts). No I/O.
 //!
-//! Each member, a pump, reports the position up to which it has sent all its records. The merge returns records up to the lowest of these
-//! positions.
+//! Each member, a pump, reports the position up to which it has sent all its records. The merge
+//! returns records up to the lowest of these positions.
 //!
-//! Pumps that capture from TiKV are replicas. Each has all transactions, except in its gaps. So the stream follows the replica
-//! that is furthest ahead. Records that one replica lacks come from another. A record comes from the replica that sends it first.
+//! Pumps that capture from TiKV are replicas. Each has all transactions, except in its gaps. So the
+//! stream follows the replica that is furthest ahead. Records that one replica lacks come from
+//! another. A record comes from the replica that sends it first.
 //!
-//! **Invariant:** each record has a higher id than the one returned before it. The merge drops a record only if another pump sent the same
-//! transaction.
+//! **Invariant:** each record has a higher id than the one returned before it. The merge drops a
+//! record only if another pump sent the same transaction.
 
 mod fingerprints;
 mod member_queue;
@@ -46,28 +47,31 @@ impl Merge {
         }
     }
 
-    /// Adds a member, and returns the position after which to read its records. A new member starts at the merge's position. A member that
-    /// left and joins again continues where it stopped.
+    /// Adds a member, and returns the position after which to read its records. A new member starts
+    /// at the merge's position. A member that left and joins again continues where it stopped.
     pub fn add_member(&mut self, id: &NodeId) -> RecordId {
         let returned_through = self.returned_through;
-        let member = self.members.entry(id.clone()).or_insert_with(|| MemberQueue::new(returned_through));
+        let member =
+            self.members.entry(id.clone()).or_insert_with(|| MemberQueue::new(returned_through));
         member.is_live = true;
         member.is_replica = false;
         member.received_through
     }
 
-    /// Stops waiting for a member. Its records are still returned in order. If it joins again, it continues where it stopped.
+    /// Stops waiting for a member. Its records are still returned in order. If it joins again, it
+    /// continues where it stopped.
     pub(crate) fn remove_member(&mut self, id: &NodeId) {
         if let Some(member) = self.members.get_mut(id) {
             member.is_live = false;
         }
     }
 
-    /// Adds the next records of a member. They must be in order. `received_through` is the position up to which the member has sent all its
-    /// records.
+    /// Adds the next records of a member. They must be in order. `received_through` is the position
+    /// up to which the member has sent all its records.
     ///
     /// # Errors
-    /// [`Error::LateRecord`] for a record that the stream has passed, [`Error::InvalidResponse`] for one out of order.
+    /// [`Error::LateRecord`] for a record that the stream has passed, [`Error::InvalidResponse`]
+    /// for one out of order.
     pub fn add_records(
         &mut self,
         id: &NodeId,
@@ -88,7 +92,8 @@ impl Merge {
             }
             if record_id <= member.received_through {
                 let why = format!(
-                    "the record at {record_id} came too late: the pump had already sent everything up to {}",
+                    "the record at {record_id} came too late: the pump had already sent everything \
+                     up to {}",
                     member.received_through
                 );
                 let after = member.received_through.complete_through();
@@ -101,8 +106,8 @@ impl Merge {
         Ok(())
     }
 
-    /// Returns the next batch, of about `max_bytes`. A batch without records only advances the position. None: the stream has ended, or
-    /// cannot advance before the members send more.
+    /// Returns the next batch, of about `max_bytes`. A batch without records only advances the
+    /// position. None: the stream has ended, or cannot advance before the members send more.
     ///
     /// # Errors
     /// [`Error::PayloadConflict`] if two pumps have different payloads for one transaction.
@@ -148,20 +153,29 @@ impl Merge {
 
     /// The position up to which the members have sent everything. None: there are no members.
     fn returnable_through(&self) -> Option<RecordId> {
-        let non_replicas = self.members.values().filter(|member| member.is_live && !member.is_replica);
-        let lowest =
-            non_replicas.map(|member| member.received_through).chain(self.replicas_through()).min()?;
+        let non_replicas =
+            self.members.values().filter(|member| member.is_live && !member.is_replica);
+        let lowest = non_replicas
+            .map(|member| member.received_through)
+            .chain(self.replicas_through())
+            .min()?;
         Some(self.through.map_or(lowest, |through| lowest.min(RecordId::last_at(through))))
     }
 
     /// The next record up to `through`, and a member that has it.
     fn next_record(&self, through: RecordId) -> Option<(RecordId, NodeId)> {
-        let first_records =
-            self.members.iter().filter_map(|(id, member)| Some((member.records.front()?.record.id(), id)));
-        first_records.filter(|(record, _)| *record <= through).min().map(|(record, id)| (record, id.clone()))
+        let first_records = self
+            .members
+            .iter()
+            .filter_map(|(id, member)| Some((member.records.front()?.record.id(), id)));
+        first_records
+            .filter(|(record, _)| *record <= through)
+            .min()
+            .map(|(record, id)| (record, id.clone()))
     }
 
-    /// Takes the first record of the pump `owner`, and removes the same transaction from the queues of the other pumps.
+    /// Takes the first record of the pump `owner`, and removes the same transaction from the queues
+    /// of the other pumps.
     fn take_record(&mut self, owner: &NodeId) -> Result<BudgetedRecord, Error> {
         let first = self.members.get_mut(owner).and_then(|member| member.records.pop_front());
         let budgeted = first.expect("`next_record` names a member with a record");
@@ -201,7 +215,8 @@ impl Merge {
         after
     }
 
-    /// Notes where a replica lacks records. Call this before `add_records` moves its position past the gaps.
+    /// Notes where a replica lacks records. Call this before `add_records` moves its position past
+    /// the gaps.
     pub fn add_gaps(&mut self, id: &NodeId, gaps: Vec<Gap>) {
         let position = self.position();
         if let Some(member) = self.members.get_mut(id) {
@@ -213,7 +228,8 @@ impl Merge {
         self.members.values().filter(|member| member.is_live && member.is_replica).count()
     }
 
-    /// The position up to which the replicas together have sent everything. None: there is no live replica.
+    /// The position up to which the replicas together have sent everything. None: there is no live
+    /// replica.
     fn replicas_through(&self) -> Option<RecordId> {
         if self.live_replicas() == 0 {
             return None;
@@ -228,17 +244,21 @@ impl Merge {
         }
     }
 
-    /// If all live replicas lack the next records, returns that gap. Names the replica whose gap ends first.
+    /// If all live replicas lack the next records, returns that gap. Names the replica whose gap
+    /// ends first.
     ///
     /// A replica that is down may still have the records. So the stream waits for it.
     pub fn gap_of_all_replicas(&self) -> Option<(NodeId, Gap)> {
         let position = self.returned_through;
         let after = position.complete_through();
-        if self.through.is_some_and(|through| after >= through) || self.replicas_through()? > position {
+        if self.through.is_some_and(|through| after >= through)
+            || self.replicas_through()? > position
+        {
             return None;
         }
         let live = self.members.iter().filter(|(_, member)| member.is_live && member.is_replica);
-        let gaps: Option<Vec<_>> = live.map(|(id, member)| Some((id, member.gap_at(after)?))).collect();
+        let gaps: Option<Vec<_>> =
+            live.map(|(id, member)| Some((id, member.gap_at(after)?))).collect();
         let (id, gap) = gaps?.into_iter().min_by_key(|(_, gap)| gap.range.through)?;
         let through = gap.range.through.min(self.through.unwrap_or(CommitTs::MAX));
         Some((id.clone(), Gap { range: Range { after, through }, reason: gap.reason.clone() }))

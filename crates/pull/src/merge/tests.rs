@@ -99,19 +99,26 @@ fn a_transaction_from_two_pumps_is_returned_once() {
 #[test]
 fn transactions_with_one_commit_ts_all_come_in_order_of_start_ts() {
     for (first, second) in [(7, 8), (8, 7)] {
-        let merged =
-            merge_pair(record_with_payload(first, 10, b"first"), record_with_payload(second, 10, b"second"));
+        let merged = merge_pair(
+            record_with_payload(first, 10, b"first"),
+            record_with_payload(second, 10, b"second"),
+        );
         assert_eq!(merged.unwrap(), [id(10, 7), id(10, 8)]);
     }
 }
 
-/// A batch may end between records of one commit_ts. Only the batch with the last of them is complete through that commit_ts.
+/// A batch may end between records of one commit_ts. Only the batch with the last of them is
+/// complete through that commit_ts.
 #[test]
 fn a_commit_ts_is_complete_with_its_last_record() {
     let mut merge = Merge::new(ts(0), None);
     merge.add_member(&node(1));
     merge
-        .add_records(&node(1), [record_with_payload(7, 10, b""), record_with_payload(8, 10, b"")], id(10, 8))
+        .add_records(
+            &node(1),
+            [record_with_payload(7, 10, b""), record_with_payload(8, 10, b"")],
+            id(10, 8),
+        )
         .unwrap();
     for (record, complete_through) in [(id(10, 7), 9), (id(10, 8), 9)] {
         let batch = merge.next_batch(1).unwrap().unwrap();
@@ -128,14 +135,19 @@ fn a_commit_ts_is_complete_with_its_last_record() {
     assert_eq!((ids(&batch), batch.complete_through), (vec![id(10, 9)], ts(11)));
 }
 
-/// The budget of a pump may be full with records of one commit_ts: they must leave before the last of them arrives.
+/// The budget of a pump may be full with records of one commit_ts: they must leave before the last
+/// of them arrives.
 #[test]
 fn records_do_not_wait_for_others_of_their_commit_ts() {
     let mut merge = Merge::new(ts(0), None);
     merge.add_member(&node(1));
     merge.add_member(&node(2));
     merge
-        .add_records(&node(1), [record_with_payload(7, 10, b""), record_with_payload(9, 10, b"")], id(10, 9))
+        .add_records(
+            &node(1),
+            [record_with_payload(7, 10, b""), record_with_payload(9, 10, b"")],
+            id(10, 9),
+        )
         .unwrap();
     merge.add_records(&node(2), [record_with_payload(8, 10, b"")], id(10, 8)).unwrap();
     let batch = merge.next_batch(1000).unwrap().unwrap();
@@ -148,7 +160,10 @@ fn late_records_stop_the_stream() {
     merge.add_member(&node(1));
     merge.add_records(&node(1), [record(10)], last_at(20)).unwrap();
     merge.next_batch(1000).unwrap();
-    assert!(matches!(merge.add_records(&node(1), [record(20)], last_at(30)), Err(Error::LateRecord { .. })));
+    assert!(matches!(
+        merge.add_records(&node(1), [record(20)], last_at(30)),
+        Err(Error::LateRecord { .. })
+    ));
     merge.add_member(&node(2));
     merge.add_records(&node(2), [record(40), record(50)], last_at(60)).unwrap();
     assert!(matches!(
@@ -168,7 +183,10 @@ fn a_returning_member_continues_where_it_stopped() {
     assert_eq!(merge.next_batch(1000).unwrap().unwrap().complete_through, ts(50));
     assert_eq!(merge.add_member(&node(1)), last_at(10));
     assert!(merge.next_batch(1000).unwrap().is_none());
-    assert!(matches!(merge.add_records(&node(1), [record(30)], last_at(30)), Err(Error::LateRecord { .. })));
+    assert!(matches!(
+        merge.add_records(&node(1), [record(30)], last_at(30)),
+        Err(Error::LateRecord { .. })
+    ));
 }
 
 const MEMBERS: usize = 4;
@@ -199,7 +217,8 @@ struct Sender {
 }
 
 proptest! {
-    /// `owners[i]` are the pumps that hold transaction i, as bits. `shared` transactions in a row have one commit_ts.
+    /// `owners[i]` are the pumps that hold transaction i, as bits. `shared` transactions in a row
+    /// have one commit_ts.
     #[test]
     fn the_merge_returns_all_records_in_order(
         owners in proptest::collection::vec(1u8..16, 1..60),

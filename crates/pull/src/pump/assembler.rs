@@ -23,11 +23,16 @@ struct PartialRecord {
 }
 
 impl Assembler {
-    /// Adds a fragment. Returns the record if this was its last fragment. `previous` is the record before it.
+    /// Adds a fragment. Returns the record if this was its last fragment. `previous` is the record
+    /// before it.
     ///
     /// # Errors
     /// A text that says how the fragment breaks the protocol.
-    pub(crate) fn add(&mut self, fragment: Fragment, previous: RecordId) -> Result<Option<Record>, String> {
+    pub(crate) fn add(
+        &mut self,
+        fragment: Fragment,
+        previous: RecordId,
+    ) -> Result<Option<Record>, String> {
         let start_ts = StartTs::new(fragment.start_ts);
         let commit_ts = CommitTs::new(fragment.commit_ts);
         let sequence = fragment.sequence;
@@ -45,7 +50,9 @@ impl Assembler {
                     ));
                 }
                 if start_ts.ts() > commit_ts.ts() || start_ts.ts() == Ts::ZERO {
-                    return Err(format!("start_ts {start_ts} is invalid for commit_ts {commit_ts}"));
+                    return Err(format!(
+                        "start_ts {start_ts} is invalid for commit_ts {commit_ts}"
+                    ));
                 }
                 let schema_version = SchemaVersion(fragment.schema_version);
                 let extra = fragment.extra;
@@ -63,7 +70,8 @@ impl Assembler {
                     != (start_ts, commit_ts, sequence)
                 {
                     return Err(format!(
-                        "expected fragment {} of transaction {}, found fragment {sequence} of transaction {start_ts}",
+                        "expected fragment {} of transaction {}, found fragment {sequence} of \
+                         transaction {start_ts}",
                         partial.next_sequence, partial.start_ts
                     ));
                 }
@@ -87,12 +95,16 @@ impl Assembler {
 
     /// The length of the payload that is collected so far.
     pub(crate) fn payload_bytes(&self) -> usize {
-        self.partial.as_ref().map_or(0, |partial| partial.payload_fragments.iter().map(Bytes::len).sum())
+        self.partial
+            .as_ref()
+            .map_or(0, |partial| partial.payload_fragments.iter().map(Bytes::len).sum())
     }
 
     /// Takes the payload that is collected so far. The finished record then contains only the rest.
     pub(crate) fn take_payload(&mut self) -> Vec<Bytes> {
-        self.partial.as_mut().map_or_else(Vec::new, |partial| std::mem::take(&mut partial.payload_fragments))
+        self.partial
+            .as_mut()
+            .map_or_else(Vec::new, |partial| std::mem::take(&mut partial.payload_fragments))
     }
 
     /// The commit_ts of the record that is not complete yet.
@@ -143,7 +155,9 @@ mod tests {
     fn missing_and_mixed_fragments_are_errors() {
         let after = RecordId::last_at(CommitTs::new(5));
         let first = || fragment(7, 0, false, b"ab");
-        for second in [fragment(7, 2, true, b""), fragment(8, 1, true, b""), fragment(7, 0, true, b"")] {
+        for second in
+            [fragment(7, 2, true, b""), fragment(8, 1, true, b""), fragment(7, 0, true, b"")]
+        {
             let mut assembler = Assembler::default();
             assembler.add(first(), after).unwrap();
             assert!(assembler.add(second, after).is_err());

@@ -1,7 +1,8 @@
 //! Limits the memory and the disk space for records in flight.
 //!
-//! Every pump has its own budget. With a common budget, a fast pump could fill all of it with records that wait for a slow pump. The slow
-//! pump could then send nothing, and both would wait for ever.
+//! Every pump has its own budget. With a common budget, a fast pump could fill all of it with
+//! records that wait for a slow pump. The slow pump could then send nothing, and both would wait
+//! for ever.
 
 use std::sync::Arc;
 
@@ -33,7 +34,10 @@ pub(crate) struct Permit {
 impl ByteBudget {
     /// Creates a budget of `limit` bytes.
     pub fn new(limit: usize) -> Arc<Self> {
-        Arc::new(ByteBudget { state: Mutex::new(State { limit, used: 0 }), bytes_released: Notify::new() })
+        Arc::new(ByteBudget {
+            state: Mutex::new(State { limit, used: 0 }),
+            bytes_released: Notify::new(),
+        })
     }
 
     /// Changes the limit. Bytes that are already reserved stay reserved, even above the new limit.
@@ -53,8 +57,8 @@ impl ByteBudget {
         self.state.lock().limit
     }
 
-    /// Adds `bytes` to `permit` if the limit allows it. If nothing else is reserved, any number is allowed, so that a record larger than
-    /// the limit can pass.
+    /// Adds `bytes` to `permit` if the limit allows it. If nothing else is reserved, any number is
+    /// allowed, so that a record larger than the limit can pass.
     pub(crate) fn try_reserve(self: &Arc<Self>, permit: &mut Permit, bytes: usize) -> bool {
         let mut state = self.state.lock();
         let nothing_else_reserved = state.used == permit.bytes;
@@ -67,7 +71,8 @@ impl ByteBudget {
         true
     }
 
-    /// Waits until the limit allows `bytes`, and adds them to `permit`. Only one task may wait on a budget.
+    /// Waits until the limit allows `bytes`, and adds them to `permit`. Only one task may wait on a
+    /// budget.
     pub(crate) async fn reserve(self: &Arc<Self>, permit: &mut Permit, bytes: usize) {
         while !self.try_reserve(permit, bytes) {
             self.bytes_released.notified().await;

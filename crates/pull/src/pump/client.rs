@@ -21,11 +21,12 @@ use crate::{ConnectOptions, Error, LastSeenStore};
 
 /// Give up connecting after this time.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Ping an idle connection this often, and close it if the answer takes longer than the timeout. So a dead pump is detected within 20 s.
+/// Ping an idle connection this often, and close it if the answer takes longer than the timeout. So
+/// a dead pump is detected within 20 s.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Pumps of the original, the Go version of TiDB Binlog, get TCP keepalive instead: they close a connection that sends HTTP/2 pings more
-/// often than every five minutes.
+/// Pumps of the original, the Go version of TiDB Binlog, get TCP keepalive instead: they close a
+/// connection that sends HTTP/2 pings more often than every five minutes.
 const TCP_PROBE_AFTER: Duration = Duration::from_secs(10);
 const TCP_PROBE_INTERVAL: Duration = Duration::from_secs(5);
 const MAX_TCP_PROBES: u32 = 3;
@@ -69,8 +70,8 @@ impl PumpClient {
         Self::connect_with(&name, host, ClusterId(0), &ConnectOptions::default()).await
     }
 
-    /// Connects to the pump `name` at `host:port`. Every call carries `cluster`. 0: any cluster; the client takes over the one that the
-    /// first [`PumpClient::hello`] returns.
+    /// Connects to the pump `name` at `host:port`. Every call carries `cluster`. 0: any cluster;
+    /// the client takes over the one that the first [`PumpClient::hello`] returns.
     ///
     /// # Errors
     /// [`Error::BadAddress`], or [`Error::Rpc`] if nobody answers.
@@ -113,20 +114,22 @@ impl PumpClient {
         options: &ConnectOptions,
         set_keepalive: impl FnOnce(Endpoint) -> Endpoint,
     ) -> Result<Self, Error> {
-        let bad_address = |why: String| Error::BadAddress { pump: name.clone(), host: host.to_owned(), why };
+        let bad_address =
+            |why: String| Error::BadAddress { pump: name.clone(), host: host.to_owned(), why };
         let host_and_port =
             host.strip_prefix("http://").or_else(|| host.strip_prefix("https://")).unwrap_or(host);
         if host_and_port.rsplit_once(':').is_none_or(|(_, port)| port.parse::<u16>().is_err()) {
             return Err(bad_address("write host:port".to_owned()));
         }
-        let mut endpoint = Endpoint::from_shared(format!("{}://{host_and_port}", options.tls.scheme()))
-            .map_err(|e| bad_address(e.to_string()))?
-            .connect_timeout(CONNECT_TIMEOUT)
-            .initial_stream_window_size(STREAM_WINDOW_BYTES)
-            .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-            // The pump writes each frame with a system call, and the default has 16 KiB.
-            .max_frame_size(256 << 10)
-            .tcp_nodelay(true);
+        let mut endpoint =
+            Endpoint::from_shared(format!("{}://{host_and_port}", options.tls.scheme()))
+                .map_err(|e| bad_address(e.to_string()))?
+                .connect_timeout(CONNECT_TIMEOUT)
+                .initial_stream_window_size(STREAM_WINDOW_BYTES)
+                .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+                // The pump writes each frame with a system call, and the default has 16 KiB.
+                .max_frame_size(256 << 10)
+                .tcp_nodelay(true);
         endpoint = set_keepalive(endpoint);
         let unavailable = |why: String| Error::Rpc {
             pump: name.clone(),
@@ -138,11 +141,13 @@ impl PumpClient {
             endpoint = endpoint.tls_config(tls).map_err(|e| bad_address(text_with_causes(&e)))?;
         }
         let channel = endpoint.connect().await.map_err(|e| unavailable(text_with_causes(&e)))?;
-        let last_seen = Arc::new(Mutex::new(LastSeenPump { cluster, store: None, checked_tables: None }));
+        let last_seen =
+            Arc::new(Mutex::new(LastSeenPump { cluster, store: None, checked_tables: None }));
         Ok(PumpClient { name: name.clone(), host: host.to_owned(), channel, last_seen })
     }
 
-    /// The cluster id that calls carry. 0: none was given, and there was no [`PumpClient::hello`] yet.
+    /// The cluster id that calls carry. 0: none was given, and there was no [`PumpClient::hello`]
+    /// yet.
     pub fn cluster(&self) -> ClusterId {
         self.last_seen.lock().cluster
     }
@@ -162,10 +167,12 @@ impl PumpClient {
         self.last_seen.lock().store = None;
     }
 
-    /// Asks the pump for its cluster and its store, compares them with those that the client last saw, and remembers them.
+    /// Asks the pump for its cluster and its store, compares them with those that the client last
+    /// saw, and remembers them.
     ///
     /// # Errors
-    /// [`Error::WrongStore`] if the pump has another store than before, or an older state of it, and [`Error::WrongCluster`].
+    /// [`Error::WrongStore`] if the pump has another store than before, or an older state of it,
+    /// and [`Error::WrongCluster`].
     pub async fn hello(&self) -> Result<HelloResponse, Error> {
         let cluster_id = self.cluster().0;
         let reply = self.call(self.store_client().hello(HelloRequest { cluster_id })).await?;
@@ -182,8 +189,11 @@ impl PumpClient {
 
     fn remember_store(&self, reply: &HelloResponse) -> Result<(), Error> {
         let uuid_text = hex(&reply.store_uuid);
-        let wrong_store =
-            |why: String| Error::WrongStore { pump: self.name.clone(), why, uuid: uuid_text.clone() };
+        let wrong_store = |why: String| Error::WrongStore {
+            pump: self.name.clone(),
+            why,
+            uuid: uuid_text.clone(),
+        };
         let uuid: [u8; 16] = reply.store_uuid[..]
             .try_into()
             .map_err(|_| wrong_store(format!("its store uuid {uuid_text} is not 16 bytes long")))?;
@@ -193,7 +203,10 @@ impl PumpClient {
         last_seen.cluster = ClusterId(reply.cluster_id);
         if let Some(previous) = last_seen.store {
             if previous.uuid != uuid {
-                return Err(wrong_store(format!("its store is {uuid}, not {} as before", previous.uuid)));
+                return Err(wrong_store(format!(
+                    "its store is {uuid}, not {} as before",
+                    previous.uuid
+                )));
             }
             if reply.incarnation < previous.incarnation {
                 return Err(wrong_store(format!(
@@ -203,11 +216,16 @@ impl PumpClient {
             }
             if watermark < previous.watermark {
                 if reply.incarnation == previous.incarnation {
-                    let why = format!("its watermark went back from {} to {watermark}", previous.watermark);
+                    let why = format!(
+                        "its watermark went back from {} to {watermark}",
+                        previous.watermark
+                    );
                     return Err(wrong_store(why));
                 }
-                // A restart may lower the watermark (the last complete position), because an idle store does not save each advance.
-                tracing::info!(pump = %self.name, %watermark, before = %previous.watermark, "the pump restarted with a lower watermark, which is normal if it was idle before");
+                // A restart may lower the watermark (the last complete position), because an idle
+                // store does not save each advance.
+                tracing::info!(pump = %self.name, %watermark, before = %previous.watermark, "the \
+                    pump restarted with a lower watermark, which is normal if it was idle before");
             }
         }
         let incarnation = reply.incarnation;
@@ -215,14 +233,16 @@ impl PumpClient {
         Ok(())
     }
 
-    /// Reads the records of `(after, through]`. With `through = None`, the stream has no end, and new records follow as they arrive.
+    /// Reads the records of `(after, through]`. With `through = None`, the stream has no end, and
+    /// new records follow as they arrive.
     ///
     /// - `selection` is that of [`crate::StreamOptions`].
     /// - `max_batch_bytes` is the size of a batch. 0: the pump chooses it.
     /// - `max_wait` is how long to wait until the pump's watermark reaches `through`.
     ///
     /// # Errors
-    /// The pump's errors, such as [`Error::Purged`], [`Error::WrongStore`] and [`Error::EndsAboveWatermark`].
+    /// The pump's errors, such as [`Error::Purged`], [`Error::WrongStore`] and
+    /// [`Error::EndsAboveWatermark`].
     pub async fn scan(
         &self,
         after: CommitTs,
@@ -234,7 +254,9 @@ impl PumpClient {
     ) -> Result<ScanStream, Error> {
         let request = ScanRequest {
             cluster_id: self.cluster().0,
-            store_uuid: self.last_seen_store().map_or_else(Default::default, |s| s.uuid.0.to_vec().into()),
+            store_uuid: self
+                .last_seen_store()
+                .map_or_else(Default::default, |s| s.uuid.0.to_vec().into()),
             after: after.raw(),
             through: through.map_or(0, CommitTs::raw),
             follow: through.is_none(),
@@ -248,7 +270,8 @@ impl PumpClient {
             request.metadata_mut().insert(CapturedTables::CHECKED, incarnation.into());
         }
         let mut client = self.store_client();
-        let stream = self.call_with_timeout(CALL_TIMEOUT + max_wait, after, client.scan(request)).await?;
+        let stream =
+            self.call_with_timeout(CALL_TIMEOUT + max_wait, after, client.scan(request)).await?;
         Ok(ScanStream { pump: self.name.clone(), host: self.host.clone(), position: after, stream })
     }
 
@@ -259,11 +282,13 @@ impl PumpClient {
     pub async fn possible_duplicates(&self, range: Range) -> Result<Vec<Range>, Error> {
         let request = DuplicatesRequest { cluster_id: self.cluster().0, range: Some(range.into()) };
         let mut client = self.store_client();
-        let response = self.call_with_timeout(INDEX_TIMEOUT, range.after, client.duplicates(request)).await?;
+        let response =
+            self.call_with_timeout(INDEX_TIMEOUT, range.after, client.duplicates(request)).await?;
         Ok(response.ranges.into_iter().map(Into::into).collect())
     }
 
-    /// Fetches which tables the pump has. The caller must check them, because the pump then leaves that to this client.
+    /// Fetches which tables the pump has. The caller must check them, because the pump then leaves
+    /// that to this client.
     ///
     /// # Errors
     /// When the call fails.

@@ -1,4 +1,5 @@
-//! Where the records of one pump come from: the running pump, or another source that sends the same messages.
+//! Where the records of one pump come from: the running pump, or another source that sends the same
+//! messages.
 
 use binlog_proto::store::ScanResponse;
 use binlog_types::{Gap, NodeId};
@@ -6,8 +7,9 @@ use tokio::sync::mpsc;
 
 use crate::{Error, ScanStream};
 
-/// Sends the same messages as a pump: fragments of records in order, and the position up to which they are complete. The last message has
-/// `end` set and is complete through the end of the range. If binlogs are missing, the feed sends [`Error::Gap`] or [`Error::Purged`].
+/// Sends the same messages as a pump: fragments of records in order, and the position up to which
+/// they are complete. The last message has `end` set and is complete through the end of the range.
+/// If binlogs are missing, the feed sends [`Error::Gap`] or [`Error::Purged`].
 pub type Feed = mpsc::Receiver<Result<ScanResponse, Error>>;
 
 /// A member of a stream that is not a running pump.
@@ -17,7 +19,8 @@ pub struct FeedMember {
     pub id: NodeId,
     /// The records.
     pub feed: Feed,
-    /// If that pump is a replica: the ranges in which the feed lacks records. The feed passes them without an error.
+    /// If that pump is a replica: the ranges in which the feed lacks records. The feed passes them
+    /// without an error.
     pub replica_gaps: Option<Vec<Gap>>,
 }
 

@@ -88,7 +88,8 @@ impl Inbox {
         Ok(Received { records, gaps, through: state.received_through })
     }
 
-    /// Notes that a replica lacks records. Call this before its position passes the start of the gap.
+    /// Notes that a replica lacks records. Call this before its position passes the start of the
+    /// gap.
     pub fn add_gap(&self, mut gap: Gap) {
         let mut state = self.state.lock();
         gap.range.after = gap.range.after.max(state.received_through.complete_through());
@@ -102,7 +103,8 @@ impl Inbox {
         self.advance(position);
     }
 
-    /// Whether the receiving task has failed, and [`Inbox::take_records`] has not returned the error yet.
+    /// Whether the receiving task has failed, and [`Inbox::take_records`] has not returned the
+    /// error yet.
     pub(crate) fn has_failed(&self) -> bool {
         self.state.lock().error.is_some()
     }
@@ -158,8 +160,11 @@ impl Inbox {
         let mut state = self.state.lock();
         state.activity = activity.into();
         state.is_connected = is_connected;
-        state.disconnected_since =
-            if is_connected { None } else { state.disconnected_since.or_else(|| Some(Instant::now())) };
+        state.disconnected_since = if is_connected {
+            None
+        } else {
+            state.disconnected_since.or_else(|| Some(Instant::now()))
+        };
     }
 
     pub(crate) fn fail(&self, error: Error) {

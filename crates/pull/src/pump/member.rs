@@ -11,7 +11,8 @@ pub struct Member {
     pub id: NodeId,
     /// Its `host:port`.
     pub host: String,
-    /// Whether it captures from TiKV. Such pumps are replicas: each has all transactions. Other pumps share them.
+    /// Whether it captures from TiKV. Such pumps are replicas: each has all transactions. Other
+    /// pumps share them.
     pub is_replica: bool,
 }
 

@@ -1,4 +1,5 @@
-//! Receives the records of one pump, over the network or from another source, such as its store directory.
+//! Receives the records of one pump, over the network or from another source, such as its store
+//! directory.
 
 pub(crate) mod assembler;
 pub(crate) mod budget;

@@ -1,9 +1,10 @@
-//! Reads from a pump of the original, the Go version of TiDB Binlog. Its call `binlog.Pump/PullBinlogs` sends each transaction in one
-//! message.
+//! Reads from a pump of the original, the Go version of TiDB Binlog. Its call
+//! `binlog.Pump/PullBinlogs` sends each transaction in one message.
 //!
-//! An original pump does not report up to which position it has sent everything, so the last received commit_ts counts as the position.
-//! While nothing commits, the pump sends a fake binlog (one without a transaction) every few seconds, which advances the position. The pump
-//! does not report purged binlogs either.
+//! An original pump does not report up to which position it has sent everything, so the last
+//! received commit_ts counts as the position. While nothing commits, the pump sends a fake binlog
+//! (one without a transaction) every few seconds, which advances the position. The pump does not
+//! report purged binlogs either.
 
 use std::sync::Arc;
 
@@ -35,7 +36,8 @@ pub(crate) struct PumpOptions {
     /// What the reader looks for. Pumps of the original send everything.
     pub(crate) selection: Option<Selection>,
     pub(crate) needed_tables: Option<binlog_catalog::FilterLists>,
-    /// Taken by the task that receives a large message from an original pump, so that only one is in memory.
+    /// Taken by the task that receives a large message from an original pump, so that only one is
+    /// in memory.
     pub(crate) large_message_slot: Arc<Semaphore>,
 }
 
@@ -51,17 +53,21 @@ enum ReceiveEnd {
 pub(crate) async fn pull(receiver: &Receiver, options: &PumpOptions) -> Result<(), Error> {
     let pump = receiver.pump_id();
     let host = &receiver.inbox.member.host;
-    let client = PumpClient::connect_original(pump, host, options.cluster, &options.connect).await?;
-    tracing::info!(after = %receiver.inbox.position(), "reading from an original pump, which does not report purged binlogs: make sure that it still has all binlogs after this position");
-    // Without a spool directory, large transactions stay in memory until they are applied, which may depend on other pumps. Waiting for
-    // `large_message_slot` could then be a deadlock, so take messages of any size.
-    let max_message_bytes = if receiver.spool_dir.is_some() { LARGE_PAYLOAD_BYTES } else { usize::MAX };
+    let client =
+        PumpClient::connect_original(pump, host, options.cluster, &options.connect).await?;
+    tracing::info!(after = %receiver.inbox.position(), "reading from an original pump, which does \
+        not report purged binlogs: make sure that it still has all binlogs after this position");
+    // Without a spool directory, large transactions stay in memory until they are applied, which
+    // may depend on other pumps. Waiting for `large_message_slot` could then be a deadlock, so take
+    // messages of any size.
+    let max_message_bytes =
+        if receiver.spool_dir.is_some() { LARGE_PAYLOAD_BYTES } else { usize::MAX };
     loop {
         match receive(receiver, options, &client, max_message_bytes, None).await? {
             ReceiveEnd::Done => return Ok(()),
             ReceiveEnd::TooLarge => {
-                // Reserve the budget before taking the semaphore, to avoid a deadlock: the merge frees the budget, but it may be waiting
-                // for a pump that needs the semaphore.
+                // Reserve the budget before taking the semaphore, to avoid a deadlock: the merge
+                // frees the budget, but it may be waiting for a pump that needs the semaphore.
                 let mut permit = Permit::default();
                 let mut disk_permit = Permit::default();
                 receiver.reserve_memory(&mut permit, RECORD_OVERHEAD).await;
@@ -71,8 +77,11 @@ pub(crate) async fn pull(receiver: &Receiver, options: &PumpOptions) -> Result<(
                     true,
                 );
                 let _slot = options.large_message_slot.acquire().await;
-                tracing::warn!(after = %receiver.inbox.position(), "the next transaction is large, and an original pump sends it in one message: all of it must fit into memory before it is written to a temporary file");
-                receive(receiver, options, &client, usize::MAX, Some((permit, disk_permit))).await?;
+                tracing::warn!(after = %receiver.inbox.position(), "the next transaction is large, \
+                    and an original pump sends it in one message: all of it must fit into memory \
+                    before it is written to a temporary file");
+                receive(receiver, options, &client, usize::MAX, Some((permit, disk_permit)))
+                    .await?;
                 if receiver.is_done() {
                     return Ok(());
                 }
@@ -81,7 +90,8 @@ pub(crate) async fn pull(receiver: &Receiver, options: &PumpOptions) -> Result<(
     }
 }
 
-/// Receives messages of at most `max_message_bytes`. With `permits` for memory and disk, it receives one transaction only, and spools it.
+/// Receives messages of at most `max_message_bytes`. With `permits` for memory and disk, it
+/// receives one transaction only, and spools it.
 async fn receive(
     receiver: &Receiver,
     options: &PumpOptions,
@@ -99,9 +109,11 @@ async fn receive(
     }
     let position = Pos { suffix: 0, offset: receiver.inbox.position().as_i64() };
     let request = PullBinlogReq { cluster_id: options.cluster.0, start_from: Some(position) };
-    let status_error =
-        |status| Error::from_status(receiver.pump_id(), &client.host, receiver.inbox.position(), status);
-    let mut stream = original_client.pull_binlogs(request).await.map_err(status_error)?.into_inner();
+    let status_error = |status| {
+        Error::from_status(receiver.pump_id(), &client.host, receiver.inbox.position(), status)
+    };
+    let mut stream =
+        original_client.pull_binlogs(request).await.map_err(status_error)?.into_inner();
     receiver.inbox.set_status("connected (PullBinlogs), waiting for its next binlog", true);
     loop {
         let response = match stream.message().await {
@@ -120,7 +132,8 @@ async fn receive(
         let (mut record, body) = decode_message(entity.payload, receiver.inbox.position())
             .map_err(|why| receiver.invalid_response(why))?;
         let commit_ts = record.commit_ts;
-        let is_needed = receiver.through.is_none_or(|through| commit_ts <= through) && !record.is_fake();
+        let is_needed =
+            receiver.through.is_none_or(|through| commit_ts <= through) && !record.is_fake();
         match (permits.take(), &receiver.spool_dir) {
             (Some((mut permit, mut disk_permit)), Some(directory)) if is_needed => {
                 let appended = directory.append(None, encode_buffers(body)).await;
@@ -142,7 +155,8 @@ async fn receive(
             }
             _ => {}
         }
-        // An original pump has only one transaction for each commit_ts, so this commit_ts is complete.
+        // An original pump has only one transaction for each commit_ts, so this commit_ts is
+        // complete.
         receiver.inbox.advance(commit_ts);
         if receiver.is_done() {
             return Ok(ReceiveEnd::Done);
@@ -176,12 +190,18 @@ fn encode_buffers(mut body: PrewriteBody) -> Vec<Bytes> {
 /// Decodes a message into a record without its payload, and the body that becomes the payload.
 fn decode_message(payload: Bytes, previous: CommitTs) -> Result<(Record, PrewriteBody), String> {
     let binlog = Binlog::decode(payload).map_err(|e| format!("cannot decode a binlog: {e}"))?;
-    let (start_ts, commit_ts) = match (u64::try_from(binlog.start_ts), u64::try_from(binlog.commit_ts)) {
-        (Ok(start), Ok(commit)) if start <= commit => (StartTs::new(start), CommitTs::new(commit)),
-        _ => {
-            return Err(format!("invalid start_ts {} or commit_ts {}", binlog.start_ts, binlog.commit_ts));
-        }
-    };
+    let (start_ts, commit_ts) =
+        match (u64::try_from(binlog.start_ts), u64::try_from(binlog.commit_ts)) {
+            (Ok(start), Ok(commit)) if start <= commit => {
+                (StartTs::new(start), CommitTs::new(commit))
+            }
+            _ => {
+                return Err(format!(
+                    "invalid start_ts {} or commit_ts {}",
+                    binlog.start_ts, binlog.commit_ts
+                ));
+            }
+        };
     if commit_ts <= previous {
         return Err(format!("the record at commit_ts {commit_ts} is out of order"));
     }
@@ -214,7 +234,10 @@ mod tests {
         let whole = body.encode_to_vec();
         assert_eq!(encode_buffers(body).concat(), whole);
         record.payload = whole.into();
-        assert_eq!((record.start_ts.raw(), record.commit_ts.raw(), record.schema_version.0), (6, 8, 42));
+        assert_eq!(
+            (record.start_ts.raw(), record.commit_ts.raw(), record.schema_version.0),
+            (6, 8, 42)
+        );
         assert_eq!(record.extra, Bytes::from_static(b"k"));
         assert_eq!(record.body().unwrap().prewrite_value.unwrap(), Bytes::from_static(&[0x08, 42]));
     }

@@ -51,7 +51,9 @@ impl PullTaskHandle {
             match receiver.receive(RecordFeed::Other(feed)).await {
                 Ok(()) => receiver.inbox.set_status("done", true),
                 // The thread that sends to the feed has panicked.
-                Err(Error::ClosedTooEarly { pump, .. }) => receiver.inbox.fail(Error::TaskPanicked { pump }),
+                Err(Error::ClosedTooEarly { pump, .. }) => {
+                    receiver.inbox.fail(Error::TaskPanicked { pump })
+                }
                 Err(error) => receiver.inbox.fail(error),
             }
         });
@@ -68,7 +70,8 @@ impl Drop for PullTaskHandle {
 struct PullTask {
     receiver: Receiver,
     options: PumpOptions,
-    /// Gaps that the operator has accepted. The pump still sends the records that it has inside them.
+    /// Gaps that the operator has accepted. The pump still sends the records that it has inside
+    /// them.
     accepted_gaps: Mutex<Vec<Gap>>,
 }
 
@@ -94,8 +97,9 @@ impl PullTask {
                 backoff.reset();
             }
             let error_text = error.to_string();
-            let should_log =
-                |(text, at): &(String, Instant)| *text != error_text || at.elapsed() >= LOG_INTERVAL;
+            let should_log = |(text, at): &(String, Instant)| {
+                *text != error_text || at.elapsed() >= LOG_INTERVAL
+            };
             if last_logged.as_ref().is_none_or(should_log) {
                 tracing::warn!(host = self.inbox().member.host, position = %self.inbox().position(), error = error_text, "cannot read from the pump; trying again");
                 last_logged = Some((error_text.clone(), Instant::now()));
@@ -105,7 +109,8 @@ impl PullTask {
         }
     }
 
-    /// Continues after missing binlogs if the operator has accepted the gap, or if the pump is a replica. Returns every other error.
+    /// Continues after missing binlogs if the operator has accepted the gap, or if the pump is a
+    /// replica. Returns every other error.
     fn skip_accepted_gap(&self, error: Error) -> Result<(), Error> {
         let pump_id = self.pump_id();
         let gap = match &error {
@@ -151,7 +156,8 @@ impl PullTask {
         let pump_id = self.pump_id();
         let host = &self.inbox().member.host;
         let client = PumpClient::connect_with(pump_id, host, *cluster, connect).await?;
-        let last_seen = self.inbox().last_seen_store().or_else(|| reader_state.last_seen_store(pump_id));
+        let last_seen =
+            self.inbox().last_seen_store().or_else(|| reader_state.last_seen_store(pump_id));
         if let Some(store) = last_seen {
             client.set_last_seen_store(store);
         }
@@ -170,7 +176,8 @@ impl PullTask {
                     if !store.is_some_and(|store| reader_state.accepts_store(pump_id, store.uuid)) {
                         return Err(error);
                     }
-                    tracing::warn!(%error, "continuing with another store of this pump, because accept-store names it: binlogs of the earlier store may be missing");
+                    tracing::warn!(%error, "continuing with another store of this pump, because \
+                        accept-store names it: binlogs of the earlier store may be missing");
                 }
                 hello
             }
@@ -183,7 +190,8 @@ impl PullTask {
                 self.inbox().add_gap(Gap { range, reason: GapReason::NotCaptured });
             }
             None if !is_replica => {}
-            // The registry has changed. This task is replaced as soon as the caller has read it again.
+            // The registry has changed. This task is replaced as soon as the caller has read it
+            // again.
             _ => return Err(Error::ClosedTooEarly { pump: pump_id.clone(), host: host.clone() }),
         }
         let captured = client.captured_tables(&hello).await?;
@@ -192,7 +200,9 @@ impl PullTask {
                 after: self.inbox().position(),
                 through: self.receiver.through.unwrap_or(CommitTs::MAX),
             };
-            captured.check(needed, range).map_err(|why| Error::NotCaptured { pump: pump_id.clone(), why })?;
+            captured
+                .check(needed, range)
+                .map_err(|why| Error::NotCaptured { pump: pump_id.clone(), why })?;
         }
         let store = client.last_seen_store();
         if let Some(store) = store
@@ -206,15 +216,16 @@ impl PullTask {
     }
 
     async fn scan(&self, client: &PumpClient, watermark: CommitTs) -> Result<(), Error> {
-        // The pump refuses a range that ends above its watermark, up to which it is complete. So read such a range without an end, and stop
-        // when its last record was received.
+        // The pump refuses a range that ends above its watermark, up to which it is complete. So
+        // read such a range without an end, and stop when its last record was received.
         let through = self.receiver.through.filter(|through| *through <= watermark);
         let batch_bytes = (self.receiver.memory_budget.limit() / 4).clamp(64 << 10, 4 << 20);
         let after = self.inbox().position();
         let accepted_gaps = self.accepted_gaps.lock().clone();
         let selection = self.options.selection.as_ref();
-        let stream =
-            client.scan(after, through, selection, batch_bytes, Duration::ZERO, &accepted_gaps).await?;
+        let stream = client
+            .scan(after, through, selection, batch_bytes, Duration::ZERO, &accepted_gaps)
+            .await?;
         self.inbox().set_status("connected, waiting for its watermark", true);
         self.receiver.receive(RecordFeed::Pump(Box::new(stream))).await
     }

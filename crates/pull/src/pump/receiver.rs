@@ -1,4 +1,5 @@
-//! Receives the records of one pump within a memory budget, and writes large transactions to temporary files.
+//! Receives the records of one pump within a memory budget, and writes large transactions to
+//! temporary files.
 
 use std::sync::Arc;
 
@@ -34,10 +35,12 @@ impl Receiver {
         &self.inbox.member.id
     }
 
-    /// Receives everything that a feed (a pump or another source) sends, up to the end of the range.
+    /// Receives everything that a feed (a pump or another source) sends, up to the end of the
+    /// range.
     ///
     /// # Errors
-    /// The errors of the feed, [`Error::ClosedTooEarly`] if it stops too early, and [`Error::InvalidResponse`] if it breaks the protocol.
+    /// The errors of the feed, [`Error::ClosedTooEarly`] if it stops too early, and
+    /// [`Error::InvalidResponse`] if it breaks the protocol.
     pub(crate) async fn receive(&self, mut feed: RecordFeed) -> Result<(), Error> {
         let mut fragments = FragmentReceiver::new(self);
         loop {
@@ -60,7 +63,8 @@ impl Receiver {
                 && complete_through >= unfinished
             {
                 let why = format!(
-                    "it reports all records up to {complete_through} as sent, but the record at {unfinished} is incomplete"
+                    "it reports all records up to {complete_through} as sent, but the record at \
+                     {unfinished} is incomplete"
                 );
                 return Err(self.invalid_response(why));
             }
@@ -81,7 +85,11 @@ impl Receiver {
     /// Puts a record into the inbox.
     pub(crate) fn add_record(&self, budgeted: BudgetedRecord) {
         if let Some(observer) = &self.observer {
-            observer.record_received(self.pump_id(), budgeted.record.commit_ts, budgeted.payload_len());
+            observer.record_received(
+                self.pump_id(),
+                budgeted.record.commit_ts,
+                budgeted.payload_len(),
+            );
         }
         self.inbox.add_record(budgeted);
     }
@@ -121,7 +129,8 @@ impl Receiver {
 /// Joins fragments into records, and reserves memory and disk space for them.
 struct FragmentReceiver<'a> {
     receiver: &'a Receiver,
-    /// The last record from earlier connections. The pump sends all records of its commit_ts again, and those up to this one are skipped.
+    /// The last record from earlier connections. The pump sends all records of its commit_ts again,
+    /// and those up to this one are skipped.
     received_before: RecordId,
     assembler: Assembler,
     permit: Permit,
@@ -151,7 +160,8 @@ impl<'a> FragmentReceiver<'a> {
             return Ok(());
         }
         self.receiver.reserve_disk(&mut self.disk_permit, self.assembler.payload_bytes()).await;
-        let appended = directory.append(self.spool_file.take(), self.assembler.take_payload()).await;
+        let appended =
+            directory.append(self.spool_file.take(), self.assembler.take_payload()).await;
         self.spool_file = Some(appended.map_err(Error::spool_failed)?);
         self.permit.shrink_to(RECORD_OVERHEAD);
         Ok(())
@@ -175,7 +185,8 @@ impl<'a> FragmentReceiver<'a> {
             tracing::warn!(
                 commit_ts,
                 budget_bytes,
-                "a transaction is larger than `budget_bytes`, this pump's part of the memory budget, so it takes more memory than that"
+                "a transaction is larger than `budget_bytes`, this pump's part of the memory \
+                 budget, so it takes more memory than that"
             );
         }
         let previous = self.receiver.inbox.received_through();
@@ -184,20 +195,28 @@ impl<'a> FragmentReceiver<'a> {
             return self.spool_fragments().await;
         };
         let mut spool_file = None;
-        if let (Some(directory), unfinished @ Some(_)) = (&self.receiver.spool_dir, self.spool_file.take()) {
+        if let (Some(directory), unfinished @ Some(_)) =
+            (&self.receiver.spool_dir, self.spool_file.take())
+        {
             let last_payload = std::mem::take(&mut record.payload);
             self.receiver.reserve_disk(&mut self.disk_permit, last_payload.len()).await;
-            let file = directory.append(unfinished, vec![last_payload]).await.map_err(Error::spool_failed)?;
+            let file = directory
+                .append(unfinished, vec![last_payload])
+                .await
+                .map_err(Error::spool_failed)?;
             self.permit.shrink_to(record.memory_bytes());
             self.permit.attach_disk_permit(std::mem::take(&mut self.disk_permit));
-            tracing::info!(commit_ts = %record.commit_ts, bytes = file.len(), "wrote a large transaction to a temporary file");
+            tracing::info!(commit_ts = %record.commit_ts, bytes = file.len(), "wrote a large \
+                transaction to a temporary file");
             spool_file = Some(Arc::new(file));
         }
         let permit = std::mem::take(&mut self.permit);
         self.oversize_logged = false;
-        let is_beyond_range = self.receiver.through.is_some_and(|through| record.commit_ts > through);
+        let is_beyond_range =
+            self.receiver.through.is_some_and(|through| record.commit_ts > through);
         if is_beyond_range || record.is_fake() {
-            // A fake binlog only says how far the stream is complete. So does a record beyond the range.
+            // A fake binlog only says how far the stream is complete. So does a record beyond the
+            // range.
             self.receiver.inbox.advance_to_record(record.id());
         } else {
             self.receiver.add_record(BudgetedRecord { record, permit, spool_file });

@@ -1,4 +1,5 @@
-//! The calls that fetch the schema history from a pump. They return [packed](binlog_catalog::packed) objects.
+//! The calls that fetch the schema history from a pump. They return
+//! [packed](binlog_catalog::packed) objects.
 
 use std::time::Duration;
 
@@ -13,7 +14,8 @@ use futures::{StreamExt as _, TryFutureExt as _, TryStreamExt as _};
 use super::client::{CALL_TIMEOUT, millis};
 use crate::{Error, PumpClient, SchemaStart};
 
-/// How long a pump may be silent while it sends a part of the history. For the whole one, it gets [`CALL_TIMEOUT`].
+/// How long a pump may be silent while it sends a part of the history. For the whole one, it gets
+/// [`CALL_TIMEOUT`].
 const SILENCE: Duration = Duration::from_secs(5);
 
 /// All responses to one request.
@@ -25,8 +27,9 @@ pub(crate) struct SchemaAnswer {
 }
 
 impl PumpClient {
-    /// Fetches the schema objects of versions above `after` (−1: all), and the version up to which the pump's history is complete. Waits up
-    /// to `max_wait` until the history reaches `needed_version`.
+    /// Fetches the schema objects of versions above `after` (−1: all), and the version up to which
+    /// the pump's history is complete. Waits up to `max_wait` until the history reaches
+    /// `needed_version`.
     ///
     /// # Errors
     /// [`Error::SchemaNotYet`] if the pump does not have it in time.
@@ -61,11 +64,16 @@ impl PumpClient {
         self.call_schema(request, tables).await
     }
 
-    /// Fetches the schema objects of one DDL job. Waits up to `max_wait` until the pump knows the job.
+    /// Fetches the schema objects of one DDL job. Waits up to `max_wait` until the pump knows the
+    /// job.
     ///
     /// # Errors
     /// [`Error::SchemaNotYet`] if the pump does not have it in time.
-    pub async fn schema_of_job(&self, job: JobId, max_wait: Duration) -> Result<Vec<SchemaObject>, Error> {
+    pub async fn schema_of_job(
+        &self,
+        job: JobId,
+        max_wait: Duration,
+    ) -> Result<Vec<SchemaObject>, Error> {
         let request = SchemaRequest {
             cluster_id: self.cluster().0,
             after_version: i64::MAX,
@@ -85,21 +93,28 @@ impl PumpClient {
         let silence = if request.after_version < 0 { CALL_TIMEOUT } else { SILENCE };
         let patience = silence + Duration::from_millis(request.wait_millis);
         let zero = CommitTs::ZERO;
-        let selects = tables.is_some() && self.hello().await?.features.iter().any(|name| name == "tables");
+        let selects =
+            tables.is_some() && self.hello().await?.features.iter().any(|name| name == "tables");
         let mut responses = if selects {
-            let mut client = TablesClient::new(self.channel.clone()).max_decoding_message_size(usize::MAX);
-            let call = client.selected_schema(SelectedSchemaRequest { schema: Some(request), tables });
+            let mut client =
+                TablesClient::new(self.channel.clone()).max_decoding_message_size(usize::MAX);
+            let call =
+                client.selected_schema(SelectedSchemaRequest { schema: Some(request), tables });
             self.call_with_timeout(patience, zero, call).await?.boxed()
         } else {
             let responses =
                 self.call_with_timeout(patience, zero, self.store_client().schema(request)).await?;
             responses
-                .map_ok(|schema| SelectedSchemaResponse { schema: Some(schema), ..Default::default() })
+                .map_ok(|schema| SelectedSchemaResponse {
+                    schema: Some(schema),
+                    ..Default::default()
+                })
                 .boxed()
         };
         let mut answer = SchemaAnswer::default();
-        while let Some(response) =
-            self.call_with_timeout(patience, zero, responses.try_next().map_ok(tonic::Response::new)).await?
+        while let Some(response) = self
+            .call_with_timeout(patience, zero, responses.try_next().map_ok(tonic::Response::new))
+            .await?
         {
             let (objects, complete) = &mut answer.history;
             let schema = response.schema.unwrap_or_default();

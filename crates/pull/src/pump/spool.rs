@@ -8,11 +8,12 @@ use binlog_catalog::PayloadReader as _;
 use binlog_disk::Spool;
 use bytes::Bytes;
 
-/// A transaction with a larger payload is written to a file, and decoded in chunks. This does not depend on the memory budget, because the
-/// chunks must be the same in every run.
+/// A transaction with a larger payload is written to a file, and decoded in chunks. This does not
+/// depend on the memory budget, because the chunks must be the same in every run.
 pub(crate) const LARGE_PAYLOAD_BYTES: usize = 4 << 20;
 
-/// The large transactions of one pump may take this many bytes on the disk. A single one may be larger.
+/// The large transactions of one pump may take this many bytes on the disk. A single one may be
+/// larger.
 pub(crate) const MAX_SPOOLED_BYTES: usize = 1 << 30;
 
 /// How many bytes of two payloads to compare at a time.
@@ -23,10 +24,12 @@ const COMPARE_BYTES: u64 = 256 << 10;
 pub(crate) struct SpoolDir(pub(crate) PathBuf);
 
 impl SpoolDir {
-    /// Appends to `spool`, or to a new one. Does so on a thread for blocking work, so that a slow disk does not stop other tasks.
+    /// Appends to `spool`, or to a new one. Does so on a thread for blocking work, so that a slow
+    /// disk does not stop other tasks.
     pub(crate) async fn append(&self, spool: Option<Spool>, buffers: Vec<Bytes>) -> Result<Spool> {
         let mut spool = spool.unwrap_or_else(|| Spool::new(&self.0));
-        let append = move || buffers.iter().try_for_each(|buffer| spool.write_all(buffer)).map(|()| spool);
+        let append =
+            move || buffers.iter().try_for_each(|buffer| spool.write_all(buffer)).map(|()| spool);
         let appended = tokio::task::spawn_blocking(append).await.map_err(Error::other)?;
         appended.map_err(|error| Error::new(error.kind(), format!("{}: {error}", self.0.display())))
     }
@@ -88,8 +91,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_missing_spool_directory_is_an_error() {
-        let error =
-            SpoolDir("/no/such/folder".into()).append(None, vec![Bytes::from("a")]).await.unwrap_err();
+        let error = SpoolDir("/no/such/folder".into())
+            .append(None, vec![Bytes::from("a")])
+            .await
+            .unwrap_err();
         assert!(error.to_string().starts_with("/no/such/folder: "), "{error}");
     }
 }

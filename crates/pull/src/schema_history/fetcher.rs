@@ -15,12 +15,15 @@ use tonic::Status;
 use crate::pump::schema_calls::SchemaAnswer;
 use crate::{ConnectOptions, Error, Member, PumpClient, SchemaStart};
 
-/// Once one pump has answered, wait this long for the others. Their histories are compared, but a dead pump must not delay the stream.
+/// Once one pump has answered, wait this long for the others. Their histories are compared, but a
+/// dead pump must not delay the stream.
 const OTHER_PUMPS_TIMEOUT: Duration = Duration::from_millis(300);
-/// The same for the first answers of replicas. Only the oldest replica may have the start of the history.
+/// The same for the first answers of replicas. Only the oldest replica may have the start of the
+/// history.
 const OTHER_REPLICAS_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Another source of the schema history, for clusters whose pumps are all from the original, the Go version of TiDB Binlog.
+/// Another source of the schema history, for clusters whose pumps are all from the original, the Go
+/// version of TiDB Binlog.
 pub trait SchemaSource: std::fmt::Debug + Send + Sync {
     /// As [`SchemaFetcher::versions`].
     fn versions(
@@ -32,7 +35,11 @@ pub trait SchemaSource: std::fmt::Debug + Send + Sync {
     ) -> BoxFuture<'_, Result<(Vec<SchemaObject>, SchemaVersion), Error>>;
 
     /// As [`SchemaFetcher::job`].
-    fn job(&self, job: JobId, max_wait: Duration) -> BoxFuture<'_, Result<Option<Vec<SchemaObject>>, Error>>;
+    fn job(
+        &self,
+        job: JobId,
+        max_wait: Duration,
+    ) -> BoxFuture<'_, Result<Option<Vec<SchemaObject>>, Error>>;
 }
 
 /// Fetches schema history from the pumps.
@@ -80,7 +87,8 @@ impl SchemaFetcher {
         }
     }
 
-    /// Sets how to connect, where the reader starts, and where to read the history if no pump serves it.
+    /// Sets how to connect, where the reader starts, and where to read the history if no pump
+    /// serves it.
     #[must_use]
     pub fn with_options(
         mut self,
@@ -112,12 +120,13 @@ impl SchemaFetcher {
         self.members = members;
     }
 
-    /// Fetches the schema objects of versions above `after` (−1: all), and the version up to which they are complete. Waits up to
-    /// `max_wait` until the history of some pump reaches `needed_version`.
+    /// Fetches the schema objects of versions above `after` (−1: all), and the version up to which
+    /// they are complete. Waits up to `max_wait` until the history of some pump reaches
+    /// `needed_version`.
     ///
     /// # Errors
-    /// [`Error::SchemaNotYet`] if no pump gets there in time, [`Error::SchemaConflict`], and [`Error::NoPumpHasSchema`] if all pumps are
-    /// original ones and there is no other source.
+    /// [`Error::SchemaNotYet`] if no pump gets there in time, [`Error::SchemaConflict`], and
+    /// [`Error::NoPumpHasSchema`] if all pumps are original ones and there is no other source.
     pub async fn versions(
         &mut self,
         after: SchemaVersion,
@@ -135,8 +144,13 @@ impl SchemaFetcher {
     ///
     /// # Errors
     /// As [`SchemaFetcher::versions`], and a pump's error if none could answer.
-    pub async fn job(&mut self, job: JobId, max_wait: Duration) -> Result<Option<Vec<SchemaObject>>, Error> {
-        let is_job = |object: &&SchemaObject| object.kind() == ObjectKind::Job && object.id == job.0;
+    pub async fn job(
+        &mut self,
+        job: JobId,
+        max_wait: Duration,
+    ) -> Result<Option<Vec<SchemaObject>>, Error> {
+        let is_job =
+            |object: &&SchemaObject| object.kind() == ObjectKind::Job && object.id == job.0;
         for (objects, _) in self.stored_histories.iter() {
             let found: Vec<SchemaObject> = objects.iter().filter(is_job).cloned().collect();
             if !found.is_empty() {
@@ -173,28 +187,36 @@ impl SchemaFetcher {
     }
 
     /// Asks all pumps at once, and unites their answers.
-    async fn ask_pumps(&mut self, query: SchemaQuery, max_wait: Duration) -> Result<HistoryPart, Error> {
+    async fn ask_pumps(
+        &mut self,
+        query: SchemaQuery,
+        max_wait: Duration,
+    ) -> Result<HistoryPart, Error> {
         let cluster = self.cluster;
         let is_first = matches!(query, SchemaQuery::Versions { after, .. } if after.0 < 0);
-        let mut calls: FuturesUnordered<_> =
-            self.members
-                .iter()
-                .map(|member| {
-                    let client = self.clients.get(&member.host).cloned();
-                    let connect = &self.connect;
-                    let tables = self.only_tables.clone().filter(|_| is_first);
-                    async move {
-                        (member, ask_pump(cluster, member, client, connect, query, tables, max_wait).await)
-                    }
-                })
-                .collect();
+        let mut calls: FuturesUnordered<_> = self
+            .members
+            .iter()
+            .map(|member| {
+                let client = self.clients.get(&member.host).cloned();
+                let connect = &self.connect;
+                let tables = self.only_tables.clone().filter(|_| is_first);
+                async move {
+                    (
+                        member,
+                        ask_pump(cluster, member, client, connect, query, tables, max_wait).await,
+                    )
+                }
+            })
+            .collect();
         // A long history takes its time. Each call ends by itself if its pump falls silent.
         let started = Instant::now();
         let mut deadline = started + Duration::from_secs(24 * 3600);
         let mut omitted_tables = Vec::new();
         let mut omitted_jobs = Vec::new();
         let needs_snapshot = is_first && self.members.iter().all(|member| member.is_replica);
-        let wait_for_others = if needs_snapshot { OTHER_REPLICAS_TIMEOUT } else { OTHER_PUMPS_TIMEOUT };
+        let wait_for_others =
+            if needs_snapshot { OTHER_REPLICAS_TIMEOUT } else { OTHER_PUMPS_TIMEOUT };
         let mut answers: Vec<HistoryPart> = Vec::new();
         let mut first_error: Option<Error> = None;
         let mut clients = Vec::new();
@@ -203,8 +225,10 @@ impl SchemaFetcher {
         while let Ok(Some((member, result))) = timeout_at(deadline, calls.next()).await {
             match result {
                 Ok((client, answer)) => {
-                    if !answer.history.0.is_empty() || matches!(query, SchemaQuery::Versions { .. }) {
-                        let transfer = if needs_snapshot { started.elapsed() } else { Duration::ZERO };
+                    if !answer.history.0.is_empty() || matches!(query, SchemaQuery::Versions { .. })
+                    {
+                        let transfer =
+                            if needs_snapshot { started.elapsed() } else { Duration::ZERO };
                         deadline = deadline.min(Instant::now() + wait_for_others + transfer);
                     }
                     clients.push((member.host.clone(), client));
@@ -219,7 +243,8 @@ impl SchemaFetcher {
                         tracing::debug!(pump = %member.id, %error, "no schema from this pump");
                         unreachable_hosts.push(member.host.clone());
                     }
-                    // Prefer "not yet" to other errors: it comes from a pump that works and will have the answer later.
+                    // Prefer "not yet" to other errors: it comes from a pump that works and will
+                    // have the answer later.
                     if first_error.is_none() || matches!(error, Error::SchemaNotYet { .. }) {
                         first_error = Some(error);
                     }
@@ -236,26 +261,39 @@ impl SchemaFetcher {
             let silence = |member: &Member| Error::Rpc {
                 pump: member.id.clone(),
                 host: member.host.clone(),
-                status: Box::new(Status::deadline_exceeded("no answer to a request for the schema history")),
+                status: Box::new(Status::deadline_exceeded(
+                    "no answer to a request for the schema history",
+                )),
             };
             return Err(match first_error.or_else(|| self.members.first().map(silence)) {
-                // An unreachable pump may be one of ours, and serve the history later. Wait for it only if there is no other source.
+                // An unreachable pump may be one of ours, and serve the history later. Wait for it
+                // only if there is no other source.
                 Some(error)
                     if original_pumps == 0
-                        || (original_pumps < self.members.len() && self.fallback_source.is_none())
+                        || (original_pumps < self.members.len()
+                            && self.fallback_source.is_none())
                         || matches!(error, Error::SchemaNotYet { .. }) =>
                 {
                     error
                 }
                 _ => Error::NoPumpHasSchema {
-                    pumps: self.members.iter().map(|m| m.id.as_str()).collect::<Vec<_>>().join(", "),
+                    pumps: self
+                        .members
+                        .iter()
+                        .map(|m| m.id.as_str())
+                        .collect::<Vec<_>>()
+                        .join(", "),
                 },
             });
         }
         if let SchemaQuery::Versions { after, .. } = query {
             for (objects, complete) in self.stored_histories.iter() {
                 answers.push((
-                    objects.iter().filter(|object| object.schema_version > after.0).cloned().collect(),
+                    objects
+                        .iter()
+                        .filter(|object| object.schema_version > after.0)
+                        .cloned()
+                        .collect(),
                     *complete,
                 ));
             }
@@ -267,10 +305,11 @@ impl SchemaFetcher {
     }
 }
 
-/// The history of a replica begins with a snapshot, as version 0. A younger replica has tables in it that the older one
-/// saw being created.
+/// The history of a replica begins with a snapshot, as version 0. A younger replica has tables in
+/// it that the older one saw being created.
 pub fn keep_oldest_snapshot(answers: &mut [HistoryPart]) {
-    let is_snapshot = |object: &SchemaObject| object.schema_version == 0 && object.kind() != ObjectKind::Job;
+    let is_snapshot =
+        |object: &SchemaObject| object.schema_version == 0 && object.kind() != ObjectKind::Job;
     answers.sort_by_key(|(objects, _)| {
         objects.iter().find(|object| is_snapshot(object)).map(|object| object.finished_ts)
     });
@@ -304,7 +343,8 @@ async fn ask_pump(
     Ok((client, answer))
 }
 
-/// Unites the schema histories of several pumps, in order of version, kind and id. Each comes with the version up to which it is complete.
+/// Unites the schema histories of several pumps, in order of version, kind and id. Each comes with
+/// the version up to which it is complete.
 ///
 /// # Errors
 /// [`Error::SchemaConflict`] if two of them have different bytes for the same version of an object.
@@ -326,7 +366,8 @@ pub fn unite_schemas(
                         known.parent_id = object.parent_id;
                     }
                 }
-                // Version 0 is what TiDB had before its first DDL. The pumps may have read it at different times: take the older one.
+                // Version 0 is what TiDB had before its first DDL. The pumps may have read it at
+                // different times: take the older one.
                 Some(known) if object.schema_version == 0 => {
                     let age_and_json = |o: &SchemaObject| (o.finished_ts, o.json.clone());
                     if age_and_json(&object) < age_and_json(known) {
@@ -334,7 +375,8 @@ pub fn unite_schemas(
                     }
                 }
                 Some(_) => {
-                    let kind = ObjectKind::try_from(object.kind).map_or("unknown", |k| k.as_str_name());
+                    let kind =
+                        ObjectKind::try_from(object.kind).map_or("unknown", |k| k.as_str_name());
                     return Err(Error::SchemaConflict {
                         object: format!("{} {}", kind.to_ascii_lowercase(), object.id),
                         version: SchemaVersion(object.schema_version),
@@ -379,18 +421,23 @@ mod tests {
     #[test]
     fn of_two_snapshots_the_older_one_is_taken() {
         let at = |stamp, json| SchemaObject { finished_ts: stamp, ..table(0, json) };
-        for answers in
-            [[at(2, "{2}"), at(1, "{1}")], [at(1, "{1}"), at(2, "{2}")], [at(1, "{3}"), at(1, "{1}")]]
-        {
-            let (objects, _) = unite_schemas(answers.map(|o| (vec![o], SchemaVersion(1))).to_vec()).unwrap();
+        for answers in [
+            [at(2, "{2}"), at(1, "{1}")],
+            [at(1, "{1}"), at(2, "{2}")],
+            [at(1, "{3}"), at(1, "{1}")],
+        ] {
+            let (objects, _) =
+                unite_schemas(answers.map(|o| (vec![o], SchemaVersion(1))).to_vec()).unwrap();
             assert_eq!(objects, [at(1, "{1}")]);
         }
     }
 
     #[test]
     fn different_enforced_indexes_of_a_version_are_all_kept() {
-        let at =
-            |version, json| SchemaObject { kind: ObjectKind::EnforcedIndexes as i32, ..table(version, json) };
+        let at = |version, json| SchemaObject {
+            kind: ObjectKind::EnforcedIndexes as i32,
+            ..table(version, json)
+        };
         let (a, b, later) = (at(3, "{a}"), at(3, "{b}"), at(4, "{b}"));
         let answers = vec![
             (vec![b.clone()], SchemaVersion(3)),
@@ -401,8 +448,10 @@ mod tests {
 
     #[test]
     fn different_definitions_of_a_version_are_an_error() {
-        let answers =
-            vec![(vec![table(1, "{}")], SchemaVersion(1)), (vec![table(1, "{1}")], SchemaVersion(1))];
+        let answers = vec![
+            (vec![table(1, "{}")], SchemaVersion(1)),
+            (vec![table(1, "{1}")], SchemaVersion(1)),
+        ];
         assert!(matches!(unite_schemas(answers), Err(Error::SchemaConflict { .. })));
     }
 }

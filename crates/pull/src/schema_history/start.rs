@@ -3,8 +3,9 @@
 use binlog_catalog::Start;
 use binlog_types::{CommitTs, SchemaVersion, Ts};
 
-/// The point in the schema history from which a reader needs every version. Of earlier versions, it gets only the newest of each object,
-/// and no dropped objects or DDL jobs. Zero: it gets the whole history.
+/// The point in the schema history from which a reader needs every version. Of earlier versions, it
+/// gets only the newest of each object, and no dropped objects or DDL jobs. Zero: it gets the whole
+/// history.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SchemaStart {
     /// The reader starts after this version.
@@ -14,8 +15,9 @@ pub struct SchemaStart {
 }
 
 impl SchemaStart {
-    /// Returns the position from which a reader needs every schema version: 1024 versions or one hour before its start. Rows may be written
-    /// under versions older than the start, and a DDL job may end before its binlog commits.
+    /// Returns the position from which a reader needs every schema version: 1024 versions or one
+    /// hour before its start. Rows may be written under versions older than the start, and a DDL
+    /// job may end before its binlog commits.
     pub(crate) fn of(start: Start) -> Self {
         const VERSIONS_BEFORE_START: i64 = 1024;
         const MILLIS_BEFORE_START: u64 = 60 * 60 * 1000;
@@ -26,7 +28,10 @@ impl SchemaStart {
             },
             Start::At(ts) => {
                 let physical = ts.ts().physical().saturating_sub(MILLIS_BEFORE_START);
-                SchemaStart { version: SchemaVersion(0), ts: CommitTs::from(Ts::compose(physical, 0)) }
+                SchemaStart {
+                    version: SchemaVersion(0),
+                    ts: CommitTs::from(Ts::compose(physical, 0)),
+                }
             }
         }
     }

@@ -1,4 +1,5 @@
-//! Reads the schema history from TiKV, for clusters whose pumps are all from the original, the Go version of TiDB Binlog.
+//! Reads the schema history from TiKV, for clusters whose pumps are all from the original, the Go
+//! version of TiDB Binlog.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -16,7 +17,8 @@ use tokio::sync::watch;
 
 use crate::{Error, SchemaSource, SchemaStart};
 
-/// Reads the schema history from TiKV. It starts with the first request, and then follows every change.
+/// Reads the schema history from TiKV. It starts with the first request, and then follows every
+/// change.
 #[derive(Debug)]
 pub struct TikvSchema {
     pd: PdClient,
@@ -37,7 +39,8 @@ impl Drop for FollowerTask {
     }
 }
 
-/// The history that was read so far, without the parts that the reader already has or does not need.
+/// The history that was read so far, without the parts that the reader already has or does not
+/// need.
 #[derive(Clone, Debug)]
 struct ReadHistory(Arc<HistoryState>);
 
@@ -67,7 +70,8 @@ impl NeededObjects {
         let key = (object.kind, object.id);
         let version = object.schema_version;
         if object.kind == ObjectKind::Job as i32 {
-            // A job that was rolled back has no version. Keep it only if the reader asks for it, which it does when the DDL's binlog comes.
+            // A job that was rolled back has no version. Keep it only if the reader asks for it,
+            // which it does when the DDL's binlog comes.
             let is_newer = version > self.delivered_through.0.max(0) && !is_before_start(&object);
             if !is_newer && !self.requested_jobs.contains(&object.id) {
                 return;
@@ -162,17 +166,24 @@ impl TikvSchema {
         }));
         let clock = self.clock.clone();
         let requests = Arc::new(JobRequests::new(clock.clone()));
-        let follower = SchemaFollower::new(self.pd.clone(), history.clone(), Arc::clone(&requests), clock)
-            .starting_after(start.version, start.ts.ts());
-        FollowerTask { history: history.clone(), requests, task: tokio::spawn(follow(follower, history)) }
+        let follower =
+            SchemaFollower::new(self.pd.clone(), history.clone(), Arc::clone(&requests), clock)
+                .starting_after(start.version, start.ts.ts());
+        FollowerTask {
+            history: history.clone(),
+            requests,
+            task: tokio::spawn(follow(follower, history)),
+        }
     }
 
     /// The history for a reader that has all versions up to `after`.
     fn history_after(&self, after: SchemaVersion, start: SchemaStart) -> ReadHistory {
         let mut task = self.follower_task.lock();
-        let can_serve = |task: &FollowerTask| after >= task.history.0.needed.lock().delivered_through;
+        let can_serve =
+            |task: &FollowerTask| after >= task.history.0.needed.lock().delivered_through;
         if !task.as_ref().is_some_and(can_serve) {
-            // The first reader needs a new task, and so does one that needs versions that were dropped already.
+            // The first reader needs a new task, and so does one that needs versions that were
+            // dropped already.
             *task = Some(self.spawn_follower(start));
         }
         let history = task.get_or_insert_with(|| self.spawn_follower(start)).history.clone();
@@ -192,13 +203,15 @@ async fn follow(mut follower: SchemaFollower<ReadHistory>, history: ReadHistory)
                 let error_text = error.to_string();
                 let mut last_error = history.0.last_error.lock();
                 if *last_error != error_text {
-                    tracing::warn!(%error, "cannot read the schema history from TiKV; trying again");
+                    tracing::warn!(%error, "cannot read the schema history from TiKV; trying \
+                        again");
                     *last_error = error_text;
                 }
                 true
             }
         };
-        tokio::time::sleep(if is_caught_up { POLL_INTERVAL.idle } else { POLL_INTERVAL.busy }).await;
+        tokio::time::sleep(if is_caught_up { POLL_INTERVAL.idle } else { POLL_INTERVAL.busy })
+            .await;
     }
 }
 
@@ -213,10 +226,13 @@ impl SchemaSource for TikvSchema {
         let history = self.history_after(after, start);
         async move {
             let mut complete_version = history.0.complete_version.subscribe();
-            // Version 0 is what TiDB had before its first DDL. The first poll reads it with the rest.
-            let wait_for_version = complete_version.wait_for(|known| *known >= needed_version && known.0 > 0);
-            let Ok(Ok(known)) =
-                tokio::time::timeout(max_wait, wait_for_version).await.map(|r| r.map(|known| *known))
+            // Version 0 is what TiDB had before its first DDL. The first poll reads it with the
+            // rest.
+            let wait_for_version =
+                complete_version.wait_for(|known| *known >= needed_version && known.0 > 0);
+            let Ok(Ok(known)) = tokio::time::timeout(max_wait, wait_for_version)
+                .await
+                .map(|r| r.map(|known| *known))
             else {
                 let last_error = history.0.last_error.lock().clone();
                 let known = *history.0.complete_version.borrow();
@@ -241,7 +257,11 @@ impl SchemaSource for TikvSchema {
         .boxed()
     }
 
-    fn job(&self, job: JobId, max_wait: Duration) -> BoxFuture<'_, Result<Option<Vec<SchemaObject>>, Error>> {
+    fn job(
+        &self,
+        job: JobId,
+        max_wait: Duration,
+    ) -> BoxFuture<'_, Result<Option<Vec<SchemaObject>>, Error>> {
         let (history, requests) = {
             let mut task = self.follower_task.lock();
             let task = task.get_or_insert_with(|| self.spawn_follower(SchemaStart::default()));
@@ -315,11 +335,14 @@ mod tests {
     fn only_needed_schema_objects_are_kept() {
         let table = ObjectKind::Table;
         let job = ObjectKind::Job;
-        let objects: Vec<SchemaObject> = [(table, 1), (table, 3), (table, 5), (table, 9), (job, 3), (job, 9)]
-            .into_iter()
-            .map(|(kind, version)| object(kind, if kind == job { 50 + version } else { 10 }, version))
-            .chain([object(job, 66, 0), object(job, 77, 0), object(table, 11, 0)])
-            .collect();
+        let objects: Vec<SchemaObject> =
+            [(table, 1), (table, 3), (table, 5), (table, 9), (job, 3), (job, 9)]
+                .into_iter()
+                .map(|(kind, version)| {
+                    object(kind, if kind == job { 50 + version } else { 10 }, version)
+                })
+                .chain([object(job, 66, 0), object(job, 77, 0), object(table, 11, 0)])
+                .collect();
         let bases = [
             SchemaStart { version: SchemaVersion(6), ts: CommitTs::ZERO },
             SchemaStart { version: SchemaVersion(0), ts: CommitTs::new(60) },
@@ -327,8 +350,12 @@ mod tests {
         for base in bases {
             for objects in [objects.clone(), objects.iter().rev().cloned().collect()] {
                 let mut needed = needed(base, &objects);
-                // Of what lies behind, the last state; of jobs, those ahead, and the one that is asked for.
-                assert_eq!(ids_and_versions(&needed), [(10, 5), (10, 9), (11, 0), (59, 9), (77, 0)]);
+                // Of what lies behind, the last state; of jobs, those ahead, and the one that is
+                // asked for.
+                assert_eq!(
+                    ids_and_versions(&needed),
+                    [(10, 5), (10, 9), (11, 0), (59, 9), (77, 0)]
+                );
                 needed.drop_through(SchemaVersion(8));
                 assert_eq!(ids_and_versions(&needed), [(10, 9), (59, 9)]);
                 needed.drop_through(SchemaVersion(9));

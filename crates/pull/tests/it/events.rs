@@ -1,4 +1,5 @@
-//! A capture of three pumps, through gRPC, merge and decoding, while the schema history lags behind.
+//! A capture of three pumps, through gRPC, merge and decoding, while the schema history lags
+//! behind.
 
 use std::time::Duration;
 
@@ -18,11 +19,13 @@ use crate::stream::options;
 
 fn history(name: &str) -> Vec<SchemaObject> {
     let (start, end) = job_history_range();
-    let jobs = fixtures::meta(name).unwrap().into_iter().filter(|(key, _)| (&start..&end).contains(&key));
+    let jobs =
+        fixtures::meta(name).unwrap().into_iter().filter(|(key, _)| (&start..&end).contains(&key));
     jobs.flat_map(|(_, json)| objects_of_job(&json).unwrap()).collect()
 }
 
-/// Fake pumps that hold what the original's pumps answered; with the number of records and the last commit_ts.
+/// Fake pumps that hold what the original's pumps answered; with the number of records and the last
+/// commit_ts.
 async fn pumps(name: &str, count: u8) -> (Vec<FakePump>, usize, u64) {
     let mut pumps = Vec::new();
     let mut records = 0;
@@ -45,7 +48,13 @@ async fn pumps(name: &str, count: u8) -> (Vec<FakePump>, usize, u64) {
     (pumps, records, last)
 }
 
-fn open(pumps: &[FakePump], after: u64, last: u64, start: Start, filter: TableFilter) -> EventStream {
+fn open(
+    pumps: &[FakePump],
+    after: u64,
+    last: u64,
+    start: Start,
+    filter: TableFilter,
+) -> EventStream {
     let members: Vec<Member> = pumps.iter().map(member).collect();
     EventStream::open(options(after, Some(last)), members, start, filter)
 }
@@ -125,7 +134,9 @@ async fn what_the_filter_leaves_out_still_moves_the_stream() {
         for event in &batch.events {
             let Event::Transaction(txn) = event else { continue };
             assert!(
-                txn.changes.iter().all(|c| &*c.table.schema == "bank" && c.table.table.name == "accounts")
+                txn.changes
+                    .iter()
+                    .all(|c| &*c.table.schema == "bank" && c.table.table.name == "accounts")
             );
         }
         seen += batch.events.len();
@@ -165,7 +176,10 @@ async fn an_undecodable_record_is_an_error_with_its_place() {
     pump.set_watermark(20);
     let mut stream = open(&[pump], 0, 20, Start::At(CommitTs::ZERO), TableFilter::default());
     let error = timeout(Duration::from_secs(10), stream.next()).await.unwrap().unwrap_err();
-    assert!(matches!(error, Error::InvalidPayload { commit_ts, .. } if commit_ts.raw() == 10), "{error}");
+    assert!(
+        matches!(error, Error::InvalidPayload { commit_ts, .. } if commit_ts.raw() == 10),
+        "{error}"
+    );
 }
 
 /// A row that cannot be read stops only who wants its table.
@@ -181,7 +195,8 @@ async fn rows_of_tables_that_do_not_take_part_are_not_decoded() {
             let mut body = PrewriteBody::decode(stored.clone()).unwrap();
             let Some(value) = body.prewrite_value.take() else { return false };
             let mut value = PrewriteValue::decode(value).unwrap();
-            let Some(row) = value.mutations.iter_mut().find_map(|m| m.inserted_rows.first_mut()) else {
+            let Some(row) = value.mutations.iter_mut().find_map(|m| m.inserted_rows.first_mut())
+            else {
                 return false;
             };
             *row = vec![8].into();
@@ -207,7 +222,10 @@ async fn rows_of_tables_that_do_not_take_part_are_not_decoded() {
 
     let mut stream = open(&pumps, 0, last, start, TableFilter::default());
     let error = loop {
-        match timeout(Duration::from_secs(30), stream.next()).await.expect("the stream stands still") {
+        match timeout(Duration::from_secs(30), stream.next())
+            .await
+            .expect("the stream stands still")
+        {
             Ok(batch) => assert!(!batch.is_last),
             Err(error) => break error,
         }

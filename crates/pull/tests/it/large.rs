@@ -4,14 +4,18 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use binlog_catalog::encode::{insert_row, prewrite_value};
-use binlog_catalog::meta::{JobSpec, database_json, database_object, job_json, job_type, objects_of_job};
+use binlog_catalog::meta::{
+    JobSpec, database_json, database_object, job_json, job_type, objects_of_job,
+};
 use binlog_catalog::{
     ChangeKind, ColumnType, Database, Event, Start, Table, TableBuilder, Transaction, Value,
 };
 use binlog_proto::PrewriteBody;
 use binlog_proto::binlog::Binlog;
 use binlog_proto::store::SchemaObject;
-use binlog_pull::{Error, EventBatch, EventFilter, EventStream, Member, SkippedCommits, StreamOptions};
+use binlog_pull::{
+    Error, EventBatch, EventFilter, EventStream, Member, SkippedCommits, StreamOptions,
+};
 use binlog_testkit::{FakePump, OriginalPump};
 use binlog_types::{CommitTs, NodeId, SchemaVersion, TableId};
 use bytes::Bytes;
@@ -34,7 +38,8 @@ fn table() -> Table {
 }
 
 fn schema() -> Vec<SchemaObject> {
-    let database = Database { id: 2, name: "d".into(), version: SchemaVersion(1), ..Database::default() };
+    let database =
+        Database { id: 2, name: "d".into(), version: SchemaVersion(1), ..Database::default() };
     let spec = JobSpec {
         id: 100,
         job_type: job_type::CREATE_TABLE,
@@ -73,15 +78,22 @@ async fn pump(name: &str, fragment: usize) -> FakePump {
         state.fragment = fragment;
         state.schema = schema();
         state.complete = 2;
-        state.records =
-            BTreeMap::from([((10, 9), body(0, 3)), ((20, 19), body(10_000, ROWS)), ((30, 29), body(3, 2))]);
+        state.records = BTreeMap::from([
+            ((10, 9), body(0, 3)),
+            ((20, 19), body(10_000, ROWS)),
+            ((30, 29), body(3, 2)),
+        ]);
     }
     pump.set_watermark(40);
     pump
 }
 
 fn aside() -> StreamOptions {
-    StreamOptions { memory_budget: BUDGET, spool_dir: Some(std::env::temp_dir()), ..options(0, Some(40)) }
+    StreamOptions {
+        memory_budget: BUDGET,
+        spool_dir: Some(std::env::temp_dir()),
+        ..options(0, Some(40))
+    }
 }
 
 fn open(options: StreamOptions, members: Vec<Member>, select: EventFilter) -> EventStream {
@@ -99,7 +111,8 @@ struct Got {
 async fn all(stream: &mut EventStream) -> Vec<Got> {
     let mut batches = Vec::new();
     loop {
-        let next = timeout(Duration::from_secs(30), stream.next()).await.expect("the stream stands still");
+        let next =
+            timeout(Duration::from_secs(30), stream.next()).await.expect("the stream stands still");
         let batch = next.unwrap();
         assert!(batch.memory_bytes() < 8 << 20, "{} bytes at once", batch.memory_bytes());
         batches.push(got(&batch));
@@ -129,7 +142,8 @@ fn transactions(batch: &Got) -> impl Iterator<Item = &Transaction> {
 }
 
 fn keys(batches: &[Got], commit_ts: u64) -> Vec<i64> {
-    let parts = batches.iter().flat_map(transactions).filter(|txn| txn.commit_ts.raw() == commit_ts);
+    let parts =
+        batches.iter().flat_map(transactions).filter(|txn| txn.commit_ts.raw() == commit_ts);
     parts
         .flat_map(|txn| &txn.changes)
         .map(|change| match &change.kind {
@@ -172,8 +186,11 @@ async fn a_large_transaction_comes_in_parts() {
     check(&batches);
     assert_eq!((keys(&batches, 10), keys(&batches, 30)), (vec![0, 1, 2], vec![3, 4]));
     // A reader that has no place for it gets it whole.
-    let mut stream =
-        open(StreamOptions { spool_dir: None, ..aside() }, vec![member(&one)], EventFilter::new(Some));
+    let mut stream = open(
+        StreamOptions { spool_dir: None, ..aside() },
+        vec![member(&one)],
+        EventFilter::new(Some),
+    );
     let whole = loop {
         let batch = timeout(Duration::from_secs(30), stream.next()).await.unwrap().unwrap();
         if batch.complete_through.raw() >= 20 {
@@ -198,7 +215,10 @@ async fn pumps_that_disagree_about_a_large_transaction_are_found_out() {
             Err(error) => break error,
         }
     };
-    assert!(matches!(error, Error::PayloadConflict { commit_ts, .. } if commit_ts.raw() == 20), "{error}");
+    assert!(
+        matches!(error, Error::PayloadConflict { commit_ts, .. } if commit_ts.raw() == 20),
+        "{error}"
+    );
 }
 
 #[tokio::test]
@@ -208,12 +228,19 @@ async fn a_large_transaction_may_be_left_out() {
     let veto = |txn: &Transaction| {
         txn.changes.iter().any(|change| matches!(&change.kind, ChangeKind::Insert(row) if row[0] == Some(Value::Int(10_000 + ROWS - 1))))
     };
-    let mut stream = open(aside(), vec![member(&one)], EventFilter::new(Some).with_transaction_filter(veto));
-    let batches = all(&mut stream).await;
-    assert_eq!((keys(&batches, 20).len(), keys(&batches, 10).len(), keys(&batches, 30).len()), (0, 3, 2));
-    assert_eq!(batches.iter().map(|batch| batch.skipped).sum::<u64>(), 1);
     let mut stream =
-        open(aside(), vec![member(&one)], EventFilter::new(Some).with_transaction_filter(|_| false));
+        open(aside(), vec![member(&one)], EventFilter::new(Some).with_transaction_filter(veto));
+    let batches = all(&mut stream).await;
+    assert_eq!(
+        (keys(&batches, 20).len(), keys(&batches, 10).len(), keys(&batches, 30).len()),
+        (0, 3, 2)
+    );
+    assert_eq!(batches.iter().map(|batch| batch.skipped).sum::<u64>(), 1);
+    let mut stream = open(
+        aside(),
+        vec![member(&one)],
+        EventFilter::new(Some).with_transaction_filter(|_| false),
+    );
     check(&all(&mut stream).await);
     // What is skipped is not even read: it need not be readable.
     for (commit_ts, left) in [(20, 3), (10, 0)] {
@@ -245,7 +272,8 @@ async fn original(name: &str, records: Vec<(i64, Option<Bytes>)>) -> Member {
 
 #[tokio::test]
 async fn large_messages_of_original_pumps_are_put_aside() {
-    // One that tells the schema; the large ones of the two others wait for one another in the merge.
+    // One that tells the schema; the large ones of the two others wait for one another in the
+    // merge.
     let ours = FakePump::start("ours").await;
     ours.state.lock().schema = schema();
     ours.state.lock().complete = 2;
@@ -272,7 +300,11 @@ async fn large_messages_of_original_pumps_are_put_aside() {
         for (commit_ts, first, rows) in
             [(10, 0, 3), (15, 30_000, ROWS), (22, 70_000, ROWS), (25, 50_000, ROWS), (30, 3, 2)]
         {
-            assert_eq!(keys(&batches, commit_ts), (first..first + rows).collect::<Vec<_>>(), "{commit_ts}");
+            assert_eq!(
+                keys(&batches, commit_ts),
+                (first..first + rows).collect::<Vec<_>>(),
+                "{commit_ts}"
+            );
         }
     }
 }

@@ -8,16 +8,19 @@ use binlog_types::CommitTs;
 
 use crate::member;
 
-/// Starts a replica that began after `begins_after`, and has a record at each multiple of ten up to 100.
+/// Starts a replica that began after `begins_after`, and has a record at each multiple of ten up
+/// to 100.
 async fn replica(name: &str, begins_after: u64, gap: Option<(u64, u64)>) -> FakePump {
     let pump = FakePump::start(name).await;
     {
         let mut state = pump.state.lock();
         state.captured_after = Some(begins_after);
         state.gap = gap;
-        let has =
-            |at: &u64| *at > begins_after && gap.is_none_or(|(after, through)| *at <= after || *at > through);
-        state.records = (10..=100).step_by(10).filter(has).map(|at| ((at, at - 1), "rows".into())).collect();
+        let has = |at: &u64| {
+            *at > begins_after && gap.is_none_or(|(after, through)| *at <= after || *at > through)
+        };
+        state.records =
+            (10..=100).step_by(10).filter(has).map(|at| ((at, at - 1), "rows".into())).collect();
     }
     pump.set_watermark(100);
     pump

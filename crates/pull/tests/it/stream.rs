@@ -1,11 +1,12 @@
-//! The merged stream over connections that break, pumps that come and go, and a budget that is too small.
+//! The merged stream over connections that break, pumps that come and go, and a budget that is too
+//! small.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_pull::{
-    Error, LastSeenStore, Member, MergedStream, PumpClient, ReaderState, RecordBatch, SchemaFetcher,
-    StreamOptions,
+    Error, LastSeenStore, Member, MergedStream, PumpClient, ReaderState, RecordBatch,
+    SchemaFetcher, StreamOptions,
 };
 use binlog_testkit::FakePump;
 use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, SchemaVersion, StoreUuid};
@@ -32,8 +33,10 @@ fn commits(batch: &RecordBatch) -> Vec<u64> {
 async fn read(stream: &mut MergedStream, through: u64) -> Vec<u64> {
     let mut all = Vec::new();
     loop {
-        let batch =
-            timeout(Duration::from_secs(20), stream.next()).await.expect("the stream stands still").unwrap();
+        let batch = timeout(Duration::from_secs(20), stream.next())
+            .await
+            .expect("the stream stands still")
+            .unwrap();
         all.extend(commits(&batch));
         if batch.complete_through.raw() >= through {
             return all;
@@ -43,7 +46,10 @@ async fn read(stream: &mut MergedStream, through: u64) -> Vec<u64> {
 
 async fn stop(stream: &mut MergedStream) -> Error {
     loop {
-        match timeout(Duration::from_secs(20), stream.next()).await.expect("the stream stands still") {
+        match timeout(Duration::from_secs(20), stream.next())
+            .await
+            .expect("the stream stands still")
+        {
             Ok(_) => {}
             Err(error) => return error,
         }
@@ -69,11 +75,13 @@ async fn a_range_of_two_pumps_comes_in_order() {
             break;
         }
     }
-    let expected: Vec<String> = [20, 30, 50, 60].iter().map(|c| format!("payload of {c} ")).collect();
+    let expected: Vec<String> =
+        [20, 30, 50, 60].iter().map(|c| format!("payload of {c} ")).collect();
     assert_eq!(all, expected);
 }
 
-/// What lies before an unfinished record is complete, and the merge goes on with it; the record itself comes once, and whole.
+/// What lies before an unfinished record is complete, and the merge goes on with it; the record
+/// itself comes once, and whole.
 #[tokio::test]
 async fn a_connection_may_break_within_a_record() {
     let a = FakePump::start("a").await;
@@ -89,7 +97,8 @@ async fn a_connection_may_break_within_a_record() {
     assert_eq!(a.state.lock().break_at, None, "it did break");
 }
 
-/// Several transactions share a commit_ts, and the connection breaks between them, or within one of them. Each comes once.
+/// Several transactions share a commit_ts, and the connection breaks between them, or within one of
+/// them. Each comes once.
 #[tokio::test]
 async fn a_connection_may_break_between_records_of_one_commit_ts() {
     let starts = [41, 43, 45, 47];
@@ -121,13 +130,21 @@ async fn a_connection_may_break_between_records_of_one_commit_ts() {
                 .await
                 .expect("the stream stands still")
                 .unwrap();
-            all.extend(batch.records.iter().map(|record| (record.commit_ts.raw(), record.start_ts.raw())));
+            all.extend(
+                batch.records.iter().map(|record| (record.commit_ts.raw(), record.start_ts.raw())),
+            );
             if batch.is_last {
                 break;
             }
         }
-        assert_eq!(all, [(10, 9), (20, 19), (50, 41), (50, 43), (50, 45), (50, 47), (60, 59), (70, 69)]);
-        assert!(a.state.lock().break_at.is_none() && b.state.lock().break_at.is_none(), "it did break");
+        assert_eq!(
+            all,
+            [(10, 9), (20, 19), (50, 41), (50, 43), (50, 45), (50, 47), (60, 59), (70, 69)]
+        );
+        assert!(
+            a.state.lock().break_at.is_none() && b.state.lock().break_at.is_none(),
+            "it did break"
+        );
     }
 }
 
@@ -219,7 +236,8 @@ async fn a_store_is_remembered_over_restarts_and_accepted_by_name() {
     let a = FakePump::start("a").await;
     a.add([10]);
     a.set_watermark(20);
-    let earlier = LastSeenStore { uuid: StoreUuid([9; 16]), incarnation: 1, watermark: CommitTs::new(5) };
+    let earlier =
+        LastSeenStore { uuid: StoreUuid([9; 16]), incarnation: 1, watermark: CommitTs::new(5) };
     let remembers = |store| TestState { known: Mutex::new(Some(earlier)), store, gap: None };
     let error = stop(&mut MergedStream::new(with(0, remembers(None)), vec![member(&a)])).await;
     assert!(matches!(&error, Error::WrongStore { .. }), "{error}");
@@ -288,7 +306,11 @@ async fn a_restarted_pump_may_stay_below_its_earlier_watermark() {
     let client = PumpClient::connect(&a.host()).await.unwrap();
     client.hello().await.unwrap();
     let seen = client.last_seen_store().unwrap();
-    client.set_last_seen_store(LastSeenStore { incarnation: 0, watermark: CommitTs::new(20), ..seen });
+    client.set_last_seen_store(LastSeenStore {
+        incarnation: 0,
+        watermark: CommitTs::new(20),
+        ..seen
+    });
     client.hello().await.unwrap();
     client.hello().await.unwrap();
 }
@@ -299,7 +321,8 @@ async fn a_silent_pump_is_asked_again_for_the_schema() {
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let member = Member { host: silent.local_addr().unwrap().to_string(), ..member(&a) };
     let mut fetcher = SchemaFetcher::new(options(0, None).cluster, vec![member]);
-    let error = fetcher.versions(SchemaVersion(-1), SchemaVersion(1), Duration::ZERO).await.unwrap_err();
+    let error =
+        fetcher.versions(SchemaVersion(-1), SchemaVersion(1), Duration::ZERO).await.unwrap_err();
     assert!(error.is_retryable(), "{error}");
 }
 

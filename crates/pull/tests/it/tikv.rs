@@ -13,7 +13,9 @@ use binlog_types::{CommitTs, JobId, SchemaVersion, SystemClock, TableId, TlsConf
 const LONG: Duration = Duration::from_secs(20);
 
 fn table(version: i64) -> Table {
-    TableBuilder::new(TableId(10), "t", SchemaVersion(version)).column("a", ColumnType::bigint()).build()
+    TableBuilder::new(TableId(10), "t", SchemaVersion(version))
+        .column("a", ColumnType::bigint())
+        .build()
 }
 
 /// Job 100 + n made version n of one table, each after two steps; job 999 was rolled back.
@@ -64,13 +66,17 @@ async fn a_reader_that_begins_late_reads_little_and_still_finds_every_job() {
         source.versions(SchemaVersion(-1), SchemaVersion(600), base, LONG).await.unwrap();
     assert_eq!(complete, SchemaVersion(600));
     assert_eq!(jobs(&objects), [691, 694, 697, 700], "those behind the base");
-    let tables: Vec<i64> =
-        objects.iter().filter(|o| o.kind == ObjectKind::Table as i32).map(|o| o.schema_version).collect();
+    let tables: Vec<i64> = objects
+        .iter()
+        .filter(|o| o.kind == ObjectKind::Table as i32)
+        .map(|o| o.schema_version)
+        .collect();
     assert_eq!(tables, [588, 591, 594, 597, 600]);
     let reads = cluster.calls("KvGet");
     assert!(reads < 40, "{reads} reads for ten versions");
 
-    // A rolled-back job has no version, and one from long ago was let go: both are found by their ids.
+    // A rolled-back job has no version, and one from long ago was let go: both are found by their
+    // ids.
     for id in [999, 103] {
         let found = source.job(JobId(id), LONG).await.unwrap().expect("it is in the history");
         assert_eq!(jobs(&found), [id]);

@@ -1,13 +1,15 @@
 //! Finds out whether the pump of an archive has stopped for good, and when.
 //!
-//! Archives stay for months after their pumps. Without this, the first pump that left would end every range.
+//! Archives stay for months after their pumps. Without this, the first pump that left would end
+//! every range.
 
 use binlog_cluster::NodeStatus;
 use binlog_types::{CommitTs, Gap, GapReason, NodeId, StoreUuid, Ts};
 
 use super::store_dir::{End, StoreDir};
 
-/// A pump notes every five minutes which others it sees. So a pump may have run this long after the last note.
+/// A pump notes every five minutes which others it sees. So a pump may have run this long after the
+/// last note.
 const UNSEEN_MILLIS: u64 = 6 * 60_000;
 /// How long a pump may take from its final upload until it is offline.
 const STOPPING_MILLIS: u64 = 60_000;
@@ -47,7 +49,9 @@ pub(super) fn find_end(
     let id = store.node_id();
     let watermark = store.watermark();
     // A replica has all records, so it is never complete after its end.
-    if store.captured_after().is_some() || others.registered.iter().any(|node| archive.is_store_of(node)) {
+    if store.captured_after().is_some()
+        || others.registered.iter().any(|node| archive.is_store_of(node))
+    {
         return None;
     }
     let watermarks = dirs
@@ -60,19 +64,26 @@ pub(super) fn find_end(
         .iter()
         .filter(|dir| dir.store().uuid() != store.uuid())
         .map(|dir| (dir.store().node_id(), dir.begins_after));
-    let starts = starts.chain(others.running.iter().map(|pump| (pump.id.clone(), pump.begins_after)));
-    let successor =
-        starts.filter(|(other, start)| *other == id && *start >= watermark).map(|(_, start)| start).min();
-    let offline_since =
-        others.offline.iter().find(|(other, _)| *other == id).map(|(_, seen)| CommitTs::from(*seen));
+    let starts =
+        starts.chain(others.running.iter().map(|pump| (pump.id.clone(), pump.begins_after)));
+    let successor = starts
+        .filter(|(other, start)| *other == id && *start >= watermark)
+        .map(|(_, start)| start)
+        .min();
+    let offline_since = others
+        .offline
+        .iter()
+        .find(|(other, _)| *other == id)
+        .map(|(_, seen)| CommitTs::from(*seen));
     let last_seen = dirs.iter().filter_map(|dir| seen_by(dir, &id)).max();
     // The pump may have started again after its final upload, and not reached the bucket.
     let stopped_through = later_by(watermark, STOPPING_MILLIS);
     if is_final && (successor.is_some() || offline_since.max(last_seen) <= Some(stopped_through)) {
         return Some(End { stopped_at: watermark, explains_through: stopped_through, newest });
     }
-    let has_missed_it =
-        |seen: &CommitTs| dirs.iter().any(|dir| seen_by(dir, &id).is_some() && dir.peers_polled_at > *seen);
+    let has_missed_it = |seen: &CommitTs| {
+        dirs.iter().any(|dir| seen_by(dir, &id).is_some() && dir.peers_polled_at > *seen)
+    };
     let unseen_since = last_seen.filter(has_missed_it).map(|seen| later_by(seen, UNSEEN_MILLIS));
     let stopped_at = [successor, offline_since, unseen_since]
         .into_iter()
@@ -91,16 +102,19 @@ fn later_by(ts: CommitTs, millis: u64) -> CommitTs {
     Ts::compose(ts.ts().physical() + millis, 0).into()
 }
 
-/// A pump that takes over a name records a gap for the time of the earlier pumps. Removes the part of it for which their
-/// archives are read. The pump has the name `id`, and began after `start`.
+/// A pump that takes over a name records a gap for the time of the earlier pumps. Removes the part
+/// of it for which their archives are read. The pump has the name `id`, and began after `start`.
 pub(super) fn unexplained_gaps(
     mut gaps: Vec<Gap>,
     id: &NodeId,
     start: CommitTs,
     dirs: &[StoreDir],
 ) -> Vec<Gap> {
-    let earlier = dirs.iter().filter(|dir| dir.store().node_id() == *id && dir.begins_after < start);
-    let Some(end) = earlier.filter_map(|dir| dir.end).max_by_key(|end| end.stopped_at) else { return gaps };
+    let earlier =
+        dirs.iter().filter(|dir| dir.store().node_id() == *id && dir.begins_after < start);
+    let Some(end) = earlier.filter_map(|dir| dir.end).max_by_key(|end| end.stopped_at) else {
+        return gaps;
+    };
     gaps.retain_mut(|gap| {
         if gap.reason == GapReason::OtherPump {
             gap.range.after = gap.range.after.max(end.stopped_at);

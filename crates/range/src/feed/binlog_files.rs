@@ -18,7 +18,8 @@ use crate::settings::FileDecoding;
 pub(super) struct BinlogFiles {
     archive: Archive,
     decoding: FileDecoding,
-    /// Whether to skip corrupt parts of the files, and report them as gaps. Otherwise they are errors.
+    /// Whether to skip corrupt parts of the files, and report them as gaps. Otherwise they are
+    /// errors.
     allow_corrupt: bool,
     /// The commit_ts of the last record.
     last_commit_ts: CommitTs,
@@ -28,7 +29,11 @@ pub(super) struct BinlogFiles {
 
 impl BinlogFiles {
     /// Finds the last record. This blocks.
-    pub(super) fn open(archive: Archive, decoding: FileDecoding, allow_corrupt: bool) -> Result<Self, Error> {
+    pub(super) fn open(
+        archive: Archive,
+        decoding: FileDecoding,
+        allow_corrupt: bool,
+    ) -> Result<Self, Error> {
         // Start at the last file with a record. The earlier ones need not be read.
         let after = archive.files().iter().rev().find_map(|f| f.first).unwrap_or_default();
         let mut records = archive.records(Range { after, through: CommitTs::MAX });
@@ -39,7 +44,11 @@ impl BinlogFiles {
     }
 
     pub(super) fn part_names(&self) -> Vec<String> {
-        vec![format!("{} binlog file(s) in {}", self.archive.files().len(), self.archive.dir().display())]
+        vec![format!(
+            "{} binlog file(s) in {}",
+            self.archive.files().len(),
+            self.archive.dir().display()
+        )]
     }
 
     /// The commit_ts of the first record. It identifies the files, even after they were moved.
@@ -51,7 +60,8 @@ impl BinlogFiles {
     pub(super) fn notes(&self, range: Range) -> Vec<String> {
         let text = |position: &str, ts: CommitTs, missing: &str| {
             format!(
-                "note: the {position} record of the files is at {ts} ({}); {missing} changes are not in them",
+                "note: the {position} record of the files is at {ts} ({}); {missing} changes are \
+                 not in them",
                 local_time(ts.ts())
             )
         };
@@ -75,12 +85,16 @@ impl BinlogFiles {
         self.last_commit_ts
     }
 
-    /// Finds missing binlogs of `range`. The range ends with the last record of the files: nothing tells whether later binlogs exist.
+    /// Finds missing binlogs of `range`. The range ends with the last record of the files: nothing
+    /// tells whether later binlogs exist.
     pub(super) fn completeness(&self, range: Range) -> CompletenessCheck {
         let holder = format!("binlog files in {}", self.archive.dir().display());
         let gaps = self.archive.gaps();
         let findings = gaps.iter().filter_map(|gap| find_gap(&holder, range, CommitTs::ZERO, gap));
-        (Range { after: range.after, through: range.through.min(self.last_commit_ts) }, findings.collect())
+        (
+            Range { after: range.after, through: range.through.min(self.last_commit_ts) },
+            findings.collect(),
+        )
     }
 
     /// The names of all databases and tables in `range`. This blocks.

@@ -1,4 +1,5 @@
-//! Finds the parts of a range in which several pumps may have the same records. Counts cannot be merged there.
+//! Finds the parts of a range in which several pumps may have the same records. Counts cannot be
+//! merged there.
 
 use binlog_types::Range;
 

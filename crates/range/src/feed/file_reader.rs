@@ -98,7 +98,9 @@ impl FileReader {
     fn next_part(&mut self) -> Result<Option<Part>, ArchiveError> {
         loop {
             let (path, offset, corruption, last) = match self.records.next() {
-                Err(ArchiveError::Corrupt { path, offset, corruption, last }) if self.allow_corrupt => {
+                Err(ArchiveError::Corrupt { path, offset, corruption, last })
+                    if self.allow_corrupt =>
+                {
                     (path, offset, corruption, last)
                 }
                 other => return other,
@@ -114,7 +116,8 @@ impl FileReader {
         }
     }
 
-    /// Applies the table filter to an event, and adds the definitions that it lacks, if they are needed.
+    /// Applies the table filter to an event, and adds the definitions that it lacks, if they are
+    /// needed.
     fn select(&mut self, event: Event) -> Result<Option<Event>, Error> {
         let commit_ts = event.commit_ts();
         let no_definition = |why| Error::NoDefinition { commit_ts, why };
@@ -151,9 +154,13 @@ impl FileReader {
 
     /// The tables that the DDLs before `commit_ts` have left.
     fn schema_before(&self, commit_ts: CommitTs) -> Result<TextSchema, Error> {
-        // Missing files at the start do no harm: a table is known only if the files have its CREATE TABLE.
-        let hides_ddls = |gap: &&Gap| gap.range.after > CommitTs::ZERO && gap.range.through < commit_ts;
-        if let Some(gap) = self.archive.gaps().iter().find(hides_ddls).filter(|_| !self.allow_corrupt) {
+        // Missing files at the start do no harm: a table is known only if the files have its CREATE
+        // TABLE.
+        let hides_ddls =
+            |gap: &&Gap| gap.range.after > CommitTs::ZERO && gap.range.through < commit_ts;
+        if let Some(gap) =
+            self.archive.gaps().iter().find(hides_ddls).filter(|_| !self.allow_corrupt)
+        {
             let why = format!(
                 "an earlier DDL may be lost, because {}; -allow-gaps assumes that none is",
                 gap.reason
@@ -164,7 +171,9 @@ impl FileReader {
         let mut decoder = Decoder::as_written();
         let earlier = Range { after: CommitTs::ZERO, through: commit_ts.ts().prev().into() };
         let mut records = self.archive.records(earlier);
-        while let Some(part) = if self.allow_corrupt { records.next_intact()? } else { records.next()? } {
+        while let Some(part) =
+            if self.allow_corrupt { records.next_intact()? } else { records.next()? }
+        {
             if part.binlog.ddl_query.is_some()
                 && let Some(Event::Ddl(mut ddl)) = decoder.events(part)?.pop()
             {

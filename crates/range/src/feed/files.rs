@@ -37,7 +37,11 @@ impl Files {
     ///
     /// # Errors
     /// When there is no file, or the last one is corrupt, unless the settings allow gaps.
-    pub async fn open(dir: &Path, decoding: FileDecoding, settings: &RangeSettings) -> Result<Self, Error> {
+    pub async fn open(
+        dir: &Path,
+        decoding: FileDecoding,
+        settings: &RangeSettings,
+    ) -> Result<Self, Error> {
         let dir = dir.to_owned();
         let spool_dir = settings.spool_dir.clone();
         let allow_corrupt = settings.allow_gaps;
@@ -66,9 +70,13 @@ impl Files {
     /// A text that identifies the files, even after they were moved.
     pub(super) fn source_name(&self) -> String {
         match &self.0 {
-            Kind::Binlogs(files) => format!("binlog files that begin at {}", files.first_commit_ts()),
+            Kind::Binlogs(files) => {
+                format!("binlog files that begin at {}", files.first_commit_ts())
+            }
             // Its start moves while its drainer runs.
-            Kind::Relay(_) => format!("a relay log of cluster {}", self.cluster().unwrap_or(ClusterId(0))),
+            Kind::Relay(_) => {
+                format!("a relay log of cluster {}", self.cluster().unwrap_or(ClusterId(0)))
+            }
         }
     }
 
@@ -122,11 +130,12 @@ impl Files {
         blocking(range.after, read).await
     }
 
-    /// The tables that a RECOVER or FLASHBACK in `range` brings back. This reads the whole range, unless the Go version
-    /// has written the files: they do not tell.
+    /// The tables that a RECOVER or FLASHBACK in `range` brings back. This reads the whole range,
+    /// unless the Go version has written the files: they do not tell.
     ///
     /// # Errors
-    /// When the files cannot be read. Corrupt records of binlog files are left to the reader of the range.
+    /// When the files cannot be read. Corrupt records of binlog files are left to the reader of the
+    /// range.
     pub async fn recovered_tables(&self, range: Range) -> Result<Vec<TableId>, Error> {
         let kind = self.0.clone();
         let find = move || match kind {

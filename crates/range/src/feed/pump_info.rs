@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use binlog_cluster::{EmbeddedCluster, Import, NodeKind, NodeState, NodeStatus, PdClient, Registry};
+use binlog_cluster::{
+    EmbeddedCluster, Import, NodeKind, NodeState, NodeStatus, PdClient, Registry,
+};
 use binlog_proto::store::{HelloResponse, StatsResponse};
 use binlog_pull::{ConnectOptions, Member, PumpClient};
 use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, SourceGap, StoreUuid, Ts};
@@ -30,8 +32,8 @@ pub struct PumpInfo {
     pub begins_after: CommitTs,
     /// Its gaps.
     pub gaps: Vec<Gap>,
-    /// Whether this is a pump of the original, the Go version of TiDB Binlog. It does not report its position, so `watermark` is the time
-    /// of PD.
+    /// Whether this is a pump of the original, the Go version of TiDB Binlog. It does not report
+    /// its position, so `watermark` is the time of PD.
     pub is_original: bool,
     /// None for an original pump.
     pub(super) store: Option<StoreUuid>,
@@ -42,7 +44,8 @@ pub struct PumpInfo {
 
 impl PumpInfo {
     pub(super) fn holding(&self) -> Holding {
-        let range = Range { after: self.safe_point.max(self.begins_after), through: self.watermark };
+        let range =
+            Range { after: self.safe_point.max(self.begins_after), through: self.watermark };
         Holding { name: format!("pump {}", self.member.id), range, gaps: self.gaps.clone() }
     }
 
@@ -53,7 +56,8 @@ impl PumpInfo {
 
     /// None: the pump does not capture from TiKV.
     pub(super) fn as_replica(&self) -> Option<Replica> {
-        let replica = || Replica { holding: self.holding(), safe_point: self.safe_point, is_running: true };
+        let replica =
+            || Replica { holding: self.holding(), safe_point: self.safe_point, is_running: true };
         self.member.is_replica.then(replica)
     }
 }
@@ -90,7 +94,10 @@ pub(super) struct Registered {
 }
 
 /// Reads the registry. Omits pumps whose store is in `stores`.
-pub(super) async fn read_registry(cluster: &ClusterAccess, stores: &Stores) -> Result<Registered, Error> {
+pub(super) async fn read_registry(
+    cluster: &ClusterAccess,
+    stores: &Stores,
+) -> Result<Registered, Error> {
     let registry = if cluster.cluster_dir.as_os_str().is_empty() {
         Registry::etcd(&cluster.pd_urls, &cluster.tls).await?
     } else {
@@ -105,7 +112,8 @@ pub(super) async fn read_registry(cluster: &ClusterAccess, stores: &Stores) -> R
     }
     for node in listing.nodes.into_iter().filter(|node| !stores.has_store_of(node)) {
         if node.state == NodeState::Offline {
-            offline.push((node.node_id, Ts::new(u64::try_from(node.update_ts).unwrap_or_default())));
+            offline
+                .push((node.node_id, Ts::new(u64::try_from(node.update_ts).unwrap_or_default())));
         } else {
             nodes.push(node);
         }
@@ -120,7 +128,9 @@ pub(super) fn unreachable_error(host: &str, error: &binlog_pull::Error) -> Error
 /// The text of an error without the pump's name and address, because the caller adds them.
 fn text_without_pump(error: &binlog_pull::Error) -> String {
     match error {
-        binlog_pull::Error::Rpc { status, .. } => format!("{} ({:?})", status.message(), status.code()),
+        binlog_pull::Error::Rpc { status, .. } => {
+            format!("{} ({:?})", status.message(), status.code())
+        }
         binlog_pull::Error::BadAddress { why, .. } => format!("bad address: {why}"),
         error => error.to_string(),
     }
@@ -160,7 +170,8 @@ pub(super) async fn ask_pumps(
 async fn ask_pump(host: &str, connect: &ConnectOptions) -> Result<Answer, String> {
     let error_text = |error: binlog_pull::Error| text_without_pump(&error);
     let name = NodeId::new(host).map_err(|e| e.to_string())?;
-    let client = PumpClient::connect_with(&name, host, ClusterId(0), connect).await.map_err(error_text)?;
+    let client =
+        PumpClient::connect_with(&name, host, ClusterId(0), connect).await.map_err(error_text)?;
     let hello = match client.hello().await {
         Err(error) if error.is_unimplemented() => return Ok(Answer::Original),
         hello => hello.map_err(error_text)?,
@@ -169,11 +180,16 @@ async fn ask_pump(host: &str, connect: &ConnectOptions) -> Result<Answer, String
     Ok(Answer::Ours(Box::new(PumpResponses { client, hello, stats })))
 }
 
-/// Connects to PD for everything that an original pump does not report: the cluster, the time and the schema history.
-pub(super) async fn connect_pd_for_original(cluster: &ClusterAccess, host: &str) -> Result<PdClient, Error> {
+/// Connects to PD for everything that an original pump does not report: the cluster, the time and
+/// the schema history.
+pub(super) async fn connect_pd_for_original(
+    cluster: &ClusterAccess,
+    host: &str,
+) -> Result<PdClient, Error> {
     if cluster.pd_urls.is_empty() {
         let text = format!(
-            "pump {host} is an original pump: add -pd-urls, because only PD knows the cluster's id and schema"
+            "pump {host} is an original pump: add -pd-urls, because only PD knows the cluster's id \
+             and schema"
         );
         return Err(Error::InvalidSettings(text));
     }
@@ -186,7 +202,8 @@ pub(super) async fn original_pump_info(
     pd: &PdClient,
 ) -> Result<PumpInfo, Error> {
     let id = id.map_or_else(|| NodeId::new(&host), Ok);
-    let id = id.map_err(|e| Error::PumpUnreachable { host: host.clone(), message: e.to_string() })?;
+    let id =
+        id.map_err(|e| Error::PumpUnreachable { host: host.clone(), message: e.to_string() })?;
     let watermark = pd.ts().await?.into();
     Ok(PumpInfo {
         member: Member { id, host, is_replica: false },
@@ -201,8 +218,8 @@ pub(super) async fn original_pump_info(
     })
 }
 
-/// The TSO after which a pump received its first binlog: the time when it was registered. If the pump registered again and holds older
-/// records, returns the TSO just before its oldest record.
+/// The TSO after which a pump received its first binlog: the time when it was registered. If the
+/// pump registered again and holds older records, returns the TSO just before its oldest record.
 async fn begins_after(
     client: &PumpClient,
     hello: &HelloResponse,
@@ -236,12 +253,17 @@ pub(super) async fn read_pump_info(
         .map_err(|e| Error::PumpUnreachable { host: host.clone(), message: e.to_string() })?;
     let gaps: Vec<Gap> = stats.gaps.iter().map(Gap::from).collect();
     let captured = client.captured_tables(hello).await.map_err(|e| unreachable_error(&host, &e))?;
-    // The oldest record may be in an archive that does not answer. Newer ranges must be readable even then.
-    let begins_after =
-        match tokio::time::timeout(OLDEST_RECORD_TIMEOUT, begins_after(&client, hello, &gaps)).await {
-            Ok(Ok(begins_after)) => begins_after,
-            Ok(Err(_)) | Err(_) => CommitTs::new(hello.registration_ts),
-        };
+    // The oldest record may be in an archive that does not answer. Newer ranges must be readable
+    // even then.
+    let begins_after = match tokio::time::timeout(
+        OLDEST_RECORD_TIMEOUT,
+        begins_after(&client, hello, &gaps),
+    )
+    .await
+    {
+        Ok(Ok(begins_after)) => begins_after,
+        Ok(Err(_)) | Err(_) => CommitTs::new(hello.registration_ts),
+    };
     Ok(PumpInfo {
         member: Member { id, host, is_replica: hello.captured_after.is_some() },
         watermark: CommitTs::new(hello.watermark),

@@ -1,4 +1,5 @@
-//! Reads a range from the pumps of a cluster: asks the running pumps, and opens the stores of the others.
+//! Reads a range from the pumps of a cluster: asks the running pumps, and opens the stores of the
+//! others.
 
 mod opening;
 mod tables;
@@ -38,8 +39,8 @@ pub struct Pumps {
     pub cluster: ClusterId,
     /// The pumps that run.
     pub running: Vec<PumpInfo>,
-    /// Pumps that are offline in the registry and whose stores were not given, and when each was last seen
-    /// (0: not known). Their binlogs are not read.
+    /// Pumps that are offline in the registry and whose stores were not given, and when each was
+    /// last seen (0: not known). Their binlogs are not read.
     pub offline: Vec<(NodeId, Ts)>,
     /// Pumps that did not answer. Empty unless `allow_gaps` is set, or the pumps are replicas.
     pub unreachable: Vec<UnreachablePump>,
@@ -56,7 +57,8 @@ pub struct Pumps {
     /// The imports that the registry knows.
     imports: Vec<binlog_cluster::Import>,
     connect: ConnectOptions,
-    /// Where to read the schema history if some pumps are of the original, the Go version of TiDB Binlog.
+    /// Where to read the schema history if some pumps are of the original, the Go version of TiDB
+    /// Binlog.
     schema_source: Option<Arc<dyn SchemaSource>>,
     /// The directory of a store that is deleted with this value.
     pub(super) temporary_store: Option<TempDir>,
@@ -75,7 +77,8 @@ impl Pumps {
 
     /// What each pump and store has.
     pub(crate) fn holdings(&self) -> Vec<Holding> {
-        let running = self.running.iter().map(|pump| Holding { gaps: self.gaps_of(pump), ..pump.holding() });
+        let running =
+            self.running.iter().map(|pump| Holding { gaps: self.gaps_of(pump), ..pump.holding() });
         running.chain(self.stores.holdings()).collect()
     }
 
@@ -96,8 +99,9 @@ impl Pumps {
     /// Tells the user which binlogs of `range` may be in none of the pumps and stores.
     pub(super) fn notes(&self, range: Range) -> Vec<String> {
         if self.are_replicas() {
-            let note =
-                |pump: &UnreachablePump| format!("note: pump {} is not read: {}", pump.host, pump.message);
+            let note = |pump: &UnreachablePump| {
+                format!("note: pump {} is not read: {}", pump.host, pump.message)
+            };
             return self
                 .unreachable
                 .iter()
@@ -106,40 +110,54 @@ impl Pumps {
                 .chain(self.notes_on_tables(range))
                 .collect();
         }
-        let named = "note: only the pumps that were named are read; if the cluster has others, their binlogs are missing";
+        let named = "note: only the pumps that were named are read; if the cluster has others, \
+                     their binlogs are missing";
         let named = (!self.has_registry && !self.running.is_empty()).then(|| named.to_owned());
         let offline = self.offline.iter().map(|(pump, seen)| {
             format!(
-                "note: pump {pump} is offline since {} and is not read; binlogs that only this pump has are missing",
+                "note: pump {pump} is offline since {} and is not read; binlogs that only this \
+                 pump has are missing",
                 local_time(*seen)
             )
         });
-        // A range without a start begins with the first binlog there is, so no pump began too late for it.
+        // A range without a start begins with the first binlog there is, so no pump began too late
+        // for it.
         let has_start = range.after != CommitTs::ZERO;
         let begins_inside =
             |pump: &&PumpInfo| range.after < pump.begins_after && pump.begins_after < range.through;
         let late = self.running.iter().filter(|pump| has_start && begins_inside(pump)).map(|pump| {
             let (pump, at) = (&pump.member.id, local_time(pump.begins_after.ts()));
             format!(
-                "note: pump {pump} began at {at}, inside the range; if it replaced another pump, the binlogs of that pump are missing"
+                "note: pump {pump} began at {at}, inside the range; if it replaced another pump, \
+                 the binlogs of that pump are missing"
             )
         });
         let original = self.running.iter().filter(|pump| pump.is_original).map(|pump| {
             let pump = &pump.member.id;
-            format!("note: pump {pump} is an original pump, which does not tell whether binlogs of the range are purged")
+            format!(
+                "note: pump {pump} is an original pump, which does not tell whether binlogs of the \
+                 range are purged"
+            )
         });
-        named.into_iter().chain(offline).chain(late).chain(original).chain(self.stores.notes()).collect()
+        named
+            .into_iter()
+            .chain(offline)
+            .chain(late)
+            .chain(original)
+            .chain(self.stores.notes())
+            .collect()
     }
 
     fn stream_options(&self, range: Range) -> StreamOptions {
-        // The caller has already accepted the gaps that the pumps reported, so the stream must not fail at
-        // them.
+        // The caller has already accepted the gaps that the pumps reported, so the stream must not
+        // fail at them.
         let gaps = self.running.iter().map(|pump| (pump.member.id.clone(), pump.gaps.clone()));
         let mut gaps = KnownGaps(gaps.collect());
         if self.are_replicas() {
             let missing = replicas::missing_ranges(&self.replicas(), range).into_iter();
             let missing: Vec<Gap> = missing.map(|range| Gap::new(range, "in no pump")).collect();
-            let ids = self.members().into_iter().map(|member| member.id).chain(self.stores.node_ids());
+            let ids =
+                self.members().into_iter().map(|member| member.id).chain(self.stores.node_ids());
             gaps = KnownGaps(ids.map(|id| (id, missing.clone())).collect());
         }
         StreamOptions {
@@ -168,7 +186,8 @@ impl Pumps {
         let mut members = self.members();
         let mut reads_stores = true;
         let has_all = |pump: &&PumpInfo| {
-            let after = if range.after == CommitTs::ZERO { self.begins_after() } else { range.after };
+            let after =
+                if range.after == CommitTs::ZERO { self.begins_after() } else { range.after };
             pump.as_replica().is_some_and(|replica| replica.has_all(Range { after, ..range }))
         };
         if selection.counting.is_some() && self.replicas().len() > 1 {
@@ -194,7 +213,9 @@ impl Pumps {
         };
         if self.running.is_empty() {
             options.schema_source = Some(Arc::new(self.stores.schema_history()?));
-        } else if self.are_replicas() && self.running.iter().all(|pump| range.after < pump.begins_after) {
+        } else if self.are_replicas()
+            && self.running.iter().all(|pump| range.after < pump.begins_after)
+        {
             options.stored_histories = self.stores.schema_histories()?.into();
         }
         let mut stream = EventStream::open(options, members, Start::At(range.after), filter);
@@ -210,8 +231,8 @@ impl Pumps {
         self.holdings().iter().map(|holding| holding.range.after).min().unwrap_or_default()
     }
 
-    /// Starts reading the records of a range, without decoding them into events. Call this inside a Tokio
-    /// runtime.
+    /// Starts reading the records of a range, without decoding them into events. Call this inside a
+    /// Tokio runtime.
     pub fn open_records(&self, range: Range) -> MergedStream {
         self.notes_on_tables(range).for_each(|note| tracing::warn!("{note}"));
         let mut stream = MergedStream::new(self.stream_options(range), self.members());
@@ -219,15 +240,16 @@ impl Pumps {
         stream
     }
 
-    /// Finds the binlogs of `range` that are missing in the pumps and stores. Also returns the part of the
-    /// range that begins after all purged binlogs.
+    /// Finds the binlogs of `range` that are missing in the pumps and stores. Also returns the part
+    /// of the range that begins after all purged binlogs.
     pub(super) fn completeness(&self, range: Range) -> CompletenessCheck {
         if self.are_replicas() {
             return replicas::completeness(&self.replicas(), range);
         }
         let is_running = |id: &NodeId| self.running.iter().any(|pump| pump.member.id == *id);
         let is_offline = |id: &NodeId| self.offline.iter().any(|(pump, _)| pump == id);
-        let (stored, in_stores) = self.stores.completeness(range, |id| is_running(id) || is_offline(id));
+        let (stored, in_stores) =
+            self.stores.completeness(range, |id| is_running(id) || is_offline(id));
         let mut after = stored.after;
         let mut missing_binlogs = Vec::new();
         for pump in &self.running {
@@ -237,9 +259,11 @@ impl Pumps {
                 missing_binlogs.push(purged);
             }
             let gaps = self.gaps_of(pump).into_iter();
-            missing_binlogs.extend(gaps.filter_map(|gap| find_gap(&holder, range, pump.safe_point, &gap)));
+            missing_binlogs
+                .extend(gaps.filter_map(|gap| find_gap(&holder, range, pump.safe_point, &gap)));
         }
-        let absent = |(pump, seen): &(NodeId, Ts)| find_unread_pump("the registry", pump, *seen, range);
+        let absent =
+            |(pump, seen): &(NodeId, Ts)| find_unread_pump("the registry", pump, *seen, range);
         missing_binlogs.extend(self.offline.iter().filter_map(absent));
         missing_binlogs.extend(self.unreachable.iter().map(|pump| pump.missing_binlogs(range)));
         missing_binlogs.extend(in_stores);

@@ -98,7 +98,9 @@ impl RelayLog {
         };
         self.visit(range, |event| match event {
             Event::Transaction(txn) => {
-                txn.changes.iter().for_each(|change| add(&change.table.schema, &change.table.table.name));
+                txn.changes
+                    .iter()
+                    .for_each(|change| add(&change.table.schema, &change.table.table.name));
             }
             Event::Ddl(ddl) => {
                 for table in ddl.changes.iter().flat_map(SchemaChange::tables) {
@@ -148,7 +150,8 @@ impl RelayReader {
         let mut bytes = 0;
         while bytes < BATCH_BYTES {
             let message = self.reader.next_message()?;
-            let Some(message) = message.filter(|message| message.commit_ts as u64 <= self.through.raw())
+            let Some(message) =
+                message.filter(|message| message.commit_ts as u64 <= self.through.raw())
             else {
                 batch.complete_through = self.through;
                 batch.is_last = true;
@@ -170,7 +173,8 @@ impl RelayReader {
         match decoded {
             Decoded::Partial(event) if self.needs_definitions => {
                 let why =
-                    "the original drainer has written this relay log, without table definitions".to_owned();
+                    "the original drainer has written this relay log, without table definitions"
+                        .to_owned();
                 Err(Error::NoDefinition { commit_ts: event.commit_ts(), why })
             }
             Decoded::Partial(Event::Ddl(ddl)) => {

@@ -1,10 +1,13 @@
-//! Checks a range of pumps that capture from TiKV. They are replicas, so a binlog is missing only if all of them lack it.
+//! Checks a range of pumps that capture from TiKV. They are replicas, so a binlog is missing only
+//! if all of them lack it.
 
 use binlog_types::{CommitTs, Gap, GapReason, Range, SourceGap};
 
 use crate::error::Error;
 use crate::holding::Holding;
-use crate::missing_binlogs::{CompletenessCheck, MissingBinlogs, find_gap, find_purged, find_unknown_start};
+use crate::missing_binlogs::{
+    CompletenessCheck, MissingBinlogs, find_gap, find_purged, find_unknown_start,
+};
 
 /// A pump that captures, or its store.
 #[derive(Clone, Debug)]
@@ -20,12 +23,16 @@ impl Replica {
     fn complete_ranges(&self) -> Vec<Range> {
         let Range { after, through } = self.holding.range;
         let gaps: Vec<Range> = self.holding.gaps.iter().map(|gap| gap.range).collect();
-        without(Range { after, through: if self.is_running { CommitTs::MAX } else { through } }, gaps)
+        without(
+            Range { after, through: if self.is_running { CommitTs::MAX } else { through } },
+            gaps,
+        )
     }
 
     /// Whether it has all binlogs of `range` now.
     pub(super) fn has_all(&self, range: Range) -> bool {
-        range.through <= self.holding.range.through && without(range, self.complete_ranges()).is_empty()
+        range.through <= self.holding.range.through
+            && without(range, self.complete_ranges()).is_empty()
     }
 }
 
@@ -34,7 +41,8 @@ pub(super) fn missing_ranges(replicas: &[Replica], range: Range) -> Vec<Range> {
     without(range, replicas.iter().flat_map(Replica::complete_ranges).collect())
 }
 
-/// Finds the binlogs of `range` that all replicas lack. Also returns the part of the range after all purged binlogs.
+/// Finds the binlogs of `range` that all replicas lack. Also returns the part of the range after
+/// all purged binlogs.
 pub(super) fn completeness(replicas: &[Replica], range: Range) -> CompletenessCheck {
     let first = replicas.iter().min_by_key(|replica| replica.holding.range.after);
     let last = replicas.iter().max_by_key(|replica| replica.holding.range.through);
@@ -49,8 +57,11 @@ pub(super) fn completeness(replicas: &[Replica], range: Range) -> CompletenessCh
     for part in missing_ranges(replicas, Range { after: range.after.max(begins_after), ..range }) {
         let holder = last.holding.name.clone();
         if part.after >= watermark {
-            let error =
-                Error::EndsAboveWatermark { holder: holder.clone(), watermark, through: range.through };
+            let error = Error::EndsAboveWatermark {
+                holder: holder.clone(),
+                watermark,
+                through: range.through,
+            };
             let gap = SourceGap { holder, gap: Gap::new(part, "after the end of the store") };
             missing.push(MissingBinlogs { gap, error });
         } else {
@@ -62,7 +73,13 @@ pub(super) fn completeness(replicas: &[Replica], range: Range) -> CompletenessCh
             ));
         }
     }
-    (Range { after: if is_purged { range.after.max(begins_after) } else { range.after }, ..range }, missing)
+    (
+        Range {
+            after: if is_purged { range.after.max(begins_after) } else { range.after },
+            ..range
+        },
+        missing,
+    )
 }
 
 /// The parts of `range` that are in none of `others`.
@@ -95,8 +112,10 @@ mod tests {
 
     #[test]
     fn only_what_all_replicas_lack_is_missing() {
-        let replicas =
-            [replica(range(10, 80), 10, &[range(30, 50)]), replica(range(40, 100), 0, &[range(70, 90)])];
+        let replicas = [
+            replica(range(10, 80), 10, &[range(30, 50)]),
+            replica(range(40, 100), 0, &[range(70, 90)]),
+        ];
         let missing = |replicas: &[Replica], wanted| -> Vec<Range> {
             completeness(replicas, wanted).1.iter().map(|missing| missing.gap.gap.range).collect()
         };

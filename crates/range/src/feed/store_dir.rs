@@ -61,11 +61,12 @@ pub(super) struct End {
 impl StoreDir {
     /// Opens a store, or the store in a pump's data directory.
     ///
-    /// If the store `is_abandoned`, its pump will never start again and learn the outcome of the last prewrites. So these become gaps, and
-    /// the store ends at its last commit.
+    /// If the store `is_abandoned`, its pump will never start again and learn the outcome of the
+    /// last prewrites. So these become gaps, and the store ends at its last commit.
     ///
     /// # Errors
-    /// [`Error::UnusableStore`] if a pump is running on it or it is no directory, and [`Error::StoreFailed`].
+    /// [`Error::UnusableStore`] if a pump is running on it or it is no directory, and
+    /// [`Error::StoreFailed`].
     pub(super) fn open(dir: &Path, is_abandoned: bool) -> Result<Self, Error> {
         let inner = dir.join("binlog");
         let path = if inner.is_dir() { inner } else { dir.to_owned() };
@@ -74,10 +75,15 @@ impl StoreDir {
             return Err(unusable("it is not a directory"));
         }
         let lock = ReadLock::take(&path).map_err(|_| {
-            unusable("a pump is running on it: read its binlogs from the running pump (reparo -from pd://HOST:PORT, tools -from HOST:PORT), or stop it first")
+            unusable(
+                "a pump is running on it: read its binlogs from the running pump (reparo -from \
+                 pd://HOST:PORT, tools -from HOST:PORT), or stop it first",
+            )
         })?;
-        let store_error = |source| Error::StoreFailed { path: path.clone(), source: Box::new(source) };
-        let store = if is_abandoned { Store::open_abandoned(&path) } else { Store::open_read_only(&path) };
+        let store_error =
+            |source| Error::StoreFailed { path: path.clone(), source: Box::new(source) };
+        let store =
+            if is_abandoned { Store::open_abandoned(&path) } else { Store::open_read_only(&path) };
         let store = store.map_err(store_error)?;
         let peers = store.get_meta(KnownPumps::STORE_KEY).map_err(store_error)?.unwrap_or_default();
         let peers = KnownPumps::from_bytes(&peers)
@@ -93,9 +99,10 @@ impl StoreDir {
     pub fn open_all(path: &Path) -> Result<Vec<Self>, Error> {
         match find_archives(path)? {
             None => Ok(vec![Self::open(path, false)?]),
-            Some(archives) => {
-                archives.into_iter().map(|archive| Self::of_archive(archive, &std::env::temp_dir())).collect()
-            }
+            Some(archives) => archives
+                .into_iter()
+                .map(|archive| Self::of_archive(archive, &std::env::temp_dir()))
+                .collect(),
         }
     }
 
@@ -123,9 +130,10 @@ impl StoreDir {
             error => error.into(),
         })?;
         Ok(StoreDir {
-            captured: history
-                .captured_tables()
-                .map_err(|source| Error::StoreFailed { path: path.clone(), source: Box::new(source) })?,
+            captured: history.captured_tables().map_err(|source| Error::StoreFailed {
+                path: path.clone(),
+                source: Box::new(source),
+            })?,
             peers_polled_at: history.peers_polled_at(),
             path,
             history,
@@ -146,8 +154,9 @@ impl StoreDir {
         self.lock.is_none()
     }
 
-    /// Whether this is the store of a pump in the registry. A pump that lost its store starts again under its name with an empty one.
-    /// Then the owner in the registry differs from the old store. Entries of the Go version of TiDB Binlog have no owner.
+    /// Whether this is the store of a pump in the registry. A pump that lost its store starts again
+    /// under its name with an empty one. Then the owner in the registry differs from the old store.
+    /// Entries of the Go version of TiDB Binlog have no owner.
     pub(super) fn is_store_of(&self, pump: &NodeStatus) -> bool {
         self.store().node_id() == pump.node_id
             && pump.owner().is_none_or(|uuid| uuid == self.store().uuid().to_string())
@@ -176,15 +185,21 @@ impl StoreDir {
             .filter(|lost| !lost.is_empty())
             .map(|lost| Gap::new(lost, "after the last upload of the pump"));
         let range = Range { after: snapshot.safe_point().max(self.begins_after), through };
-        Holding { name: self.name(), range, gaps: snapshot.gaps().into_iter().chain(lost).collect() }
+        Holding {
+            name: self.name(),
+            range,
+            gaps: snapshot.gaps().into_iter().chain(lost).collect(),
+        }
     }
 
     /// If the store has captured records: all ranges of which it lacks records.
     pub(super) fn replica_gaps(&self) -> Option<Vec<Gap>> {
         let store = self.store();
         let snapshot = self.history.snapshot();
-        let before =
-            Range { after: CommitTs::ZERO, through: store.captured_after()?.max(snapshot.safe_point()) };
+        let before = Range {
+            after: CommitTs::ZERO,
+            through: store.captured_after()?.max(snapshot.safe_point()),
+        };
         let later = Range { after: store.watermark(), through: CommitTs::MAX };
         let outside = [before, later].map(|range| Gap { range, reason: GapReason::NotCaptured });
         Some(snapshot.gaps().into_iter().chain(outside).collect())
@@ -212,12 +227,14 @@ impl StoreDir {
         let snapshot = self.history.snapshot();
         let through = range.through.min(self.store().watermark());
         // Another replica may have the purged records.
-        let kept_after = self.store().captured_after().map_or(CommitTs::ZERO, |_| snapshot.safe_point());
+        let kept_after =
+            self.store().captured_after().map_or(CommitTs::ZERO, |_| snapshot.safe_point());
         let mut after = range.after.min(through).max(kept_after);
         let through = through.max(kept_after);
         let mut scan = snapshot.scan(Range { after, through }, selection, false);
         loop {
-            let batch = next_batch(&mut scan, out).map_err(|error| self.pull_error(after, error))?;
+            let batch =
+                next_batch(&mut scan, out).map_err(|error| self.pull_error(after, error))?;
             let is_last = batch.is_last;
             // A store may end before the range does. That is a gap, which the caller has accepted.
             after = if is_last { range.through } else { batch.complete_through };
@@ -250,7 +267,8 @@ impl StoreDir {
     /// The schema history in the store, and the version up to which it is complete.
     pub(super) fn schema_history(&self) -> Result<(Vec<SchemaObject>, SchemaVersion), Error> {
         let complete = self.store().schema_version();
-        let ids = self.store().schema_ids(SchemaVersion(-1)).map_err(|error| self.store_error(error))?;
+        let ids =
+            self.store().schema_ids(SchemaVersion(-1)).map_err(|error| self.store_error(error))?;
         let entries = ids.into_iter().filter_map(|id| self.store().schema_entry(id).transpose());
         let objects = entries.map(|entry| {
             let entry = entry.map_err(|error| self.store_error(error))?;
@@ -267,11 +285,14 @@ impl StoreDir {
 
 type Sender = mpsc::Sender<Result<ScanResponse, PullError>>;
 
-/// Reads the next batch. Waits for a bucket that does not answer, as long as somebody wants the records.
+/// Reads the next batch. Waits for a bucket that does not answer, as long as somebody wants the
+/// records.
 fn next_batch(scan: &mut HistoryScan, out: &Sender) -> Result<ScanBatch, binlog_history::Error> {
     for _ in 0..MAX_RETRIES {
         match scan.next_batch(BATCH_BYTES) {
-            Err(error) if error.is_transient() && !out.is_closed() => tracing::warn!("{error}; trying again"),
+            Err(error) if error.is_transient() && !out.is_closed() => {
+                tracing::warn!("{error}; trying again")
+            }
             result => return result,
         }
         std::thread::sleep(RETRY_PAUSE);
@@ -281,11 +302,16 @@ fn next_batch(scan: &mut HistoryScan, out: &Sender) -> Result<ScanBatch, binlog_
 
 /// Lists the archives under a URL. `None`: the path is local.
 pub(super) fn find_archives(path: &Path) -> Result<Option<Vec<Archive>>, Error> {
-    let Some(text) = path.to_str().filter(|text| binlog_bucket::is_url(text)) else { return Ok(None) };
+    let Some(text) = path.to_str().filter(|text| binlog_bucket::is_url(text)) else {
+        return Ok(None);
+    };
     let url: BucketUrl = text.parse().map_err(binlog_history::Error::Bucket)?;
     let archives = Archive::find_all(&url)?;
     if archives.is_empty() {
-        return Err(Error::InvalidSettings(format!("{} has no archive of a pump", url.without_options())));
+        return Err(Error::InvalidSettings(format!(
+            "{} has no archive of a pump",
+            url.without_options()
+        )));
     }
     Ok(Some(archives))
 }

@@ -38,7 +38,8 @@ pub(crate) struct Stores {
 }
 
 impl Stores {
-    /// Opens directories, each as [`StoreDir::open`] does. Only lists the archives under URLs: see [`Stores::open_archives`].
+    /// Opens directories, each as [`StoreDir::open`] does. Only lists the archives under URLs: see
+    /// [`Stores::open_archives`].
     ///
     /// # Errors
     /// When one of the directories is no store, is in use, or belongs to another cluster.
@@ -57,11 +58,16 @@ impl Stores {
         .await
     }
 
-    /// Opens the listed archives, except those of running pumps: these read their archives themselves.
+    /// Opens the listed archives, except those of running pumps: these read their archives
+    /// themselves.
     ///
     /// # Errors
     /// When an archive cannot be read, or belongs to another cluster.
-    pub(super) async fn open_archives(mut self, others: OtherPumps, temp_dir: &Path) -> Result<Self, Error> {
+    pub(super) async fn open_archives(
+        mut self,
+        others: OtherPumps,
+        temp_dir: &Path,
+    ) -> Result<Self, Error> {
         if self.archives.is_empty() {
             return Ok(self);
         }
@@ -74,9 +80,11 @@ impl Stores {
         run_blocking(move || {
             let mut are_final = Vec::new();
             for archive in std::mem::take(&mut self.archives) {
-                let is_its_store = |dir: &StoreDir| !dir.is_archive() && dir.store().uuid() == archive.uuid();
+                let is_its_store =
+                    |dir: &StoreDir| !dir.is_archive() && dir.store().uuid() == archive.uuid();
                 if let Some(index) = self.dirs.iter().position(is_its_store) {
-                    self.dirs[index] = self.dirs[index].clone().with_archive(archive, downloads.path())?;
+                    self.dirs[index] =
+                        self.dirs[index].clone().with_archive(archive, downloads.path())?;
                 } else if !others.has_running_store(archive.uuid()) {
                     are_final.push((self.dirs.len(), archive.is_final()));
                     self.add(StoreDir::of_archive(archive, downloads.path())?)?;
@@ -92,7 +100,9 @@ impl Stores {
 
     fn add(&mut self, dir: StoreDir) -> Result<(), Error> {
         let ours = dir.store().cluster_id();
-        let why = if let Some(first) = self.dirs.first().filter(|first| first.store().cluster_id() != ours) {
+        let why = if let Some(first) =
+            self.dirs.first().filter(|first| first.store().cluster_id() != ours)
+        {
             let path = first.path.display();
             let theirs = first.store().cluster_id();
             format!("it belongs to cluster {ours}, but {path} to cluster {theirs}")
@@ -157,8 +167,11 @@ impl Stores {
 
     /// The stores with captured records.
     pub(super) fn replicas(&self) -> impl Iterator<Item = Replica> {
-        let captured =
-            self.dirs.iter().zip(self.holdings()).filter(|(dir, _)| dir.store().captured_after().is_some());
+        let captured = self
+            .dirs
+            .iter()
+            .zip(self.holdings())
+            .filter(|(dir, _)| dir.store().captured_after().is_some());
         captured.map(|(dir, holding)| Replica {
             holding,
             safe_point: dir.history.safe_point(),
@@ -176,8 +189,8 @@ impl Stores {
         self.holdings().map(|holding| holding.range.through).min().unwrap_or_default()
     }
 
-    /// Finds the binlogs of `range` that are missing in the stores. `is_elsewhere` says which pumps the caller checks
-    /// itself, because they run or the registry has them as offline.
+    /// Finds the binlogs of `range` that are missing in the stores. `is_elsewhere` says which pumps
+    /// the caller checks itself, because they run or the registry has them as offline.
     pub(super) fn completeness(
         &self,
         range: Range,
@@ -201,10 +214,12 @@ impl Stores {
                 after = after.max(safe_point);
                 missing_binlogs.push(purged);
             }
-            missing_binlogs.extend(gaps.iter().filter_map(|gap| find_gap(&holder, range, safe_point, gap)));
+            missing_binlogs
+                .extend(gaps.iter().filter_map(|gap| find_gap(&holder, range, safe_point, gap)));
             if watermark < range.through && dir.end.is_none() {
                 let through = range.through;
-                let error = Error::EndsAboveWatermark { holder: holder.clone(), watermark, through };
+                let error =
+                    Error::EndsAboveWatermark { holder: holder.clone(), watermark, through };
                 let range = Range { after: watermark.max(range.after), through };
                 let gap = SourceGap { holder, gap: Gap::new(range, "after the end of the store") };
                 missing_binlogs.push(MissingBinlogs { gap, error });
@@ -223,8 +238,14 @@ impl Stores {
         self.dirs.iter().any(|dir| dir.is_store_of(pump))
     }
 
-    /// The gaps of a pump, without the time for which the archives of earlier pumps with its name are read.
-    pub(super) fn unexplained_gaps(&self, gaps: Vec<Gap>, pump: &NodeId, begins_after: CommitTs) -> Vec<Gap> {
+    /// The gaps of a pump, without the time for which the archives of earlier pumps with its name
+    /// are read.
+    pub(super) fn unexplained_gaps(
+        &self,
+        gaps: Vec<Gap>,
+        pump: &NodeId,
+        begins_after: CommitTs,
+    ) -> Vec<Gap> {
         unexplained_gaps(gaps, pump, begins_after, &self.dirs)
     }
 
@@ -239,14 +260,21 @@ impl Stores {
     /// # Errors
     /// When the search panics.
     pub(super) async fn possible_duplicates(&self, range: Range) -> Result<Vec<Range>, Error> {
-        let indexes: Vec<IndexDirectory> = self.dirs.iter().map(|dir| dir.history.index().clone()).collect();
-        let search = move || indexes.iter().flat_map(|index| possible_duplicates(index, range)).collect();
+        let indexes: Vec<IndexDirectory> =
+            self.dirs.iter().map(|dir| dir.history.index().clone()).collect();
+        let search =
+            move || indexes.iter().flat_map(|index| possible_duplicates(index, range)).collect();
         let found = tokio::task::spawn_blocking(search).await;
         found.map_err(|_| Error::ReaderPanicked { position: range.after })
     }
 
-    /// Starts a thread for each store that reads the records of `range` that `selection` needs. `None`: all.
-    pub(super) fn open_feeds(&self, range: Range, selection: Option<&Arc<Selection>>) -> Vec<FeedMember> {
+    /// Starts a thread for each store that reads the records of `range` that `selection` needs.
+    /// `None`: all.
+    pub(super) fn open_feeds(
+        &self,
+        range: Range,
+        selection: Option<&Arc<Selection>>,
+    ) -> Vec<FeedMember> {
         let open = |dir: &StoreDir| FeedMember {
             id: dir.store().node_id(),
             feed: dir.open_feed(range, selection.cloned()),
@@ -296,11 +324,19 @@ impl SchemaSource for StoredSchema {
         Box::pin(std::future::ready(history))
     }
 
-    fn job(&self, job: JobId, _: Duration) -> BoxFuture<'_, Result<Option<Vec<SchemaObject>>, PullError>> {
-        let is_job = |object: &&SchemaObject| object.kind == ObjectKind::Job as i32 && object.id == job.0;
+    fn job(
+        &self,
+        job: JobId,
+        _: Duration,
+    ) -> BoxFuture<'_, Result<Option<Vec<SchemaObject>>, PullError>> {
+        let is_job =
+            |object: &&SchemaObject| object.kind == ObjectKind::Job as i32 && object.id == job.0;
         let objects: Vec<SchemaObject> = self.objects.iter().filter(is_job).cloned().collect();
-        let answer =
-            if objects.is_empty() { Err(PullError::DdlJobMissing { job }) } else { Ok(Some(objects)) };
+        let answer = if objects.is_empty() {
+            Err(PullError::DdlJobMissing { job })
+        } else {
+            Ok(Some(objects))
+        };
         Box::pin(std::future::ready(answer))
     }
 }
@@ -308,7 +344,9 @@ impl SchemaSource for StoredSchema {
 async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Error> + Send + 'static,
 ) -> Result<T, Error> {
-    tokio::task::spawn_blocking(work).await.unwrap_or(Err(Error::ReaderPanicked { position: CommitTs::ZERO }))
+    tokio::task::spawn_blocking(work)
+        .await
+        .unwrap_or(Err(Error::ReaderPanicked { position: CommitTs::ZERO }))
 }
 
 /// A pump that one of the stores knows, but whose own store was not given.
@@ -317,8 +355,8 @@ struct UnreadPump {
     /// The name of a store that knows the pump.
     known_by: String,
     last_seen: Ts,
-    /// Whether a store has renewed its list after `last_seen`, and found the pump offline or missing. Otherwise the
-    /// pump may still run: a store renews its list only every five minutes.
+    /// Whether a store has renewed its list after `last_seen`, and found the pump offline or
+    /// missing. Otherwise the pump may still run: a store renews its list only every five minutes.
     has_left: bool,
 }
 
@@ -362,8 +400,11 @@ mod tests {
     async fn a_pump_with_a_new_store_is_not_among_the_old_ones() {
         let dir = tempfile::tempdir().unwrap();
         let name = NodeId::new("pump-1").unwrap();
-        let store =
-            Store::open(dir.path(), Options::new(ClusterId(7), name.clone(), SystemClock::handle())).unwrap();
+        let store = Store::open(
+            dir.path(),
+            Options::new(ClusterId(7), name.clone(), SystemClock::handle()),
+        )
+        .unwrap();
         let uuid = store.uuid().to_string();
         store.close().unwrap();
         let stores = Stores::open(&[dir.path().to_owned()], false).await.unwrap();

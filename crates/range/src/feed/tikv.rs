@@ -1,5 +1,5 @@
-//! Reads a range from TiKV itself, without any pump. The changes go into a temporary store, which is then read like
-//! that of a stopped pump.
+//! Reads a range from TiKV itself, without any pump. The changes go into a temporary store, which
+//! is then read like that of a stopped pump.
 
 use std::path::Path;
 use std::pin::pin;
@@ -19,14 +19,15 @@ use crate::settings::RangeSettings;
 /// The name of the temporary store's pump.
 pub(super) const NODE_NAME: &str = "reparo-from-tikv";
 const SERVICE: &str = "reparo-tikv";
-/// How long TiKV keeps its old versions after the last renewal. The user's next reparo command usually
-/// reads the same range.
+/// How long TiKV keeps its old versions after the last renewal. The user's next reparo command
+/// usually reads the same range.
 const KEEP_FOR: Duration = Duration::from_secs(1800);
 const RENEW_INTERVAL: Duration = Duration::from_secs(60);
 /// How often to tell the user how far the capture is.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Captures the selected tables from the start of the range until now. Returns the directory of the store.
+/// Captures the selected tables from the start of the range until now. Returns the directory of the
+/// store.
 ///
 /// It does not stop at the end of the range, because an undo needs all later changes, too.
 pub(super) async fn capture_range(settings: &RangeSettings) -> Result<TempDir, Error> {
@@ -37,7 +38,9 @@ pub(super) async fn capture_range(settings: &RangeSettings) -> Result<TempDir, E
     let minutes = KEEP_FOR.as_secs() / 60;
     match oldest {
         CommitTs::ZERO => {
-            tracing::info!("TiKV still has all changes, and keeps them for at least {minutes} minutes")
+            tracing::info!(
+                "TiKV still has all changes, and keeps them for at least {minutes} minutes"
+            )
         }
         _ => tracing::info!(
             "TiKV has the changes after {}, and keeps them for at least {minutes} minutes",
@@ -54,9 +57,13 @@ pub(super) async fn capture_range(settings: &RangeSettings) -> Result<TempDir, E
     }
     let through = CommitTs::from(pd.ts().await?);
     let range = Range { after: after.max(oldest).max(CommitTs::new(1)).min(through), through };
-    let directory = binlog_disk::private_temp_dir(&settings.spool_dir, "binlog-").map_err(|source| {
-        capture_error(binlog_capture::Error::TemporaryFile { directory: settings.spool_dir.clone(), source })
-    })?;
+    let directory =
+        binlog_disk::private_temp_dir(&settings.spool_dir, "binlog-").map_err(|source| {
+            capture_error(binlog_capture::Error::TemporaryFile {
+                directory: settings.spool_dir.clone(),
+                source,
+            })
+        })?;
     let runtime = Handle::current();
     let settings = settings.clone();
     let path = directory.path().to_owned();
@@ -84,8 +91,13 @@ async fn fill_store(
 ) -> Result<(), binlog_capture::Error> {
     let limit = MemoryLimit::new(settings.spool_dir.clone());
     let snapshot = Capture::read_schema(pd, range.after, binlog_cluster::ROLLBACK_AFTER).await?;
-    let mut finding_ranges =
-        pin!(ranges_of_tables(pd.clone(), &snapshot, range.through, settings.tables.clone(), limit.clone()));
+    let mut finding_ranges = pin!(ranges_of_tables(
+        pd.clone(),
+        &snapshot,
+        range.through,
+        settings.tables.clone(),
+        limit.clone()
+    ));
     let ranges = loop {
         match timeout(PROGRESS_INTERVAL, &mut finding_ranges).await {
             Ok(ranges) => break ranges?,
@@ -93,7 +105,8 @@ async fn fill_store(
         }
     };
     let node = NodeId::new(NODE_NAME).expect("a constant that is a valid id");
-    let open = || Store::open(path, Options::new(pd.cluster_id(), node.clone(), SystemClock::handle()));
+    let open =
+        || Store::open(path, Options::new(pd.cluster_id(), node.clone(), SystemClock::handle()));
     open()?.switch_to_capture(range.after)?;
     let store = open()?;
     let mut writer = BatchWriter::begin(store.clone(), &snapshot)?;

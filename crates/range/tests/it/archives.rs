@@ -12,15 +12,18 @@ use binlog_types::{ClusterId, CommitTs, NodeId, REGISTRATION_TS_KEY, Range, Syst
 use crate::counting::{count, ts};
 use crate::stores::{insert, settings_through, store_through};
 
-/// Archives a pump that has one transaction of two rows in each of its minutes, with a segment for each ten.
+/// Archives a pump that has one transaction of two rows in each of its minutes, with a segment for
+/// each ten.
 fn archive(server: &S3Server, name: &str, minutes: std::ops::Range<u64>) {
     let transaction = |minute: u64| insert(ts(minute, 1), ts(minute, 10), minute as i64 * 10, 2);
     let end = CommitTs::new(ts(minutes.end, 0));
     let dir = store_through(name, &minutes.clone().map(transaction).collect::<Vec<_>>(), end);
     let path = dir.path().join("binlog");
-    let store =
-        Store::open(&path, Options::new(ClusterId(7), NodeId::new(name).unwrap(), SystemClock::handle()))
-            .unwrap();
+    let store = Store::open(
+        &path,
+        Options::new(ClusterId(7), NodeId::new(name).unwrap(), SystemClock::handle()),
+    )
+    .unwrap();
     store.put_meta(REGISTRATION_TS_KEY, &ts(minutes.start, 0).to_be_bytes()).unwrap();
     if minutes.start > 0 {
         // It takes over the name from an earlier pump.
@@ -34,8 +37,14 @@ fn archive(server: &S3Server, name: &str, minutes: std::ops::Range<u64>) {
     let index = IndexDirectory::of_store(&path, store.uuid());
     let bucket = Bucket::open(&server.url("").parse().unwrap()).unwrap();
     let mut archiver =
-        Archiver::connect(&History::new(store, index).with_archive(&bucket, dir.path()), name, end).unwrap();
-    let upload = Upload { expires_through: CommitTs::ZERO, through: end, max_bytes: 40_000, is_final: false };
+        Archiver::connect(&History::new(store, index).with_archive(&bucket, dir.path()), name, end)
+            .unwrap();
+    let upload = Upload {
+        expires_through: CommitTs::ZERO,
+        through: end,
+        max_bytes: 40_000,
+        is_final: false,
+    };
     while archiver.upload(upload).unwrap() < end {}
 }
 
@@ -52,11 +61,13 @@ async fn the_index_saves_downloads() {
     let range = open(&server, 200).await.unwrap();
     let before = server.requests();
     let counting = Counting { interval_millis: 3_600_000, top: 1, ..Counting::default() };
-    let mut reader = range.open_selective_reader(range.range, Vec::new(), Some(counting)).await.unwrap();
+    let mut reader =
+        range.open_selective_reader(range.range, Vec::new(), Some(counting)).await.unwrap();
     assert_eq!(count(&mut reader).await, (200, 400));
     let with_index = server.requests() - before;
     assert_eq!(
-        count(&mut range.feed.open_reader(range.range, TableFilter::default()).await.unwrap()).await,
+        count(&mut range.feed.open_reader(range.range, TableFilter::default()).await.unwrap())
+            .await,
         (200, 400)
     );
     let without_index = server.requests() - before - with_index;

@@ -50,10 +50,12 @@ pub(crate) async fn count(reader: &mut RangeReader) -> (u64, u64) {
 #[tokio::test]
 async fn a_transaction_that_two_pumps_have_counts_once() {
     let end = CommitTs::new(ts(MINUTES, 0));
-    let stores = [0, 1].map(|pump| store_through(&format!("pump-{pump}"), &transactions(pump), end));
+    let stores =
+        [0, 1].map(|pump| store_through(&format!("pump-{pump}"), &transactions(pump), end));
     let range = CheckedRange::open(&settings_through(&stores.each_ref(), end)).await.unwrap();
     let counting = Counting { interval_millis: 3_600_000, top: 3, ..Counting::default() };
-    let mut reader = range.open_selective_reader(range.range, Vec::new(), Some(counting)).await.unwrap();
+    let mut reader =
+        range.open_selective_reader(range.range, Vec::new(), Some(counting)).await.unwrap();
     assert_eq!(count(&mut reader).await, (MINUTES, 2 * MINUTES));
     let bytes = reader.read_bytes();
     assert!(bytes.read * 5 < bytes.skipped, "{bytes:?}");

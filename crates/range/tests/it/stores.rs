@@ -4,8 +4,12 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use binlog_catalog::encode::{insert_row, prewrite_value};
-use binlog_catalog::meta::{JobSpec, database_json, database_object, job_json, job_type, objects_of_job};
-use binlog_catalog::{ChangeKind, ColumnType, Database, Event, Table, TableBuilder, Transaction, Value};
+use binlog_catalog::meta::{
+    JobSpec, database_json, database_object, job_json, job_type, objects_of_job,
+};
+use binlog_catalog::{
+    ChangeKind, ColumnType, Database, Event, Table, TableBuilder, Transaction, Value,
+};
 use binlog_index::{IndexDirectory, Indexer, Progress};
 use binlog_proto::store::SchemaObject;
 use binlog_proto::{PrewriteBody, encode_extra};
@@ -27,7 +31,8 @@ fn table() -> Table {
 }
 
 fn schema() -> Vec<SchemaObject> {
-    let database = Database { id: 2, name: "d".into(), version: SchemaVersion(1), ..Database::default() };
+    let database =
+        Database { id: 2, name: "d".into(), version: SchemaVersion(1), ..Database::default() };
     let spec = JobSpec {
         id: 100,
         job_type: job_type::CREATE_TABLE,
@@ -66,7 +71,9 @@ impl Insert {
         let ids = self.first..self.first + self.rows;
         let rows = ids.map(|id| insert_row(&table(), 0, &row(id)).unwrap()).collect();
         let value = prewrite_value(self.schema_version, vec![(TableId(10), rows)]);
-        PrewriteBody { prewrite_value: Some(value), ..PrewriteBody::default() }.encode_to_vec().into()
+        PrewriteBody { prewrite_value: Some(value), ..PrewriteBody::default() }
+            .encode_to_vec()
+            .into()
     }
 }
 
@@ -112,7 +119,8 @@ pub(crate) fn store_through(pump: &str, transactions: &[Insert], end: CommitTs) 
         assert!(Instant::now() < deadline, "the watermark stays at {}", store.watermark());
         std::thread::sleep(Duration::from_millis(5));
     }
-    let mut indexer = Indexer::new(store.clone(), IndexDirectory::of_store(&path, store.uuid())).unwrap();
+    let mut indexer =
+        Indexer::new(store.clone(), IndexDirectory::of_store(&path, store.uuid())).unwrap();
     while indexer.advance(&|| false).unwrap() == Progress::FileWritten {}
     indexer.finish().unwrap();
     store.close().unwrap();
@@ -164,7 +172,10 @@ async fn a_large_transaction_is_never_whole_in_memory() {
     let read = read(&[&store]).await;
     let parts: Vec<&Transaction> = read.iter().filter(|txn| txn.commit_ts.raw() == 20).collect();
     assert!(parts.len() > 10, "{} parts of 20 MB", parts.len());
-    assert_eq!(parts.iter().flat_map(|txn| ids(txn)).collect::<Vec<_>>(), (100..10_100).collect::<Vec<_>>());
+    assert_eq!(
+        parts.iter().flat_map(|txn| ids(txn)).collect::<Vec<_>>(),
+        (100..10_100).collect::<Vec<_>>()
+    );
     assert_eq!((ids(&read[0]), ids(&read[read.len() - 1])), (vec![0, 1, 2], vec![3, 4]));
 }
 

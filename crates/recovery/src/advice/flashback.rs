@@ -1,5 +1,5 @@
-//! Suggests TiDB's own recovery statements, such as FLASHBACK. They work until TiKV garbage-collects the old row
-//! versions, and are faster than any restore.
+//! Suggests TiDB's own recovery statements, such as FLASHBACK. They work until TiKV
+//! garbage-collects the old row versions, and are faster than any restore.
 
 use std::time::Duration;
 
@@ -24,14 +24,16 @@ pub async fn announce_flashback(range: &RangeSettings, moment: Option<CommitTs>)
         return;
     }
     let is_literal = |name: &&String| !name.contains(['*', '?', '~']);
-    let table = range.required_names.tables.iter().find(is_literal).map_or("DB.TABLE", String::as_str);
+    let table =
+        range.required_names.tables.iter().find(is_literal).map_or("DB.TABLE", String::as_str);
     let database = split_name(table).0;
     let database = match range.required_names.databases.iter().find(is_literal) {
         Some(named) if table == "DB.TABLE" => named.clone(),
         _ => database,
     };
     tracing::info!(
-        "TiDB still has all rows as they were at {}. These statements are the fastest way to get them back:",
+        "TiDB still has all rows as they were at {}. These statements are the fastest way to get \
+         them back:",
         local_time(moment.ts())
     );
     tracing::info!("  to read rows: {}", select_statement(table, moment));
@@ -46,8 +48,12 @@ pub async fn advice_for_losses(range: &RangeSettings, losses: &[Loss]) -> Vec<St
     }
     let Some(oldest) = oldest_version(range).await else { return Vec::new() };
     let mut lines = Vec::new();
-    for Loss { table, cause, commit_ts } in losses.iter().filter(|loss| loss.commit_ts.ts() > oldest) {
-        let began = tokio::time::timeout(PD_TIMEOUT, Box::pin(start_of_drop(range, table, *commit_ts))).await;
+    for Loss { table, cause, commit_ts } in
+        losses.iter().filter(|loss| loss.commit_ts.ts() > oldest)
+    {
+        let began =
+            tokio::time::timeout(PD_TIMEOUT, Box::pin(start_of_drop(range, table, *commit_ts)))
+                .await;
         lines.push(recovery(table, cause, began.ok().flatten().unwrap_or(*commit_ts)));
     }
     lines.dedup();
@@ -64,12 +70,18 @@ pub(crate) async fn advice_for_lost_table(
     let loss = Loss { table: table.to_owned(), cause, commit_ts };
     match advice_for_losses(range, &[loss]).await.first() {
         Some(line) => line.clone(),
-        None => "Restore a full backup and the binlogs after it (reparo restore -full-backup)".to_owned(),
+        None => "Restore a full backup and the binlogs after it (reparo restore -full-backup)"
+            .to_owned(),
     }
 }
 
-/// Returns when the DDL at `commit_ts` began, if it had hidden rows or columns of `table` before that commit_ts.
-async fn start_of_drop(range: &RangeSettings, table: &str, commit_ts: CommitTs) -> Option<CommitTs> {
+/// Returns when the DDL at `commit_ts` began, if it had hidden rows or columns of `table` before
+/// that commit_ts.
+async fn start_of_drop(
+    range: &RangeSettings,
+    table: &str,
+    commit_ts: CommitTs,
+) -> Option<CommitTs> {
     const MAX_JOBS: u32 = 256;
     let (database, table) = split_name(table);
     let selected = TableFilter::new(&[], &[(database, table.to_owned())], &[], &[]).ok()?;
@@ -107,7 +119,8 @@ fn recovery(table: &str, cause: &str, commit_ts: CommitTs) -> String {
     }
 }
 
-/// Returns `database.table`. A database whose name has a dot is quoted, so that the two names can be told apart.
+/// Returns `database.table`. A database whose name has a dot is quoted, so that the two names can
+/// be told apart.
 pub(crate) fn full_name(database: &str, table: &str) -> String {
     let needs_quotes = database.contains('.') || database.starts_with('`');
     format!("{}.{table}", if needs_quotes { backtick(database) } else { database.to_owned() })
@@ -118,7 +131,9 @@ fn split_name(name: &str) -> (String, &str) {
     let is_quoted = name.starts_with('`');
     let is_outside =
         |(at, _): &(usize, &str)| !is_quoted || name[..*at].matches('`').count().is_multiple_of(2);
-    let Some((dot, _)) = name.match_indices('.').find(is_outside) else { return ("DB".to_owned(), name) };
+    let Some((dot, _)) = name.match_indices('.').find(is_outside) else {
+        return ("DB".to_owned(), name);
+    };
     let database = &name[..dot];
     let unquoted = database.strip_prefix('`').and_then(|rest| rest.strip_suffix('`'));
     (unquoted.map_or(database.to_owned(), |inner| inner.replace("``", "`")), &name[dot + 1..])
@@ -131,7 +146,11 @@ fn quoted_table(table: &str) -> String {
 
 fn table_statement(table: &str) -> String {
     let name = split_name(table).1;
-    format!("FLASHBACK TABLE {} TO {};", quoted_table(table), backtick(&format!("{name}{NEW_NAME_SUFFIX}")))
+    format!(
+        "FLASHBACK TABLE {} TO {};",
+        quoted_table(table),
+        backtick(&format!("{name}{NEW_NAME_SUFFIX}"))
+    )
 }
 
 fn database_statement(database: &str) -> String {
@@ -173,14 +192,23 @@ mod tests {
         let access = ClusterAccess { pd_urls: vec![cluster.url()], ..ClusterAccess::default() };
         let range = RangeSettings::new(Source::stores(Vec::new()), access, Bounds::default());
         let commit_ts = CommitTs::from(Ts::compose(1_700_000_000_250, 1));
-        let advice = async |cause| advice_for_lost_table(&range, "shop.orders", cause, commit_ts).await;
+        let advice =
+            async |cause| advice_for_lost_table(&range, "shop.orders", cause, commit_ts).await;
         assert!(
-            advice("was truncated").await.ends_with("FLASHBACK TABLE `shop`.`orders` TO `orders_recovered`;")
+            advice("was truncated")
+                .await
+                .ends_with("FLASHBACK TABLE `shop`.`orders` TO `orders_recovered`;")
         );
         let dropped = advice("was dropped with its database").await;
-        assert!(dropped.contains("FLASHBACK DATABASE `shop` TO `shop_recovered`; (TiDB 6.4"), "{dropped}");
+        assert!(
+            dropped.contains("FLASHBACK DATABASE `shop` TO `shop_recovered`; (TiDB 6.4"),
+            "{dropped}"
+        );
         let partition = advice("lost partitions").await;
-        assert!(partition.contains("AS OF TIMESTAMP FROM_UNIXTIME(1700000000.250);"), "{partition}");
+        assert!(
+            partition.contains("AS OF TIMESTAMP FROM_UNIXTIME(1700000000.250);"),
+            "{partition}"
+        );
         cluster.set_gc_safe_point(Ts::compose(1_700_000_000_251, 0));
         assert!(advice("was truncated").await.contains("-full-backup"));
     }

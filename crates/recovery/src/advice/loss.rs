@@ -4,7 +4,8 @@ use std::fmt;
 
 use binlog_types::{CommitTs, local_time};
 
-/// A table that lost rows through a DDL, so the binlogs do not contain these rows. Only a restore brings them back.
+/// A table that lost rows through a DDL, so the binlogs do not contain these rows. Only a restore
+/// brings them back.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Loss {
     /// As `db.table`.

@@ -42,7 +42,11 @@ pub(crate) fn restore_backup(common: &CommonFlags, backup: &Path) -> String {
 
 /// Returns the first words of [`restore_backup`], for a report that knows no source of binlogs.
 pub(crate) fn restore_backup_prefix(backup: &Path) -> String {
-    shell_command(&Subcommand::Restore(Target::Stdout), &after_backup(backup), &CommonFlags::default())
+    shell_command(
+        &Subcommand::Restore(Target::Stdout),
+        &after_backup(backup),
+        &CommonFlags::default(),
+    )
 }
 
 /// Returns the command that undoes the transaction at `commit_ts`. Returns `None` for binlog files,
@@ -74,7 +78,8 @@ pub(crate) fn for_accident(common: &CommonFlags, accident: &Accident) -> Option<
     let mut request = of_transaction(TransactionId::Both(accident.record));
     request.bounds.start_datetime = commit_ts.to_string();
     request.undo.options.by_column = accident.kind == AccidentKind::Update;
-    let target = if accident.kind.can_be_undone() { undo_script(commit_ts) } else { Target::DryRun };
+    let target =
+        if accident.kind.can_be_undone() { undo_script(commit_ts) } else { Target::DryRun };
     Some(shell_command(&Subcommand::Undo(target), &request, common))
 }
 
@@ -116,7 +121,8 @@ mod tests {
 
     #[test]
     fn commands_name_the_same_source() {
-        let range = |source| RangeSettings::new(source, ClusterAccess::default(), Bounds::default());
+        let range =
+            |source| RangeSettings::new(source, ClusterAccess::default(), Bounds::default());
         let pumps = |running, stores| range(Source::Pumps { running, stores });
         let mut embedded = pumps(RunningPumps::Registered, Vec::new());
         embedded.cluster.cluster_dir = "play ground/it's".into();
@@ -130,12 +136,18 @@ mod tests {
         assert_eq!(CommonFlags::of_report(&named).source, "-from-pump a:1 -from-store dead");
         let moment = CommitTs::new(7);
         assert!(
-            restore(&source, moment, Some("a.b")).ends_with("-before 7 -table a.b -into sqlite:before-7.db")
+            restore(&source, moment, Some("a.b"))
+                .ends_with("-before 7 -table a.b -into sqlite:before-7.db")
         );
         assert!(undo(&source, moment).is_some());
-        let files =
-            CommonFlags::of_report(&range(Source::Files { dir: "d".into(), decoding: Default::default() }));
-        assert!(restore(&files, moment, None).ends_with("-from d -before 7 -format sql -out before-7.sql"));
+        let files = CommonFlags::of_report(&range(Source::Files {
+            dir: "d".into(),
+            decoding: Default::default(),
+        }));
+        assert!(
+            restore(&files, moment, None)
+                .ends_with("-from d -before 7 -format sql -out before-7.sql")
+        );
         assert_eq!(undo(&files, moment), None);
     }
 
@@ -150,14 +162,20 @@ mod tests {
         assert_eq!(activity(common, "a.*"), "reparo activity -from d -table 'a.*'");
         assert_eq!(show_flashback(common, moment), "reparo undo -from d -txn 7");
         assert_eq!(undo(common, moment).unwrap(), "reparo undo -from d -txn 7 > undo-7.sql");
-        assert_eq!(undo_template(common).unwrap(), "reparo undo -from d -txn COMMIT_TS > undo-COMMIT_TS.sql");
+        assert_eq!(
+            undo_template(common).unwrap(),
+            "reparo undo -from d -txn COMMIT_TS > undo-COMMIT_TS.sql"
+        );
         assert_eq!(restore_backup_prefix(Path::new("a b")), "reparo restore -full-backup 'a b'");
         assert_eq!(
             restore_backup(common, Path::new("b")),
             "reparo restore -from d -full-backup b -before TIME -into mysql://USER@HOST:PORT"
         );
-        let mut request =
-            UndoRequest { undo_id: Some("x".to_owned()), batch_rows: Some(5), ..UndoRequest::default() };
+        let mut request = UndoRequest {
+            undo_id: Some("x".to_owned()),
+            batch_rows: Some(5),
+            ..UndoRequest::default()
+        };
         request.options.by_column = true;
         assert_eq!(
             take_undo_back(common, moment, request, "u@h:1"),
@@ -185,7 +203,10 @@ mod tests {
                 statement: String::new(),
                 undone: Undone::No,
             };
-            assert_eq!(for_accident(&from_directory(), &accident), Some(accident.command("-from d")));
+            assert_eq!(
+                for_accident(&from_directory(), &accident),
+                Some(accident.command("-from d"))
+            );
         }
     }
 }

@@ -1,5 +1,5 @@
-//! A database's action log records who ran which undo, restore or drill, and the outcome. The log is the table
-//! `tidb_binlog_reparo.actions`.
+//! A database's action log records who ran which undo, restore or drill, and the outcome. The log
+//! is the table `tidb_binlog_reparo.actions`.
 
 use std::time::Duration;
 
@@ -14,7 +14,8 @@ use crate::error::undo::UndoError;
 /// The timeout for writing one entry.
 const LOG_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Logs the command that this process runs. A command that is refused before it changes anything leaves no entry.
+/// Logs the command that this process runs. A command that is refused before it changes anything
+/// leaves no entry.
 #[derive(Debug)]
 pub struct ActionLog {
     database: Option<Destination>,
@@ -24,7 +25,8 @@ pub struct ActionLog {
 }
 
 impl ActionLog {
-    /// Prepares the log for a command that changes `database`. If `database` is `None`, nothing is logged.
+    /// Prepares the log for a command that changes `database`. If `database` is `None`, nothing is
+    /// logged.
     pub fn new(database: Option<&Destination>) -> Self {
         ActionLog { database: database.cloned(), clock: SystemClock::handle(), action: None }
     }
@@ -35,23 +37,33 @@ impl ActionLog {
 
     /// Logs that the command starts changing the database. A failed write is only a warning.
     pub(crate) async fn begin(&mut self, range: Range) {
-        let Some(database) = self.database.as_ref().filter(|_| self.action.is_none()) else { return };
+        let Some(database) = self.database.as_ref().filter(|_| self.action.is_none()) else {
+            return;
+        };
         let mut action = new_action_entry(self.now());
         action.set_range(range);
         if let Err(why) = write(database, &action).await {
-            tracing::warn!(why, "cannot write into the action log of the database; trying again at the end");
+            tracing::warn!(
+                why,
+                "cannot write into the action log of the database; trying again at the end"
+            );
         }
         self.action = Some(action);
     }
 
-    /// Logs the command's outcome. On success, `changes` holds the restored or undone range, the row count, and a
-    /// remark.
+    /// Logs the command's outcome. On success, `changes` holds the restored or undone range, the
+    /// row count, and a remark.
     ///
     /// # Errors
     /// The reason why the write failed. The command's own result is not affected.
-    pub async fn end(mut self, changes: Result<(Range, u64, &str), &anyhow::Error>) -> Result<(), String> {
+    pub async fn end(
+        mut self,
+        changes: Result<(Range, u64, &str), &anyhow::Error>,
+    ) -> Result<(), String> {
         let now = self.now();
-        let (Some(database), Some(mut action)) = (&self.database, self.action.take()) else { return Ok(()) };
+        let (Some(database), Some(mut action)) = (&self.database, self.action.take()) else {
+            return Ok(());
+        };
         match changes {
             Ok((range, rows, detail)) => {
                 action.set_range(range);
@@ -61,7 +73,8 @@ impl ActionLog {
             Err(error) => {
                 let is_interrupted =
                     error.chain().any(|cause| cause.downcast_ref().is_some_and(is_interruption));
-                let result = if is_interrupted { ActionResult::Interrupted } else { ActionResult::Failed };
+                let result =
+                    if is_interrupted { ActionResult::Interrupted } else { ActionResult::Failed };
                 action.end(now, result, &error_text(error));
             }
         }
@@ -104,7 +117,8 @@ pub struct ActionsSettings {
     pub database: Destination,
 }
 
-/// Reads the action log of a database, oldest entry first. Skips entries that this version cannot parse.
+/// Reads the action log of a database, oldest entry first. Skips entries that this version cannot
+/// parse.
 ///
 /// # Errors
 /// If the database cannot be read.
@@ -162,7 +176,10 @@ mod tests {
             let mut log = ActionLog::new(database);
             log.begin(range).await;
             let started = actions(&settings).await.unwrap();
-            assert_eq!((started[0].result, started[0].through), (ActionResult::Started, Some(range.through)));
+            assert_eq!(
+                (started[0].result, started[0].through),
+                (ActionResult::Started, Some(range.through))
+            );
             let why = Error::Config("it's \\ \"gone\"".to_owned());
             log.end(Err(&why.into())).await.unwrap();
             let mut log = ActionLog::new(database);
@@ -172,7 +189,10 @@ mod tests {
             let logged = actions(&settings).await.unwrap();
             let results: Vec<_> = logged.iter().map(|action| action.result).collect();
             assert_eq!(results.len(), 2);
-            assert!(results.contains(&ActionResult::Failed) && results.contains(&ActionResult::Interrupted));
+            assert!(
+                results.contains(&ActionResult::Failed)
+                    && results.contains(&ActionResult::Interrupted)
+            );
             assert!(logged.iter().any(|action| action.detail == "it's \\ \"gone\""), "{logged:?}");
         }
     }

@@ -1,4 +1,5 @@
-//! What reparo writes about itself into a destination. `own_tables` lists all such tables; `action_log` is one of them.
+//! What reparo writes about itself into a destination. `own_tables` lists all such tables;
+//! `action_log` is one of them.
 
 pub(crate) mod action_log;
 pub(crate) mod own_tables;

@@ -1,4 +1,5 @@
-//! Everything that reparo keeps in a destination: the tables of the schema `tidb_binlog_reparo`, and its locks.
+//! Everything that reparo keeps in a destination: the tables of the schema `tidb_binlog_reparo`,
+//! and its locks.
 //!
 //! A restore's sink has its checkpoint there, too, and a load has [`binlog_snapshot::LOAD_TABLES`].
 
@@ -11,17 +12,18 @@ use crate::error::Error;
 pub(crate) const RESTORE: OwnTable = OwnTable::new(
     SCHEMA,
     "restore",
-    "id INT PRIMARY KEY, identity MEDIUMTEXT NOT NULL, finished INT NOT NULL, through_ts BIGINT NOT NULL, \
-     after_ts BIGINT, first_ts BIGINT, holes MEDIUMTEXT",
+    "id INT PRIMARY KEY, identity MEDIUMTEXT NOT NULL, finished INT NOT NULL, through_ts BIGINT \
+     NOT NULL, after_ts BIGINT, first_ts BIGINT, holes MEDIUMTEXT",
 );
 
-/// Each undo in this database. `id` must be the first column, because `-of-undo` looks for it in the binlogs.
+/// Each undo in this database. `id` must be the first column, because `-of-undo` looks for it in
+/// the binlogs.
 pub(crate) const UNDO: OwnTable = OwnTable::new(
     SCHEMA,
     "undo",
     "id VARCHAR(64) PRIMARY KEY, state VARCHAR(16) NOT NULL, account VARCHAR(320) NOT NULL, \
-     started_utc DATETIME NOT NULL, selection MEDIUMTEXT NOT NULL, through_ts BIGINT UNSIGNED NOT NULL, \
-     conflicts_through_ts BIGINT UNSIGNED NOT NULL, plan_digest VARCHAR(64) NOT NULL, \
+     started_utc DATETIME NOT NULL, selection MEDIUMTEXT NOT NULL, through_ts BIGINT UNSIGNED NOT \
+     NULL, conflicts_through_ts BIGINT UNSIGNED NOT NULL, plan_digest VARCHAR(64) NOT NULL, \
      total_changes BIGINT UNSIGNED NOT NULL, done_changes BIGINT UNSIGNED NOT NULL, \
      skipped_changes BIGINT UNSIGNED NOT NULL, take_back MEDIUMTEXT NOT NULL",
 );
@@ -34,9 +36,13 @@ pub(crate) const ACTIONS: OwnTable =
 pub(crate) const SELECTION: OwnTable =
     OwnTable::new(SCHEMA, "selection", "id INT PRIMARY KEY, selection LONGTEXT NOT NULL");
 
-/// How far restores into the source cluster have brought each table. The name has the version of the format.
-pub(crate) const TABLE_POSITIONS: OwnTable =
-    OwnTable::new(SCHEMA, "table_positions_1", "table_id BIGINT PRIMARY KEY, through_ts BIGINT UNSIGNED");
+/// How far restores into the source cluster have brought each table. The name has the version of
+/// the format.
+pub(crate) const TABLE_POSITIONS: OwnTable = OwnTable::new(
+    SCHEMA,
+    "table_positions_1",
+    "table_id BIGINT PRIMARY KEY, through_ts BIGINT UNSIGNED",
+);
 
 /// The scratch databases of a drill.
 pub(crate) const DRILL: OwnTable = OwnTable::new(SCHEMA, "drill", "name VARCHAR(64) PRIMARY KEY")
@@ -45,11 +51,12 @@ pub(crate) const DRILL: OwnTable = OwnTable::new(SCHEMA, "drill", "name VARCHAR(
 /// The lock that a drill holds on its server.
 pub(crate) const DRILL_LOCK: &str = "tidb_binlog_reparo_drill";
 
-/// How long to wait for the lock. After a restore was killed, the server releases its lock with a short delay.
+/// How long to wait for the lock. After a restore was killed, the server releases its lock with a
+/// short delay.
 pub(crate) const LOCK_TIMEOUT_SECONDS: u32 = 10;
 
-/// Locks the server against other restores and undos, until the connection ends. The connection may then be idle for any
-/// time, while the sink runs a very long statement.
+/// Locks the server against other restores and undos, until the connection ends. The connection may
+/// then be idle for any time, while the sink runs a very long statement.
 ///
 /// # Errors
 /// [`Error::RestoreInProgress`] if another connection keeps the lock for `timeout_seconds`.

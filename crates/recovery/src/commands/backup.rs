@@ -1,4 +1,5 @@
-//! `reparo backup`: writes a consistent copy of a running database into a directory, as Dumpling does.
+//! `reparo backup`: writes a consistent copy of a running database into a directory, as Dumpling
+//! does.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -20,8 +21,8 @@ use crate::error::Error;
 pub struct BackupSettings {
     /// The running database. It is only read.
     pub live: MySqlDestination,
-    /// Selects the tables. The end of the range is the time of the snapshot. Without an end, the current state is
-    /// backed up.
+    /// Selects the tables. The end of the range is the time of the snapshot. Without an end, the
+    /// current state is backed up.
     pub range: RangeSettings,
     /// Describes the selected tables, for errors.
     pub tables_text: String,
@@ -38,7 +39,8 @@ pub struct BackupSettings {
 pub struct BackupReport {
     /// The directory.
     pub directory: PathBuf,
-    /// The backup contains all transactions at or below this commit_ts. None: the server is not TiDB.
+    /// The backup contains all transactions at or below this commit_ts. None: the server is not
+    /// TiDB.
     pub position: Option<CommitTs>,
     /// The number of tables.
     pub tables: u64,
@@ -55,7 +57,8 @@ pub struct BackupReport {
 /// Backs up the selected tables.
 ///
 /// # Errors
-/// [`Error::BackupExists`] if the directory exists. Any [`Error`] if the database cannot be read, or the directory cannot be written.
+/// [`Error::BackupExists`] if the directory exists. Any [`Error`] if the database cannot be read,
+/// or the directory cannot be written.
 pub async fn backup(
     settings: &BackupSettings,
     clock: &ClockHandle,
@@ -67,7 +70,10 @@ pub async fn backup(
     }
 }
 
-async fn write_backup(settings: &BackupSettings, clock: &ClockHandle) -> Result<BackupReport, Error> {
+async fn write_backup(
+    settings: &BackupSettings,
+    clock: &ClockHandle,
+) -> Result<BackupReport, Error> {
     let started = Instant::now();
     let started_millis = clock.unix_millis();
     BackupDirectory::check_name(&settings.directory)?;
@@ -84,8 +90,9 @@ async fn write_backup(settings: &BackupSettings, clock: &ClockHandle) -> Result<
     }
     let position = reader.position();
     let tables = SourceTable::read_all(&mut reader, &settings.range.tables).await?;
-    let (expected_rows, expected_bytes) =
-        tables.iter().fold((0, 0), |(rows, bytes), table| (rows + table.size.rows, bytes + table.size.bytes));
+    let (expected_rows, expected_bytes) = tables
+        .iter()
+        .fold((0, 0), |(rows, bytes), table| (rows + table.size.rows, bytes + table.size.bytes));
     if tables.is_empty() {
         return Err(Error::NoSuchTable { tables: settings.tables_text.clone() });
     }
@@ -96,7 +103,8 @@ async fn write_backup(settings: &BackupSettings, clock: &ClockHandle) -> Result<
         ..BackupReport::default()
     };
     tracing::info!(
-        "backing up {} tables with about {expected_rows} rows. They take {} in the database, and less in the backup, which is compressed",
+        "backing up {} tables with about {expected_rows} rows. They take {} in the database, and \
+         less in the backup, which is compressed",
         tables.len(),
         ByteSize(expected_bytes)
     );
@@ -106,8 +114,11 @@ async fn write_backup(settings: &BackupSettings, clock: &ClockHandle) -> Result<
     }
     let mut directory = BackupDirectory::create(&settings.directory)?;
     let path = directory.location().path().to_owned();
-    let dump =
-        Dump { server: &settings.live, selected: &settings.range.tables, connections: settings.connections };
+    let dump = Dump {
+        server: &settings.live,
+        selected: &settings.range.tables,
+        connections: settings.connections,
+    };
     let written = dump.write_files(&mut directory, reader, tables).await;
     let finished = written.and_then(|tables| {
         directory.finish(&tables, position, started_millis, clock.unix_millis())?;
@@ -116,7 +127,8 @@ async fn write_backup(settings: &BackupSettings, clock: &ClockHandle) -> Result<
     let backed_up_tables =
         finished.map_err(|source| Error::BackupFailed { path, source: Box::new(source.into()) })?;
     report.rows = backed_up_tables.iter().map(|table| table.rows).sum();
-    report.bytes = backed_up_tables.iter().flat_map(|table| &table.files).map(|file| file.bytes).sum();
+    report.bytes =
+        backed_up_tables.iter().flat_map(|table| &table.files).map(|file| file.bytes).sum();
     report.elapsed = started.elapsed();
     Ok(report)
 }
@@ -142,7 +154,10 @@ impl fmt::Display for BackupReport {
                 local_time(position.ts()),
                 suggestions::restore_backup_prefix(&self.directory)
             ),
-            None => write!(f, "the server is not TiDB, so the backup does not say where binlogs continue"),
+            None => write!(
+                f,
+                "the server is not TiDB, so the backup does not say where binlogs continue"
+            ),
         }
     }
 }

@@ -19,11 +19,14 @@ use crate::selection::change_filter::ChangeFilter;
 use crate::selection::condition::Condition;
 use crate::selection::transaction_id::TransactionId;
 
-/// The most keys of one row to look up in the index. With more keys, the reader stops filtering by key.
+/// The most keys of one row to look up in the index. With more keys, the reader stops filtering by
+/// key.
 const MAX_WANTED_KEYS: usize = 16;
 
-/// A hint for when `-key` matches nothing. Keys are compared as text, so that the index can find them.
-const KEY_SPELLING: &str = "no change has this -key. Write it as reparo shows it: 7 and not 007, 2026-06-05 and not 2026-6-5. For bytes, use -where \"id = 0x00ff\"";
+/// A hint for when `-key` matches nothing. Keys are compared as text, so that the index can find
+/// them.
+const KEY_SPELLING: &str = "no change has this -key. Write it as reparo shows it: 7 and not 007, \
+    2026-06-05 and not 2026-6-5. For bytes, use -where \"id = 0x00ff\"";
 
 /// The values of a key, as text.
 type Key = Vec<Vec<u8>>;
@@ -32,10 +35,11 @@ type Key = Vec<Vec<u8>>;
 #[derive(Clone, Debug, Default)]
 pub struct FollowedKey {
     initial_key: Key,
-    /// The names of the key's columns. Empty: the user gave only values, in the order of the table's key.
+    /// The names of the key's columns. Empty: the user gave only values, in the order of the
+    /// table's key.
     column_names: Vec<String>,
-    /// The row's later keys, by database, table id and table name. The name is only needed for binlog files, which have
-    /// no table ids.
+    /// The row's later keys, by database, table id and table name. The name is only needed for
+    /// binlog files, which have no table ids.
     later_keys: HashMap<(Arc<str>, TableId, String), HashSet<Key>>,
     changes_without_key: u64,
     /// The initial key and all later keys, in the form that is sent to the pumps.
@@ -43,16 +47,20 @@ pub struct FollowedKey {
 }
 
 impl FollowedKey {
-    /// Parses `5,x` or `id=5,name=x`. Allows spaces around `=`, so that keys can be pasted from the output.
+    /// Parses `5,x` or `id=5,name=x`. Allows spaces around `=`, so that keys can be pasted from the
+    /// output.
     pub fn parse(text: &str) -> Self {
         let parts: Vec<&str> = text.split(',').map(str::trim).collect();
         let named: Option<Vec<(&str, &str)>> = parts.iter().map(|part| split_name(part)).collect();
         let bytes = |value: &str| value.as_bytes().to_vec();
         let (column_names, initial_key): (Vec<String>, Key) = match named {
-            Some(named) => named.iter().map(|(name, value)| ((*name).to_owned(), bytes(value))).unzip(),
+            Some(named) => {
+                named.iter().map(|(name, value)| ((*name).to_owned(), bytes(value))).unzip()
+            }
             None => (Vec::new(), parts.into_iter().map(bytes).collect()),
         };
-        let wanted_keys = vec![RowKey { columns: column_names.clone(), values: initial_key.clone() }];
+        let wanted_keys =
+            vec![RowKey { columns: column_names.clone(), values: initial_key.clone() }];
         FollowedKey { initial_key, column_names, wanted_keys, ..FollowedKey::default() }
     }
 
@@ -61,16 +69,19 @@ impl FollowedKey {
         !self.column_names.is_empty()
     }
 
-    /// Returns the indexes of the key's columns in `table`. None: the given key does not fit this table.
+    /// Returns the indexes of the key's columns in `table`. None: the given key does not fit this
+    /// table.
     fn key_columns(&self, table: &Table) -> Option<Vec<usize>> {
         if self.column_names.is_empty() {
             return table.key_columns().filter(|columns| columns.len() == self.initial_key.len());
         }
-        let index = |name: &String| table.columns.iter().position(|c| c.name.eq_ignore_ascii_case(name));
+        let index =
+            |name: &String| table.columns.iter().position(|c| c.name.eq_ignore_ascii_case(name));
         self.column_names.iter().map(index).collect()
     }
 
-    /// Returns whether `change` affects the followed row. If the change gives the row a new key, follows that key too.
+    /// Returns whether `change` affects the followed row. If the change gives the row a new key,
+    /// follows that key too.
     fn follow_change(&mut self, change: &RowChange) -> bool {
         let table = &change.table.table;
         let Some(columns) = self.key_columns(table) else {
@@ -85,7 +96,10 @@ impl FollowedKey {
         };
         let key = |row: &Row| -> Option<Key> {
             let text = |index: &usize| {
-                Some(comparable(index, row.get(*index)?.as_ref()?.to_text(table.columns.get(*index)?)?))
+                Some(comparable(
+                    index,
+                    row.get(*index)?.as_ref()?.to_text(table.columns.get(*index)?)?,
+                ))
             };
             columns.iter().map(text).collect()
         };
@@ -101,9 +115,12 @@ impl FollowedKey {
         };
         // In binlog files, all tables have the same id.
         let name = if table.id == TableId(0) { table.name.clone() } else { String::new() };
-        let later_keys = self.later_keys.entry((change.table.schema.clone(), table.id, name)).or_default();
-        let is_followed =
-            [&old, &new].into_iter().flatten().any(|key| *key == initial_key || later_keys.contains(key));
+        let later_keys =
+            self.later_keys.entry((change.table.schema.clone(), table.id, name)).or_default();
+        let is_followed = [&old, &new]
+            .into_iter()
+            .flatten()
+            .any(|key| *key == initial_key || later_keys.contains(key));
         if is_followed
             && let Some(new) = new
             && old.is_some()
@@ -120,17 +137,21 @@ impl FollowedKey {
         let changes = Some(self.changes_without_key).filter(|changes| *changes > 0)?;
         Some(if self.column_names.is_empty() {
             format!(
-                "-key has {} value(s), but {changes} changes are in tables without a key of as many columns. Name the columns, for example -key=id=5",
+                "-key has {} value(s), but {changes} changes are in tables without a key of as \
+                 many columns. Name the columns, for example -key=id=5",
                 self.initial_key.len()
             )
         } else {
-            format!("{changes} changes are in tables without the column(s) {}", self.column_names.join(", "))
+            format!(
+                "{changes} changes are in tables without the column(s) {}",
+                self.column_names.join(", ")
+            )
         })
     }
 }
 
-/// Splits `id=5` or `id = 5` into name and value. Returns `None` if the text before `=` is not a valid column name, as
-/// in `a.b=c`.
+/// Splits `id=5` or `id = 5` into name and value. Returns `None` if the text before `=` is not a
+/// valid column name, as in `a.b=c`.
 fn split_name(text: &str) -> Option<(&str, &str)> {
     let (name, value) = text.split_once('=')?;
     let name = name.trim_end();
@@ -196,15 +217,24 @@ pub async fn look(settings: &LookSettings, context: &Context) -> Result<LookSumm
     }
     let format = settings.format;
     let path = &settings.output_path;
-    let mut writer =
-        change_output::open(format, path, Rows::Changes, range.range, &settings.range.spool_dir, context)?;
+    let mut writer = change_output::open(
+        format,
+        path,
+        Rows::Changes,
+        range.range,
+        &settings.range.spool_dir,
+        context,
+    )?;
     let write = |events: Vec<Event>| {
         for event in events {
             match event {
                 Event::Ddl(ddl) => {
                     let commit_ts = ddl.commit_ts;
                     let time = local_time(ddl.commit_ts.ts());
-                    writer.write_line(&format!("{time}  commit_ts {commit_ts}  DDL  {}", ddl.query))?;
+                    writer.write_line(&format!(
+                        "{time}  commit_ts {commit_ts}  DDL  {}",
+                        ddl.query
+                    ))?;
                 }
                 Event::Transaction(txn) if format == ChangeFormat::Description => {
                     writer.write_line(&describe_changes(&txn, &context.masks))?;
@@ -225,8 +255,8 @@ pub async fn look(settings: &LookSettings, context: &Context) -> Result<LookSumm
     Ok(search.summary)
 }
 
-/// Calls `each` for the events that [`look`] would show, until it returns false. The values of masked columns are hidden.
-/// Returns the range, its gaps, and notes for the user.
+/// Calls `each` for the events that [`look`] would show, until it returns false. The values of
+/// masked columns are hidden. Returns the range, its gaps, and notes for the user.
 ///
 /// # Errors
 /// [`Error`] if the range cannot be read.
@@ -240,7 +270,9 @@ pub async fn find_changes(
     if !range.range.is_empty() {
         let mut search = Search::new(settings);
         let mut mask = EventMask::new(context.masks.clone());
-        search.run(&range, context, |events| Ok(events.iter().all(|event| each(&mask.apply(event))))).await?;
+        search
+            .run(&range, context, |events| Ok(events.iter().all(|event| each(&mask.apply(event)))))
+            .await?;
         summary.notes.extend(search.warning()?);
         summary.gaps.extend(search.gaps);
     }
@@ -271,7 +303,8 @@ impl Search {
         }
     }
 
-    /// Reads the range, and calls `each` with the selected events of each batch, until it returns false.
+    /// Reads the range, and calls `each` with the selected events of each batch, until it returns
+    /// false.
     async fn run(
         &mut self,
         range: &CheckedRange,
@@ -283,15 +316,16 @@ impl Search {
         let mut handled_through: Option<RecordId> = None;
         loop {
             let wanted_keys = match &self.followed {
-                // Each new key restarts the scan. In the rare case of many keys, scan without a key filter instead.
+                // Each new key restarts the scan. In the rare case of many keys, scan without a key
+                // filter instead.
                 Some(followed) if followed.wanted_keys.len() <= MAX_WANTED_KEYS => {
                     followed.wanted_keys.clone()
                 }
                 _ => Vec::new(),
             };
             let mut reader = range.open_selective_reader(part, wanted_keys.clone(), None).await?;
-            // Set to the record that changed the row's key. The scan restarts after that record, because the pumps may have
-            // filtered out changes under the new key.
+            // Set to the record that changed the row's key. The scan restarts after that record,
+            // because the pumps may have filtered out changes under the new key.
             let mut restart_after: Option<RecordId> = None;
             let mut wants_more = true;
             read_batches(part, &mut reader, "reading", context, |batch| {
@@ -307,8 +341,10 @@ impl Search {
                         break;
                     }
                     selected.extend(self.select(event)?);
-                    let has_new_key =
-                        self.followed.as_ref().is_some_and(|f| f.wanted_keys.len() > wanted_keys.len());
+                    let has_new_key = self
+                        .followed
+                        .as_ref()
+                        .is_some_and(|f| f.wanted_keys.len() > wanted_keys.len());
                     if has_new_key && !wanted_keys.is_empty() && !reads_everything {
                         restart_after = Some(id);
                     }
@@ -330,20 +366,24 @@ impl Search {
     /// Returns the selected part of `event`.
     fn select(&mut self, event: &Event) -> Result<Option<Event>, Error> {
         let txn = match event {
-            Event::Ddl(ddl) => return Ok((self.shows_ddl && !ddl.early_index_drop).then(|| event.clone())),
+            Event::Ddl(ddl) => {
+                return Ok((self.shows_ddl && !ddl.early_index_drop).then(|| event.clone()));
+            }
             Event::Transaction(txn) => txn,
         };
         let mut changes = Vec::new();
         for change in &txn.changes {
             self.summary.read += 1;
-            let is_followed = self.followed.as_mut().is_none_or(|followed| followed.follow_change(change));
+            let is_followed =
+                self.followed.as_mut().is_none_or(|followed| followed.follow_change(change));
             if is_followed && self.filter.selects(txn, change)? && self.summary.shown < self.limit {
                 self.summary.shown += 1;
                 changes.push(change.clone());
             }
         }
         self.summary.limit_reached = self.summary.shown >= self.limit;
-        Ok((!changes.is_empty()).then(|| Event::Transaction(Transaction { changes, ..without_changes(txn) })))
+        Ok((!changes.is_empty())
+            .then(|| Event::Transaction(Transaction { changes, ..without_changes(txn) })))
     }
 
     /// Returns a warning if the key may be wrong.

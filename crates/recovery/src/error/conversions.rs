@@ -10,7 +10,9 @@ impl From<MapperError> for Error {
     fn from(error: MapperError) -> Self {
         match error {
             MapperError::Sink { position, source } => Error::Sink { position, source },
-            MapperError::MissingTable { table, commit_ts } => Error::MissingTable { table, commit_ts },
+            MapperError::MissingTable { table, commit_ts } => {
+                Error::MissingTable { table, commit_ts }
+            }
             MapperError::MissingColumns { table, columns, commit_ts } => {
                 Error::MissingColumns { table, columns, commit_ts }
             }
@@ -41,7 +43,9 @@ impl From<Snapshot> for Error {
             Snapshot::BackupRunning { path } => Error::BackupRunning { path },
             Snapshot::BackupTooOld { time } => Error::BackupTooOld { time },
             Snapshot::UnknownTimeZone { backup, table } => Error::UnknownTimeZone { backup, table },
-            Snapshot::NotCreated { object, why, statement } => Error::NotCreated { object, why, statement },
+            Snapshot::NotCreated { object, why, statement } => {
+                Error::NotCreated { object, why, statement }
+            }
             Snapshot::LoadFailed { object, source } => Error::LoadFailed { object, source },
             Snapshot::WrongRowCount { why } => Error::WrongRowCount { why },
             Snapshot::OwnTable { source } => Error::RestoreTable { source },

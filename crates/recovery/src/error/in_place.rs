@@ -8,9 +8,9 @@ use binlog_types::CommitTs;
 pub enum InPlaceError {
     /// The restore may start before the backup, and has changes that must not run twice.
     #[error(
-        "{tables}: the range has DDL or keyless changes for these, and the backup may have some of them already. \
-         Name the backup with -full-backup, so that the restore starts exactly after it. For a dump, \
-         run `reparo restore -full-backup DIR -loaded`"
+        "{tables}: the range has DDL or keyless changes for these, and the backup may have some of \
+         them already. Name the backup with -full-backup, so that the restore starts exactly after \
+         it. For a dump, run `reparo restore -full-backup DIR -loaded`"
     )]
     NeedsFullBackup {
         /// The tables.
@@ -18,8 +18,8 @@ pub enum InPlaceError {
     },
     /// The restore has a DDL that would change a live object, too.
     #[error(
-        "one DDL of the range changes {objects}, and only a part of that was dropped and exists anew. \
-         Stop before this DDL, or restore into another cluster"
+        "one DDL of the range changes {objects}, and only a part of that was dropped and exists \
+         anew. Stop before this DDL, or restore into another cluster"
     )]
     SharedDdl {
         /// What the DDL changes.
@@ -27,9 +27,10 @@ pub enum InPlaceError {
     },
     /// The restore does not start where an earlier restore of a table has ended.
     #[error(
-        "an earlier restore has brought {table} up to commit_ts {through}, and this one does not start there. \
-         For later changes, give -after-tso {through} in place of -full-backup, -continue and the start. \
-         For an earlier moment, drop the table, and take it from the backup again"
+        "an earlier restore has brought {table} up to commit_ts {through}, and this one does not \
+         start there. For later changes, give -after-tso {through} in place of -full-backup, \
+         -continue and the start. For an earlier moment, drop the table, and take it from the \
+         backup again"
     )]
     RestoredTable {
         /// The table.
@@ -39,7 +40,8 @@ pub enum InPlaceError {
     },
     /// An interrupted restore has changed a table, and cannot resume any more.
     #[error(
-        "an earlier restore has changed {table}, and has not recorded its end. Drop the table, and take it from the backup again"
+        "an earlier restore has changed {table}, and has not recorded its end. Drop the table, and \
+         take it from the backup again"
     )]
     PartlyRestoredTable {
         /// The table.

@@ -49,7 +49,9 @@ impl fmt::Display for Error {
                 "a panic ended reading after {position}. This is a bug: please report it with the \
                  panic message"
             ),
-            Error::Sink { position, .. } => write!(f, "the destination failed at position {position}"),
+            Error::Sink { position, .. } => {
+                write!(f, "the destination failed at position {position}")
+            }
             Error::Output { path, .. } => write!(f, "cannot write to {path}"),
             Error::Parquet(error) => fmt::Display::fmt(error, f),
             Error::Condition(error) => fmt::Display::fmt(error, f),
@@ -122,7 +124,10 @@ impl fmt::Display for Error {
             ),
             Error::Undo(error) => fmt::Display::fmt(error, f),
             Error::ActionLog { .. } => {
-                write!(f, "cannot read the action log of the database (table tidb_binlog_reparo.actions)")
+                write!(
+                    f,
+                    "cannot read the action log of the database (table tidb_binlog_reparo.actions)"
+                )
             }
             Error::LiveDatabase { .. } => write!(f, "cannot read the live database"),
             Error::Backup(error) => fmt::Display::fmt(error, f),
@@ -164,7 +169,9 @@ impl fmt::Display for Error {
                 "cannot load {object} of the full backup. After you have corrected the cause, run \
                  the same command again: it resumes"
             ),
-            Error::NoSuchTable { tables } => write!(f, "the live database has no such table: {tables}"),
+            Error::NoSuchTable { tables } => {
+                write!(f, "the live database has no such table: {tables}")
+            }
             Error::OldRowsDeleted { moment, time } => write!(
                 f,
                 "the live database no longer has its rows of {time} ({moment}). Add -from \
@@ -201,7 +208,11 @@ impl fmt::Display for Error {
                  same command again"
             ),
             Error::LoadInterrupted => {
-                write!(f, "interrupted while loading the full backup. To resume, run the same command again")
+                write!(
+                    f,
+                    "interrupted while loading the full backup. To resume, run the same command \
+                     again"
+                )
             }
             Error::WrongRowCount { why } => write!(
                 f,
@@ -225,7 +236,11 @@ impl fmt::Display for Error {
                  again"
             ),
             Error::BackupExists { path } => {
-                write!(f, "{path} exists. Choose another -out, or delete it first", path = path.display())
+                write!(
+                    f,
+                    "{path} exists. Choose another -out, or delete it first",
+                    path = path.display()
+                )
             }
             Error::BackupRunning { path } => write!(
                 f,
@@ -233,14 +248,20 @@ impl fmt::Display for Error {
                 path = path.display()
             ),
             Error::BackupTooOld { time } => {
-                write!(f, "TiDB no longer has all rows of {time}. Back up the present rows (without -before)")
+                write!(
+                    f,
+                    "TiDB no longer has all rows of {time}. Back up the present rows (without \
+                     -before)"
+                )
             }
             Error::BackupInterrupted => write!(
                 f,
                 "interrupted. The backup is incomplete, and a local directory has the ending \
                  .incomplete: to start anew, run the same command again"
             ),
-            Error::Chart { path, why } => write!(f, "cannot draw {path}: {why}", path = path.display()),
+            Error::Chart { path, why } => {
+                write!(f, "cannot draw {path}: {why}", path = path.display())
+            }
             Error::ReceiverClosed => write!(f, "stopped after another error"),
             Error::Interrupted { position, through } => write!(
                 f,

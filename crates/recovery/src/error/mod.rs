@@ -14,7 +14,8 @@ use crate::error::undo::UndoError;
 use crate::selection::condition::ConditionError;
 
 impl Error {
-    /// Returns a closure that wraps an error of the destination. Everything at or below `position` is restored.
+    /// Returns a closure that wraps an error of the destination. Everything at or below `position`
+    /// is restored.
     pub(crate) fn sink<E: Into<binlog_sink::Error>>(position: CommitTs) -> impl Fn(E) -> Self {
         move |source| Error::Sink { position, source: source.into() }
     }
@@ -102,7 +103,8 @@ pub enum Error {
         /// The number of temporary files.
         files: usize,
     },
-    /// A row was written before a DDL changed its table, and cannot be converted to the present columns.
+    /// A row was written before a DDL changed its table, and cannot be converted to the present
+    /// columns.
     RowConversion {
         /// As `db.table`.
         table: String,
@@ -132,7 +134,8 @@ pub enum Error {
     },
     /// `-continue` was given, but the destination is text.
     ContinueNeedsDatabase,
-    /// `-continue` cannot resume an interrupted restore, because an earlier version of reparo did not save its start.
+    /// `-continue` cannot resume an interrupted restore, because an earlier version of reparo did
+    /// not save its start.
     UnknownStart {
         /// Describes the interrupted restore.
         interrupted: String,
@@ -187,7 +190,8 @@ pub enum Error {
         /// As `db.table`.
         table: String,
     },
-    /// The destination holds only part of the full backup, and reparo will not load over existing tables.
+    /// The destination holds only part of the full backup, and reparo will not load over existing
+    /// tables.
     NotLoaded {
         /// Why.
         why: String,
@@ -231,14 +235,16 @@ pub enum Error {
         /// Describes the selection.
         tables: String,
     },
-    /// TiDB has garbage-collected the row versions of the requested moment, and no binlog source was given.
+    /// TiDB has garbage-collected the row versions of the requested moment, and no binlog source
+    /// was given.
     OldRowsDeleted {
         /// The requested moment. The copy should include all commits at or below it.
         moment: CommitTs,
         /// `moment` as a local time.
         time: String,
     },
-    /// A DDL replaced the table after the requested moment, and no binlog contains the earlier rows.
+    /// A DDL replaced the table after the requested moment, and no binlog contains the earlier
+    /// rows.
     TableReplaced {
         /// As `db.table`.
         table: String,
@@ -329,7 +335,8 @@ pub enum Error {
         /// Why.
         why: String,
     },
-    /// Internal: a sending thread stops because its receiver failed. Users see the receiver's error instead.
+    /// Internal: a sending thread stops because its receiver failed. Users see the receiver's error
+    /// instead.
     ReceiverClosed,
     /// A signal ended the command.
     Interrupted {

@@ -1,7 +1,8 @@
 //! The errors of `reparo undo`.
 //!
 //! A failed undo in a database returns [`UndoError::NothingChanged`], [`UndoError::Stopped`] or
-//! [`UndoError::Conflicts`]. All three say what has changed in the database. The first two wrap the cause.
+//! [`UndoError::Conflicts`]. All three say what has changed in the database. The first two wrap the
+//! cause.
 
 use binlog_types::ByteSize;
 
@@ -23,7 +24,8 @@ pub enum UndoError {
     },
     /// The undo has committed some of its changes.
     #[error(
-        "the undo stopped: {done} of {total} changes are committed{details}. To resume, run the same command again, but without -restart{take_back}"
+        "the undo stopped: {done} of {total} changes are committed{details}. To resume, run the \
+         same command again, but without -restart{take_back}"
     )]
     Stopped {
         /// The number of rows whose changes are committed.
@@ -40,7 +42,8 @@ pub enum UndoError {
     },
     /// Some of the rows to undo were changed again later.
     #[error(
-        "{report}\nnothing was changed: there are conflicts. Add -overwrite to undo these rows, too, or -leave-conflicts to undo only the others"
+        "{report}\nnothing was changed: there are conflicts. Add -overwrite to undo these rows, \
+         too, or -leave-conflicts to undo only the others"
     )]
     Conflicts {
         /// The report of the undo, with the conflicts.
@@ -48,9 +51,10 @@ pub enum UndoError {
     },
     /// A row to undo does not have the values of its last binlog.
     #[error(
-        "{row} is not as the binlogs say: a statement of the undo finds {found} such rows, expected {expected}. If somebody has just changed the row, run \
-         the command again. If no binlog shows the change, correct the row by hand, or exclude it with -where. -leave-conflicts skips it; \
-         statement: {statement}"
+        "{row} is not as the binlogs say: a statement of the undo finds {found} such rows, \
+         expected {expected}. If somebody has just changed the row, run the command again. If no \
+         binlog shows the change, correct the row by hand, or exclude it with -where. \
+         -leave-conflicts skips it; statement: {statement}"
     )]
     RowChanged {
         /// The table and the key.
@@ -64,8 +68,8 @@ pub enum UndoError {
     },
     /// The undo would restore a key or a unique value that another row now holds.
     #[error(
-        "cannot undo the change of {row}: {reason}. Change that row, or exclude this one with -where. -leave-conflicts skips it. \
-         Together with -dry-run, this flag lists all such rows"
+        "cannot undo the change of {row}: {reason}. Change that row, or exclude this one with \
+         -where. -leave-conflicts skips it. Together with -dry-run, this flag lists all such rows"
     )]
     UniqueValueTaken {
         /// The table and the key.
@@ -81,7 +85,9 @@ pub enum UndoError {
         source: binlog_sink::Error,
     },
     /// The undo table, which stores the progress of undos, cannot be read or written.
-    #[error("cannot read or save the state of the undo in the database (table tidb_binlog_reparo.undo)")]
+    #[error(
+        "cannot read or save the state of the undo in the database (table tidb_binlog_reparo.undo)"
+    )]
     Table {
         /// Why.
         #[source]
@@ -89,7 +95,8 @@ pub enum UndoError {
     },
     /// A row of the undo table cannot be parsed.
     #[error(
-        "cannot understand the state of an interrupted undo (table tidb_binlog_reparo.undo): {row}. Add -restart to start anew"
+        "cannot understand the state of an interrupted undo (table tidb_binlog_reparo.undo): \
+         {row}. Add -restart to start anew"
     )]
     TableUnreadable {
         /// The content of the row.
@@ -97,8 +104,9 @@ pub enum UndoError {
     },
     /// An undo of the same changes is complete, or was taken back.
     #[error(
-        "this undo has already run in this database: {selection}. If another undo is taking it back, finish that one first. To repeat this one, add \
-         -restart. In tables without a key, this may insert or delete the same rows once more"
+        "this undo has already run in this database: {selection}. If another undo is taking it \
+         back, finish that one first. To repeat this one, add -restart. In tables without a key, \
+         this may insert or delete the same rows once more"
     )]
     AlreadyRun {
         /// Describes the changes of the undo.
@@ -106,32 +114,37 @@ pub enum UndoError {
     },
     /// An undo of the same changes with `-batch` was interrupted, but `-batch` is missing now.
     #[error(
-        "this undo has begun with -batch, and is incomplete: {done} of {total} changes are done. To resume it, add -batch again{take_back}"
+        "this undo has begun with -batch, and is incomplete: {done} of {total} changes are done. \
+         To resume it, add -batch again{take_back}"
     )]
     NeedsBatch {
         /// The number of rows whose changes are committed or skipped.
         done: u64,
         /// The number of rows that the undo should change.
         total: u64,
-        /// The end of the message, with the command that takes the interrupted undo back. May be empty.
+        /// The end of the message, with the command that takes the interrupted undo back. May be
+        /// empty.
         take_back: String,
     },
     /// Another undo with `-batch` was interrupted.
     #[error(
-        "another undo in this database is incomplete: {interrupted}. This one is: {requested}. To finish the other one, run its command again{take_back}. \
-         To start this one first, add -restart: the other one can still resume later"
+        "another undo in this database is incomplete: {interrupted}. This one is: {requested}. To \
+         finish the other one, run its command again{take_back}. To start this one first, add \
+         -restart: the other one can still resume later"
     )]
     OtherUndo {
         /// Describes the changes of the interrupted undo.
         interrupted: String,
         /// Describes the changes of this undo.
         requested: String,
-        /// The end of the message, with the command that takes the interrupted undo back. May be empty.
+        /// The end of the message, with the command that takes the interrupted undo back. May be
+        /// empty.
         take_back: String,
     },
     /// The binlogs contain no changes made by the undo that `-of-undo` names.
     #[error(
-        "these binlogs have no changes of the undo {id}. Check the ID and -start, and read the binlogs of the database that this undo changed"
+        "these binlogs have no changes of the undo {id}. Check the ID and -start, and read the \
+         binlogs of the database that this undo changed"
     )]
     Unknown {
         /// The value of `-of-undo`.
@@ -139,22 +152,25 @@ pub enum UndoError {
     },
     /// The binlogs have no selected changes of the transaction to undo.
     #[error(
-        "these binlogs have no changes of the transaction {ts}, or the other flags exclude them. `reparo activity` and `reparo look` show the commit_ts of \
-         transactions"
+        "these binlogs have no changes of the transaction {ts}, or the other flags exclude them. \
+         `reparo activity` and `reparo look` show the commit_ts of transactions"
     )]
     UnknownTransaction {
         /// The value of `-txn`.
         ts: TransactionId,
     },
-    /// The resumed undo planned different changes than the interrupted run, although it read the same binlogs.
+    /// The resumed undo planned different changes than the interrupted run, although it read the
+    /// same binlogs.
     #[error(
-        "the changes to undo are not the same as at the start. Use the same -memory, -overwrite, -by-column and -with-dependents"
+        "the changes to undo are not the same as at the start. Use the same -memory, -overwrite, \
+         -by-column and -with-dependents"
     )]
     PlanChanged,
     /// Too many rows of an undo with `-batch` must change in one transaction.
     #[error(
-        "too many rows of {table} exchange their unique values. They would have to change together, but have more than {limit}. Undo them without -batch, \
-         or select fewer rows with -where"
+        "too many rows of {table} exchange their unique values. They would have to change \
+         together, but have more than {limit}. Undo them without -batch, or select fewer rows with \
+         -where"
     )]
     TooManyExchanges {
         /// As `db.table`.
@@ -162,10 +178,12 @@ pub enum UndoError {
         /// The limit on the total size of these rows.
         limit: ByteSize,
     },
-    /// The undo would delete and reinsert rows, and so lose the values of columns that the binlogs lack.
+    /// The undo would delete and reinsert rows, and so lose the values of columns that the binlogs
+    /// lack.
     #[error(
-        "{table} has columns that the binlogs do not know: {columns}. The undo would delete rows there and insert them again, and so lose these values. If \
-         the columns are new, start the undo anew with -restart. Otherwise undo the rows of this table by hand"
+        "{table} has columns that the binlogs do not know: {columns}. The undo would delete rows \
+         there and insert them again, and so lose these values. If the columns are new, start the \
+         undo anew with -restart. Otherwise undo the rows of this table by hand"
     )]
     UnknownColumns {
         /// As `db.table`.
@@ -173,15 +191,17 @@ pub enum UndoError {
         /// The names of the columns.
         columns: String,
     },
-    /// Another reparo has continued this undo, or has started another one. Or the database has lost committed
-    /// transactions, as after a failover.
+    /// Another reparo has continued this undo, or has started another one. Or the database has lost
+    /// committed transactions, as after a failover.
     #[error(
-        "another reparo has taken over, or the database has lost its last transactions in a crash. If another reparo runs, wait until it ends"
+        "another reparo has taken over, or the database has lost its last transactions in a crash. \
+         If another reparo runs, wait until it ends"
     )]
     TakenOver,
     /// The keys of the rows that `-with-dependents` follows do not fit into memory.
     #[error(
-        "the changes and their dependents need more than -memory ({limit}). Add -by-column, which finds fewer dependents, or raise -memory"
+        "the changes and their dependents need more than -memory ({limit}). Add -by-column, which \
+         finds fewer dependents, or raise -memory"
     )]
     TooManyDependents {
         /// The value of `-memory`.

@@ -27,14 +27,14 @@ struct Mask {
     database: NamePattern,
     table: NamePattern,
     column: NamePattern,
-    /// The column name as the user wrote it. `None` if the mask contains wildcards, or the column is a regular
-    /// expression.
+    /// The column name as the user wrote it. `None` if the mask contains wildcards, or the column
+    /// is a regular expression.
     column_name: Option<String>,
 }
 
 impl Masks {
-    /// Parses masks such as `shop.users.email` or `*.*.email`. `renames` holds `OLD:NEW` pairs. A mask that matches
-    /// `OLD` also applies to `NEW`.
+    /// Parses masks such as `shop.users.email` or `*.*.email`. `renames` holds `OLD:NEW` pairs. A
+    /// mask that matches `OLD` also applies to `NEW`.
     ///
     /// # Errors
     /// [`Error::Config`] if a mask is not of the form `DB.TABLE.COLUMN`.
@@ -68,7 +68,8 @@ impl Masks {
         self.masks.is_empty()
     }
 
-    /// Whether a column is masked. If `database` is `None`, only the table and column names must match.
+    /// Whether a column is masked. If `database` is `None`, only the table and column names must
+    /// match.
     pub(crate) fn hides(&self, database: Option<&str>, table: &str, column: &str) -> bool {
         self.masks.iter().any(|mask| {
             database.is_none_or(|name| mask.database.matches(name))
@@ -79,12 +80,12 @@ impl Masks {
 
     /// Returns the columns that masks name literally for `table`, but that `table` lacks.
     fn unknown_columns<'a>(&'a self, table: &'a TableRef) -> impl Iterator<Item = &'a str> {
-        let masks = self
-            .masks
-            .iter()
-            .filter(|mask| mask.database.matches(&table.schema) && mask.table.matches(&table.table.name));
+        let masks = self.masks.iter().filter(|mask| {
+            mask.database.matches(&table.schema) && mask.table.matches(&table.table.name)
+        });
         masks.filter_map(|mask| {
-            let has_column = table.table.columns.iter().any(|column| mask.column.matches(&column.name));
+            let has_column =
+                table.table.columns.iter().any(|column| mask.column.matches(&column.name));
             mask.column_name.as_deref().filter(|_| !has_column)
         })
     }
@@ -103,7 +104,12 @@ impl Masks {
             last_table = Some(table);
             for column in self.unknown_columns(table) {
                 let name = format!("{}.{}.{column}", table.schema, table.table.name);
-                if self.warned_columns.lock().unwrap_or_else(PoisonError::into_inner).insert(name.clone()) {
+                if self
+                    .warned_columns
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner)
+                    .insert(name.clone())
+                {
                     tracing::warn!("-mask {name} hides nothing: the table has no such column");
                 }
             }
@@ -112,7 +118,9 @@ impl Masks {
 }
 
 fn invalid(text: &str) -> Error {
-    Error::Config(format!("-mask: {text:?} is not DB.TABLE.COLUMN, such as shop.users.email or '*.*.email'"))
+    Error::Config(format!(
+        "-mask: {text:?} is not DB.TABLE.COLUMN, such as shop.users.email or '*.*.email'"
+    ))
 }
 
 /// Replaces the values of hidden columns in events.
@@ -179,7 +187,8 @@ impl MaskedTable {
         let mut hidden_columns = Vec::new();
         for (index, column) in definition.columns.iter_mut().enumerate() {
             if masks.hides(Some(&table.schema), &table.table.name, &column.name) {
-                // Retype the column as VARCHAR, so that every format prints the placeholder verbatim.
+                // Retype the column as VARCHAR, so that every format prints the placeholder
+                // verbatim.
                 column.ty = ColumnType::varchar(HIDDEN_VALUE.len() as u32);
                 hidden_columns.push(index);
             }
@@ -197,7 +206,8 @@ mod tests {
     use super::*;
 
     fn masks(texts: &[&str], renames: &[&str]) -> Result<Masks, Error> {
-        let owned = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>();
+        let owned =
+            |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>();
         Masks::parse(&owned(texts), &owned(renames))
     }
 
@@ -209,16 +219,20 @@ mod tests {
         }
         assert!(some.hides(Some("x"), "y", "password") && !some.hides(Some("x"), "users", "email"));
         for bad in ["email", "shop.users", "a.b.c.d", "shop..email", "a.b.~("] {
-            assert!(masks(&[bad], &[]).unwrap_err().to_string().contains("DB.TABLE.COLUMN"), "{bad}");
+            assert!(
+                masks(&[bad], &[]).unwrap_err().to_string().contains("DB.TABLE.COLUMN"),
+                "{bad}"
+            );
         }
     }
 
     #[test]
     fn mistyped_columns_are_found() {
-        let table =
-            TableBuilder::new(TableId(1), "users", SchemaVersion(1)).column("email", ColumnType::text());
+        let table = TableBuilder::new(TableId(1), "users", SchemaVersion(1))
+            .column("email", ColumnType::text());
         let table = TableRef { schema: "shop".into(), table: Arc::new(table.build()) };
-        let masks = masks(&["shop.users.email", "shop.users.mail", "*.*.name", "a.b.c"], &[]).unwrap();
+        let masks =
+            masks(&["shop.users.email", "shop.users.mail", "*.*.name", "a.b.c"], &[]).unwrap();
         assert_eq!(masks.unknown_columns(&table).collect::<Vec<_>>(), ["mail"]);
     }
 
@@ -248,7 +262,8 @@ mod tests {
             chunk: Chunk::WHOLE,
             changes: changes.map(|kind| RowChange { table: table.clone(), kind }).into(),
         });
-        let mut mask = EventMask::new(masks(&["shop.users.email", "*.*.salary", "*.*.photo"], &[]).unwrap());
+        let mut mask =
+            EventMask::new(masks(&["shop.users.email", "*.*.salary", "*.*.photo"], &[]).unwrap());
         let masked = mask.apply(&event);
         for format in [
             binlog_render::Format::Text,

@@ -5,7 +5,8 @@ use binlog_types::HIDDEN_VALUE;
 
 use crate::output::masks::Masks;
 
-/// Identifies a row by its key columns, for example `(id = 5)`. For a keyless table, uses the first four columns.
+/// Identifies a row by its key columns, for example `(id = 5)`. For a keyless table, uses the first
+/// four columns.
 pub(crate) fn key_text(key: Option<&[usize]>, table: &Table, row: &Row, masks: &Masks) -> String {
     let first_columns: Vec<usize> = (0..table.columns.len().min(4)).collect();
     let column_text = |index: &usize| {
@@ -19,7 +20,8 @@ pub(crate) fn key_text(key: Option<&[usize]>, table: &Table, row: &Row, masks: &
             .map_or("NULL".into(), |t| String::from_utf8_lossy(&t).escape_debug().to_string());
         Some(format!("{} = {text}", column.name))
     };
-    let columns: Vec<String> = key.unwrap_or(&first_columns).iter().filter_map(column_text).collect();
+    let columns: Vec<String> =
+        key.unwrap_or(&first_columns).iter().filter_map(column_text).collect();
     format!("({})", columns.join(", "))
 }
 

@@ -49,7 +49,8 @@ pub struct Counts {
     pub rows: RowCounts,
     /// Records that the filter skipped or that change nothing.
     pub skipped: u64,
-    /// The last transaction counted. Ensures that a transaction with several chunks is counted only once.
+    /// The last transaction counted. Ensures that a transaction with several chunks is counted only
+    /// once.
     last_transaction: Option<RecordId>,
 }
 
@@ -101,7 +102,9 @@ mod tests {
                 changes: Vec::new(),
             })
         };
-        for event in [chunk(1, 0, Some(5)), chunk(1, 5, Some(8)), chunk(1, 8, None), chunk(2, 0, None)] {
+        for event in
+            [chunk(1, 0, Some(5)), chunk(1, 5, Some(8)), chunk(1, 8, None), chunk(2, 0, None)]
+        {
             counts.add(&event);
         }
         // Binlog files do not tell start_ts, and several transactions can share a commit_ts.

@@ -28,7 +28,8 @@ impl<Item: Send + 'static, T: Send + 'static> Producer<Item, T> {
         Producer { receiver, thread: tokio::task::spawn_blocking(move || produce(&send)), position }
     }
 
-    /// `None`: the thread has ended. Only [`Producer::finish`] tells whether it has sent everything.
+    /// `None`: the thread has ended. Only [`Producer::finish`] tells whether it has sent
+    /// everything.
     pub(crate) async fn next(&mut self) -> Option<Item> {
         self.receiver.recv().await
     }

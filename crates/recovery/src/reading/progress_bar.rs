@@ -1,4 +1,5 @@
-//! Shows how much of a range is done: with a bar on a terminal, in the log, or to the caller of [`with_progress`].
+//! Shows how much of a range is done: with a bar on a terminal, in the log, or to the caller of
+//! [`with_progress`].
 
 use binlog_cli::Progress;
 use binlog_types::{CommitTs, Range, local_time};
@@ -13,8 +14,8 @@ tokio::task_local! {
     static OBSERVER: watch::Sender<f64>;
 }
 
-/// Runs `command`, and sends its progress to `observer` instead of showing it: the share of the range that is read, from
-/// 0 to 1.
+/// Runs `command`, and sends its progress to `observer` instead of showing it: the share of the
+/// range that is read, from 0 to 1.
 pub async fn with_progress<T>(observer: watch::Sender<f64>, command: impl Future<Output = T>) -> T {
     OBSERVER.scope(observer, command).await
 }
@@ -37,9 +38,14 @@ impl ProgressBar {
         ProgressBar { shown, verb, range, start: range.after }
     }
 
-    /// Shows that everything at or below `position` is done. `first_commit_ts` is the commit_ts of the range's first
-    /// event.
-    pub(crate) fn update(&mut self, counts: &Counts, first_commit_ts: Option<CommitTs>, position: CommitTs) {
+    /// Shows that everything at or below `position` is done. `first_commit_ts` is the commit_ts of
+    /// the range's first event.
+    pub(crate) fn update(
+        &mut self,
+        counts: &Counts,
+        first_commit_ts: Option<CommitTs>,
+        position: CommitTs,
+    ) {
         if self.start.raw() == 0
             && let Some(first_commit_ts) = first_commit_ts
         {

@@ -11,8 +11,8 @@ use crate::error::Error;
 use crate::reading::counts::Counts;
 use crate::reading::progress_bar::ProgressBar;
 
-/// Calls `each` for every event in the range, until `each` returns false. Returns the number of skipped records. `verb`
-/// labels the progress display, for example `reading`.
+/// Calls `each` for every event in the range, until `each` returns false. Returns the number of
+/// skipped records. `verb` labels the progress display, for example `reading`.
 ///
 /// # Errors
 /// The errors of `reader` and `each`, and [`Error::Interrupted`] if the task is stopped.
@@ -69,7 +69,8 @@ pub(crate) async fn read_batches(
             progress.finish();
             return Ok(counts.skipped);
         }
-        // The next batch is often ready. A caller that has lost interest can drop this future only while it waits.
+        // The next batch is often ready. A caller that has lost interest can drop this future only
+        // while it waits.
         tokio::task::yield_now().await;
     }
 }

@@ -17,7 +17,8 @@ pub struct Summary {
     pub range: Range,
     /// The sources, such as `pump p1`.
     pub sources: Vec<String>,
-    /// Notes on whether the sources and the result are complete. See also [`Summary::tables_in_doubt`].
+    /// Notes on whether the sources and the result are complete. See also
+    /// [`Summary::tables_in_doubt`].
     pub notes: Vec<String>,
     /// Gaps that were accepted.
     pub gaps: Vec<SourceGap>,
@@ -44,11 +45,15 @@ impl Summary {
         self.notes.iter().filter_map(|note| note.strip_prefix(IN_DOUBT))
     }
 
-    /// Notes the tables in doubt, and the objects that the destination lacks. A skip that the user has ordered is no surprise.
+    /// Notes the tables in doubt, and the objects that the destination lacks. A skip that the user
+    /// has ordered is no surprise.
     pub(crate) fn add_doubts(&mut self, doubts: &Doubts) {
-        let label = |doubt: &Doubt| if doubt.cause == DoubtCause::Skip { "SKIPPED: " } else { IN_DOUBT };
+        let label =
+            |doubt: &Doubt| if doubt.cause == DoubtCause::Skip { "SKIPPED: " } else { IN_DOUBT };
         let tables = doubts.list().into_iter().map(|doubt| format!("{}{doubt}", label(&doubt)));
-        for note in tables.chain(doubts.omissions().into_iter().map(|text| format!("LEFT OUT: {text}"))) {
+        for note in
+            tables.chain(doubts.omissions().into_iter().map(|text| format!("LEFT OUT: {text}")))
+        {
             if !self.notes.contains(&note) {
                 self.notes.push(note);
             }
@@ -80,7 +85,8 @@ impl Summary {
     pub(crate) fn range_text(&self) -> String {
         let after = self.range.after;
         let through = self.range.through;
-        let from = if after.raw() == 0 { "the beginning".to_owned() } else { local_time(after.ts()) };
+        let from =
+            if after.raw() == 0 { "the beginning".to_owned() } else { local_time(after.ts()) };
         let to = local_time(through.ts());
         format!("from {from} to {to} (commit_ts above {after}, up to {through})")
     }
@@ -112,7 +118,8 @@ impl Summary {
         match self.gaps.len() + self.earlier_gaps.len() {
             0 if self.is_of_relay_log() => writeln!(
                 f,
-                "a relay log has what this drainer applied: nothing that it filtered or skipped, and no word of tables in doubt"
+                "a relay log has what this drainer applied: nothing that it filtered or skipped, \
+                 and no word of tables in doubt"
             ),
             0 => writeln!(f, "no gaps"),
             gaps => writeln!(f, "{gaps} gap(s)"),

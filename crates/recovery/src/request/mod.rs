@@ -70,7 +70,8 @@ pub fn parse_transactions(text: &str) -> Result<Vec<TransactionId>, Error> {
     if matches!(text.trim(), "" | "0") {
         return Ok(Vec::new());
     }
-    let ids: Result<Vec<TransactionId>, String> = text.split(',').map(|word| word.trim().parse()).collect();
+    let ids: Result<Vec<TransactionId>, String> =
+        text.split(',').map(|word| word.trim().parse()).collect();
     ids.map_err(|why| Error::Config(format!("-txn: {why}")))
 }
 

@@ -35,7 +35,8 @@ impl Request {
     /// If a time or a name cannot be read, or if the range is empty.
     pub fn range_settings(&self, source: &RequestSource) -> Result<RangeSettings, Error> {
         let first_commit = self.transactions.iter().map(|id| id.earliest_commit()).min();
-        let bounds = BoundsSettings { txn: first_commit.unwrap_or(0).cast_signed(), ..self.bounds.clone() };
+        let bounds =
+            BoundsSettings { txn: first_commit.unwrap_or(0).cast_signed(), ..self.bounds.clone() };
         // The original prints every table in the binlog files, also those of the system.
         let system_tables = source.range.source.is_files() && source.is_for_text;
         Ok(RangeSettings {
@@ -96,7 +97,8 @@ impl Request {
         }
     }
 
-    /// The database stores this text to recognise an interrupted undo, so its format must not change.
+    /// The database stores this text to recognise an interrupted undo, so its format must not
+    /// change.
     fn describe_undo(&self, bounds: &Bounds) -> String {
         let mut text = format!("after {}", bounds.after);
         if let Some(through) = bounds.through {

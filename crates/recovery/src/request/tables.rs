@@ -28,8 +28,9 @@ pub struct TableRequest {
 impl TableRequest {
     /// The names of `-db` and `-table`, without their backticks.
     pub(crate) fn required_names(&self) -> RequiredNames {
-        let unquote =
-            |names: &[String]| -> Vec<String> { names.iter().map(|name| without_backticks(name)).collect() };
+        let unquote = |names: &[String]| -> Vec<String> {
+            names.iter().map(|name| without_backticks(name)).collect()
+        };
         RequiredNames { databases: unquote(&self.databases), tables: unquote(&self.tables) }
     }
 
@@ -85,22 +86,31 @@ impl TableRequest {
     }
 }
 
-/// Rewrites `` `DB`.`TABLE` ``. A name in backticks has no wildcards, so one with special characters becomes a regular
-/// expression.
+/// Rewrites `` `DB`.`TABLE` ``. A name in backticks has no wildcards, so one with special
+/// characters becomes a regular expression.
 fn without_backticks(text: &str) -> String {
     if !text.contains('`') || text.starts_with('~') {
         return text.to_owned();
     }
     let literal = |(at, name): (usize, String)| {
         let is_quoted = text.contains(&backtick(&name));
-        if is_quoted && (name.contains(['*', '?']) || name.starts_with('~') || at == 0 && name.contains('.'))
+        if is_quoted
+            && (name.contains(['*', '?']) || name.starts_with('~') || at == 0 && name.contains('.'))
         {
-            format!("~^{}$", name.chars().map(|c| format!("\\x{{{:x}}}", u32::from(c))).collect::<String>())
+            format!(
+                "~^{}$",
+                name.chars().map(|c| format!("\\x{{{:x}}}", u32::from(c))).collect::<String>()
+            )
         } else {
             name
         }
     };
-    binlog_cli::split_name(text, '.').into_iter().enumerate().map(literal).collect::<Vec<_>>().join(".")
+    binlog_cli::split_name(text, '.')
+        .into_iter()
+        .enumerate()
+        .map(literal)
+        .collect::<Vec<_>>()
+        .join(".")
 }
 
 #[cfg(test)]
@@ -109,7 +119,8 @@ mod tests {
 
     #[test]
     fn a_name_in_backticks_means_itself() {
-        let request = TableRequest { tables: vec!["`shop`.`order items`".into()], ..TableRequest::default() };
+        let request =
+            TableRequest { tables: vec!["`shop`.`order items`".into()], ..TableRequest::default() };
         assert_eq!(request.required_names().tables, ["shop.order items"]);
         let pattern = binlog_catalog::NamePattern::new(&without_backticks("`a*`")).unwrap();
         assert!(pattern.matches("a*") && !pattern.matches("ab"));

@@ -20,7 +20,8 @@ pub(crate) struct ChangeFilter {
 }
 
 impl ChangeFilter {
-    /// Selects the changes that match `condition`. If there are `transactions`, selects only from these.
+    /// Selects the changes that match `condition`. If there are `transactions`, selects only from
+    /// these.
     pub(crate) fn new(transactions: Vec<TransactionId>, condition: Option<Condition>) -> Self {
         ChangeFilter { transactions, condition, ..ChangeFilter::default() }
     }
@@ -31,7 +32,8 @@ impl ChangeFilter {
 
     /// Whether the transaction with these timestamps passes the `-txn` filter.
     pub(crate) fn selects_transaction(&self, start_ts: StartTs, commit_ts: CommitTs) -> bool {
-        self.transactions.is_empty() || self.transactions.iter().any(|id| id.names(start_ts, commit_ts))
+        self.transactions.is_empty()
+            || self.transactions.iter().any(|id| id.names(start_ts, commit_ts))
     }
 
     /// Whether `change` passes both filters.

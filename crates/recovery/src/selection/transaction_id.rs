@@ -71,6 +71,8 @@ mod tests {
                 .map(|(start, commit)| id.names(StartTs::new(start), CommitTs::new(commit)))
         };
         assert_eq!((named("7"), named("9-7")), ([true; 3], [false, false, true]));
-        assert!(["-7", "7-", "9-7-1", "0"].iter().all(|text| text.parse::<TransactionId>().is_err()));
+        assert!(
+            ["-7", "7-", "9-7-1", "0"].iter().all(|text| text.parse::<TransactionId>().is_err())
+        );
     }
 }

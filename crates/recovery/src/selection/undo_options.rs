@@ -2,7 +2,8 @@
 
 use std::num::NonZeroU32;
 
-/// Further choices for an undo. With the default, it takes back whole rows, and nothing but the selected changes.
+/// Further choices for an undo. With the default, it takes back whole rows, and nothing but the
+/// selected changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct UndoOptions {

@@ -1,7 +1,7 @@
 //! A *cell*: one value, converted to its Parquet type, as it waits to be written.
 //!
-//! A cell is a varint and some bytes. The varint is 0 for NULL, and otherwise the number of bytes plus one. Numbers are
-//! big-endian, as Parquet's decimals are.
+//! A cell is a varint and some bytes. The varint is 0 for NULL, and otherwise the number of bytes
+//! plus one. Numbers are big-endian, as Parquet's decimals are.
 
 use binlog_catalog::codec::{CodecError, PackedTime, Reader, put_uvarint};
 use binlog_catalog::{Column, Value};
@@ -26,12 +26,20 @@ pub(crate) fn read(cells: &mut Reader) -> Result<Option<Bytes>, CodecError> {
     len.map(|len| cells.take(usize::try_from(len).unwrap_or(usize::MAX))).transpose()
 }
 
-/// Appends a value of `column`. Returns `None`, and appends nothing, if `kind` cannot hold exactly this value.
-pub(crate) fn push_value(out: &mut Vec<u8>, kind: Kind, value: &Value, column: &Column) -> Option<()> {
+/// Appends a value of `column`. Returns `None`, and appends nothing, if `kind` cannot hold exactly
+/// this value.
+pub(crate) fn push_value(
+    out: &mut Vec<u8>,
+    kind: Kind,
+    value: &Value,
+    column: &Column,
+) -> Option<()> {
     match (kind, value) {
         (_, Value::Null) => push_null(out),
         (Kind::Integer, _) => push(out, &i64::try_from(integer(value)?).ok()?.to_be_bytes()),
-        (Kind::Decimal(scale), Value::Decimal(text)) => push(out, &unscaled(text, scale)?.to_be_bytes()),
+        (Kind::Decimal(scale), Value::Decimal(text)) => {
+            push(out, &unscaled(text, scale)?.to_be_bytes())
+        }
         (Kind::Decimal(0), _) => push(out, &integer(value)?.to_be_bytes()),
         (Kind::Float, Value::Float(number)) => push(out, &number.to_be_bytes()),
         // Binlog files have a FLOAT as a DOUBLE.
@@ -68,7 +76,8 @@ fn integer(value: &Value) -> Option<i128> {
     }
 }
 
-/// Returns a decimal, multiplied by 10 to the power of `scale`. None: this would round, or need too many digits.
+/// Returns a decimal, multiplied by 10 to the power of `scale`. None: this would round, or need too
+/// many digits.
 fn unscaled(text: &str, scale: u8) -> Option<i128> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let fraction = fraction.trim_end_matches('0');
@@ -80,7 +89,8 @@ fn unscaled(text: &str, scale: u8) -> Option<i128> {
     (number.unsigned_abs() < 10u128.pow(DECIMAL_DIGITS.into())).then_some(number)
 }
 
-/// Returns the microseconds since 1970. None: the calendar has no such day, as with 0000-00-00 or 2026-02-30.
+/// Returns the microseconds since 1970. None: the calendar has no such day, as with 0000-00-00 or
+/// 2026-02-30.
 fn micros(value: &Value) -> Option<i64> {
     let time = match value {
         Value::Time { packed, .. } => PackedTime::unpack(*packed).ok()?,
@@ -103,7 +113,8 @@ mod tests {
         assert_eq!(unscaled("12.5", 3), Some(12_500));
         assert_eq!(unscaled("12.500", 1), Some(125));
         assert_eq!(unscaled(&"9".repeat(38), 0), Some(10i128.pow(38) - 1));
-        for (text, scale) in [("0.125", 2), ("1.5", 0), (&"1".repeat(39), 0), (&"1".repeat(37), 2), ("x", 0)]
+        for (text, scale) in
+            [("0.125", 2), ("1.5", 0), (&"1".repeat(39), 0), (&"1".repeat(37), 2), ("x", 0)]
         {
             assert_eq!(unscaled(text, scale), None, "{text}");
         }
@@ -114,7 +125,8 @@ mod tests {
         let of = |text: &'static str| micros(&Value::Text(text.into()));
         assert_eq!(of("1969-12-31 23:59:59.5"), Some(-500_000));
         assert_eq!(of("2024-02-29"), Some(1_709_164_800_000_000));
-        for text in ["0000-00-00", "2026-00-10", "2026-10-00 12:00:00", "2026-02-29", "2026-04-31"] {
+        for text in ["0000-00-00", "2026-00-10", "2026-10-00 12:00:00", "2026-02-29", "2026-04-31"]
+        {
             assert_eq!(of(text), None, "{text}");
         }
     }

@@ -28,10 +28,12 @@ pub(crate) fn write(
     group_bytes: usize,
 ) -> io::Result<()> {
     let columns = layout.file_columns().map(|(name, kind)| kind.column(&name).map(Arc::new));
-    let schema =
-        Type::group_type_builder("changes").with_fields(columns.collect::<Result<_, _>>()?).build()?;
-    let properties =
-        WriterProperties::builder().set_compression(Compression::ZSTD(ZstdLevel::default())).build();
+    let schema = Type::group_type_builder("changes")
+        .with_fields(columns.collect::<Result<_, _>>()?)
+        .build()?;
+    let properties = WriterProperties::builder()
+        .set_compression(Compression::ZSTD(ZstdLevel::default()))
+        .build();
     let mut file = SerializedFileWriter::new(out, Arc::new(schema), Arc::new(properties))?;
     let mut rows = Vec::new();
     let mut bytes = 0;
@@ -61,15 +63,27 @@ fn write_group<W: Write + Send>(
     let mut group = file.next_row_group()?;
     while let Some(mut column) = group.next_column()? {
         match column.untyped() {
-            ColumnWriter::Int32ColumnWriter(to) => write_column(to, rows, number(i32::from_be_bytes)),
-            ColumnWriter::Int64ColumnWriter(to) => write_column(to, rows, number(i64::from_be_bytes)),
-            ColumnWriter::FloatColumnWriter(to) => write_column(to, rows, number(f32::from_be_bytes)),
-            ColumnWriter::DoubleColumnWriter(to) => write_column(to, rows, number(f64::from_be_bytes)),
-            ColumnWriter::ByteArrayColumnWriter(to) => write_column(to, rows, |bytes| Some(bytes.into())),
+            ColumnWriter::Int32ColumnWriter(to) => {
+                write_column(to, rows, number(i32::from_be_bytes))
+            }
+            ColumnWriter::Int64ColumnWriter(to) => {
+                write_column(to, rows, number(i64::from_be_bytes))
+            }
+            ColumnWriter::FloatColumnWriter(to) => {
+                write_column(to, rows, number(f32::from_be_bytes))
+            }
+            ColumnWriter::DoubleColumnWriter(to) => {
+                write_column(to, rows, number(f64::from_be_bytes))
+            }
+            ColumnWriter::ByteArrayColumnWriter(to) => {
+                write_column(to, rows, |bytes| Some(bytes.into()))
+            }
             ColumnWriter::FixedLenByteArrayColumnWriter(to) => {
                 write_column(to, rows, |bytes| Some(ByteArray::from(bytes).into()))
             }
-            ColumnWriter::BoolColumnWriter(_) | ColumnWriter::Int96ColumnWriter(_) => Err(wrong_cell()),
+            ColumnWriter::BoolColumnWriter(_) | ColumnWriter::Int96ColumnWriter(_) => {
+                Err(wrong_cell())
+            }
         }?;
         column.close()?;
     }

@@ -1,7 +1,8 @@
 //! The types of Parquet columns.
 //!
-//! There are few of them, so that most changes of a column's type change nothing in the files. DuckDB, Spark and Trino
-//! know all of them. This excludes Parquet's unsigned integers and its TIME.
+//! There are few of them, so that most changes of a column's type change nothing in the files.
+//! DuckDB, Spark and Trino know all of them. This excludes Parquet's unsigned integers and its
+//! TIME.
 
 use std::fmt;
 
@@ -37,9 +38,13 @@ impl Kind {
         match ty.tp {
             tp::LONGLONG if ty.is_unsigned() => Kind::Decimal(0),
             tp::BIT if !(1..64).contains(&ty.flen) => Kind::Decimal(0),
-            tp::TINY | tp::SHORT | tp::INT24 | tp::LONG | tp::LONGLONG | tp::YEAR | tp::BIT => Kind::Integer,
+            tp::TINY | tp::SHORT | tp::INT24 | tp::LONG | tp::LONGLONG | tp::YEAR | tp::BIT => {
+                Kind::Integer
+            }
             tp::NEW_DECIMAL => match u8::try_from(ty.decimal) {
-                Ok(scale) if (ty.decimal..=DECIMAL_DIGITS.into()).contains(&ty.flen) => Kind::Decimal(scale),
+                Ok(scale) if (ty.decimal..=DECIMAL_DIGITS.into()).contains(&ty.flen) => {
+                    Kind::Decimal(scale)
+                }
                 _ => Kind::Text,
             },
             tp::FLOAT => Kind::Float,
@@ -59,17 +64,21 @@ impl Kind {
                 .with_repetition(Repetition::OPTIONAL)
                 .with_logical_type(logical)
         };
-        let time =
-            |is_utc| column(PhysicalType::INT64, Some(LogicalType::timestamp(is_utc, TimeUnit::MICROS)));
+        let time = |is_utc| {
+            column(PhysicalType::INT64, Some(LogicalType::timestamp(is_utc, TimeUnit::MICROS)))
+        };
         match self {
             Kind::Integer => column(PhysicalType::INT64, None),
             Kind::Decimal(scale) => {
                 let precision = DECIMAL_DIGITS.into();
                 let scale = scale.into();
-                column(PhysicalType::FIXED_LEN_BYTE_ARRAY, Some(LogicalType::decimal(scale, precision)))
-                    .with_length(size_of::<i128>() as i32)
-                    .with_precision(precision)
-                    .with_scale(scale)
+                column(
+                    PhysicalType::FIXED_LEN_BYTE_ARRAY,
+                    Some(LogicalType::decimal(scale, precision)),
+                )
+                .with_length(size_of::<i128>() as i32)
+                .with_precision(precision)
+                .with_scale(scale)
             }
             Kind::Float => column(PhysicalType::FLOAT, None),
             Kind::Double => column(PhysicalType::DOUBLE, None),

@@ -39,26 +39,34 @@ impl Layout {
     pub(crate) fn new(table: &str, change: &RowChange, names: &mut ColumnNames) -> Self {
         let column = |(_, column): (usize, &Column)| {
             let kind = Kind::of(&column.ty);
-            LayoutColumn { column: column.name.clone(), kind, name: names.name(table, &column.name, kind) }
+            LayoutColumn {
+                column: column.name.clone(),
+                kind,
+                name: names.name(table, &column.name, kind),
+            }
         };
         Layout(columns_with_values(change).map(column).collect())
     }
 
     /// Whether `change` has exactly these columns.
     pub(crate) fn fits(&self, change: &RowChange) -> bool {
-        let columns = columns_with_values(change).map(|(_, column)| (&column.name, Kind::of(&column.ty)));
+        let columns =
+            columns_with_values(change).map(|(_, column)| (&column.name, Kind::of(&column.ty)));
         columns.eq(self.0.iter().map(|own| (&own.column, own.kind)))
     }
 
     /// Returns the names and types of the file's columns, in the order of the cells.
     pub(crate) fn file_columns(&self) -> impl Iterator<Item = (String, Kind)> {
-        let values =
-            self.0.iter().flat_map(|own| PREFIXES.map(|prefix| (format!("{prefix}{}", own.name), own.kind)));
+        let values = self
+            .0
+            .iter()
+            .flat_map(|own| PREFIXES.map(|prefix| (format!("{prefix}{}", own.name), own.kind)));
         let head = HEAD.into_iter().map(|(name, kind)| (name.to_owned(), kind));
         head.chain(values).chain([(OTHER_VALUES.to_owned(), Kind::Text)])
     }
 
-    /// Appends the cells of a change that fits this layout. Returns the number of values in [`OTHER_VALUES`].
+    /// Appends the cells of a change that fits this layout. Returns the number of values in
+    /// [`OTHER_VALUES`].
     pub(crate) fn push_cells(
         &self,
         out: &mut Vec<u8>,
@@ -106,10 +114,12 @@ fn images(change: &RowChange) -> (&'static str, [Option<&Row>; 2]) {
     }
 }
 
-/// Returns the columns for which `change` has a value, with their positions. A virtual column has none, for example.
+/// Returns the columns for which `change` has a value, with their positions. A virtual column has
+/// none, for example.
 fn columns_with_values(change: &RowChange) -> impl Iterator<Item = (usize, &Column)> {
     let (_, images) = images(change);
     change.table.table.columns.iter().enumerate().filter(move |(index, column)| {
-        !column.hidden && images.iter().flatten().any(|row| matches!(row.get(*index), Some(Some(_))))
+        !column.hidden
+            && images.iter().flatten().any(|row| matches!(row.get(*index), Some(Some(_))))
     })
 }

@@ -16,8 +16,8 @@ pub(crate) fn table_folder(database: &str, table: &str) -> String {
     format!("{}/{}", folder(database), folder(table))
 }
 
-/// Keeps letters, digits, `-` and `_`, and writes other characters as `@` and hexadecimal digits, as MySQL does. It also
-/// replaces a `_` at the start, because query engines skip such folders.
+/// Keeps letters, digits, `-` and `_`, and writes other characters as `@` and hexadecimal digits,
+/// as MySQL does. It also replaces a `_` at the start, because query engines skip such folders.
 fn folder(name: &str) -> String {
     let mut folder = String::with_capacity(name.len());
     for c in name.chars().flat_map(char::to_lowercase) {
@@ -39,8 +39,8 @@ fn folder(name: &str) -> String {
 
 /// The Parquet columns that a table has had so far.
 ///
-/// A name has the same type in all files of the table, because Spark and Trino cannot read them together otherwise. So
-/// a column that changes its type gets another name.
+/// A name has the same type in all files of the table, because Spark and Trino cannot read them
+/// together otherwise. So a column that changes its type gets another name.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct ColumnNames(Vec<ColumnName>);
 
@@ -58,7 +58,9 @@ impl ColumnNames {
     /// Returns the name for a column with this type. `table` is for messages.
     pub(crate) fn name(&mut self, table: &str, column: &str, kind: Kind) -> String {
         let column = column.to_ascii_lowercase();
-        if let Some(known) = self.0.iter().find(|known| known.kind == kind && known.column == column) {
+        if let Some(known) =
+            self.0.iter().find(|known| known.kind == kind && known.column == column)
+        {
             return known.name.clone();
         }
         let plain = column.to_lowercase().replace(|c: char| !c.is_alphanumeric(), "_");
@@ -67,12 +69,16 @@ impl ColumnNames {
             if self.0.iter().all(|known| known.name != name) {
                 break;
             }
-            name =
-                if attempt == 1 { format!("{plain}__{kind}") } else { format!("{plain}__{kind}_{attempt}") };
+            name = if attempt == 1 {
+                format!("{plain}__{kind}")
+            } else {
+                format!("{plain}__{kind}_{attempt}")
+            };
         }
         if name != plain {
             tracing::warn!(
-                "{table}: the column {column} is in old_{name} and new_{name}, because new_{plain} already has another type or column"
+                "{table}: the column {column} is in old_{name} and new_{name}, because new_{plain} \
+                 already has another type or column"
             );
         }
         self.0.push(ColumnName { column, kind, name: name.clone() });

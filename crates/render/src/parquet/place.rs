@@ -52,8 +52,9 @@ impl Place {
         let folder = folder.path();
         let path = folder.join("lock");
         let lock = fs::create_dir_all(folder).and_then(|()| FileLock::take(&path));
-        let lock =
-            lock.map_err(failed("write", &path))?.ok_or_else(|| Error::InUse { place: self.name() })?;
+        let lock = lock
+            .map_err(failed("write", &path))?
+            .ok_or_else(|| Error::InUse { place: self.name() })?;
         Ok(Lock::File { _lock: lock })
     }
 
@@ -74,7 +75,8 @@ impl Place {
             return Ok(bucket.list()?.iter().map(|object| full_name(&object.name)).collect());
         }
         let listing = location.list().map_err(failed("read", location.path()))?;
-        let mut files: Vec<String> = listing.files.iter().map(|(name, _)| full_name(name)).collect();
+        let mut files: Vec<String> =
+            listing.files.iter().map(|(name, _)| full_name(name)).collect();
         for below in &listing.directories {
             files.extend(self.files(&full_name(below))?);
         }

@@ -1,12 +1,14 @@
-//! A *run* adds the files of one range to a place. The ranges of two runs never overlap, so no row is there twice.
+//! A *run* adds the files of one range to a place. The ranges of two runs never overlap, so no row
+//! is there twice.
 //!
 //! 1. The run creates `_reparo/started-T`. T is the end of its range.
 //! 2. It creates its Parquet files. Their names begin with T.
-//! 3. It creates the next `_reparo/state-N.json`, which has the ranges and the columns of all runs. Now it is finished.
+//! 3. It creates the next `_reparo/state-N.json`, which has the ranges and the columns of all runs.
+//!    Now it is finished.
 //! 4. It deletes the earlier state and `started-T`.
 //!
-//! If a run finds a `started-T` whose T is in no finished range, it first deletes the files of that run. No file is ever
-//! replaced, so this works in a bucket as in a directory.
+//! If a run finds a `started-T` whose T is in no finished range, it first deletes the files of that
+//! run. No file is ever replaced, so this works in a bucket as in a directory.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -53,8 +55,14 @@ pub(crate) struct Run {
 }
 
 impl Run {
-    /// Locks the place, checks that it can take the range, and deletes the files of unfinished runs.
-    pub(crate) fn start(place: Place, owner: &str, content: Content, range: Range) -> Result<Self, Error> {
+    /// Locks the place, checks that it can take the range, and deletes the files of unfinished
+    /// runs.
+    pub(crate) fn start(
+        place: Place,
+        owner: &str,
+        content: Content,
+        range: Range,
+    ) -> Result<Self, Error> {
         check_has_no_foreign_folders(&place)?;
         let lock = place.lock(owner)?;
         let (state_numbers, started) = own_files(&place)?;
@@ -70,7 +78,8 @@ impl Run {
             }
             run.place.delete(&run.lock, &started_name(through))?;
         }
-        run.place.create(&run.lock, &started_name(range.through), |out| writeln!(out, "{owner}"))?;
+        run.place
+            .create(&run.lock, &started_name(range.through), |out| writeln!(out, "{owner}"))?;
         Ok(run)
     }
 
@@ -125,7 +134,9 @@ impl Run {
         let json = serde_json::to_vec(&state).map_err(io::Error::from);
         let number = state_numbers.last().map_or(1, |last| last.saturating_add(1));
         place.create(&lock, &state_name(number), |out| out.write_all(&json?))?;
-        for obsolete in state_numbers.into_iter().map(state_name).chain([started_name(range.through)]) {
+        for obsolete in
+            state_numbers.into_iter().map(state_name).chain([started_name(range.through)])
+        {
             if let Err(error) = place.delete(&lock, &obsolete) {
                 tracing::warn!("{error}. All rows are written, and the next run deletes this file");
             }
@@ -157,11 +168,13 @@ impl State {
 fn read_state(place: &Place, number: u64) -> Result<State, Error> {
     let name = state_name(number);
     let unreadable = |why| Error::UnreadableState { path: format!("{}/{name}", place.name()), why };
-    let state: State =
-        serde_json::from_slice(&place.read(&name)?).map_err(|error| unreadable(error.to_string()))?;
+    let state: State = serde_json::from_slice(&place.read(&name)?)
+        .map_err(|error| unreadable(error.to_string()))?;
     match state.format {
         FORMAT => Ok(state),
-        other => Err(unreadable(format!("it has format {other}, and this version knows only {FORMAT}"))),
+        other => {
+            Err(unreadable(format!("it has format {other}, and this version knows only {FORMAT}")))
+        }
     }
 }
 

@@ -21,7 +21,8 @@ impl Rows {
     pub(crate) fn move_to(&mut self, spool: &mut Spool) -> Result<(), Error> {
         let bytes = std::mem::take(&mut self.in_memory);
         if !bytes.is_empty() {
-            self.spooled.push(spool.append(&bytes).map_err(|source| error(spool.directory(), source))?);
+            self.spooled
+                .push(spool.append(&bytes).map_err(|source| error(spool.directory(), source))?);
         }
         Ok(())
     }

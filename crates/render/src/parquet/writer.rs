@@ -29,7 +29,8 @@ pub struct Settings {
     pub range: Range,
     /// What the rows mean.
     pub content: Content,
-    /// Names this process to others that want to write to the same place. No other process may have this name.
+    /// Names this process to others that want to write to the same place. No other process may have
+    /// this name.
     pub owner: String,
     /// The directory for the temporary file.
     pub temp_dir: PathBuf,
@@ -40,7 +41,8 @@ pub struct Settings {
 /// How many rows may wait. Sizes are those before compression.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// At this size, the rows in memory go to the temporary file. A row group has up to twice this size.
+    /// At this size, the rows in memory go to the temporary file. A row group has up to twice this
+    /// size.
     pub memory_bytes: usize,
     /// At this size of the temporary file, all rows go to their Parquet files.
     pub spool_bytes: u64,
@@ -98,10 +100,14 @@ impl Writer {
     /// # Errors
     /// If the place cannot be written, is in use, or already has changes of this range.
     pub fn open(settings: &Settings) -> Result<Self, Error> {
-        let spool =
-            Spool::create(&settings.temp_dir).map_err(|source| spool::error(&settings.temp_dir, source))?;
-        let run =
-            Run::start(Place::open(&settings.place)?, &settings.owner, settings.content, settings.range)?;
+        let spool = Spool::create(&settings.temp_dir)
+            .map_err(|source| spool::error(&settings.temp_dir, source))?;
+        let run = Run::start(
+            Place::open(&settings.place)?,
+            &settings.owner,
+            settings.content,
+            settings.range,
+        )?;
         Ok(Writer {
             run,
             limits: settings.limits,
@@ -129,7 +135,9 @@ impl Writer {
                     .try_for_each(|file| file.rows.move_to(&mut self.spool))?;
                 self.memory_bytes = 0;
             }
-            if self.spool.span().len() >= self.limits.spool_bytes || self.waiting_files >= self.limits.files {
+            if self.spool.span().len() >= self.limits.spool_bytes
+                || self.waiting_files >= self.limits.files
+            {
                 self.write_files()?;
             }
         }
@@ -144,7 +152,8 @@ impl Writer {
         self.write_files()?;
         for (table, count) in &self.other_values {
             tracing::warn!(
-                "{table}: {count} value(s) do not fit their Parquet type, as a zero date does not. They are NULL there, and text in the column {OTHER_VALUES}"
+                "{table}: {count} value(s) do not fit their Parquet type, as a zero date does not. \
+                 They are NULL there, and text in the column {OTHER_VALUES}"
             );
         }
         let (files, place) = self.run.finish()?;
@@ -155,8 +164,10 @@ impl Writer {
         let table = table_folder(&change.table.schema, &change.table.table.name);
         let day = txn.commit_ts.ts().physical() / DAY_MILLIS;
         let files = self.waiting.entry(table.clone()).or_default();
-        let index =
-            files.iter().rposition(|file| file.day == day && file.layout.fits(change)).unwrap_or_else(|| {
+        let index = files
+            .iter()
+            .rposition(|file| file.day == day && file.layout.fits(change))
+            .unwrap_or_else(|| {
                 let layout = match files.iter().rfind(|file| file.layout.fits(change)) {
                     Some(other_day) => other_day.layout.clone(),
                     None => Arc::new(Layout::new(&table, change, self.run.column_names(&table))),
@@ -180,10 +191,12 @@ impl Writer {
         for (table, files) in std::mem::take(&mut self.waiting) {
             for WaitingFile { day, layout, rows } in files {
                 let midnight = utc(Ts::compose(day * DAY_MILLIS, 0));
-                let folder = format!("{table}/day={}", midnight.split('T').next().unwrap_or_default());
+                let folder =
+                    format!("{table}/day={}", midnight.split('T').next().unwrap_or_default());
                 let parts = rows.read(&self.spool);
                 let group_bytes = self.limits.memory_bytes;
-                self.run.create_file(&folder, |out| file::write(out, &layout, parts, group_bytes))?;
+                self.run
+                    .create_file(&folder, |out| file::write(out, &layout, parts, group_bytes))?;
             }
         }
         self.spool = Spool::new(self.spool.directory());

@@ -22,7 +22,10 @@ use prost::Message;
 /// The events of a capture, as a drainer reads them from the pumps.
 fn events(capture: &str) -> Vec<Event> {
     let (start, end) = job_history_range();
-    let jobs = fixtures::meta(capture).unwrap().into_iter().filter(|(key, _)| (&start..&end).contains(&key));
+    let jobs = fixtures::meta(capture)
+        .unwrap()
+        .into_iter()
+        .filter(|(key, _)| (&start..&end).contains(&key));
     let objects: Vec<_> = jobs.flat_map(|(_, json)| objects_of_job(&json).unwrap()).collect();
     let complete = objects.iter().map(|object| object.schema_version).max().unwrap_or(0);
     let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(0)));
@@ -67,7 +70,8 @@ fn check_golden(name: &str, found: &str) {
     let differs = expected.lines().zip(found.lines()).position(|(a, b)| a != b);
     assert!(
         expected == found,
-        "{name} differs from line {:?} on. If the new output is right, run this test with UPDATE_GOLDEN=1",
+        "{name} differs from line {:?} on. If the new output is right, run this test with \
+         UPDATE_GOLDEN=1",
         differs.map(|at| at + 1)
     );
 }

@@ -1,4 +1,5 @@
-//! Reads and writes a checkpoint as a file in the format of the Go version of TiDB Binlog, the *original*.
+//! Reads and writes a checkpoint as a file in the format of the Go version of TiDB Binlog, the
+//! *original*.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -9,13 +10,15 @@ use binlog_types::{CommitTs, SchemaVersion};
 
 use crate::{Checkpoint, Error};
 
-/// The file `savepoint`, which holds a checkpoint as three TOML keys. The original ignores the comment with the checksum.
+/// The file `savepoint`, which holds a checkpoint as three TOML keys. The original ignores the
+/// comment with the checksum.
 #[derive(Clone, Debug)]
 pub(crate) struct FileCheckpoint {
     path: PathBuf,
 }
 
-/// The keys of the file. Older versions of the original add a table `[ts-map]`, which the sink does not need.
+/// The keys of the file. Older versions of the original add a table `[ts-map]`, which the sink does
+/// not need.
 #[derive(serde::Deserialize)]
 struct Savepoint {
     #[serde(rename = "commitTS")]
@@ -62,12 +65,14 @@ impl FileCheckpoint {
     fn parse(&self, text: &str) -> Result<Option<Checkpoint>, Error> {
         binlog_disk::checksum::verify(text.as_bytes())
             .map_err(|mismatch| Error::ChangedSavepoint { path: self.path.clone(), mismatch })?;
-        let Savepoint { commit_ts, schema_version, consistent } = toml::from_str(text).map_err(|error| {
-            let text_before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
-            let line = text_before.split('\n').count();
-            let reason = error.message().to_owned();
-            Error::InvalidSavepoint { path: self.path.clone(), line, reason }
-        })?;
+        let Savepoint { commit_ts, schema_version, consistent } =
+            toml::from_str(text).map_err(|error| {
+                let text_before =
+                    error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
+                let line = text_before.split('\n').count();
+                let reason = error.message().to_owned();
+                Error::InvalidSavepoint { path: self.path.clone(), line, reason }
+            })?;
         Ok((commit_ts != 0).then_some(Checkpoint {
             commit_ts: CommitTs::new(commit_ts),
             schema_version: SchemaVersion(schema_version),

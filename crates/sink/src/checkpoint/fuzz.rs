@@ -7,9 +7,14 @@ use super::file::FileCheckpoint;
 use super::json::{checkpoint_json, parse_checkpoint};
 
 fn checkpoint(data: &[u8]) {
-    drive::with_file("savepoint", data, |dir| drop(FileCheckpoint::new(&dir.join("savepoint")).load()));
+    drive::with_file("savepoint", data, |dir| {
+        drop(FileCheckpoint::new(&dir.join("savepoint")).load())
+    });
     if let Ok((Some(checkpoint), ts_map)) = parse_checkpoint(&String::from_utf8_lossy(data)) {
-        assert_eq!(parse_checkpoint(&checkpoint_json(&checkpoint, &ts_map)).unwrap().0, Some(checkpoint));
+        assert_eq!(
+            parse_checkpoint(&checkpoint_json(&checkpoint, &ts_map)).unwrap().0,
+            Some(checkpoint)
+        );
     }
 }
 

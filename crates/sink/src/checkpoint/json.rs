@@ -1,4 +1,5 @@
-//! Reads and writes the JSON text of a checkpoint, as the Go version of TiDB Binlog (the *original*) does.
+//! Reads and writes the JSON text of a checkpoint, as the Go version of TiDB Binlog (the
+//! *original*) does.
 
 use binlog_types::{CommitTs, SchemaVersion};
 use serde::Deserialize;
@@ -6,8 +7,9 @@ use serde_json::{Map, Value};
 
 use crate::Checkpoint;
 
-/// The `ts-map` of a checkpoint. For a TiDB destination, it pairs a source timestamp with the destination timestamp at
-/// which both clusters hold the same data. Sorted by key, as the original writes it.
+/// The `ts-map` of a checkpoint. For a TiDB destination, it pairs a source timestamp with the
+/// destination timestamp at which both clusters hold the same data. Sorted by key, as the original
+/// writes it.
 pub(crate) type TsMap = Map<String, Value>;
 
 #[derive(Deserialize)]
@@ -39,11 +41,13 @@ pub(crate) fn parse_checkpoint(text: &str) -> Result<(Option<Checkpoint>, TsMap)
 /// # Errors
 /// If the text is not a checkpoint.
 pub fn checkpoint_of_row(cluster: u64, text: &str) -> Result<Option<Checkpoint>, crate::Error> {
-    let invalid = |reason| crate::Error::InvalidCheckpoint { cluster, reason, text: text.to_owned() };
+    let invalid =
+        |reason| crate::Error::InvalidCheckpoint { cluster, reason, text: text.to_owned() };
     Ok(parse_checkpoint(text).map_err(invalid)?.0)
 }
 
-/// Serializes a checkpoint. Keeps the original's field order, because users' scripts compare the text.
+/// Serializes a checkpoint. Keeps the original's field order, because users' scripts compare the
+/// text.
 pub(crate) fn checkpoint_json(checkpoint: &Checkpoint, ts_map: &TsMap) -> String {
     format!(
         r#"{{"consistent":{},"commitTS":{},"ts-map":{},"schema-version":{}}}"#,
@@ -60,7 +64,8 @@ mod tests {
 
     #[test]
     fn a_row_of_the_original_is_written_back_unchanged() {
-        let text = r#"{"consistent":false,"commitTS":470641326871281705,"ts-map":{},"schema-version":58}"#;
+        let text =
+            r#"{"consistent":false,"commitTS":470641326871281705,"ts-map":{},"schema-version":58}"#;
         let (checkpoint, ts_map) = parse_checkpoint(text).unwrap();
         let checkpoint = checkpoint.unwrap();
         assert_eq!(checkpoint.commit_ts.raw(), 470_641_326_871_281_705);

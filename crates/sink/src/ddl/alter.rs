@@ -1,7 +1,8 @@
-//! Generates the ALTER TABLE statements (MySQL dialect) that turn one version of a table into another.
+//! Generates the ALTER TABLE statements (MySQL dialect) that turn one version of a table into
+//! another.
 //!
-//! Each statement makes a single change, so it is atomic. After a crash, the sink may repeat a statement. The server's
-//! error then shows that the change was already made.
+//! Each statement makes a single change, so it is atomic. After a crash, the sink may repeat a
+//! statement. The server's error then shows that the change was already made.
 
 use binlog_catalog::{Ddl, Index, TableRef};
 use binlog_database::names::{backtick, mysql_table};
@@ -42,7 +43,9 @@ pub(super) fn alter_table(
     let needs_hidden_key = |table| hidden_key::is_needed(dialect, table);
     let add_hidden_key = (needs_hidden_key(new) && !needs_hidden_key(old))
         .then(|| hidden_key::create_clauses().map(|clause| format!("ADD {clause}")).join(", "));
-    if let Some(add_hidden_key) = add_hidden_key.as_ref().filter(|_| index_diff.old_primary.is_none()) {
+    if let Some(add_hidden_key) =
+        add_hidden_key.as_ref().filter(|_| index_diff.old_primary.is_none())
+    {
         clauses.push(add_hidden_key.clone().into());
     }
     for index in &index_diff.dropped {
@@ -63,20 +66,29 @@ pub(super) fn alter_table(
     columns.write_clauses();
     clauses = columns.clauses;
     match (index_diff.old_primary, index_diff.new_primary) {
-        (Some(_), Some(new)) => clauses.push(format!("DROP PRIMARY KEY, ADD {}", definition(new)).into()),
+        (Some(_), Some(new)) => {
+            clauses.push(format!("DROP PRIMARY KEY, ADD {}", definition(new)).into())
+        }
         (Some(_), None) => {
-            let add_hidden_key =
-                add_hidden_key.map(|add_hidden_key| format!(", {add_hidden_key}")).unwrap_or_default();
+            let add_hidden_key = add_hidden_key
+                .map(|add_hidden_key| format!(", {add_hidden_key}"))
+                .unwrap_or_default();
             clauses.push(format!("DROP PRIMARY KEY{add_hidden_key}").into());
         }
         (None, Some(new)) => {
-            let primary_key = Some(hidden_key::AddedPrimaryKey::new(&alter_table, new, &definition(new)));
-            clauses.push(PlannedSql { primary_key, ..PlannedSql::from(format!("ADD {}", definition(new))) });
+            let primary_key =
+                Some(hidden_key::AddedPrimaryKey::new(&alter_table, new, &definition(new)));
+            clauses.push(PlannedSql {
+                primary_key,
+                ..PlannedSql::from(format!("ADD {}", definition(new)))
+            });
         }
         (None, None) => {}
     }
     for (old, new) in &index_diff.renamed {
-        clauses.push(format!("RENAME INDEX {} TO {}", backtick(&old.name), backtick(&new.name)).into());
+        clauses.push(
+            format!("RENAME INDEX {} TO {}", backtick(&old.name), backtick(&new.name)).into(),
+        );
     }
     for index in &index_diff.added {
         clauses.push(format!("ADD {}", definition(index)).into());
@@ -158,7 +170,8 @@ mod tests {
             early_index_drop: false,
         };
         let dialect = Dialect::new(DbKind::MariaDb, HashSet::new());
-        let statements = super::alter_table(&dialect, &of(before), &of(next), &ddl, &mut WarnOnce::default());
+        let statements =
+            super::alter_table(&dialect, &of(before), &of(next), &ddl, &mut WarnOnce::default());
         let shown = |s: &PlannedSql| {
             let zone = if s.needs_time_zone { "zoned: " } else { "" };
             format!("{zone}{}", s.sql.replace("ALTER TABLE `d`.`t` ", ""))
@@ -181,7 +194,10 @@ mod tests {
         });
         assert_eq!(
             clauses,
-            ["ADD COLUMN `c` INT(11) NULL DEFAULT '1'", "CHANGE COLUMN `c` `c` INT(11) NULL DEFAULT '2'"]
+            [
+                "ADD COLUMN `c` INT(11) NULL DEFAULT '1'",
+                "CHANGE COLUMN `c` `c` INT(11) NULL DEFAULT '2'"
+            ]
         );
     }
 
@@ -263,7 +279,8 @@ mod tests {
             .build();
         let utf8mb4 = "CHARACTER SET utf8mb4 COLLATE utf8mb4_bin NULL DEFAULT NULL";
         assert_eq!(
-            alter_table(before.clone(), None, "", 12, |t| t.columns[2].ty = ColumnType::varchar(20)),
+            alter_table(before.clone(), None, "", 12, |t| t.columns[2].ty =
+                ColumnType::varchar(20)),
             [format!("CHANGE COLUMN `c` `c` VARCHAR(20) {utf8mb4}")]
         );
         // In utf8mb4, the index would be too long.
@@ -322,7 +339,10 @@ mod tests {
         });
         assert_eq!(
             clauses,
-            ["DROP INDEX `ia`", "DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin COMMENT='it\\'s'"]
+            [
+                "DROP INDEX `ia`",
+                "DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin COMMENT='it\\'s'"
+            ]
         );
     }
 

@@ -1,7 +1,8 @@
 //! Removes AUTO_INCREMENT from a column while the indexes of its table change.
 //!
-//! Servers accept AUTO_INCREMENT only if an index starts with the column. An ALTER TABLE may drop that index before
-//! it adds another one. Then the sink removes AUTO_INCREMENT first, and adds it again at the end.
+//! Servers accept AUTO_INCREMENT only if an index starts with the column. An ALTER TABLE may drop
+//! that index before it adds another one. Then the sink removes AUTO_INCREMENT first, and adds it
+//! again at the end.
 
 use binlog_catalog::{Column, Table, flag};
 use binlog_database::names::backtick;
@@ -22,8 +23,8 @@ pub(super) struct AutoIncrementChange<'a> {
 }
 
 impl AutoIncrementChange<'_> {
-    /// Whether the column can keep AUTO_INCREMENT throughout the change. This requires that an index starting with the
-    /// column survives.
+    /// Whether the column can keep AUTO_INCREMENT throughout the change. This requires that an
+    /// index starting with the column survives.
     fn is_kept(&self, id: i64) -> bool {
         let has_it = |table: &Table| {
             visible_columns(table).any(|c| c.id == id && has_auto_increment(self.dialect, table, c))
@@ -33,11 +34,14 @@ impl AutoIncrementChange<'_> {
             index.public && first.is_some_and(|c| c.id == id)
         };
         let index_stays =
-            self.before.indexes.iter().filter(|old| starts_with_column(self.before, old)).any(|old| {
-                self.after.indexes.iter().any(|new| {
-                    (new.id, new.primary) == (old.id, old.primary) && starts_with_column(self.after, new)
-                })
-            });
+            self.before.indexes.iter().filter(|old| starts_with_column(self.before, old)).any(
+                |old| {
+                    self.after.indexes.iter().any(|new| {
+                        (new.id, new.primary) == (old.id, old.primary)
+                            && starts_with_column(self.after, new)
+                    })
+                },
+            );
         index_stays && has_it(self.before) && has_it(self.after)
     }
 
@@ -54,25 +58,27 @@ impl AutoIncrementChange<'_> {
 
     /// Returns the clause that removes AUTO_INCREMENT.
     pub(super) fn drop_clause(&self, warnings: &mut WarnOnce) -> Option<String> {
-        self.columns_to_change(self.before).find(|c| has_auto_increment(self.dialect, self.before, c)).map(
-            |column| {
+        self.columns_to_change(self.before)
+            .find(|c| has_auto_increment(self.dialect, self.before, c))
+            .map(|column| {
                 let mut without_it = column.clone();
                 without_it.ty.flag &= !flag::AUTO_INCREMENT;
                 self.change_clause(self.before, &without_it, warnings)
-            },
-        )
+            })
     }
 
     /// Returns the clause that adds AUTO_INCREMENT again.
     pub(super) fn add_clause(&self, warnings: &mut WarnOnce) -> Option<String> {
         let column = self.columns_to_change(self.after).next()?;
-        // Build the clause even if it goes unused, to get the warning when the column cannot have AUTO_INCREMENT.
+        // Build the clause even if it goes unused, to get the warning when the column cannot have
+        // AUTO_INCREMENT.
         let clause = self.change_clause(self.after, column, warnings);
         has_auto_increment(self.dialect, self.after, column).then_some(clause)
     }
 
     fn columns_to_change<'t>(&'t self, table: &'t Table) -> impl Iterator<Item = &'t Column> {
-        visible_columns(table).filter(|c| c.ty.flag & flag::AUTO_INCREMENT != 0 && !self.is_kept(c.id))
+        visible_columns(table)
+            .filter(|c| c.ty.flag & flag::AUTO_INCREMENT != 0 && !self.is_kept(c.id))
     }
 
     fn change_clause(&self, table: &Table, column: &Column, warnings: &mut WarnOnce) -> String {

@@ -1,7 +1,8 @@
 //! Extracts column renames from the text of a DDL.
 //!
-//! Usually, a column keeps its ID when it is renamed. TiDB gives it a new ID if the DDL also changes its type and so
-//! rewrites the rows. In that case, only the DDL text links the new column to the old one.
+//! Usually, a column keeps its ID when it is renamed. TiDB gives it a new ID if the DDL also
+//! changes its type and so rewrites the rows. In that case, only the DDL text links the new column
+//! to the old one.
 
 use binlog_catalog::internals::Cursor;
 use binlog_catalog::sql::{Token, tokens};
@@ -27,7 +28,8 @@ mod tests {
     #[test]
     fn renamed_columns_are_read() {
         let pairs = changed_columns(
-            "alter table `change` /* change x y */ CHANGE COLUMN `a``b` 列 int, change c d int comment 'change e f'",
+            "alter table `change` /* change x y */ CHANGE COLUMN `a``b` 列 int, change c d int \
+             comment 'change e f'",
         );
         assert_eq!(pairs, [("a`b".to_owned(), "列".to_owned()), ("c".to_owned(), "d".to_owned())]);
         let pairs = changed_columns("ALTER TABLE t ADD c INT, CHANGE COLUMN IF EXISTS a b TEXT");

@@ -58,8 +58,10 @@ pub(super) fn column_definition(
         if column.ty.flag & flag::AUTO_INCREMENT != 0 {
             match fit.auto_increment_obstacle {
                 None => out.push_str(" AUTO_INCREMENT"),
-                Some(why) => warnings
-                    .report(format!("{label}: column `{}` does not get AUTO_INCREMENT: {why}", column.name)),
+                Some(why) => warnings.report(format!(
+                    "{label}: column `{}` does not get AUTO_INCREMENT: {why}",
+                    column.name
+                )),
             }
         } else {
             out.push_str(&default_text(dialect, column, label, fit, default, warnings));
@@ -81,8 +83,9 @@ fn current_timestamp(column: &Column) -> String {
     }
 }
 
-/// Returns the DDL's commit time as a value of the column's type. Existing rows get this value when the DDL adds a
-/// column that defaults to the current time. `None`: the type is not DATE, DATETIME or TIMESTAMP.
+/// Returns the DDL's commit time as a value of the column's type. Existing rows get this value when
+/// the DDL adds a column that defaults to the current time. `None`: the type is not DATE, DATETIME
+/// or TIMESTAMP.
 pub(super) fn ddl_time(ddl: &Ddl, column: &Column) -> Option<Value> {
     let millis = ddl.commit_ts.raw() >> 18;
     let utc_seconds = i64::try_from(millis / 1000).ok()?;
@@ -96,7 +99,8 @@ pub(super) fn ddl_time(ddl: &Ddl, column: &Column) -> Option<Value> {
         (TimeKind::Timestamp, _) | (_, None) => 0,
         (_, Some(zone)) => zone.offset_at_utc(utc_seconds).unwrap_or(0),
     };
-    let mut time = PackedTime::of_seconds(utc_seconds + zone_offset, (millis % 1000) as u32 * 1000)?;
+    let mut time =
+        PackedTime::of_seconds(utc_seconds + zone_offset, (millis % 1000) as u32 * 1000)?;
     let time_default = column.origin_default.as_deref().and_then(|text| column.time_default(text));
     if kind == TimeKind::Date || time_default == Some(TimeDefault::Date) {
         time = PackedTime { hour: 0, minute: 0, second: 0, micros: 0, ..time };
@@ -117,7 +121,8 @@ fn default_text(
         DefaultFor::ExistingRows => (column.origin_default.as_deref(), false),
     };
     let Some(value) = value else {
-        // Without DEFAULT NULL, MariaDB gives the first TIMESTAMP column of a table the current time as its default.
+        // Without DEFAULT NULL, MariaDB gives the first TIMESTAMP column of a table the current
+        // time as its default.
         return if column.ty.is_not_null() { String::new() } else { " DEFAULT NULL".to_owned() };
     };
     match column.time_default(value) {
@@ -146,7 +151,8 @@ fn default_text(
         }
         if column.ty.tp == tp::VECTOR_FLOAT32 && !dialect.is_tidb() {
             warnings.report_omission(format!(
-                "{label}: column `{}` does not get its default, because {} lacks TiDB's functions for vectors",
+                "{label}: column `{}` does not get its default, because {} lacks TiDB's functions \
+                 for vectors",
                 column.name,
                 dialect.name()
             ));
@@ -173,10 +179,14 @@ fn default_text(
     if column.ty.tp == tp::BIT {
         out.push_str(&format!("b'{:b}'", bit_value(value)));
     } else if column.ty.is_bytes() {
-        // TiDB saves a byte that is no UTF-8 as three, so its default may be longer than the column.
+        // TiDB saves a byte that is no UTF-8 as three, so its default may be longer than the
+        // column.
         let fitting = usize::try_from(column.ty.flen).ok().and_then(|len| value.get(..len));
         literal::push_hex(&mut out, fitting.unwrap_or(value));
-    } else if column.ty.tp == tp::ENUM || column.ty.tp == tp::SET || std::str::from_utf8(value).is_ok() {
+    } else if column.ty.tp == tp::ENUM
+        || column.ty.tp == tp::SET
+        || std::str::from_utf8(value).is_ok()
+    {
         literal::push_text(&mut out, &text);
     } else {
         literal::push_hex(&mut out, value);
@@ -184,7 +194,12 @@ fn default_text(
     out + close
 }
 
-fn warn_no_expression_default(dialect: &Dialect, column: &Column, label: &str, warnings: &mut WarnOnce) {
+fn warn_no_expression_default(
+    dialect: &Dialect,
+    column: &Column,
+    label: &str,
+    warnings: &mut WarnOnce,
+) {
     warnings.report(format!(
         "{label}: column `{}` does not get its default: this {} does not support expressions there",
         column.name,
@@ -234,7 +249,8 @@ pub(super) fn type_text(
 ) -> String {
     let ty = &column.ty;
     let is_binary = ty.charset == "binary";
-    let with_length = |name: &str| if ty.flen > 0 { format!("{name}({})", ty.flen) } else { name.to_owned() };
+    let with_length =
+        |name: &str| if ty.flen > 0 { format!("{name}({})", ty.flen) } else { name.to_owned() };
     let with_fraction =
         |name: &str| if ty.fsp() > 0 { format!("{name}({})", ty.fsp()) } else { name.to_owned() };
     let with_scale = |name: &str| {
@@ -289,13 +305,17 @@ pub(super) fn type_text(
         tp::VARCHAR | tp::VAR_STRING => {
             let length = fit.widened_length.map_or(ty.flen.max(0), |length| length as i64);
             if length != ty.flen.max(0) {
-                warnings.report(format!("{label}: short VARCHAR columns become longer, so that InnoDB can store them outside of the row"));
+                warnings.report(format!(
+                    "{label}: short VARCHAR columns become longer, so that InnoDB can store them \
+                     outside of the row"
+                ));
             }
             format!("{}({length})", if is_binary { "VARBINARY" } else { "VARCHAR" })
         }
         tp::VECTOR_FLOAT32 if dialect.is_tidb() => with_length("VECTOR"),
         tp::VECTOR_FLOAT32 => {
-            warnings.report(format!("{label}: the VECTOR column `{}` becomes LONGTEXT", column.name));
+            warnings
+                .report(format!("{label}: the VECTOR column `{}` becomes LONGTEXT", column.name));
             return "LONGTEXT".to_owned();
         }
         tp::STRING if is_binary => format!("BINARY({})", ty.flen.max(0)),
@@ -313,7 +333,9 @@ pub(super) fn type_text(
             return "LONGBLOB".to_owned();
         }
     };
-    if ty.is_unsigned() && (ty.is_integer() || matches!(ty.tp, tp::FLOAT | tp::DOUBLE | tp::NEW_DECIMAL)) {
+    if ty.is_unsigned()
+        && (ty.is_integer() || matches!(ty.tp, tp::FLOAT | tp::DOUBLE | tp::NEW_DECIMAL))
+    {
         out.push_str(" UNSIGNED");
         if ty.flag & flag::ZEROFILL != 0 {
             out.push_str(" ZEROFILL");
@@ -324,8 +346,8 @@ pub(super) fn type_text(
         let label = format!("{label}, column `{}`", column.name);
         let (charset, collate) = if fit.keeps_charset && dialect.converts_to_utf8mb4(&ty.charset) {
             warnings.report(format!(
-                "{label}: the column keeps character set {}, because its unique index would be too long in utf8mb4: {} replaces \
-                 characters that {} lacks with `?`",
+                "{label}: the column keeps character set {}, because its unique index would be too \
+                 long in utf8mb4: {} replaces characters that {} lacks with `?`",
                 ty.charset,
                 dialect.name(),
                 ty.charset

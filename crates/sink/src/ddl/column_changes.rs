@@ -29,8 +29,8 @@ pub(super) struct ColumnChanges<'a, 'n> {
 }
 
 impl ColumnChanges<'_, '_> {
-    /// Writes all clauses. Goes through the new columns from left to right, because a clause can only place a column
-    /// after one that the destination already has.
+    /// Writes all clauses. Goes through the new columns from left to right, because a clause can
+    /// only place a column after one that the destination already has.
     pub(super) fn write_clauses(&mut self) {
         for column in &self.diff.dropped {
             self.clauses.push(format!("DROP COLUMN {}", backtick(&column.name)).into());
@@ -52,7 +52,10 @@ impl ColumnChanges<'_, '_> {
                     let present_name = present.remove(old_index).name;
                     let position = if old_index == new_index { "" } else { &position };
                     let old = self.diff.old_version(column);
-                    if !position.is_empty() || present_name != column.name || self.is_changed(old, column) {
+                    if !position.is_empty()
+                        || present_name != column.name
+                        || self.is_changed(old, column)
+                    {
                         self.change_column(&present_name, old, column, position);
                     }
                 }
@@ -75,12 +78,22 @@ impl ColumnChanges<'_, '_> {
             }
             let renamed = Column { name: format!("_binlog_rename_{}", new.id), ..(*new).clone() };
             self.change_column(&old.name, Some(old), &renamed, "");
-            present.iter_mut().filter(|c| c.id == new.id).for_each(|column| column.clone_from(&renamed));
+            present
+                .iter_mut()
+                .filter(|c| c.id == new.id)
+                .for_each(|column| column.clone_from(&renamed));
         }
     }
 
-    /// Redefines the column `present_name` as `column`, and moves it to `position` unless that is empty.
-    fn change_column(&mut self, present_name: &str, old: Option<&Column>, column: &Column, position: &str) {
+    /// Redefines the column `present_name` as `column`, and moves it to `position` unless that is
+    /// empty.
+    fn change_column(
+        &mut self,
+        present_name: &str,
+        old: Option<&Column>,
+        column: &Column,
+        position: &str,
+    ) {
         let definition = self.definition(column, DefaultFor::NewRows);
         let sql = format!("CHANGE COLUMN {} {definition}{position}", backtick(present_name));
         let not_generated = |c: &&Column| !c.is_generated() && !column.is_generated();
@@ -92,13 +105,13 @@ impl ColumnChanges<'_, '_> {
             // What is left is a change from DATETIME, which needs no zone.
             let datetime = as_datetime(if column.ty.tp == tp::TIMESTAMP { column } else { old });
             let Conversion { before, after } = conversion(self.dialect, &datetime.ty, &column.ty);
-            before
-                .into_iter()
-                .for_each(|step| _ = self.add_conversion_step(step, present_name, Some(old), false));
+            before.into_iter().for_each(|step| {
+                _ = self.add_conversion_step(step, present_name, Some(old), false)
+            });
             self.clauses.push(sql.into());
-            after
-                .into_iter()
-                .for_each(|step| _ = self.add_conversion_step(step, &column.name, Some(old), false));
+            after.into_iter().for_each(|step| {
+                _ = self.add_conversion_step(step, &column.name, Some(old), false)
+            });
             return;
         }
         let Conversion { before, after } = old
@@ -113,30 +126,39 @@ impl ColumnChanges<'_, '_> {
         self.clauses.push(PlannedSql { needs_time_zone, ..PlannedSql::from(sql) });
         let default = column.default.as_deref().filter(|text| column.time_default(text).is_none());
         if needs_time_zone && is_timestamp && default.is_some() {
-            // The first clause ran in another time zone, but the default in `definition` is in UTC. Set it again.
-            self.clauses.push(format!("CHANGE COLUMN {} {definition}", backtick(&column.name)).into());
+            // The first clause ran in another time zone, but the default in `definition` is in UTC.
+            // Set it again.
+            self.clauses
+                .push(format!("CHANGE COLUMN {} {definition}", backtick(&column.name)).into());
         }
         for step in after {
             self.add_conversion_step(step, &column.name, old, is_timestamp);
         }
     }
 
-    /// If a column becomes a TIMESTAMP or ceases to be one, in a zone whose offset changes: makes it a DATETIME with the
-    /// times that the new type must show in UTC. Returns whether it has done that.
+    /// If a column becomes a TIMESTAMP or ceases to be one, in a zone whose offset changes: makes
+    /// it a DATETIME with the times that the new type must show in UTC. Returns whether it has done
+    /// that.
     fn convert_in_zone(&mut self, name: &str, old: &Column, new: &Column) -> bool {
         const SHIFTED: &str = "`_binlog_shifted`";
-        let zone =
-            self.ddl.zone.as_ref().filter(|zone| !self.dialect.is_tidb() && !zone.transitions().is_empty());
-        let (zone, shift, datetime) = match (zone, old.ty.tp == tp::TIMESTAMP, new.ty.tp == tp::TIMESTAMP) {
-            (Some(zone), true, false) => (zone, Shift::ToLocal, as_datetime(old)),
-            (Some(zone), false, true) => (zone, Shift::ToUtc, as_datetime(new)),
-            _ => return false,
-        };
+        let zone = self
+            .ddl
+            .zone
+            .as_ref()
+            .filter(|zone| !self.dialect.is_tidb() && !zone.transitions().is_empty());
+        let (zone, shift, datetime) =
+            match (zone, old.ty.tp == tp::TIMESTAMP, new.ty.tp == tp::TIMESTAMP) {
+                (Some(zone), true, false) => (zone, Shift::ToLocal, as_datetime(old)),
+                (Some(zone), false, true) => (zone, Shift::ToUtc, as_datetime(new)),
+                _ => return false,
+            };
         let null = if old.ty.is_not_null() { "NOT NULL" } else { "NULL" };
         let name = backtick(name);
         let order = if shift.is_forward(zone) { "DESC" } else { "ASC" };
-        self.clauses.push(format!("MODIFY COLUMN {name} DATETIME({}) {null}", datetime.ty.fsp()).into());
-        // Through a second column, each statement can be repeated. The order keeps unique times apart.
+        self.clauses
+            .push(format!("MODIFY COLUMN {name} DATETIME({}) {null}", datetime.ty.fsp()).into());
+        // Through a second column, each statement can be repeated. The order keeps unique times
+        // apart.
         self.clauses.push(format!("ADD COLUMN {SHIFTED} DATETIME(6) NULL").into());
         self.update_rows(SHIFTED, &shift.expression(zone, &name), &format!("MONTH({name}) > 0"));
         self.update_rows(&name, SHIFTED, &format!("{SHIFTED} IS NOT NULL ORDER BY {name} {order}"));
@@ -145,7 +167,8 @@ impl ColumnChanges<'_, '_> {
     }
 
     fn update_rows(&mut self, name: &str, value: &str, condition: &str) {
-        let mut sql = format!("UPDATE {} SET {name} = {value}", mysql_table(self.schema, &self.before.name));
+        let mut sql =
+            format!("UPDATE {} SET {name} = {value}", mysql_table(self.schema, &self.before.name));
         // Assign ON UPDATE columns to themselves, or the server would set them to the current time.
         for (_, column) in &self.diff.kept {
             let other = backtick(&column.name);
@@ -160,7 +183,8 @@ impl ColumnChanges<'_, '_> {
         self.clauses.push(PlannedSql { changes_rows: true, ..PlannedSql::from(sql) });
     }
 
-    /// Writes the clause for one step of a conversion. Returns whether the column is a TIMESTAMP after it.
+    /// Writes the clause for one step of a conversion. Returns whether the column is a TIMESTAMP
+    /// after it.
     fn add_conversion_step(
         &mut self,
         step: ConversionStep,
@@ -172,32 +196,41 @@ impl ColumnChanges<'_, '_> {
         match step {
             ConversionStep::Type(ty) => {
                 let is_timestamp = ty.starts_with("TIMESTAMP");
-                let null = if old.is_some_and(|old| old.ty.is_not_null()) { "NOT NULL" } else { "NULL" };
+                let null =
+                    if old.is_some_and(|old| old.ty.is_not_null()) { "NOT NULL" } else { "NULL" };
                 let needs_time_zone = self.ddl.zone.is_some() && was_timestamp != is_timestamp;
                 let sql = format!("MODIFY COLUMN {name} {ty} {null}");
                 self.clauses.push(PlannedSql { needs_time_zone, ..PlannedSql::from(sql) });
                 is_timestamp
             }
             ConversionStep::Rows { value, condition } => {
-                self.update_rows(&name, &value.replace("{}", &name), &condition.replace("{}", &name));
+                self.update_rows(
+                    &name,
+                    &value.replace("{}", &name),
+                    &condition.replace("{}", &name),
+                );
                 was_timestamp
             }
         }
     }
 
-    /// Adds a column. In the source, existing rows may have been filled with a value other than the column's default.
-    /// In that case, adds the column with that value as its default, and sets the real default in a second clause.
+    /// Adds a column. In the source, existing rows may have been filled with a value other than the
+    /// column's default. In that case, adds the column with that value as its default, and sets the
+    /// real default in a second clause.
     fn add_column(&mut self, column: &Column, position: &str) {
-        let is_current_time =
-            |text: &Option<Vec<u8>>| text.as_deref().is_some_and(|t| column.time_default(t).is_some());
+        let is_current_time = |text: &Option<Vec<u8>>| {
+            text.as_deref().is_some_and(|t| column.time_default(t).is_some())
+        };
         let same_default = column.is_generated()
             || (column.origin_default == column.default
                 && !column.default_is_expr
                 && !is_current_time(&column.default));
-        let first_default = if same_default { DefaultFor::NewRows } else { DefaultFor::ExistingRows };
+        let first_default =
+            if same_default { DefaultFor::NewRows } else { DefaultFor::ExistingRows };
         let mut added = column.clone();
         if is_current_time(&column.origin_default) {
-            added.origin_default = ddl_time(self.ddl, column).and_then(|value| value.to_text(column));
+            added.origin_default =
+                ddl_time(self.ddl, column).and_then(|value| value.to_text(column));
         }
         let definition = self.definition(&added, first_default);
         self.clauses.push(format!("ADD COLUMN {definition}{position}").into());
@@ -210,12 +243,19 @@ impl ColumnChanges<'_, '_> {
         let Some(old) = old else { return true };
         let renamed = Column { name: new.name.clone(), ..old.clone() };
         let fit = Adjustments::new(self.dialect, self.before, old);
-        let before =
-            column_definition(self.dialect, &renamed, self.label, fit, DefaultFor::NewRows, self.warnings);
-        // Compare the source's character sets, too: both definitions may say utf8mb4 while the destination's column
-        // still has the old character set.
+        let before = column_definition(
+            self.dialect,
+            &renamed,
+            self.label,
+            fit,
+            DefaultFor::NewRows,
+            self.warnings,
+        );
+        // Compare the source's character sets, too: both definitions may say utf8mb4 while the
+        // destination's column still has the old character set.
         let has_new_charset = old.ty.charset != new.ty.charset;
-        // The definitions leave this default out, but its change has always taken a GTID in MySQL's binlog.
+        // The definitions leave this default out, but its change has always taken a GTID in MySQL's
+        // binlog.
         let has_new_vector = new.ty.tp == tp::VECTOR_FLOAT32 && old.default != new.default;
         has_new_charset || has_new_vector || before != self.definition(new, DefaultFor::NewRows)
     }

@@ -1,7 +1,7 @@
 //! Knows the changes of a column's type after which MySQL and MariaDB have the same values as TiDB.
 //!
-//! The live test `conversions` runs each pair of types with their edge values. A pair is listed here only if that test
-//! shows it to be equal. Any other pair puts the table in doubt.
+//! The live test `conversions` runs each pair of types with their edge values. A pair is listed
+//! here only if that test shows it to be equal. Any other pair puts the table in doubt.
 
 use binlog_catalog::{Column, ColumnType, Ddl, SchemaChange, doubt_about, tp};
 use binlog_database::DbKind;
@@ -54,24 +54,32 @@ impl Family {
         }
     }
 
-    /// The families to which MySQL and MariaDB convert this one as TiDB does, with the steps of [`super::conversion`].
+    /// The families to which MySQL and MariaDB convert this one as TiDB does, with the steps of
+    /// [`super::conversion`].
     fn equal_targets(self) -> &'static [Family] {
         use Family::*;
         match self {
-            Signed | Unsigned => &[Signed, Unsigned, Decimal, Float, Double, Text, Bytes, Bit, Json],
+            Signed | Unsigned => {
+                &[Signed, Unsigned, Decimal, Float, Double, Text, Bytes, Bit, Json]
+            }
             Decimal => &[Signed, Unsigned, Decimal, Float, Double, Text, Bytes],
             Float => &[Decimal, Float, Double],
             Double => &[Signed, Decimal, Float, Double],
             Text => &[Signed, Decimal, Float, Double, Text, Bytes, Enum, Date, DateTime, Timestamp],
             Enum => &[Signed, Unsigned, Decimal, Float, Double, Text, Bytes, Enum, Bit, Year],
             Year => &[
-                Signed, Unsigned, Decimal, Float, Double, Text, Bytes, Date, DateTime, Timestamp, Time, Json,
+                Signed, Unsigned, Decimal, Float, Double, Text, Bytes, Date, DateTime, Timestamp,
+                Time, Json,
             ],
-            Date => &[Signed, Unsigned, Decimal, Float, Double, Text, Bytes, DateTime, Timestamp, Time, Json],
+            Date => &[
+                Signed, Unsigned, Decimal, Float, Double, Text, Bytes, DateTime, Timestamp, Time,
+                Json,
+            ],
             DateTime => &[Signed, Decimal, Float, Double, Text, Bytes, Date, DateTime, Time, Json],
-            Timestamp => {
-                &[Signed, Unsigned, Decimal, Float, Double, Text, Bytes, Year, Date, DateTime, Time, Json]
-            }
+            Timestamp => &[
+                Signed, Unsigned, Decimal, Float, Double, Text, Bytes, Year, Date, DateTime, Time,
+                Json,
+            ],
             Bytes | Set | Bit | Time | Json | Other => &[],
         }
     }
@@ -83,9 +91,13 @@ pub(crate) fn conversion_doubts(ddl: &Ddl, destination: DbKind) -> Vec<Doubt> {
     for change in &ddl.changes {
         let SchemaChange::AlterTable { before, after } = change else { continue };
         let diff = TableDiff::new(&before.table, &after.table, ddl);
-        if let Some((_, column)) = diff.kept.iter().find(|(old, new)| !is_equal(old, new, destination)) {
-            let reason =
-                format!("the destination may convert the values of `{}` in its own way", column.name);
+        if let Some((_, column)) =
+            diff.kept.iter().find(|(old, new)| !is_equal(old, new, destination))
+        {
+            let reason = format!(
+                "the destination may convert the values of `{}` in its own way",
+                column.name
+            );
             doubts.push(doubt_about(after, ddl.commit_ts, DoubtCause::Conversion, &reason));
         }
     }
@@ -93,11 +105,15 @@ pub(crate) fn conversion_doubts(ddl: &Ddl, destination: DbKind) -> Vec<Doubt> {
 }
 
 fn is_equal(old: &Column, new: &Column, destination: DbKind) -> bool {
-    // Each server rounds to the digits of a `DOUBLE(10,2)` in its own way, and TiDB does not always round old rows.
+    // Each server rounds to the digits of a `DOUBLE(10,2)` in its own way, and TiDB does not always
+    // round old rows.
     let has_fixed_digits =
         matches!(new.ty.tp, tp::FLOAT | tp::DOUBLE) && new.ty.flen > 0 && new.ty.decimal >= 0;
     let gets_other_digits = old.ty.tp != new.ty.tp || old.ty.decimal != new.ty.decimal;
-    if has_fixed_digits && gets_other_digits && matches!(destination, DbKind::MySql | DbKind::MariaDb) {
+    if has_fixed_digits
+        && gets_other_digits
+        && matches!(destination, DbKind::MySql | DbKind::MariaDb)
+    {
         return false;
     }
     // TiDB gives a column a new id when it rewrites the values.
@@ -130,13 +146,22 @@ mod tests {
         let text = column(1, ColumnType::varchar(9));
         let number = column(2, ColumnType::double());
         assert!(is_equal(&text, &number, DbKind::MySql));
-        assert!(!is_equal(&number, &text, DbKind::MySql) && !is_equal(&number, &text, DbKind::MariaDb));
+        assert!(
+            !is_equal(&number, &text, DbKind::MySql) && !is_equal(&number, &text, DbKind::MariaDb)
+        );
         assert!(is_equal(&number, &text, DbKind::TiDb));
         let time = |id| column(id, ColumnType { tp: tp::DURATION, ..ColumnType::default() });
-        assert!(is_equal(&time(1), &time(1), DbKind::MySql) && !is_equal(&time(1), &time(2), DbKind::MySql));
+        assert!(
+            is_equal(&time(1), &time(1), DbKind::MySql)
+                && !is_equal(&time(1), &time(2), DbKind::MySql)
+        );
         let cents = column(3, ColumnType { flen: 10, decimal: 2, ..ColumnType::double() });
-        assert!(!is_equal(&number, &cents, DbKind::MariaDb) && is_equal(&cents, &cents, DbKind::MariaDb));
-        let required = column(2, ColumnType { tp: tp::TIMESTAMP, ..ColumnType::default() }.not_null());
+        assert!(
+            !is_equal(&number, &cents, DbKind::MariaDb)
+                && is_equal(&cents, &cents, DbKind::MariaDb)
+        );
+        let required =
+            column(2, ColumnType { tp: tp::TIMESTAMP, ..ColumnType::default() }.not_null());
         assert!(!is_equal(&text, &required, DbKind::TiDb));
     }
 }

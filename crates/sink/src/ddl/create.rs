@@ -17,9 +17,11 @@ pub(super) fn describe_table(table: &TableRef) -> String {
     format!("table `{}`.`{}`", table.schema, table.table.name)
 }
 
-/// Writes the CREATE TABLE statement. Omits foreign keys, because the source has already checked them.
+/// Writes the CREATE TABLE statement. Omits foreign keys, because the source has already checked
+/// them.
 ///
-/// Only a TiDB gets the partitions and the kind of the primary key. It runs the text of later DDLs, which depend on both.
+/// Only a TiDB gets the partitions and the kind of the primary key. It runs the text of later DDLs,
+/// which depend on both.
 pub(super) fn create_table(dialect: &Dialect, table: &TableRef, warnings: &mut WarnOnce) -> String {
     let label = describe_table(table);
     let partitions = dialect.is_tidb().then(|| partition_clause(&table.table)).flatten();
@@ -36,8 +38,11 @@ pub(super) fn create_table(dialect: &Dialect, table: &TableRef, warnings: &mut W
     for index in supported_indexes(table, &label, warnings) {
         let mut line = index_definition(dialect, table, index);
         if index.primary && dialect.is_tidb() {
-            let kind =
-                if table.pk_is_handle || table.is_common_handle { "CLUSTERED" } else { "NONCLUSTERED" };
+            let kind = if table.pk_is_handle || table.is_common_handle {
+                "CLUSTERED"
+            } else {
+                "NONCLUSTERED"
+            };
             line += &format!(" /*T![clustered_index] {kind} */");
         }
         lines.push(line);
@@ -76,7 +81,8 @@ pub(super) fn index_definition(dialect: &Dialect, table: &Table, index: &Index) 
     format!("{kind} {} ({parts}){comment}", backtick(&index.name))
 }
 
-/// Writes ` DEFAULT CHARACTER SET … COLLATE … COMMENT=…`. Omits options that the table does not set.
+/// Writes ` DEFAULT CHARACTER SET … COLLATE … COMMENT=…`. Omits options that the table does not
+/// set.
 pub(super) fn table_options(
     dialect: &Dialect,
     table: &Table,
@@ -145,12 +151,12 @@ mod tests {
         table.indexes[1].columns[0].prefix = Some(5);
         assert_eq!(
             shown(table),
-            "CREATE TABLE IF NOT EXISTS `d`.`t``` (`id` BIGINT(20) UNSIGNED NOT NULL AUTO_INCREMENT, \
-             `b` VARCHAR(10) CHARACTER SET utf8mb4 COLLATE utf8mb4_bin NULL DEFAULT 'it\\'s', \
-             `at` DATETIME(3) NULL DEFAULT CURRENT_TIMESTAMP(3) ON UPDATE CURRENT_TIMESTAMP(3), \
-             `e` ENUM('x','y') CHARACTER SET utf8mb4 COLLATE utf8mb4_bin NOT NULL, \
-             `raw` VARBINARY(4) NULL DEFAULT 0xFF00, PRIMARY KEY (`id`), UNIQUE KEY `u` (`b`(5))) \
-             DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin"
+            "CREATE TABLE IF NOT EXISTS `d`.`t``` (`id` BIGINT(20) UNSIGNED NOT NULL \
+             AUTO_INCREMENT, `b` VARCHAR(10) CHARACTER SET utf8mb4 COLLATE utf8mb4_bin NULL \
+             DEFAULT 'it\\'s', `at` DATETIME(3) NULL DEFAULT CURRENT_TIMESTAMP(3) ON UPDATE \
+             CURRENT_TIMESTAMP(3), `e` ENUM('x','y') CHARACTER SET utf8mb4 COLLATE utf8mb4_bin NOT \
+             NULL, `raw` VARBINARY(4) NULL DEFAULT 0xFF00, PRIMARY KEY (`id`), UNIQUE KEY `u` \
+             (`b`(5))) DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin"
         );
     }
 
@@ -164,7 +170,8 @@ mod tests {
         table.columns[1].hidden = true;
         table.columns[1].generated_expr = "lower(`a`)".into();
         assert!(
-            shown(table).starts_with("CREATE TABLE IF NOT EXISTS `d`.`t` (`a` INT(11) NULL DEFAULT NULL) ")
+            shown(table)
+                .starts_with("CREATE TABLE IF NOT EXISTS `d`.`t` (`a` INT(11) NULL DEFAULT NULL) ")
         );
     }
 }

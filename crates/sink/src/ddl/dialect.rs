@@ -12,10 +12,11 @@ use crate::warn_once::WarnOnce;
 #[derive(Clone, Debug)]
 pub(crate) struct Dialect {
     pub(crate) kind: DbKind,
-    /// The server's collations, in lower case. If empty, they are unknown, and the sink avoids collations that only
-    /// newer servers have.
+    /// The server's collations, in lower case. If empty, they are unknown, and the sink avoids
+    /// collations that only newer servers have.
     collations: HashSet<String>,
-    /// The time zone for time literals in DDL text, used if the binlog does not specify one. `None`: UTC.
+    /// The time zone for time literals in DDL text, used if the binlog does not specify one.
+    /// `None`: UTC.
     pub(crate) source_zone: Option<Zone>,
     /// See [`super::hidden_key`].
     pub(crate) needs_hidden_keys: bool,
@@ -65,18 +66,21 @@ impl Dialect {
         self.kind != DbKind::MariaDb
     }
 
-    /// Whether a default may be an expression. MySQL supports this since 8.0, which we detect by its `0900` collations.
+    /// Whether a default may be an expression. MySQL supports this since 8.0, which we detect by
+    /// its `0900` collations.
     pub(crate) fn has_expression_defaults(&self) -> bool {
         self.kind != DbKind::MySql
             || self.collations.is_empty()
             || self.collations.iter().any(|c| c.contains("_0900_"))
     }
 
-    /// Whether columns with this character set become utf8mb4. TiDB stores any character in them, but MySQL and
-    /// MariaDB would replace characters that the character set does not have.
+    /// Whether columns with this character set become utf8mb4. TiDB stores any character in them,
+    /// but MySQL and MariaDB would replace characters that the character set does not have.
     pub(crate) fn converts_to_utf8mb4(&self, charset: &str) -> bool {
         matches!(self.kind, DbKind::MySql | DbKind::MariaDb)
-            && ["latin1", "ascii", "utf8", "utf8mb3"].iter().any(|c| c.eq_ignore_ascii_case(charset))
+            && ["latin1", "ascii", "utf8", "utf8mb3"]
+                .iter()
+                .any(|c| c.eq_ignore_ascii_case(charset))
     }
 
     fn has_collation(&self, collation: &str) -> bool {
@@ -90,25 +94,34 @@ impl Dialect {
     }
 
     /// Returns the character set, with a collation that compares texts by their bytes.
-    fn byte_collation(&self, charset: &str, label: &str, warnings: &mut WarnOnce) -> (String, String) {
+    fn byte_collation(
+        &self,
+        charset: &str,
+        label: &str,
+        warnings: &mut WarnOnce,
+    ) -> (String, String) {
         // utf8 has two names, and some servers know only one of them.
         let charsets: &[&str] = if charset == "utf8" { &["utf8mb3", "utf8"] } else { &[charset] };
         let collations = |suffix: &'static str| {
-            charsets.iter().map(move |charset| ((*charset).to_owned(), format!("{charset}_{suffix}")))
+            charsets
+                .iter()
+                .map(move |charset| ((*charset).to_owned(), format!("{charset}_{suffix}")))
         };
         let mut exact = collations("nopad_bin").chain(collations("0900_bin"));
         if let Some(found) = exact.find(|(_, collation)| self.collations.contains(collation)) {
             return found;
         }
         warnings.report(format!(
-            "{label}: the source compares texts by their bytes, but {} ignores trailing spaces in character set {charset}",
+            "{label}: the source compares texts by their bytes, but {} ignores trailing spaces in \
+             character set {charset}",
             self.name()
         ));
         let found = collations("bin").find(|(_, collation)| self.has_collation(collation));
         found.unwrap_or((charset.to_owned(), String::new()))
     }
 
-    /// Returns the character set and collation for a column, table or database. Empty if the source names none.
+    /// Returns the character set and collation for a column, table or database. Empty if the source
+    /// names none.
     pub(crate) fn charset_and_collation(
         &self,
         charset: &str,
@@ -121,18 +134,21 @@ impl Dialect {
         }
         if has_one_byte_characters(charset) {
             warnings.report(format!(
-                "{label}: character set {charset} becomes utf8mb4, because TiDB may hold characters in it that {} would lose",
+                "{label}: character set {charset} becomes utf8mb4, because TiDB may hold \
+                 characters in it that {} would lose",
                 self.name()
             ));
             return self.collation_in_charset("utf8mb4", "utf8mb4_bin", label, warnings);
         }
-        // Keep the collation's suffix: for example, utf8_general_ci becomes the equivalent utf8mb4_general_ci.
+        // Keep the collation's suffix: for example, utf8_general_ci becomes the equivalent
+        // utf8mb4_general_ci.
         let rules = collate.split_once('_').map_or("bin", |(_, rules)| rules);
         self.collation_in_charset("utf8mb4", &format!("utf8mb4_{rules}"), label, warnings)
     }
 
-    /// Like [`Dialect::charset_and_collation`], but does not change the character set. If the server does not have
-    /// the collation, chooses one that treats fewer texts as equal, so that unique keys get no new conflicts.
+    /// Like [`Dialect::charset_and_collation`], but does not change the character set. If the
+    /// server does not have the collation, chooses one that treats fewer texts as equal, so that
+    /// unique keys get no new conflicts.
     pub(crate) fn collation_in_charset(
         &self,
         charset: &str,
@@ -169,11 +185,16 @@ impl Dialect {
             _ => &[],
         };
         let byte_collation = format!("{charset}_bin");
-        let chosen =
-            candidates.iter().copied().chain([byte_collation.as_str()]).find(|c| self.has_collation(c));
+        let chosen = candidates
+            .iter()
+            .copied()
+            .chain([byte_collation.as_str()])
+            .find(|c| self.has_collation(c));
         let (charset, chosen) = match chosen {
             // utf8 has two names, and some servers know only one of them.
-            Some(found) => (found.split('_').next().unwrap_or(&charset).to_owned(), found.to_owned()),
+            Some(found) => {
+                (found.split('_').next().unwrap_or(&charset).to_owned(), found.to_owned())
+            }
             None => ("utf8mb4".to_owned(), "utf8mb4_bin".to_owned()),
         };
         if !collate.starts_with("utf8_") {
@@ -186,7 +207,8 @@ impl Dialect {
     }
 }
 
-/// Whether `charset` is latin1 or ascii. TiDB compares such strings bytewise, regardless of the collation.
+/// Whether `charset` is latin1 or ascii. TiDB compares such strings bytewise, regardless of the
+/// collation.
 fn has_one_byte_characters(charset: &str) -> bool {
     ["latin1", "ascii"].iter().any(|name| name.eq_ignore_ascii_case(charset))
 }
@@ -198,7 +220,8 @@ mod tests {
     #[test]
     fn missing_collations_are_substituted() {
         let mut warnings = WarnOnce::default();
-        let known = ["utf8mb4_bin", "utf8mb4_unicode_520_nopad_ci", "utf8mb3_bin"].map(String::from).into();
+        let known =
+            ["utf8mb4_bin", "utf8mb4_unicode_520_nopad_ci", "utf8mb3_bin"].map(String::from).into();
         let dialect = Dialect::new(DbKind::MariaDb, known);
         let mut map = |charset: &str, collate: &str| {
             dialect.charset_and_collation(charset, collate, "t", &mut warnings).1
@@ -213,9 +236,19 @@ mod tests {
         let bytes = |kind, known: &[&str]| {
             let known = known.iter().map(|name| (*name).to_owned()).collect();
             let dialect = Dialect { compares_bytes: true, ..Dialect::new(kind, known) };
-            dialect.charset_and_collation("utf8mb4", "utf8mb4_general_ci", "t", &mut WarnOnce::default()).1
+            dialect
+                .charset_and_collation(
+                    "utf8mb4",
+                    "utf8mb4_general_ci",
+                    "t",
+                    &mut WarnOnce::default(),
+                )
+                .1
         };
-        assert_eq!(bytes(DbKind::MariaDb, &["utf8mb4_bin", "utf8mb4_nopad_bin"]), "utf8mb4_nopad_bin");
+        assert_eq!(
+            bytes(DbKind::MariaDb, &["utf8mb4_bin", "utf8mb4_nopad_bin"]),
+            "utf8mb4_nopad_bin"
+        );
         assert_eq!(bytes(DbKind::MySql, &["utf8mb4_bin", "utf8mb4_0900_bin"]), "utf8mb4_0900_bin");
         assert_eq!(bytes(DbKind::MySql, &["utf8mb4_bin"]), "utf8mb4_bin");
         let both = dialect.collation_in_charset("utf8", "utf8_bin", "t", &mut warnings);
@@ -227,7 +260,8 @@ mod tests {
         let mut warnings = WarnOnce::default();
         let known = ["utf8mb4_bin", "utf8mb4_swedish_ci", "latin1_bin", "latin1_swedish_ci"];
         let dialect = Dialect::new(DbKind::MySql, known.map(String::from).into());
-        let widened = dialect.charset_and_collation("latin1", "latin1_swedish_ci", "t", &mut warnings);
+        let widened =
+            dialect.charset_and_collation("latin1", "latin1_swedish_ci", "t", &mut warnings);
         assert_eq!(widened, ("utf8mb4".to_owned(), "utf8mb4_bin".to_owned()));
         let same = dialect.collation_in_charset("latin1", "latin1_swedish_ci", "t", &mut warnings);
         assert_eq!(same, ("latin1".to_owned(), "latin1_bin".to_owned()));

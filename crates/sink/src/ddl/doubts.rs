@@ -34,33 +34,40 @@ pub(crate) fn unknown_rows(ddl: &Ddl, destination: DbKind) -> Vec<Doubt> {
             _ => continue,
         };
         doubts.extend(
-            change.tables().into_iter().map(|table| doubt_about(table, ddl.commit_ts, cause, reason)),
+            change
+                .tables()
+                .into_iter()
+                .map(|table| doubt_about(table, ddl.commit_ts, cause, reason)),
         );
     }
     doubts
 }
 
-/// An EXCHANGE PARTITION … WITHOUT VALIDATION, which may put rows into a partition where their values do not belong.
+/// An EXCHANGE PARTITION … WITHOUT VALIDATION, which may put rows into a partition where their
+/// values do not belong.
 #[derive(Clone, Debug)]
 pub(crate) struct UncheckedExchange {
     pub(crate) partitioned: TableRef,
-    /// Run this before the exchange. It gives a row if there are such rows. `None`: the destination cannot find out.
+    /// Run this before the exchange. It gives a row if there are such rows. `None`: the destination
+    /// cannot find out.
     pub(crate) query: Option<String>,
 }
 
 impl UncheckedExchange {
     pub(crate) fn of(ddl: &Ddl, destination: DbKind) -> Option<Self> {
-        let [SchemaChange::ExchangePartition { partitioned, plain }] = ddl.changes.as_slice() else {
+        let [SchemaChange::ExchangePartition { partitioned, plain }] = ddl.changes.as_slice()
+        else {
             return None;
         };
         if !is_unchecked(&ddl.query) {
             return None;
         }
-        let condition =
-            exchanged_condition(partitioned, &ddl.query, false).filter(|_| destination != DbKind::Sqlite);
+        let condition = exchanged_condition(partitioned, &ddl.query, false)
+            .filter(|_| destination != DbKind::Sqlite);
         let plain = mysql_table(&plain.schema, &plain.table.name);
-        let query =
-            condition.map(|condition| format!("SELECT 1 FROM {plain} WHERE {condition} IS NOT TRUE LIMIT 1"));
+        let query = condition.map(|condition| {
+            format!("SELECT 1 FROM {plain} WHERE {condition} IS NOT TRUE LIMIT 1")
+        });
         Some(UncheckedExchange { partitioned: partitioned.clone(), query })
     }
 }

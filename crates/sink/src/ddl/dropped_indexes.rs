@@ -1,7 +1,7 @@
 //! Removes the clauses of a DDL that drop an index which the destination no longer has.
 //!
-//! The sink drops some unique indexes before the DDL arrives (an *early index drop*). The unmodified DDL would then
-//! fail on the missing index.
+//! The sink drops some unique indexes before the DDL arrives (an *early index drop*). The
+//! unmodified DDL would then fail on the missing index.
 
 use std::borrow::Cow;
 
@@ -9,9 +9,12 @@ use binlog_catalog::Table;
 use binlog_catalog::internals::{Cursor, Verb};
 use binlog_catalog::sql::{Token, tokens};
 
-/// Returns `text` without the clauses that drop an index missing from `before`, the table before the DDL. `None`: no
-/// clause is left.
-pub(super) fn without_missing_index_drops<'a>(text: &'a str, before: &Table) -> Option<Cow<'a, str>> {
+/// Returns `text` without the clauses that drop an index missing from `before`, the table before
+/// the DDL. `None`: no clause is left.
+pub(super) fn without_missing_index_drops<'a>(
+    text: &'a str,
+    before: &Table,
+) -> Option<Cow<'a, str>> {
     let tokens: Vec<Token<'_>> = tokens(text).collect();
     if Verb::of(text) == Some(Verb::Drop) {
         return (!drops_missing_index(&tokens, before)).then_some(Cow::Borrowed(text));
@@ -24,7 +27,8 @@ pub(super) fn without_missing_index_drops<'a>(text: &'a str, before: &Table) -> 
     }
     // The last remaining clause must not end with a comma.
     let comma = remaining.last()?.last().filter(|token| token.is_symbol(','));
-    // Blank out only the tokens. The text between them may open or close one of TiDB's executable comments.
+    // Blank out only the tokens. The text between them may open or close one of TiDB's executable
+    // comments.
     let mut out = text.to_owned();
     for token in dropped.into_iter().flatten().chain(comma) {
         out.replace_range(token.start..token.end(), &" ".repeat(token.text.len()));
@@ -32,7 +36,8 @@ pub(super) fn without_missing_index_drops<'a>(text: &'a str, before: &Table) -> 
     Some(Cow::Owned(out))
 }
 
-/// Splits an ALTER TABLE into its clauses, each with its trailing comma. `None`: not an ALTER TABLE.
+/// Splits an ALTER TABLE into its clauses, each with its trailing comma. `None`: not an ALTER
+/// TABLE.
 fn alter_table_clauses<'t>(tokens: &'t [Token<'t>]) -> Option<Vec<&'t [Token<'t>]>> {
     let mut cursor = Cursor::new(tokens);
     if !cursor.take_any(&["alter table", "alter ignore table"]) {
@@ -51,7 +56,8 @@ fn alter_table_clauses<'t>(tokens: &'t [Token<'t>]) -> Option<Vec<&'t [Token<'t>
     Some(clauses)
 }
 
-/// Whether the tokens drop an index (`DROP INDEX x`, `DROP KEY x`, `DROP PRIMARY KEY`) that the table does not have.
+/// Whether the tokens drop an index (`DROP INDEX x`, `DROP KEY x`, `DROP PRIMARY KEY`) that the
+/// table does not have.
 fn drops_missing_index(tokens: &[Token<'_>], table: &Table) -> bool {
     let mut cursor = Cursor::new(tokens);
     if cursor.take("drop primary key") {
@@ -62,7 +68,9 @@ fn drops_missing_index(tokens: &[Token<'_>], table: &Table) -> bool {
     }
     cursor.take("if exists");
     let name = cursor.take_name();
-    name.is_some_and(|name| !table.indexes.iter().any(|index| index.name.eq_ignore_ascii_case(&name)))
+    name.is_some_and(|name| {
+        !table.indexes.iter().any(|index| index.name.eq_ignore_ascii_case(&name))
+    })
 }
 
 #[cfg(test)]
@@ -87,12 +95,17 @@ mod tests {
             ("DROP TABLE `u`", Some("DROP TABLE `u`")),
             ("ALTER TABLE `t` DROP COLUMN `u`", Some("ALTER TABLE `t` DROP COLUMN `u`")),
             (
-                "alter table `d`.`t` drop key u, ADD COLUMN `c` DECIMAL(5,2) COMMENT ', drop key u', DROP PRIMARY KEY;",
+                "alter table `d`.`t` drop key u, ADD COLUMN `c` DECIMAL(5,2) COMMENT ', drop key \
+                 u', DROP PRIMARY KEY;",
                 Some("alter table `d`.`t` ADD COLUMN `c` DECIMAL(5,2) COMMENT ', drop key u'"),
             ),
             (
-                "ALTER TABLE `t` ADD PRIMARY KEY(`a`, `b`) /*T![clustered_index] NONCLUSTERED */, DROP INDEX `u`",
-                Some("ALTER TABLE `t` ADD PRIMARY KEY(`a`, `b`) /*T![clustered_index] NONCLUSTERED */"),
+                "ALTER TABLE `t` ADD PRIMARY KEY(`a`, `b`) /*T![clustered_index] NONCLUSTERED */, \
+                 DROP INDEX `u`",
+                Some(
+                    "ALTER TABLE `t` ADD PRIMARY KEY(`a`, `b`) /*T![clustered_index] NONCLUSTERED \
+                     */",
+                ),
             ),
             (
                 "ALTER TABLE t /*!50100 DROP INDEX u, ADD b INT */",
@@ -108,8 +121,9 @@ mod tests {
             ),
         ] {
             let found = without_missing_index_drops(text, &table);
-            let without_blanks = found
-                .map(|text| text.split(' ').filter(|part| !part.is_empty()).collect::<Vec<_>>().join(" "));
+            let without_blanks = found.map(|text| {
+                text.split(' ').filter(|part| !part.is_empty()).collect::<Vec<_>>().join(" ")
+            });
             assert_eq!(without_blanks.as_deref(), expected, "{text}");
         }
     }

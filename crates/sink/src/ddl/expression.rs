@@ -1,7 +1,9 @@
-//! Adds collations to the expressions of generated columns, so that other servers compare texts as TiDB does.
+//! Adds collations to the expressions of generated columns, so that other servers compare texts as
+//! TiDB does.
 //!
-//! A string comparison normally takes its collation from a text column. If the expression uses no such column, TiDB
-//! compares bytewise, while other servers use the default collation of the character set.
+//! A string comparison normally takes its collation from a text column. If the expression uses no
+//! such column, TiDB compares bytewise, while other servers use the default collation of the
+//! character set.
 
 use binlog_catalog::internals::Cursor;
 use binlog_catalog::sql::{Token, TokenKind, tokens};
@@ -11,9 +13,9 @@ use binlog_catalog::{Column, Table, tp};
 pub(super) fn has_collated_column(table: &Table, column: &Column) -> bool {
     let quoted = tokens(&column.generated_expr).filter(|t| t.kind == TokenKind::QuotedName);
     let has_collation = |c: &Column| c.ty.is_text() || matches!(c.ty.tp, tp::ENUM | tp::SET);
-    quoted
-        .filter_map(|token| token.name())
-        .any(|name| table.columns.iter().any(|c| c.name.eq_ignore_ascii_case(&name) && has_collation(c)))
+    quoted.filter_map(|token| token.name()).any(|name| {
+        table.columns.iter().any(|c| c.name.eq_ignore_ascii_case(&name) && has_collation(c))
+    })
 }
 
 /// Returns the expression with a collation after each literal in a comparison.
@@ -25,7 +27,11 @@ pub(super) fn with_explicit_collation(text: &str) -> String {
     while let Some(token) = cursor.peek() {
         let before = match cursor.before() {
             // The prefix in `_utf8mb4'x'` belongs to the literal.
-            [before @ .., prefix] if prefix.kind == TokenKind::Word && prefix.end() == token.start => before,
+            [before @ .., prefix]
+                if prefix.kind == TokenKind::Word && prefix.end() == token.start =>
+            {
+                before
+            }
             before => before,
         };
         cursor.skip(1);
@@ -38,15 +44,17 @@ pub(super) fn with_explicit_collation(text: &str) -> String {
     out + text.get(copied..).unwrap_or_default()
 }
 
-/// Removes `_utf8mb4` from each literal that has a quote or a backslash. MariaDB stores such a literal without its
-/// escapes, and then refuses its own definition, or computes other values. The session has the same character set.
+/// Removes `_utf8mb4` from each literal that has a quote or a backslash. MariaDB stores such a
+/// literal without its escapes, and then refuses its own definition, or computes other values. The
+/// session has the same character set.
 pub(super) fn without_prefix_of_escaped_literals(text: &str) -> String {
     let tokens: Vec<Token<'_>> = tokens(text).collect();
     let mut out = String::with_capacity(text.len());
     let mut copied = 0;
     for pair in tokens.windows(2) {
         let [prefix, literal] = pair else { continue };
-        let inside = text.get(literal.start + 1..literal.end().saturating_sub(1)).unwrap_or_default();
+        let inside =
+            text.get(literal.start + 1..literal.end().saturating_sub(1)).unwrap_or_default();
         let is_unicode = prefix.is_word("_utf8mb4") || prefix.is_word("_utf8");
         if is_unicode && literal.kind == TokenKind::Text && inside.contains(['\'', '\\']) {
             out.push_str(text.get(copied..prefix.start).unwrap_or_default());
@@ -70,9 +78,9 @@ fn is_in_comparison(before: &[Token<'_>], after: &[Token<'_>]) -> bool {
         _ => false,
     };
     // In `x IN ('a', 'b')`, only literals and commas are between the parenthesis and this literal.
-    let list_start = before
-        .iter()
-        .rposition(|t| !matches!(t.kind, TokenKind::Text | TokenKind::Symbol(',')) && !t.is_word("_utf8mb4"));
+    let list_start = before.iter().rposition(|t| {
+        !matches!(t.kind, TokenKind::Text | TokenKind::Symbol(',')) && !t.is_word("_utf8mb4")
+    });
     let is_in_list = match before.get(..=list_start.unwrap_or(0)).unwrap_or_default() {
         [.., keyword, parenthesis] => keyword.is_word("in") && parenthesis.is_symbol('('),
         _ => false,
@@ -105,7 +113,8 @@ mod tests {
             ),
             (
                 "`a` in ('1', _utf8mb4'2') or '3' != `a`",
-                "`a` in ('1' COLLATE utf8mb4_bin, _utf8mb4'2' COLLATE utf8mb4_bin) or '3' COLLATE utf8mb4_bin != `a`",
+                "`a` in ('1' COLLATE utf8mb4_bin, _utf8mb4'2' COLLATE utf8mb4_bin) or '3' COLLATE \
+                 utf8mb4_bin != `a`",
             ),
             ("`j`->'$.a'", "`j`->'$.a'"),
             ("`j`->>'$.a'", "`j`->>'$.a'"),

@@ -1,8 +1,8 @@
 //! Adds a hidden primary key to tables that have no key in the source.
 //!
-//! MySQL can be configured to reject tables without a primary key, or to add an invisible primary key to them. With
-//! either setting, the sink creates the invisible column that MySQL would add. MySQL fills the column by
-//! AUTO_INCREMENT.
+//! MySQL can be configured to reject tables without a primary key, or to add an invisible primary
+//! key to them. With either setting, the sink creates the invisible column that MySQL would add.
+//! MySQL fills the column by AUTO_INCREMENT.
 
 use binlog_catalog::{Index, Table};
 use binlog_database::describe::HIDDEN_KEY;
@@ -17,10 +17,14 @@ pub(crate) const DROP_HIDDEN_KEY: &str = "DROP PRIMARY KEY, DROP COLUMN `my_row_
 /// Returns the clauses of a CREATE TABLE that add the hidden key.
 pub(super) fn create_clauses() -> [String; 2] {
     let name = backtick(HIDDEN_KEY);
-    [format!("{name} BIGINT UNSIGNED NOT NULL AUTO_INCREMENT INVISIBLE"), format!("PRIMARY KEY ({name})")]
+    [
+        format!("{name} BIGINT UNSIGNED NOT NULL AUTO_INCREMENT INVISIBLE"),
+        format!("PRIMARY KEY ({name})"),
+    ]
 }
 
-/// Whether the table needs a hidden key. MySQL accepts a unique index on NOT NULL columns in place of a primary key.
+/// Whether the table needs a hidden key. MySQL accepts a unique index on NOT NULL columns in place
+/// of a primary key.
 pub(super) fn is_needed(dialect: &Dialect, table: &Table) -> bool {
     let is_unique_not_null = |index: &Index| {
         index.public
@@ -28,13 +32,13 @@ pub(super) fn is_needed(dialect: &Dialect, table: &Table) -> bool {
             && is_over_columns(table, index)
             && index.columns.iter().all(|part| {
                 part.prefix.is_none()
-                    && table
-                        .columns
-                        .get(part.offset)
-                        .is_some_and(|c| c.ty.is_not_null() && (!c.is_generated() || c.generated_stored))
+                    && table.columns.get(part.offset).is_some_and(|c| {
+                        c.ty.is_not_null() && (!c.is_generated() || c.generated_stored)
+                    })
             })
     };
-    let is_primary_key = |index: &Index| index.primary && index.public && is_over_columns(table, index);
+    let is_primary_key =
+        |index: &Index| index.primary && index.public && is_over_columns(table, index);
     dialect.needs_hidden_keys
         && !table.indexes.iter().any(|index| is_primary_key(index) || is_unique_not_null(index))
 }
@@ -49,8 +53,8 @@ pub(crate) struct AddedPrimaryKey {
 }
 
 impl AddedPrimaryKey {
-    /// Prepares the statement for a table with a hidden key. `alter_table` is the statement's prefix, up to and
-    /// including the table name. `definition` defines the new primary key.
+    /// Prepares the statement for a table with a hidden key. `alter_table` is the statement's
+    /// prefix, up to and including the table name. `definition` defines the new primary key.
     pub(super) fn new(alter_table: &str, index: &Index, definition: &str) -> Self {
         AddedPrimaryKey {
             columns: index.columns.iter().map(|part| part.name.clone()).collect(),

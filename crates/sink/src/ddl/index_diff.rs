@@ -32,7 +32,8 @@ impl<'a> IndexDiff<'a> {
         let mut unmatched: Vec<&'a Index> = old.to_vec();
         for index in new {
             let may_become_too_long = may_become_too_long(dialect, diff, after, index);
-            // Compare names first: if TiDB rewrites a column, its indexes get new IDs but keep their names.
+            // Compare names first: if TiDB rewrites a column, its indexes get new IDs but keep
+            // their names.
             let is_unchanged = |old: &&'a Index| {
                 !may_become_too_long
                     && diff.same_index(before, old, after, index)
@@ -68,17 +69,24 @@ impl<'a> IndexDiff<'a> {
     }
 }
 
-/// Whether the server may refuse to change a column, because this index would become too long. Then the index must be
-/// dropped before the change, and added again after it.
+/// Whether the server may refuse to change a column, because this index would become too long. Then
+/// the index must be dropped before the change, and added again after it.
 ///
-/// This happens to tables that were loaded from a backup. Their columns keep the source's character sets until the next
-/// change converts them to utf8mb4. Their indexes lack the shorter prefixes that utf8mb4 requires.
-fn may_become_too_long(dialect: &Dialect, diff: &TableDiff<'_>, after: &Table, index: &Index) -> bool {
+/// This happens to tables that were loaded from a backup. Their columns keep the source's character
+/// sets until the next change converts them to utf8mb4. Their indexes lack the shorter prefixes
+/// that utf8mb4 requires.
+fn may_become_too_long(
+    dialect: &Dialect,
+    diff: &TableDiff<'_>,
+    after: &Table,
+    index: &Index,
+) -> bool {
     let source_prefixes = index.columns.iter().map(|part| part.prefix);
     let is_shortened = !source_prefixes.eq(prefix_lengths(dialect, after, index));
     let columns = || index.columns.iter().filter_map(|part| after.columns.get(part.offset));
     // The server refuses to drop the index that an AUTO_INCREMENT column needs.
-    let has_auto_increment = columns().next().is_some_and(|first| first.ty.flag & flag::AUTO_INCREMENT != 0);
+    let has_auto_increment =
+        columns().next().is_some_and(|first| first.ty.flag & flag::AUTO_INCREMENT != 0);
     let changeable_parts = |column: &Column| {
         let ty = ColumnType { flag: column.ty.flag & flag::NOT_NULL, ..column.ty.clone() };
         (column.name.clone(), ty, column.default.clone(), column.comment.clone())

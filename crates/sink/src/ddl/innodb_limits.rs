@@ -1,7 +1,7 @@
 //! Decides how a column or index must differ from the source, so that MySQL and MariaDB accept it.
 //!
-//! These servers have lower limits on row and key length than TiDB. Some columns also need more space there, because
-//! their character set becomes utf8mb4.
+//! These servers have lower limits on row and key length than TiDB. Some columns also need more
+//! space there, because their character set becomes utf8mb4.
 
 use binlog_catalog::{Column, Index, IndexColumn, Table, flag, tp};
 use binlog_database::DbKind;
@@ -19,8 +19,9 @@ const MAX_ROW_BYTES: u64 = 65_535;
 /// If a row would be too long, only columns longer than this many bytes become TEXT or BLOB.
 const MIN_CHANGED_BYTES: u64 = 768;
 
-/// InnoDB never moves a value out of its page if the column cannot be longer than this. It keeps up to
-/// [`MOVED_VALUE_BYTES`] of other values: <https://dev.mysql.com/doc/refman/8.4/en/innodb-row-format.html#innodb-row-format-dynamic>.
+/// InnoDB never moves a value out of its page if the column cannot be longer than this. It keeps up
+/// to [`MOVED_VALUE_BYTES`] of other values:
+/// <https://dev.mysql.com/doc/refman/8.4/en/innodb-row-format.html#innodb-row-format-dynamic>.
 const MAX_INLINE_BYTES: u64 = 255;
 const MOVED_VALUE_BYTES: u64 = 42;
 /// The room for the values of a row in a page of 16 KiB.
@@ -31,7 +32,8 @@ const MAX_PAGE_BYTES: u64 = 8000;
 pub(super) struct Adjustments {
     /// Why the column cannot have AUTO_INCREMENT.
     pub(super) auto_increment_obstacle: Option<&'static str>,
-    /// The column keeps its character set and does not become utf8mb4, because a unique index would then be too long.
+    /// The column keeps its character set and does not become utf8mb4, because a unique index would
+    /// then be too long.
     pub(super) keeps_charset: bool,
     /// The column becomes a TEXT or BLOB, because the row would be too long.
     pub(super) becomes_text: bool,
@@ -69,8 +71,13 @@ pub(super) fn has_auto_increment(dialect: &Dialect, table: &Table, column: &Colu
         && Adjustments::new(dialect, table, column).auto_increment_obstacle.is_none()
 }
 
-fn auto_increment_obstacle(dialect: &Dialect, table: &Table, column: &Column) -> Option<&'static str> {
-    let starts_with_column = |i: &Index| i.columns.first().is_some_and(|part| part.offset == column.offset);
+fn auto_increment_obstacle(
+    dialect: &Dialect,
+    table: &Table,
+    column: &Column,
+) -> Option<&'static str> {
+    let starts_with_column =
+        |i: &Index| i.columns.first().is_some_and(|part| part.offset == column.offset);
     if dialect.kind == DbKind::MySql && matches!(column.ty.tp, tp::FLOAT | tp::DOUBLE) {
         Some("MySQL supports it only for integers")
     } else if hidden_key::is_needed(dialect, table) {
@@ -122,8 +129,9 @@ fn max_character_bytes(dialect: &Dialect, table: &Table, column: &Column) -> u64
     }
 }
 
-/// Returns the prefix length of each index column, in characters or bytes. `None`: the whole column. If a non-unique
-/// index would be too long, it gets shorter prefixes than in the source. That only makes queries slower.
+/// Returns the prefix length of each index column, in characters or bytes. `None`: the whole
+/// column. If a non-unique index would be too long, it gets shorter prefixes than in the source.
+/// That only makes queries slower.
 pub(super) fn prefix_lengths(dialect: &Dialect, table: &Table, index: &Index) -> Vec<Option<u32>> {
     let source_prefixes = index.columns.iter().map(|part| part.prefix);
     let parts: Vec<KeyPart> = index
@@ -132,15 +140,19 @@ pub(super) fn prefix_lengths(dialect: &Dialect, table: &Table, index: &Index) ->
         .filter_map(|part| Some((table.columns.get(part.offset)?, part.prefix)))
         .map(|(column, prefix)| {
             let can_have_prefix = column.ty.is_string();
-            let unit = if can_have_prefix { max_character_bytes(dialect, table, column) } else { 1 };
+            let unit =
+                if can_have_prefix { max_character_bytes(dialect, table, column) } else { 1 };
             KeyPart { can_have_prefix, unit, bytes: unit * value_length(column, prefix) }
         })
         .collect();
-    if index.unique || dialect.is_tidb() || parts.iter().map(|part| part.bytes).sum::<u64>() <= MAX_KEY_BYTES
+    if index.unique
+        || dialect.is_tidb()
+        || parts.iter().map(|part| part.bytes).sum::<u64>() <= MAX_KEY_BYTES
     {
         return source_prefixes.collect();
     }
-    let fixed_bytes: u64 = parts.iter().filter(|part| !part.can_have_prefix).map(|part| part.bytes).sum();
+    let fixed_bytes: u64 =
+        parts.iter().filter(|part| !part.can_have_prefix).map(|part| part.bytes).sum();
     let mut lengths: Vec<u64> =
         parts.iter().filter(|part| part.can_have_prefix).map(|part| part.bytes).collect();
     lengths.sort_unstable();
@@ -151,11 +163,12 @@ pub(super) fn prefix_lengths(dialect: &Dialect, table: &Table, index: &Index) ->
         share = rest / remaining_columns;
         rest -= length.min(share);
     }
-    let shorten =
-        |(source_prefix, part): (Option<u32>, KeyPart)| match part.can_have_prefix && part.bytes > share {
-            true => u32::try_from(share / part.unit).ok(),
-            false => source_prefix,
-        };
+    let shorten = |(source_prefix, part): (Option<u32>, KeyPart)| match part.can_have_prefix
+        && part.bytes > share
+    {
+        true => u32::try_from(share / part.unit).ok(),
+        false => source_prefix,
+    };
     source_prefixes.zip(parts).map(shorten).collect()
 }
 
@@ -168,20 +181,24 @@ struct KeyPart {
     bytes: u64,
 }
 
-/// Returns the ids of the short VARCHARs that must become long ones, so that every row fits into a page. Takes the newest
-/// columns, and none that is in an index.
+/// Returns the ids of the short VARCHARs that must become long ones, so that every row fits into a
+/// page. Takes the newest columns, and none that is in an index.
 fn widened_columns(dialect: &Dialect, table: &Table) -> Vec<i64> {
-    let is_indexed =
-        |c: &Column| table.indexes.iter().any(|i| i.columns.iter().any(|part| part.offset == c.offset));
+    let is_indexed = |c: &Column| {
+        table.indexes.iter().any(|i| i.columns.iter().any(|part| part.offset == c.offset))
+    };
     let bytes = |c: &Column| match value_length(c, None) * max_character_bytes(dialect, table, c) {
         _ if c.ty.tp == tp::JSON => MOVED_VALUE_BYTES,
         bytes if bytes > MAX_INLINE_BYTES => MOVED_VALUE_BYTES,
         bytes => bytes + 1,
     };
     let mut total: u64 = visible_columns(table).map(bytes).sum();
-    let mut short: Vec<&Column> = visible_columns(table).filter(|_| total > MAX_PAGE_BYTES).collect();
+    let mut short: Vec<&Column> =
+        visible_columns(table).filter(|_| total > MAX_PAGE_BYTES).collect();
     short.retain(|c| {
-        matches!(c.ty.tp, tp::VARCHAR | tp::VAR_STRING) && bytes(c) > MOVED_VALUE_BYTES && !is_indexed(c)
+        matches!(c.ty.tp, tp::VARCHAR | tp::VAR_STRING)
+            && bytes(c) > MOVED_VALUE_BYTES
+            && !is_indexed(c)
     });
     short.sort_by_key(|c| std::cmp::Reverse(c.id));
     let is_needed = |c: &&Column| {
@@ -192,8 +209,8 @@ fn widened_columns(dialect: &Dialect, table: &Table) -> Vec<i64> {
     short.into_iter().take_while(is_needed).map(|c| c.id).collect()
 }
 
-/// Whether the column must become a TEXT or BLOB, so that the row is short enough. The newest columns are changed
-/// first, so that adding a column never changes an old one.
+/// Whether the column must become a TEXT or BLOB, so that the row is short enough. The newest
+/// columns are changed first, so that adding a column never changes an old one.
 fn becomes_text(dialect: &Dialect, table: &Table, column: &Column, widened: &[i64]) -> bool {
     let bytes = |c: &Column| match c.ty.tp {
         tp::TINY_BLOB | tp::BLOB | tp::MEDIUM_BLOB | tp::LONG_BLOB | tp::JSON => 12,
@@ -204,10 +221,9 @@ fn becomes_text(dialect: &Dialect, table: &Table, column: &Column, widened: &[i6
         matches!(c.ty.tp, tp::VARCHAR | tp::VAR_STRING)
             && bytes(c) > MIN_CHANGED_BYTES
             && !c.is_generated()
-            && !table
-                .indexes
-                .iter()
-                .any(|i| i.columns.iter().any(|part| part.offset == c.offset && part.prefix.is_none()))
+            && !table.indexes.iter().any(|i| {
+                i.columns.iter().any(|part| part.offset == c.offset && part.prefix.is_none())
+            })
     };
     let mut total: u64 = visible_columns(table).map(bytes).sum();
     if total <= MAX_ROW_BYTES || !can_change(column) {

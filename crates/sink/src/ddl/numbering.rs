@@ -1,7 +1,8 @@
 //! The versions of the rule that gives each event of MySQL's binlog its GTIDs.
 //!
-//! A DDL takes one GTID for each planned statement. So a plan that gets more or fewer statements needs a new numbering,
-//! and the earlier ones must keep their plans. `testing/e2e/tests/it/released/mysql_binlog.rs` checks that.
+//! A DDL takes one GTID for each planned statement. So a plan that gets more or fewer statements
+//! needs a new numbering, and the earlier ones must keep their plans.
+//! `testing/e2e/tests/it/released/mysql_binlog.rs` checks that.
 
 use std::fmt;
 

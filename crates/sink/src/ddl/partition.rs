@@ -1,11 +1,12 @@
-//! Deletes or exchanges the rows of a partition in a destination without partitions. Selects the rows with a WHERE
-//! condition that is derived from the partition's definition.
+//! Deletes or exchanges the rows of a partition in a destination without partitions. Selects the
+//! rows with a WHERE condition that is derived from the partition's definition.
 //!
 //! Supports these kinds of partitions:
 //!
 //! - RANGE and LIST over columns, or over an expression that the destination can evaluate, too
 //! - HASH
-//! - KEY over integers, decimals and times. TiDB hashes other types in a form that SQL cannot compute.
+//! - KEY over integers, decimals and times. TiDB hashes other types in a form that SQL cannot
+//!   compute.
 
 pub(super) mod definition;
 
@@ -54,8 +55,10 @@ impl PartitionInfo {
                 let column_only = self.expr.starts_with('`')
                     && self.expr.ends_with('`')
                     && !self.expr.trim_matches('`').contains(['`', ' ', '(']);
-                // SQLite accepts a column in backticks. Other expressions may use functions that it does not have.
-                (!self.expr.is_empty() && (column_only || !sqlite)).then(|| format!("({})", self.expr))
+                // SQLite accepts a column in backticks. Other expressions may use functions that it
+                // does not have.
+                (!self.expr.is_empty() && (column_only || !sqlite))
+                    .then(|| format!("({})", self.expr))
             }
             [column] => Some(quote(&column.original)),
             _ => None,
@@ -72,24 +75,27 @@ impl PartitionInfo {
         }
         if let columns @ [_, _, ..] = self.columns.as_deref().unwrap_or_default() {
             let quote = if sqlite { double_quote } else { backtick };
-            return self
-                .tuple_condition(&columns.iter().map(|c| quote(&c.original)).collect::<Vec<_>>(), index);
+            return self.tuple_condition(
+                &columns.iter().map(|c| quote(&c.original)).collect::<Vec<_>>(),
+                index,
+            );
         }
         let expression = self.partition_expression(sqlite)?;
         let definition = self.definitions().get(index)?;
         match self.kind {
             RANGE => {
-                let bound = |index: usize| match self.definitions().get(index)?.less_than.as_deref()? {
-                    [bound] => Some(bound.clone()),
-                    _ => None,
-                };
+                let bound =
+                    |index: usize| match self.definitions().get(index)?.less_than.as_deref()? {
+                        [bound] => Some(bound.clone()),
+                        _ => None,
+                    };
                 let upper = bound(index)?;
                 let lower = match index.checked_sub(1) {
                     Some(previous) => Some(bound(previous)?),
                     None => None,
                 };
-                let upper =
-                    (!upper.eq_ignore_ascii_case(MAXVALUE)).then(|| format!("{expression} < {upper}"));
+                let upper = (!upper.eq_ignore_ascii_case(MAXVALUE))
+                    .then(|| format!("{expression} < {upper}"));
                 let lower = lower.map(|bound| format!("{expression} >= {bound}"));
                 Some(match (lower, upper) {
                     (Some(lower), Some(upper)) => format!("({lower} AND {upper})"),
@@ -145,18 +151,24 @@ impl PartitionInfo {
         let definition = self.definitions().get(index)?;
         if self.kind == RANGE {
             let upper = is_below(columns, definition.less_than.as_deref()?);
-            return Some(match index.checked_sub(1).and_then(|previous| self.definitions().get(previous)) {
-                Some(previous) => {
-                    format!("({upper} AND NOT {})", is_below(columns, previous.less_than.as_deref()?))
-                }
-                None => upper,
-            });
+            return Some(
+                match index.checked_sub(1).and_then(|previous| self.definitions().get(previous)) {
+                    Some(previous) => {
+                        format!(
+                            "({upper} AND NOT {})",
+                            is_below(columns, previous.less_than.as_deref()?)
+                        )
+                    }
+                    None => upper,
+                },
+            );
         }
-        let is_default =
-            |values: &&Vec<String>| matches!(&values[..], [value] if value.eq_ignore_ascii_case("DEFAULT"));
+        let is_default = |values: &&Vec<String>| matches!(&values[..], [value] if value.eq_ignore_ascii_case("DEFAULT"));
         let is_listed = |definitions: &[PartitionDefinition]| {
-            let tuples =
-                definitions.iter().flat_map(|d| d.in_values.iter().flatten()).filter(|v| !is_default(v));
+            let tuples = definitions
+                .iter()
+                .flat_map(|d| d.in_values.iter().flatten())
+                .filter(|v| !is_default(v));
             let tuples = tuples.map(|values| {
                 let parts = columns.iter().zip(values).map(|(column, value)| {
                     match value.eq_ignore_ascii_case("NULL") {
@@ -170,26 +182,34 @@ impl PartitionInfo {
         };
         let own = is_listed(std::slice::from_ref(definition));
         let has_default = definition.in_values.iter().flatten().any(|values| is_default(&values));
-        Some(if has_default { format!("({own} OR NOT {})", is_listed(self.definitions())) } else { own })
+        Some(if has_default {
+            format!("({own} OR NOT {})", is_listed(self.definitions()))
+        } else {
+            own
+        })
     }
 
-    /// A row belongs to HASH partition `abs(value % count)`, where `value` is signed. NULL goes to partition 0.
+    /// A row belongs to HASH partition `abs(value % count)`, where `value` is signed. NULL goes to
+    /// partition 0.
     fn hash_condition(&self, table: &Table, index: usize, sqlite: bool) -> Option<String> {
         let expression = self.partition_expression(sqlite)?;
         let count = Some(self.num).filter(|count| *count > 0)?;
         if !sqlite {
-            return Some(format!("(COALESCE(ABS(MOD(CAST({expression} AS SIGNED), {count})), 0) = {index})"));
+            return Some(format!(
+                "(COALESCE(ABS(MOD(CAST({expression} AS SIGNED), {count})), 0) = {index})"
+            ));
         }
         let name = match self.columns.as_deref().unwrap_or_default() {
             [column] => column.original.as_str(),
             _ => self.expr.trim_matches('`'),
         };
-        let is_safe_integer = table.column(name).is_some_and(|c| c.ty.is_integer() && !is_wide_number(c));
+        let is_safe_integer =
+            table.column(name).is_some_and(|c| c.ty.is_integer() && !is_wide_number(c));
         is_safe_integer.then(|| format!("(coalesce(abs({expression} % {count}), 0) = {index})"))
     }
 
-    /// For KEY, TiDB computes the CRC-32 of the values as text. `None` for strings: TiDB first converts them by the
-    /// rules of their collation, which SQL cannot do.
+    /// For KEY, TiDB computes the CRC-32 of the values as text. `None` for strings: TiDB first
+    /// converts them by the rules of their collation, which SQL cannot do.
     fn key_condition(&self, table: &Table, index: usize, sqlite: bool) -> Option<String> {
         let count = Some(self.num).filter(|count| *count > 0 && !sqlite)?;
         let named = self.columns.as_deref().unwrap_or_default();
@@ -204,7 +224,9 @@ impl PartitionInfo {
             let shown = match column.ty.tp {
                 tp::DATE | tp::DATETIME | tp::DURATION => name,
                 // Adding 0 removes the zeros of ZEROFILL.
-                _ if column.ty.is_integer() || column.ty.tp == tp::NEW_DECIMAL => format!("{name} + 0"),
+                _ if column.ty.is_integer() || column.ty.tp == tp::NEW_DECIMAL => {
+                    format!("{name} + 0")
+                }
                 _ => return None,
             };
             Some(format!("COALESCE(CAST({shown} AS CHAR), CHAR(0))"))
@@ -214,23 +236,34 @@ impl PartitionInfo {
     }
 }
 
-/// Writes the condition that the columns sort before the bounds. NULL sorts first. The condition is never NULL itself.
+/// Writes the condition that the columns sort before the bounds. NULL sorts first. The condition is
+/// never NULL itself.
 fn is_below(columns: &[String], bounds: &[String]) -> String {
-    columns.iter().zip(bounds).rev().fold("(1 = 0)".to_owned(), |rest, (column, bound)| {
-        match bound.eq_ignore_ascii_case(MAXVALUE) {
-            true => "(1 = 1)".to_owned(),
-            false => format!("({column} IS NULL OR {column} < {bound} OR {column} = {bound} AND {rest})"),
+    columns.iter().zip(bounds).rev().fold("(1 = 0)".to_owned(), |rest, (column, bound)| match bound
+        .eq_ignore_ascii_case(MAXVALUE)
+    {
+        true => "(1 = 1)".to_owned(),
+        false => {
+            format!("({column} IS NULL OR {column} < {bound} OR {column} = {bound} AND {rest})")
         }
     })
 }
 
-/// Writes statements that delete the rows of dropped and truncated partitions. These are the partitions of `before`
-/// whose IDs are missing from `after`, because TRUNCATE assigns a new ID. `None`: the rows cannot be selected in SQL.
-pub(super) fn delete_dropped_rows(before: &TableRef, after: &TableRef, sqlite: bool) -> Option<Vec<String>> {
+/// Writes statements that delete the rows of dropped and truncated partitions. These are the
+/// partitions of `before` whose IDs are missing from `after`, because TRUNCATE assigns a new ID.
+/// `None`: the rows cannot be selected in SQL.
+pub(super) fn delete_dropped_rows(
+    before: &TableRef,
+    after: &TableRef,
+    sqlite: bool,
+) -> Option<Vec<String>> {
     let old = PartitionInfo::of(&before.table)?;
     let new = PartitionInfo::of(&after.table)?;
-    let dropped =
-        old.definitions().iter().enumerate().filter(|(_, d)| !new.definitions().iter().any(|n| n.id == d.id));
+    let dropped = old
+        .definitions()
+        .iter()
+        .enumerate()
+        .filter(|(_, d)| !new.definitions().iter().any(|n| n.id == d.id));
     dropped
         .map(|(index, _)| {
             Some(format!(
@@ -242,8 +275,13 @@ pub(super) fn delete_dropped_rows(before: &TableRef, after: &TableRef, sqlite: b
         .collect()
 }
 
-/// Writes the condition for the rows of the partition that `query` exchanges. `None`: SQL cannot select them.
-pub(super) fn exchanged_condition(partitioned: &TableRef, query: &str, sqlite: bool) -> Option<String> {
+/// Writes the condition for the rows of the partition that `query` exchanges. `None`: SQL cannot
+/// select them.
+pub(super) fn exchanged_condition(
+    partitioned: &TableRef,
+    query: &str,
+    sqlite: bool,
+) -> Option<String> {
     let partitions = PartitionInfo::of(&partitioned.table)?;
     let partition_name = exchanged_partition(query)?;
     let index = partitions
@@ -270,8 +308,9 @@ pub(super) fn is_unchecked(query: &str) -> bool {
     tokens(query).any(|word| word.is_word("without"))
 }
 
-/// Writes statements that exchange the rows of a partition with those of the table `plain`. A statement whose outcome
-/// is unknown can be repeated, as long as the next one has not run. `None`: the rows cannot be selected in SQL.
+/// Writes statements that exchange the rows of a partition with those of the table `plain`. A
+/// statement whose outcome is unknown can be repeated, as long as the next one has not run. `None`:
+/// the rows cannot be selected in SQL.
 pub(super) fn exchange_rows(
     partitioned: &TableRef,
     plain: &TableRef,
@@ -281,8 +320,10 @@ pub(super) fn exchange_rows(
     let condition = exchanged_condition(partitioned, query, sqlite)?;
     let temporary = format!("_binlog_exchange_{}", plain.table.id);
     let quote = if sqlite { double_quote } else { backtick };
-    let columns: Vec<String> =
-        visible_columns(&plain.table).filter(|c| !c.is_generated()).map(|c| quote(&c.name)).collect();
+    let columns: Vec<String> = visible_columns(&plain.table)
+        .filter(|c| !c.is_generated())
+        .map(|c| quote(&c.name))
+        .collect();
     let columns = columns.join(", ");
     let partitioned_name = TableName::of(partitioned).quoted(sqlite);
     let plain_name = TableName::of(plain).quoted(sqlite);
@@ -291,9 +332,14 @@ pub(super) fn exchange_rows(
         // Without validation, two partitions can get the same key. The table is then in doubt.
         let insert = if is_unchecked(query) { "INSERT OR IGNORE" } else { "INSERT" };
         return Some(vec![
-            format!("CREATE TABLE {temporary} AS SELECT {columns} FROM {partitioned_name} WHERE {condition}"),
+            format!(
+                "CREATE TABLE {temporary} AS SELECT {columns} FROM {partitioned_name} WHERE \
+                 {condition}"
+            ),
             format!("DELETE FROM {partitioned_name} WHERE {condition}"),
-            format!("{insert} INTO {partitioned_name} ({columns}) SELECT {columns} FROM {plain_name}"),
+            format!(
+                "{insert} INTO {partitioned_name} ({columns}) SELECT {columns} FROM {plain_name}"
+            ),
             format!("DELETE FROM {plain_name}"),
             format!("INSERT INTO {plain_name} ({columns}) SELECT {columns} FROM {temporary}"),
             format!("DROP TABLE {temporary}"),
@@ -304,10 +350,12 @@ pub(super) fn exchange_rows(
     Some(vec![
         format!("CREATE TABLE IF NOT EXISTS {temporary} LIKE {plain_name}"),
         format!(
-            "TRUNCATE TABLE {temporary}; INSERT INTO {temporary} ({columns}) SELECT {columns} FROM {partitioned_name} WHERE {condition}"
+            "TRUNCATE TABLE {temporary}; INSERT INTO {temporary} ({columns}) SELECT {columns} FROM \
+             {partitioned_name} WHERE {condition}"
         ),
         format!(
-            "DELETE FROM {partitioned_name} WHERE {condition}; INSERT INTO {partitioned_name} ({columns}) SELECT {columns} FROM {plain_name}"
+            "DELETE FROM {partitioned_name} WHERE {condition}; INSERT INTO {partitioned_name} \
+             ({columns}) SELECT {columns} FROM {plain_name}"
         ),
         format!("RENAME TABLE {plain_name} TO {old}, {temporary} TO {plain_name}"),
         format!("DROP TABLE IF EXISTS {old}"),

@@ -1,8 +1,8 @@
 //! Plans the statements for a DDL from the definitions of the databases and tables that it changed.
 //!
-//! These definitions are more reliable than the text of the DDL. For example, a DROP of two tables arrives as two
-//! DDLs with the same text. But the definitions lack some features that only TiDB has, such as partitions. So a TiDB
-//! destination usually gets the original text.
+//! These definitions are more reliable than the text of the DDL. For example, a DROP of two tables
+//! arrives as two DDLs with the same text. But the definitions lack some features that only TiDB
+//! has, such as partitions. So a TiDB destination usually gets the original text.
 
 use std::sync::Arc;
 
@@ -21,7 +21,8 @@ use crate::sql::names::TableName;
 use crate::warn_once::WarnOnce;
 use crate::{Error, ErrorLocation};
 
-/// Returns the statements for a DDL. `may_have_run`: an earlier run may have applied all or some of them.
+/// Returns the statements for a DDL. `may_have_run`: an earlier run may have applied all or some of
+/// them.
 pub(crate) fn plan(
     dialect: &Dialect,
     ddl: &Ddl,
@@ -69,19 +70,21 @@ fn plan_one(
     Ok(planner.statements)
 }
 
-/// Whether TiDB must get the original text, because the definitions do not capture everything that the DDL changes.
+/// Whether TiDB must get the original text, because the definitions do not capture everything that
+/// the DDL changes.
 fn needs_original_text(changes: &[SchemaChange]) -> bool {
     let recovers = changes.iter().any(|change| matches!(change, SchemaChange::RecoverTable(_)));
     recovers || !changes.is_empty() && changes.iter().all(is_incomplete)
 }
 
-/// Whether the DDL creates a table, but has no CREATE statement. The table filter makes such a DDL of a rename.
+/// Whether the DDL creates a table, but has no CREATE statement. The table filter makes such a DDL
+/// of a rename.
 pub(super) fn creates_without_text(ddl: &Ddl) -> bool {
     matches!(ddl.job_type, job_type::RENAME_TABLE | job_type::RENAME_TABLES)
 }
 
-/// Whether the DDL gives existing rows the current time, or the result of an expression. Only the definition tells which
-/// value that was in the source: see `generateOriginDefaultValue` in
+/// Whether the DDL gives existing rows the current time, or the result of an expression. Only the
+/// definition tells which value that was in the source: see `generateOriginDefaultValue` in
 /// <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/ddl/column.go>.
 fn adds_computed_default(ddl: &Ddl) -> bool {
     ddl.changes.iter().any(|change| {
@@ -91,8 +94,10 @@ fn adds_computed_default(ddl: &Ddl) -> bool {
             column.default_is_expr
                 || column.default.as_deref().is_some_and(|text| column.time_default(text).is_some())
         };
-        matches!(ddl.job_type, job_type::ADD_COLUMN | job_type::ADD_COLUMNS | job_type::MULTI_SCHEMA_CHANGE)
-            && defined_columns(change).into_iter().any(|column| is_new(column) && is_computed(column))
+        matches!(
+            ddl.job_type,
+            job_type::ADD_COLUMN | job_type::ADD_COLUMNS | job_type::MULTI_SCHEMA_CHANGE
+        ) && defined_columns(change).into_iter().any(|column| is_new(column) && is_computed(column))
     })
 }
 
@@ -123,10 +128,19 @@ pub(super) struct Planner<'a> {
 
 impl Planner<'_> {
     fn location_of(&self, schema: &Arc<str>, table: &str) -> ErrorLocation {
-        ErrorLocation { schema: schema.clone(), table: table.to_owned(), commit_ts: self.ddl.commit_ts }
+        ErrorLocation {
+            schema: schema.clone(),
+            table: table.to_owned(),
+            commit_ts: self.ddl.commit_ts,
+        }
     }
 
-    pub(super) fn new_statement(&self, schema: &Arc<str>, table: &str, sql: String) -> DdlStatement {
+    pub(super) fn new_statement(
+        &self,
+        schema: &Arc<str>,
+        table: &str,
+        sql: String,
+    ) -> DdlStatement {
         DdlStatement {
             sql,
             location: self.location_of(schema, table),
@@ -149,7 +163,8 @@ impl Planner<'_> {
 
     fn push_all<S: Into<PlannedSql>>(&mut self, table: &TableRef, statements: Vec<S>) {
         for statement in statements {
-            let PlannedSql { sql, primary_key, needs_time_zone, sqlite_copy, .. } = statement.into();
+            let PlannedSql { sql, primary_key, needs_time_zone, sqlite_copy, .. } =
+                statement.into();
             let time_zone = self.ddl.zone.clone().filter(|_| needs_time_zone);
             let statement = self.new_statement(&table.schema, &table.table.name, sql);
             self.statements.push(DdlStatement { time_zone, sqlite_copy, primary_key, ..statement });
@@ -192,12 +207,18 @@ impl Planner<'_> {
                     for table in tables.iter().filter(|t| self.bin.keeps(t)) {
                         self.move_into_bin(table);
                     }
-                    self.push(&schema, "", format!("DROP DATABASE IF EXISTS {}", backtick(&database.name)));
+                    self.push(
+                        &schema,
+                        "",
+                        format!("DROP DATABASE IF EXISTS {}", backtick(&database.name)),
+                    );
                 }
             }
             SchemaChange::CreateTable(table) => self.create_table(table),
             SchemaChange::AlterTable { before, after } => return self.alter_table(before, after),
-            SchemaChange::RenameTable { before, after } => self.rename_tables(vec![(before, after)]),
+            SchemaChange::RenameTable { before, after } => {
+                self.rename_tables(vec![(before, after)])
+            }
             SchemaChange::DropTable(table) => self.drop_table(table),
             SchemaChange::TruncateTable { before, after } if self.bin.keeps(before) => {
                 self.move_into_bin(before);
@@ -211,23 +232,29 @@ impl Planner<'_> {
             SchemaChange::RecoverTable(table) => match self.bin.recovery_rename(table) {
                 Some(rename) => self.rename_table(&rename),
                 None if self.dialect.expects_repairs => self.create_table(table),
-                // An earlier run has already recovered the table, so it is no longer in the recycle bin.
+                // An earlier run has already recovered the table, so it is no longer in the recycle
+                // bin.
                 None if self.may_have_run && self.bin.is_on() && !self.is_sqlite() => {
                     self.push(&table.schema, &table.table.name, "DO 0".to_owned());
                 }
                 None => {
                     return self.unsupported(
                         table,
-                        "recovering a dropped or truncated table whose rows are neither in the binlogs nor in the recycle bin",
-                        "Copy the table from the source, then skip this DDL (binlogctl skip, or ignore-txn-commit-ts). Set recycle-bin to keep dropped tables for a while",
+                        "recovering a dropped or truncated table whose rows are neither in the \
+                         binlogs nor in the recycle bin",
+                        "Copy the table from the source, then skip this DDL (binlogctl skip, or \
+                         ignore-txn-commit-ts). Set recycle-bin to keep dropped tables for a while",
                     );
                 }
             },
             SchemaChange::DropPartitions { before, after } => {
-                let Some(statements) = partition::delete_dropped_rows(before, after, self.is_sqlite()) else {
+                let Some(statements) =
+                    partition::delete_dropped_rows(before, after, self.is_sqlite())
+                else {
                     return self.unsupported(
                         before,
-                        "dropping or truncating this partition, because the binlogs do not say which rows it has",
+                        "dropping or truncating this partition, because the binlogs do not say \
+                         which rows it has",
                         "Delete the partition's rows in the destination, then skip this DDL",
                     );
                 };
@@ -235,11 +262,13 @@ impl Planner<'_> {
             }
             SchemaChange::ExchangePartition { partitioned, plain } => {
                 let query = &self.ddl.query;
-                let Some(statements) = partition::exchange_rows(partitioned, plain, query, self.is_sqlite())
+                let Some(statements) =
+                    partition::exchange_rows(partitioned, plain, query, self.is_sqlite())
                 else {
                     return self.unsupported(
                         partitioned,
-                        "exchanging this partition with a table, because the binlogs do not say which rows it has",
+                        "exchanging this partition with a table, because the binlogs do not say \
+                         which rows it has",
                         "Exchange the rows in the destination, then skip this DDL",
                     );
                 };
@@ -283,7 +312,8 @@ impl Planner<'_> {
         }
     }
 
-    /// Uses the original DDL text for a view or sequence, because the sink does not know its definition.
+    /// Uses the original DDL text for a view or sequence, because the sink does not know its
+    /// definition.
     fn use_original_text(&mut self, table: &TableRef) {
         let is_supported = match self.dialect.kind {
             DbKind::TiDb | DbKind::MariaDb => true,
@@ -295,11 +325,13 @@ impl Planner<'_> {
             let schema = &table.schema;
             let name = &table.table.name;
             let destination = self.dialect.name();
-            let warning =
-                format!("{object} `{schema}`.`{name}` is not created: {destination} does not support it");
+            let warning = format!(
+                "{object} `{schema}`.`{name}` is not created: {destination} does not support it"
+            );
             return self.warnings.report_omission(warning);
         }
-        let statement = self.new_statement(&table.schema, &table.table.name, self.ddl.query.clone());
+        let statement =
+            self.new_statement(&table.schema, &table.table.name, self.ddl.query.clone());
         self.statements.push(DdlStatement {
             // The job has the name of the database in lower case.
             default_schema: Some(table.schema.to_string()),
@@ -333,14 +365,16 @@ impl Planner<'_> {
     /// Moves a table into the recycle bin.
     fn move_into_bin(&mut self, table: &TableRef) {
         if !self.is_sqlite() {
-            let sql = format!("CREATE DATABASE IF NOT EXISTS {}", backtick(recycle_bin::BIN_SCHEMA));
+            let sql =
+                format!("CREATE DATABASE IF NOT EXISTS {}", backtick(recycle_bin::BIN_SCHEMA));
             self.push(&Arc::from(recycle_bin::BIN_SCHEMA), "", sql);
         }
         let rename = recycle_bin::rename_into_bin(table, self.ddl.commit_ts);
         let first = self.statements.len();
         self.rename_table(&rename);
-        // The destination may not have the table, because a filter excludes it, or because the table was dropped
-        // before the destination was filled. In SQLite, the later statements rename indexes of the renamed table.
+        // The destination may not have the table, because a filter excludes it, or because the
+        // table was dropped before the destination was filled. In SQLite, the later statements
+        // rename indexes of the renamed table.
         for (number, statement) in self.statements.iter_mut().skip(first).enumerate() {
             let name = if number == 0 { &rename.from } else { &rename.to };
             statement.required_table = Some(sqlite_table_name(&name.schema, &name.table));
@@ -354,7 +388,9 @@ impl Planner<'_> {
         let verb = match (table.table.kind, self.is_sqlite()) {
             (TableKind::Table, _) => "DROP TABLE IF EXISTS",
             (TableKind::View, false) => "DROP VIEW IF EXISTS",
-            (TableKind::Sequence, _) if self.dialect.kind.has_sequences() => "DROP SEQUENCE IF EXISTS",
+            (TableKind::Sequence, _) if self.dialect.kind.has_sequences() => {
+                "DROP SEQUENCE IF EXISTS"
+            }
             (TableKind::View, true) | (TableKind::Sequence, _) => return,
         };
         let sql = format!("{verb} {}", TableName::of(table).quoted(self.is_sqlite()));

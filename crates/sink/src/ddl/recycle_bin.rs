@@ -1,7 +1,8 @@
-//! Keeps dropped and truncated tables, because TiDB may recover them later. The binlogs do not contain the recovered
-//! rows.
+//! Keeps dropped and truncated tables, because TiDB may recover them later. The binlogs do not
+//! contain the recovered rows.
 //!
-//! The sink does not drop such a table, but renames it to `tID_COMMIT_TS` in the schema [`BIN_SCHEMA`].
+//! The sink does not drop such a table, but renames it to `tID_COMMIT_TS` in the schema
+//! [`BIN_SCHEMA`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,16 +16,18 @@ use crate::sql::names::TableName;
 
 pub(crate) const BIN_SCHEMA: &str = "tidb_binlog_recycle_bin";
 
-/// Which dropped and truncated tables to keep, so that a later RECOVER or FLASHBACK can restore them.
+/// Which dropped and truncated tables to keep, so that a later RECOVER or FLASHBACK can restore
+/// them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum RecycleBin {
     /// Keep no tables. If TiDB recovers a table, the sink stops with an error.
     #[default]
     Off,
-    /// Keep all tables for this duration, measured by the commit_ts of the events rather than by the clock.
+    /// Keep all tables for this duration, measured by the commit_ts of the events rather than by
+    /// the clock.
     For(Duration),
-    /// Keep only these tables, because a later event will recover them. Only a program that restores a fixed range
-    /// knows this in advance.
+    /// Keep only these tables, because a later event will recover them. Only a program that
+    /// restores a fixed range knows this in advance.
     Tables(BTreeSet<TableId>),
 }
 
@@ -39,12 +42,18 @@ pub(crate) struct BinContents {
 impl BinContents {
     /// `names` lists the tables in [`BIN_SCHEMA`]. Ignores those that the sink did not put there.
     pub(crate) fn new<'a>(policy: RecycleBin, names: impl IntoIterator<Item = &'a str>) -> Self {
-        BinContents { policy, dropped_at: names.into_iter().filter_map(parse_name_in_bin).collect() }
+        BinContents {
+            policy,
+            dropped_at: names.into_iter().filter_map(parse_name_in_bin).collect(),
+        }
     }
 
     /// The names that [`BinContents::new`] takes.
     pub(crate) fn names(&self) -> Vec<String> {
-        self.dropped_at.iter().map(|(id, commit_ts)| name_in_bin(*id, *commit_ts).table.to_string()).collect()
+        self.dropped_at
+            .iter()
+            .map(|(id, commit_ts)| name_in_bin(*id, *commit_ts).table.to_string())
+            .collect()
     }
 
     /// Announces dropped tables that a later event will recover.
@@ -92,8 +101,8 @@ impl BinContents {
         self.dropped_at.remove(&table);
     }
 
-    /// Records which tables a change moves into the bin or out of it. Returns the new names of the tables that enter
-    /// the bin.
+    /// Records which tables a change moves into the bin or out of it. Returns the new names of the
+    /// tables that enter the bin.
     pub(crate) fn apply(&mut self, change: &SchemaChange, commit_ts: CommitTs) -> Vec<TableName> {
         let dropped: &[TableRef] = match change {
             SchemaChange::DropDatabase { tables, .. } => tables,
@@ -112,7 +121,8 @@ impl BinContents {
             | SchemaChange::DropPartitions { .. }
             | SchemaChange::ExchangePartition { .. } => return Vec::new(),
         };
-        let added: Vec<TableId> = dropped.iter().filter(|t| self.keeps(t)).map(|t| t.table.id).collect();
+        let added: Vec<TableId> =
+            dropped.iter().filter(|t| self.keeps(t)).map(|t| t.table.id).collect();
         self.dropped_at.extend(added.iter().map(|id| (*id, commit_ts)));
         added.into_iter().map(|id| name_in_bin(id, commit_ts)).collect()
     }
@@ -125,7 +135,10 @@ pub(super) fn rename_into_bin(table: &TableRef, commit_ts: CommitTs) -> Rename {
 }
 
 fn name_in_bin(id: TableId, commit_ts: CommitTs) -> TableName {
-    TableName { schema: Arc::from(BIN_SCHEMA), table: Arc::from(format!("t{id}_{}", commit_ts.raw())) }
+    TableName {
+        schema: Arc::from(BIN_SCHEMA),
+        table: Arc::from(format!("t{id}_{}", commit_ts.raw())),
+    }
 }
 
 fn parse_name_in_bin(name: &str) -> Option<(TableId, CommitTs)> {

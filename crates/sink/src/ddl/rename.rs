@@ -14,8 +14,9 @@ pub(super) struct Rename {
     pub(super) to: TableName,
 }
 
-/// Orders the renames of one DDL, given as (before, after) pairs, so that each target name is free when it is needed.
-/// Breaks cycles with a temporary name. Merges multiple renames of the same table.
+/// Orders the renames of one DDL, given as (before, after) pairs, so that each target name is free
+/// when it is needed. Breaks cycles with a temporary name. Merges multiple renames of the same
+/// table.
 pub(super) fn order_renames(renames: &[(&TableRef, &TableRef)]) -> Vec<Rename> {
     let mut waiting: Vec<Rename> = Vec::new();
     for (before, after) in renames {
@@ -75,8 +76,11 @@ mod tests {
 
     #[test]
     fn several_renames_of_a_table_become_one() {
-        let chain =
-            [(table(1, "a"), table(1, "t")), (table(2, "b"), table(2, "a")), (table(1, "t"), table(1, "b"))];
+        let chain = [
+            (table(1, "a"), table(1, "t")),
+            (table(2, "b"), table(2, "a")),
+            (table(1, "t"), table(1, "b")),
+        ];
         assert_eq!(moves(&chain), ["a>_binlog_rename_1", "b>a", "_binlog_rename_1>b"]);
         let shift = [(table(1, "a"), table(1, "b")), (table(2, "b"), table(2, "c"))];
         assert_eq!(moves(&shift), ["b>c", "a>b"]);

@@ -1,7 +1,8 @@
 //! Lists the databases and tables that a DDL changes.
 //!
-//! A DDL starts only after all earlier rows of these tables are applied. A record of its start, the *intent*, is
-//! saved first. So if a run finds an intent after a crash, it skips the rows before that DDL.
+//! A DDL starts only after all earlier rows of these tables are applied. A record of its start, the
+//! *intent*, is saved first. So if a run finds an intent after a crash, it skips the rows before
+//! that DDL.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -43,10 +44,11 @@ impl DdlScope {
                 self.schemas.push(database.name.clone());
                 tables.iter().for_each(|table| self.add_table(table));
             }
-            // A view refers to other tables. So does CREATE TABLE … LIKE, which a TiDB destination runs from the
-            // original text.
+            // A view refers to other tables. So does CREATE TABLE … LIKE, which a TiDB destination
+            // runs from the original text.
             SchemaChange::CreateTable(table) => {
-                self.everything |= table.table.kind == TableKind::View || destination == DbKind::TiDb;
+                self.everything |=
+                    table.table.kind == TableKind::View || destination == DbKind::TiDb;
                 self.add_table(table);
             }
             SchemaChange::AlterTable { before, after } => {
@@ -107,7 +109,8 @@ impl DdlScope {
     }
 }
 
-/// The last DDL that an earlier run started, for each database and table. All rows before that DDL are applied.
+/// The last DDL that an earlier run started, for each database and table. All rows before that DDL
+/// are applied.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct AppliedBefore {
     everything: RecordId,
@@ -126,7 +129,8 @@ impl AppliedBefore {
             *last_ddl = ddl.max(*last_ddl);
         }
         for (schema, table) in &scope.tables {
-            let last_ddl = self.tables.entry((schema.to_lowercase(), table.to_lowercase())).or_default();
+            let last_ddl =
+                self.tables.entry((schema.to_lowercase(), table.to_lowercase())).or_default();
             *last_ddl = ddl.max(*last_ddl);
         }
     }

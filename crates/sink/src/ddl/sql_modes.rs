@@ -1,22 +1,27 @@
-//! Finds the SQL modes under which the source has read a DDL's text. Binlogs do not have them, but the resulting table shows them.
+//! Finds the SQL modes under which the source has read a DDL's text. Binlogs do not have them, but
+//! the resulting table shows them.
 //!
-//! This is a guess, so the sink compares the destination's result with the source's. Backslashes need no mode: see
-//! [`binlog_catalog::ddl::with_exact_strings`].
+//! This is a guess, so the sink compares the destination's result with the source's. Backslashes
+//! need no mode: see [`binlog_catalog::ddl::with_exact_strings`].
 
 use binlog_catalog::ddl::strings_in;
 use binlog_catalog::internals::Cursor;
 use binlog_catalog::sql::{Token, tokens};
 use binlog_catalog::{Column, Ddl, SchemaChange, tp};
 
-/// Returns the modes that change how a text is parsed: <https://docs.pingcap.com/tidb/stable/sql-mode/>.
+/// Returns the modes that change how a text is parsed:
+/// <https://docs.pingcap.com/tidb/stable/sql-mode/>.
 pub(super) fn of(ddl: &Ddl) -> Vec<&'static str> {
     let words: Vec<Token<'_>> = tokens(&ddl.query).collect();
     let count = |word: &str| words.iter().filter(|token| token.is_word(word)).count();
     let columns: Vec<&Column> = ddl.changes.iter().flat_map(defined_columns).collect();
     let texts = texts_of(ddl, &columns);
 
-    let concats =
-        columns.iter().flat_map(|c| tokens(&c.generated_expr)).filter(|t| t.is_word("concat")).count();
+    let concats = columns
+        .iter()
+        .flat_map(|c| tokens(&c.generated_expr))
+        .filter(|t| t.is_word("concat"))
+        .count();
     let has_pipes = Cursor::new(&words).has_ahead("| |");
     let floats = columns.iter().filter(|column| column.ty.tp == tp::FLOAT).count();
     [
@@ -51,7 +56,9 @@ fn texts_of(ddl: &Ddl, columns: &[&Column]) -> Vec<String> {
         texts.extend(table.table.indexes.iter().map(|index| index.comment.clone()));
     }
     for column in columns {
-        texts.extend(column.default.as_deref().map(|default| String::from_utf8_lossy(default).into_owned()));
+        texts.extend(
+            column.default.as_deref().map(|default| String::from_utf8_lossy(default).into_owned()),
+        );
         texts.extend(column.ty.elems.iter().chain([&column.comment]).cloned());
         texts.extend(strings_in(&column.generated_expr));
     }
@@ -70,10 +77,13 @@ fn quotes_names(ddl: &Ddl, words: &[Token<'_>], texts: &[String]) -> bool {
     }
     // No string can stand after these words.
     let needs_name = |word: &Token<'_>| {
-        ["table", "column", "partition", "constraint", "index", "key"].iter().any(|w| word.is_word(w))
+        ["table", "column", "partition", "constraint", "index", "key"]
+            .iter()
+            .any(|w| word.is_word(w))
     };
     words.windows(2).any(|pair| {
-        let Some(quoted) = pair[1].text.strip_prefix('"').and_then(|text| text.strip_suffix('"')) else {
+        let Some(quoted) = pair[1].text.strip_prefix('"').and_then(|text| text.strip_suffix('"'))
+        else {
             return false;
         };
         let quoted = quoted.replace("\"\"", "\"");

@@ -1,9 +1,10 @@
 //! Writes the statements of a DDL for SQLite.
 //!
 //! - Integers become INTEGER, floating-point numbers REAL, and bytes BLOB.
-//! - Everything else becomes TEXT, including decimals, times and BIGINT UNSIGNED: SQLite would round or refuse them.
-//! - Texts are compared by their bytes, because SQLite does not have the source's collations. So values that are
-//!   unique in the source are also unique in SQLite.
+//! - Everything else becomes TEXT, including decimals, times and BIGINT UNSIGNED: SQLite would
+//!   round or refuse them.
+//! - Texts are compared by their bytes, because SQLite does not have the source's collations. So
+//!   values that are unique in the source are also unique in SQLite.
 //! - For an ALTER TABLE, the sink creates a new table and copies the rows into it.
 
 use binlog_catalog::sql::{TokenKind, tokens};
@@ -20,8 +21,8 @@ use super::supported_parts::{supported_indexes, visible_columns};
 use super::table_diff::TableDiff;
 use crate::warn_once::WarnOnce;
 
-/// Whether the column's integers may be too large for SQLite, whose integers are signed 64-bit. Such columns become
-/// TEXT.
+/// Whether the column's integers may be too large for SQLite, whose integers are signed 64-bit.
+/// Such columns become TEXT.
 pub(crate) fn is_wide_number(column: &Column) -> bool {
     (column.ty.tp == tp::LONGLONG && column.ty.is_unsigned())
         || (column.ty.tp == tp::BIT && column.ty.flen > 63)
@@ -30,18 +31,22 @@ pub(crate) fn is_wide_number(column: &Column) -> bool {
 fn sqlite_type(column: &Column) -> &'static str {
     match column.ty.tp {
         _ if is_wide_number(column) => "TEXT",
-        tp::TINY | tp::SHORT | tp::INT24 | tp::LONG | tp::LONGLONG | tp::YEAR | tp::BIT => "INTEGER",
+        tp::TINY | tp::SHORT | tp::INT24 | tp::LONG | tp::LONGLONG | tp::YEAR | tp::BIT => {
+            "INTEGER"
+        }
         tp::FLOAT | tp::DOUBLE => "REAL",
         _ if column.ty.is_bytes() => "BLOB",
-        tp::NEW_DECIMAL | tp::DATE | tp::NEW_DATE | tp::DATETIME | tp::TIMESTAMP | tp::DURATION => "TEXT",
+        tp::NEW_DECIMAL | tp::DATE | tp::NEW_DATE | tp::DATETIME | tp::TIMESTAMP | tp::DURATION => {
+            "TEXT"
+        }
         tp::JSON | tp::ENUM | tp::SET => "TEXT",
         _ if column.ty.is_text() => "TEXT",
         _ => "BLOB",
     }
 }
 
-/// Whether SQLite evaluates a generated column as MySQL does. True only if the expression just adds, subtracts and
-/// multiplies integers.
+/// Whether SQLite evaluates a generated column as MySQL does. True only if the expression just
+/// adds, subtracts and multiplies integers.
 fn is_portable(table: &Table, column: &Column) -> bool {
     let is_integer =
         |name: String| table.column(&name).is_some_and(|c| c.ty.is_integer() && !is_wide_number(c));
@@ -64,7 +69,8 @@ fn sqlite_literal(column: &Column, value: &Value) -> String {
         "INTEGER" | "REAL" => number(),
         "BLOB" => blob_literal(&text()),
         _ if matches!(value, Value::Bit(_)) => sqlite_text(&number()),
-        _ => String::from_utf8(text()).map_or_else(|e| blob_literal(e.as_bytes()), |text| sqlite_text(&text)),
+        _ => String::from_utf8(text())
+            .map_or_else(|e| blob_literal(e.as_bytes()), |text| sqlite_text(&text)),
     }
 }
 
@@ -90,13 +96,21 @@ fn default_text(column: &Column, label: &str, warnings: &mut WarnOnce) -> String
     match column.value_of(text) {
         Ok(value) => format!(" DEFAULT {}", sqlite_literal(column, &value)),
         Err(error) => {
-            warnings.report(format!("{label}: column `{}` does not get its default: {error}", column.name));
+            warnings.report(format!(
+                "{label}: column `{}` does not get its default: {error}",
+                column.name
+            ));
             String::new()
         }
     }
 }
 
-fn column_definition(table: &Table, column: &Column, label: &str, warnings: &mut WarnOnce) -> String {
+fn column_definition(
+    table: &Table,
+    column: &Column,
+    label: &str,
+    warnings: &mut WarnOnce,
+) -> String {
     let mut out = format!("{} {}", double_quote(&column.name), sqlite_type(column));
     if column.is_generated() {
         if is_portable(table, column) {
@@ -117,7 +131,12 @@ fn column_definition(table: &Table, column: &Column, label: &str, warnings: &mut
     out + &default_text(column, label, warnings)
 }
 
-fn create_table_statement(name: &str, table: &Table, label: &str, warnings: &mut WarnOnce) -> String {
+fn create_table_statement(
+    name: &str,
+    table: &Table,
+    label: &str,
+    warnings: &mut WarnOnce,
+) -> String {
     let mut lines: Vec<String> =
         visible_columns(table).map(|c| column_definition(table, c, label, warnings)).collect();
     if let Some(primary) = supported_indexes(table, label, warnings).find(|i| i.primary) {
@@ -126,14 +145,15 @@ fn create_table_statement(name: &str, table: &Table, label: &str, warnings: &mut
     format!("CREATE TABLE IF NOT EXISTS {name} ({})", lines.join(", "))
 }
 
-/// Lists the columns of an index. Drops prefix lengths, which SQLite lacks. This is safe, because values with unique
-/// prefixes are themselves unique.
+/// Lists the columns of an index. Drops prefix lengths, which SQLite lacks. This is safe, because
+/// values with unique prefixes are themselves unique.
 fn index_columns(index: &Index) -> String {
     let parts: Vec<String> = index.columns.iter().map(|part| double_quote(&part.name)).collect();
     parts.join(", ")
 }
 
-/// Returns the name of an index in SQLite, where all tables of a file share one namespace for indexes.
+/// Returns the name of an index in SQLite, where all tables of a file share one namespace for
+/// indexes.
 fn index_name(schema: &str, table: &str, index: &str) -> String {
     double_quote(&format!("{}.{index}", sqlite_table_name(schema, table)))
 }
@@ -174,13 +194,20 @@ pub(super) fn create_table(table: &TableRef, warnings: &mut WarnOnce) -> Vec<Str
 pub(super) fn rename_table(rename: &Rename) -> Vec<String> {
     let from = &rename.from;
     let to = &rename.to;
-    let mut statements = vec![format!("ALTER TABLE {} RENAME TO {}", from.quoted(true), to.quoted(true))];
+    let mut statements =
+        vec![format!("ALTER TABLE {} RENAME TO {}", from.quoted(true), to.quoted(true))];
     for index in &rename.table.indexes {
         let old_name = index_name(&from.schema, &from.table, &index.name);
         statements.push(format!("DROP INDEX IF EXISTS {old_name}"));
     }
     let mut warnings = WarnOnce::default();
-    statements.extend(create_index_statements(&to.schema, &to.table, &rename.table, "", &mut warnings));
+    statements.extend(create_index_statements(
+        &to.schema,
+        &to.table,
+        &rename.table,
+        "",
+        &mut warnings,
+    ));
     statements
 }
 
@@ -189,8 +216,8 @@ pub fn sqlite_rename(from: &TableRef, to: &TableRef) -> Vec<String> {
     super::rename::order_renames(&[(from, to)]).iter().flat_map(rename_table).collect()
 }
 
-/// Writes the statements for an ALTER TABLE. If the SQLite definition or the stored values change, the statements copy
-/// the rows into a new table.
+/// Writes the statements for an ALTER TABLE. If the SQLite definition or the stored values change,
+/// the statements copy the rows into a new table.
 ///
 /// # Errors
 /// If the default of a new column does not fit its type.
@@ -204,7 +231,8 @@ pub(super) fn alter_table(
     let schema = &after.schema;
     let name = &after.table.name;
     let old_name = sqlite_table(&before.schema, &before.table.name);
-    let create_before = create_table_statement("t", &before.table, &label, &mut WarnOnce::default());
+    let create_before =
+        create_table_statement("t", &before.table, &label, &mut WarnOnce::default());
     let create_after = create_table_statement("t", &after.table, &label, warnings);
     let diff = TableDiff::new(&before.table, &after.table, ddl);
     let converts_values =
@@ -216,13 +244,17 @@ pub(super) fn alter_table(
     }
     if create_before != create_after || converts_values {
         let new_name = double_quote(&format!("{}#new", sqlite_table_name(schema, name)));
-        statements
-            .push(create_table_statement(&new_name, &after.table, &label, &mut WarnOnce::default()).into());
+        statements.push(
+            create_table_statement(&new_name, &after.table, &label, &mut WarnOnce::default())
+                .into(),
+        );
         let copy = plan_copy(&old_name, &new_name, &diff, before, after, ddl)?;
         let sql = format!("INSERT INTO {new_name} SELECT … FROM {old_name}");
         statements.push(PlannedSql { sqlite_copy: Some(Box::new(copy)), ..PlannedSql::from(sql) });
         statements.push(format!("DROP TABLE {old_name}").into());
-        statements.push(format!("ALTER TABLE {new_name} RENAME TO {}", sqlite_table(schema, name)).into());
+        statements.push(
+            format!("ALTER TABLE {new_name} RENAME TO {}", sqlite_table(schema, name)).into(),
+        );
     }
     statements.extend(
         create_index_statements(schema, name, &after.table, &label, warnings)
@@ -247,11 +279,15 @@ fn plan_copy(
         }
         let source = match diff.old_version(column) {
             Some(old) if old.is_compatible_with(column) || column.is_generated() => {
-                // The column becomes NOT NULL. If binlogs were lost, the destination may still have NULLs.
-                let for_null = (column.ty.is_not_null() && !old.ty.is_not_null()).then(|| column.zero());
+                // The column becomes NOT NULL. If binlogs were lost, the destination may still have
+                // NULLs.
+                let for_null =
+                    (column.ty.is_not_null() && !old.ty.is_not_null()).then(|| column.zero());
                 ValueSource::Column(double_quote(&old.name), for_null)
             }
-            Some(old) => ValueSource::ConvertedColumn(double_quote(&old.name), Box::new(old.clone())),
+            Some(old) => {
+                ValueSource::ConvertedColumn(double_quote(&old.name), Box::new(old.clone()))
+            }
             None if column.is_generated() => ValueSource::Constant(Value::Null),
             None => match column.origin_value()? {
                 Some(value) => ValueSource::Constant(value),

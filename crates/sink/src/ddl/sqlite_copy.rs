@@ -20,9 +20,11 @@ pub(crate) struct TableCopy {
 /// How to get the values of a new column.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum ValueSource {
-    /// From the old column with this quoted name. If the new column is NOT NULL, the second field replaces NULLs.
+    /// From the old column with this quoted name. If the new column is NOT NULL, the second field
+    /// replaces NULLs.
     Column(String, Option<Value>),
-    /// From the old column with this quoted name and definition. The values must be converted to a new type.
+    /// From the old column with this quoted name and definition. The values must be converted to a
+    /// new type.
     ConvertedColumn(String, Box<Column>),
     /// The same value for all rows.
     Constant(Value),

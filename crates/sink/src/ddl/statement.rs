@@ -19,7 +19,8 @@ pub(crate) struct DdlStatement {
     pub(crate) creates_view: bool,
     /// Run these instead if the server lacks a table that the statement names.
     pub(crate) fallback: Vec<DdlStatement>,
-    /// If this table does not exist, skip the statement. The name has the format of `sqlite_table_name`.
+    /// If this table does not exist, skip the statement. The name has the format of
+    /// `sqlite_table_name`.
     pub(crate) required_table: Option<String>,
     /// Time zone that the session needs for this statement. `None`: UTC.
     pub(crate) time_zone: Option<Zone>,
@@ -45,6 +46,12 @@ pub(super) struct PlannedSql {
 
 impl From<String> for PlannedSql {
     fn from(sql: String) -> Self {
-        PlannedSql { sql, primary_key: None, needs_time_zone: false, changes_rows: false, sqlite_copy: None }
+        PlannedSql {
+            sql,
+            primary_key: None,
+            needs_time_zone: false,
+            changes_rows: false,
+            sqlite_copy: None,
+        }
     }
 }

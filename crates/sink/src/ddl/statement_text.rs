@@ -1,12 +1,14 @@
-//! Replays a DDL in a TiDB destination from its original text, which may use partitions and other TiDB features.
+//! Replays a DDL in a TiDB destination from its original text, which may use partitions and other
+//! TiDB features.
 //!
 //! The sink changes the text in these cases:
 //!
 //! - It escapes the strings whose backslashes the source has read as plain characters.
-//! - It removes DROP INDEX clauses for indexes that the sink dropped early (see `dropped_indexes.rs`). Otherwise, the
-//!   whole statement would fail.
+//! - It removes DROP INDEX clauses for indexes that the sink dropped early (see
+//!   `dropped_indexes.rs`). Otherwise, the whole statement would fail.
 //! - It turns TTL off, because the binlogs contain the rows that TTL deletes in the source.
-//! - It recovers a table by its name, and not by a job ID, because the destination has other job IDs.
+//! - It recovers a table by its name, and not by a job ID, because the destination has other job
+//!   IDs.
 //! - It makes [zoned columns](super::zoned_columns) plain ones.
 
 use binlog_catalog::internals::Cursor;
@@ -23,22 +25,28 @@ use super::statement::DdlStatement;
 use super::zoned_columns::{as_plain_columns, is_zoned, plain_warning};
 use crate::warn_once::WarnOnce;
 
-/// TiDB's job type for `SET TIFLASH REPLICA`. The sink skips it if the destination has too few TiFlash nodes.
+/// TiDB's job type for `SET TIFLASH REPLICA`. The sink skips it if the destination has too few
+/// TiFlash nodes.
 const SET_TIFLASH_REPLICA: u8 = 30;
 
 impl Planner<'_> {
     /// Plans the original text of the DDL, changed as listed at the top of this file.
     pub(super) fn plan_original_text(&mut self) {
         let ddl = self.ddl;
-        // FLASHBACK DATABASE creates the database. It does not exist yet, so the session cannot select it first.
-        let creates_database = ddl.changes.iter().any(|c| matches!(c, SchemaChange::CreateDatabase(_)));
+        // FLASHBACK DATABASE creates the database. It does not exist yet, so the session cannot
+        // select it first.
+        let creates_database =
+            ddl.changes.iter().any(|c| matches!(c, SchemaChange::CreateDatabase(_)));
         let has_schema = !ddl.schema.is_empty() && !creates_database;
         let Some(mut text) = adapted_text(ddl) else { return };
         if let [SchemaChange::CreateTable(table)] = ddl.changes.as_slice() {
             text = self.with_plain_zoned_columns(&text, table);
         }
-        let view =
-            ddl.changes.iter().flat_map(SchemaChange::tables).rfind(|t| t.table.kind == TableKind::View);
+        let view = ddl
+            .changes
+            .iter()
+            .flat_map(SchemaChange::tables)
+            .rfind(|t| t.table.kind == TableKind::View);
         let statement = match view {
             Some(view) => self.new_statement(&view.schema, &view.table.name, text),
             None => self.new_statement(&ddl.schema.as_str().into(), "", text),
@@ -54,8 +62,9 @@ impl Planner<'_> {
         });
     }
 
-    /// The text of `CREATE TABLE … LIKE`, and of a rename into the filter, names another table. If the filter excludes that
-    /// one, the destination has it only from a backup. These statements create the new tables without it.
+    /// The text of `CREATE TABLE … LIKE`, and of a rename into the filter, names another table. If
+    /// the filter excludes that one, the destination has it only from a backup. These statements
+    /// create the new tables without it.
     fn creations_from_definitions(&self) -> Vec<DdlStatement> {
         // In `CREATE GLOBAL TEMPORARY TABLE IF NOT EXISTS d.t (LIKE`, it is the twelfth token.
         let has_like = tokens(&self.ddl.query).take(12).any(|word| word.is_word("like"));
@@ -77,12 +86,15 @@ impl Planner<'_> {
         if !self.dialect.has_plain_zoned_columns {
             return text.to_owned();
         }
-        zoned.for_each(|column| self.warnings.report_omission(plain_warning(&describe_table(table), column)));
+        zoned.for_each(|column| {
+            self.warnings.report_omission(plain_warning(&describe_table(table), column))
+        });
         as_plain_columns(text, &table.table)
     }
 
-    /// Returns the time zone of the source's session, in which TiDB interpreted the DDL's time literals. Takes the zone
-    /// from the DDL job, or infers it from the literals. Falls back to the configured time zone.
+    /// Returns the time zone of the source's session, in which TiDB interpreted the DDL's time
+    /// literals. Takes the zone from the DDL job, or infers it from the literals. Falls back to the
+    /// configured time zone.
     fn time_zone(&self) -> Option<Zone> {
         let known = self.ddl.zone.clone().filter(Zone::is_known);
         known.or_else(|| match time_zone_offset(self.ddl) {
@@ -138,9 +150,9 @@ fn with_ttl_off(text: &str) -> String {
 
 /// Infers the time zone of the source's session, as a UTC offset in seconds.
 ///
-/// TiDB converts the default of a TIMESTAMP column to UTC, but the text still has the original time. The difference is
-/// the offset. The text can contain several time literals, so the result is `None` unless exactly one valid offset fits
-/// all defaults.
+/// TiDB converts the default of a TIMESTAMP column to UTC, but the text still has the original
+/// time. The difference is the offset. The text can contain several time literals, so the result is
+/// `None` unless exactly one valid offset fits all defaults.
 fn time_zone_offset(ddl: &Ddl) -> Option<i32> {
     let literals: Vec<i64> = tokens(&ddl.query)
         .filter(|t| t.kind == TokenKind::Text)
@@ -148,8 +160,11 @@ fn time_zone_offset(ddl: &Ddl) -> Option<i32> {
         .collect();
     let mut offsets: Option<Vec<i64>> = None;
     for default in ddl.changes.iter().flat_map(changed_timestamp_defaults) {
-        let mut possible: Vec<i64> =
-            literals.iter().map(|time| time - default).filter(|o| is_time_zone_offset(*o)).collect();
+        let mut possible: Vec<i64> = literals
+            .iter()
+            .map(|time| time - default)
+            .filter(|o| is_time_zone_offset(*o))
+            .collect();
         possible.retain(|offset| offsets.as_ref().is_none_or(|known| known.contains(offset)));
         possible.sort_unstable();
         possible.dedup();
@@ -161,7 +176,8 @@ fn time_zone_offset(ddl: &Ddl) -> Option<i32> {
     }
 }
 
-/// Returns the defaults of TIMESTAMP columns that are new or have a new default, as parsed by [`parse_seconds`].
+/// Returns the defaults of TIMESTAMP columns that are new or have a new default, as parsed by
+/// [`parse_seconds`].
 fn changed_timestamp_defaults(change: &SchemaChange) -> Vec<i64> {
     let (before, after) = match change {
         SchemaChange::CreateTable(table) => (None, table),
@@ -172,7 +188,8 @@ fn changed_timestamp_defaults(change: &SchemaChange) -> Vec<i64> {
         let old = before.and_then(|table| table.table.columns.iter().find(|c| c.id == column.id));
         column.ty.tp == tp::TIMESTAMP && old.is_none_or(|old| old.default != column.default)
     };
-    let default = |column: &Column| parse_seconds(std::str::from_utf8(column.default.as_ref()?).ok()?);
+    let default =
+        |column: &Column| parse_seconds(std::str::from_utf8(column.default.as_ref()?).ok()?);
     after.table.columns.iter().filter(has_new_default).filter_map(default).collect()
 }
 
@@ -250,8 +267,10 @@ mod tests {
     fn ttl_is_disabled_in_the_destination() {
         for (text, expected) in [
             (
-                "CREATE TABLE `t` (`ttl` DATETIME) /*T![ttl] TTL = `ttl` + INTERVAL 1 DAY */ /*T![ttl] TTL_ENABLE = 'ON' */;",
-                "CREATE TABLE `t` (`ttl` DATETIME) /*T![ttl] TTL = `ttl` + INTERVAL 1 DAY */ /*T![ttl] TTL_ENABLE = 'OFF' */;",
+                "CREATE TABLE `t` (`ttl` DATETIME) /*T![ttl] TTL = `ttl` + INTERVAL 1 DAY */ \
+                 /*T![ttl] TTL_ENABLE = 'ON' */;",
+                "CREATE TABLE `t` (`ttl` DATETIME) /*T![ttl] TTL = `ttl` + INTERVAL 1 DAY */ \
+                 /*T![ttl] TTL_ENABLE = 'OFF' */;",
             ),
             (
                 "ALTER TABLE `t` /*T![ttl] TTL = `c` + INTERVAL 1 DAY */",
@@ -271,7 +290,8 @@ mod tests {
     #[test]
     fn the_time_zone_is_derived_from_a_timestamp_default() {
         let zone = |query: &str, default: &str| {
-            let statement = planned(3, query, vec![SchemaChange::CreateTable(table("t", default))]).remove(0);
+            let statement =
+                planned(3, query, vec![SchemaChange::CreateTable(table("t", default))]).remove(0);
             statement.time_zone.map(|zone| zone.name().to_owned())
         };
         let set = Some("+01:00".to_owned());
@@ -280,14 +300,17 @@ mod tests {
         assert_eq!(zone(text, "2020-01-01 03:30:00"), Some("-03:30".to_owned()));
         assert_eq!(zone(text, "2020-01-01 00:00:00"), None);
         assert_eq!(zone(text, "CURRENT_TIMESTAMP"), set);
-        let two = "CREATE TABLE t (a DATETIME DEFAULT '2020-01-01 01:00:00', at TIMESTAMP DEFAULT '2020-01-01 00:00:00')";
+        let two = "CREATE TABLE t (a DATETIME DEFAULT '2020-01-01 01:00:00', at TIMESTAMP DEFAULT \
+                   '2020-01-01 00:00:00')";
         assert_eq!(zone(two, "2019-12-31 16:00:00"), set, "either of them");
     }
 
     #[test]
     fn a_ddl_that_creates_several_tables_is_split() {
-        let query = "CREATE TABLE `a` (`x;` INT COMMENT ';') PARTITION BY HASH (`x;`);CREATE TABLE IF NOT EXISTS `d`.`B` (`id` INT);";
-        let changes = ["b", "a", "c"].map(|name| SchemaChange::CreateTable(table(name, "CURRENT_TIMESTAMP")));
+        let query = "CREATE TABLE `a` (`x;` INT COMMENT ';') PARTITION BY HASH (`x;`);CREATE TABLE \
+                     IF NOT EXISTS `d`.`B` (`id` INT);";
+        let changes =
+            ["b", "a", "c"].map(|name| SchemaChange::CreateTable(table(name, "CURRENT_TIMESTAMP")));
         let statements = planned(CREATE_TABLES, query, changes.to_vec());
         let texts: Vec<&str> = statements.iter().map(|s| s.sql.as_str()).collect();
         assert_eq!(texts[0], "CREATE TABLE IF NOT EXISTS `d`.`B` (`id` INT)");
@@ -304,9 +327,14 @@ mod tests {
             let change = SchemaChange::CreateTable(table("t", "CURRENT_TIMESTAMP"));
             planned(kind, text, vec![change]).remove(0).fallback
         };
-        for (kind, text) in [(CREATE_TABLE, "CREATE TABLE t LIKE x"), (RENAME_TABLE, "RENAME TABLE x TO t")] {
+        for (kind, text) in
+            [(CREATE_TABLE, "CREATE TABLE t LIKE x"), (RENAME_TABLE, "RENAME TABLE x TO t")]
+        {
             let create = fallback(kind, text).remove(0);
-            assert!(create.sql.starts_with("CREATE TABLE IF NOT EXISTS `d`.`t` (`id` INT"), "{create:?}");
+            assert!(
+                create.sql.starts_with("CREATE TABLE IF NOT EXISTS `d`.`t` (`id` INT"),
+                "{create:?}"
+            );
             assert!(
                 create.sql.contains("PRIMARY KEY (`id`) /*T![clustered_index] CLUSTERED */"),
                 "{create:?}"
@@ -339,11 +367,13 @@ mod tests {
 
     #[test]
     fn a_plain_backslash_is_escaped_and_an_escaped_one_stays() {
-        let statement =
-            |text: &str| planned(3, text, vec![SchemaChange::CreateTable(table("t", r"C:\new"))]).remove(0);
-        for text in
-            [r"CREATE TABLE t (at TEXT DEFAULT 'C:\new')", r"CREATE TABLE t (at TEXT DEFAULT 'C:\\new')"]
-        {
+        let statement = |text: &str| {
+            planned(3, text, vec![SchemaChange::CreateTable(table("t", r"C:\new"))]).remove(0)
+        };
+        for text in [
+            r"CREATE TABLE t (at TEXT DEFAULT 'C:\new')",
+            r"CREATE TABLE t (at TEXT DEFAULT 'C:\\new')",
+        ] {
             assert_eq!(statement(text).sql, r"CREATE TABLE t (at TEXT DEFAULT 'C:\\new')");
             assert!(statement(text).sql_modes.is_empty());
         }

@@ -9,7 +9,8 @@ pub(super) fn visible_columns(table: &Table) -> impl Iterator<Item = &Column> {
     table.columns.iter().filter(|c| c.is_visible())
 }
 
-/// Returns the indexes to create in the destination. Skips expression and vector indexes, with a warning for each.
+/// Returns the indexes to create in the destination. Skips expression and vector indexes, with a
+/// warning for each.
 pub(super) fn supported_indexes<'a>(
     table: &'a Table,
     label: &str,

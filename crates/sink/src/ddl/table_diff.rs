@@ -10,13 +10,15 @@ use super::supported_parts::visible_columns;
 /// TiDB's job type for MODIFY and CHANGE COLUMN.
 const MODIFY_COLUMN_JOB: u8 = 12;
 
-/// Returns the old and the new id of each column that got a new one because `ddl` rewrote its values.
+/// Returns the old and the new id of each column that got a new one because `ddl` rewrote its
+/// values.
 pub fn new_column_ids(before: &Table, after: &Table, ddl: &Ddl) -> HashMap<i64, i64> {
     let kept = TableDiff::new(before, after, ddl).kept.into_iter();
     kept.map(|(old, new)| (old.id, new.id)).filter(|(old, new)| old != new).collect()
 }
 
-/// How the visible columns changed. All columns of the new version that are not in `kept` are added.
+/// How the visible columns changed. All columns of the new version that are not in `kept` are
+/// added.
 #[derive(Debug)]
 pub(super) struct TableDiff<'a> {
     /// Pairs of the old and the new version of a column, in the new order.
@@ -25,8 +27,8 @@ pub(super) struct TableDiff<'a> {
 }
 
 impl<'a> TableDiff<'a> {
-    /// Matches columns by ID. A column gets a new ID if TiDB rewrites the rows to change its type. Such a column is
-    /// matched by its name, or by the old name in the DDL text.
+    /// Matches columns by ID. A column gets a new ID if TiDB rewrites the rows to change its type.
+    /// Such a column is matched by its name, or by the old name in the DDL text.
     pub(super) fn new(before: &'a Table, after: &'a Table, ddl: &Ddl) -> Self {
         let mut dropped: Vec<&Column> = visible_columns(before)
             .filter(|old| !visible_columns(after).any(|new| new.id == old.id))
@@ -39,13 +41,14 @@ impl<'a> TableDiff<'a> {
         for new in &added {
             let by_name = dropped.iter().position(|old| old.name.eq_ignore_ascii_case(&new.name));
             let by_text = || {
-                renames
-                    .iter()
-                    .find(|(_, to)| to.eq_ignore_ascii_case(&new.name))
-                    .and_then(|(from, _)| dropped.iter().position(|old| old.name.eq_ignore_ascii_case(from)))
+                renames.iter().find(|(_, to)| to.eq_ignore_ascii_case(&new.name)).and_then(
+                    |(from, _)| dropped.iter().position(|old| old.name.eq_ignore_ascii_case(from)),
+                )
             };
-            let by_job =
-                || (ddl.job_type == MODIFY_COLUMN_JOB && dropped.len() == 1 && added.len() == 1).then_some(0);
+            let by_job = || {
+                (ddl.job_type == MODIFY_COLUMN_JOB && dropped.len() == 1 && added.len() == 1)
+                    .then_some(0)
+            };
             if let Some(index) = by_name.or_else(by_text).or_else(by_job) {
                 old_versions.insert(new.id, dropped.remove(index));
             }
@@ -67,7 +70,13 @@ impl<'a> TableDiff<'a> {
     }
 
     /// Whether an index is the same in both versions, except for its name.
-    pub(super) fn same_index(&self, before: &Table, old: &Index, after: &Table, new: &Index) -> bool {
+    pub(super) fn same_index(
+        &self,
+        before: &Table,
+        old: &Index,
+        after: &Table,
+        new: &Index,
+    ) -> bool {
         (old.unique, old.primary) == (new.unique, new.primary)
             && old.columns.len() == new.columns.len()
             && old.columns.iter().zip(&new.columns).all(|(o, n)| {

@@ -13,7 +13,9 @@ use super::{DdlStatement, plan};
 use crate::warn_once::WarnOnce;
 
 fn table(name: &str) -> TableRef {
-    let table = TableBuilder::new(TableId(1), name, SchemaVersion(1)).column("id", ColumnType::int()).build();
+    let table = TableBuilder::new(TableId(1), name, SchemaVersion(1))
+        .column("id", ColumnType::int())
+        .build();
     TableRef { schema: "d2".into(), table: Arc::new(table) }
 }
 
@@ -57,9 +59,10 @@ fn tidb_brings_a_database_back_itself() {
     let [statement] = statements(query, None, changes).try_into().unwrap();
     // There is no such database yet that names could mean.
     assert_eq!((statement.sql.as_str(), statement.default_schema), (query, None));
-    let [statement] = statements("CREATE DATABASE d2", None, vec![SchemaChange::CreateDatabase(database)])
-        .try_into()
-        .unwrap();
+    let [statement] =
+        statements("CREATE DATABASE d2", None, vec![SchemaChange::CreateDatabase(database)])
+            .try_into()
+            .unwrap();
     assert!(statement.sql.starts_with("CREATE DATABASE IF NOT EXISTS `d2`"), "{}", statement.sql);
 }
 
@@ -70,9 +73,10 @@ fn tidb_reads_a_statement_in_the_zone_of_its_session() {
     let [statement] =
         statements("alter table a modify c datetime", zone.clone(), change()).try_into().unwrap();
     assert_eq!((statement.time_zone, statement.default_schema.as_deref()), (zone, Some("d2")));
-    let [statement] = statements("alter table a modify c datetime", Zone::of_location("Local", 0), change())
-        .try_into()
-        .unwrap();
+    let [statement] =
+        statements("alter table a modify c datetime", Zone::of_location("Local", 0), change())
+            .try_into()
+            .unwrap();
     assert_eq!(statement.time_zone, None);
 }
 

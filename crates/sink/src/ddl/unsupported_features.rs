@@ -6,8 +6,14 @@ use super::create::describe_table;
 use super::dialect::Dialect;
 use crate::warn_once::WarnOnce;
 
-/// Logs a warning for each TiDB-only feature that is new in `after`. `before` is `None` for a new table.
-pub(super) fn report(dialect: &Dialect, before: Option<&Table>, after: &TableRef, warnings: &mut WarnOnce) {
+/// Logs a warning for each TiDB-only feature that is new in `after`. `before` is `None` for a new
+/// table.
+pub(super) fn report(
+    dialect: &Dialect,
+    before: Option<&Table>,
+    after: &TableRef,
+    warnings: &mut WarnOnce,
+) {
     let table = &after.table;
     if table.kind != TableKind::Table || dialect.is_tidb() {
         return;
@@ -15,29 +21,39 @@ pub(super) fn report(dialect: &Dialect, before: Option<&Table>, after: &TableRef
     let label = describe_table(after);
     let no_names: &[String] = &[];
     let added_names = |before: &[String], after: &[String]| -> String {
-        let names = after.iter().filter(|name| !before.contains(name)).map(|name| format!("`{name}`"));
+        let names =
+            after.iter().filter(|name| !before.contains(name)).map(|name| format!("`{name}`"));
         names.collect::<Vec<_>>().join(", ")
     };
-    let foreign_keys = added_names(before.map_or(no_names, |b| &b.foreign_keys), &table.foreign_keys);
+    let foreign_keys =
+        added_names(before.map_or(no_names, |b| &b.foreign_keys), &table.foreign_keys);
     if !foreign_keys.is_empty() {
         warnings.report(format!(
-            "{label}: foreign keys are not created: {foreign_keys}. TiDB has checked them, and its binlogs include cascaded changes"
+            "{label}: foreign keys are not created: {foreign_keys}. TiDB has checked them, and its \
+             binlogs include cascaded changes"
         ));
     }
     let checks = added_names(before.map_or(no_names, |b| &b.checks), &table.checks);
     if !checks.is_empty() {
-        warnings
-            .report(format!("{label}: CHECK constraints are not created: {checks}. TiDB has checked them"));
+        warnings.report(format!(
+            "{label}: CHECK constraints are not created: {checks}. TiDB has checked them"
+        ));
     }
     let invisible = |t: &Table| -> Vec<String> {
         t.indexes.iter().filter(|i| i.public && i.invisible).map(|i| i.name.clone()).collect()
     };
-    let invisible_indexes = added_names(&before.map(invisible).unwrap_or_default(), &invisible(table));
+    let invisible_indexes =
+        added_names(&before.map(invisible).unwrap_or_default(), &invisible(table));
     if !invisible_indexes.is_empty() {
-        warnings.report(format!("{label}: these indexes are INVISIBLE only in TiDB: {invisible_indexes}"));
+        warnings.report(format!(
+            "{label}: these indexes are INVISIBLE only in TiDB: {invisible_indexes}"
+        ));
     }
     if table.temporary && before.is_none_or(|b| !b.temporary) {
-        warnings.report(format!("{label}: it is a GLOBAL TEMPORARY table in TiDB. The binlogs do not have its rows, so it is a normal, empty table here"));
+        warnings.report(format!(
+            "{label}: it is a GLOBAL TEMPORARY table in TiDB. The binlogs do not have its rows, so \
+             it is a normal, empty table here"
+        ));
     }
 }
 

@@ -1,7 +1,7 @@
 //! Converts times between UTC and a zone whose offset changes.
 //!
-//! Servers know such zones only if somebody has loaded their tables, and read a repeated hour in another way than TiDB. So
-//! the statement has the zone's offsets in it.
+//! Servers know such zones only if somebody has loaded their tables, and read a repeated hour in
+//! another way than TiDB. So the statement has the zone's offsets in it.
 
 use binlog_catalog::TimeKind;
 use binlog_catalog::codec::PackedTime;
@@ -30,7 +30,8 @@ impl Shift {
 
     /// Writes the converted value of a DATETIME column.
     pub(super) fn expression(self, zone: &Zone, column: &str) -> String {
-        // The result can only change where a clock in UTC or in the zone shows the moment of a transition.
+        // The result can only change where a clock in UTC or in the zone shows the moment of a
+        // transition.
         let clocks = |at: i64| {
             [0, zone.offset_at_utc(at - 1).unwrap_or(0), zone.offset_at_utc(at).unwrap_or(0)]
                 .map(|offset| at + offset)

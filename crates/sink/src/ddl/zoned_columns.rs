@@ -1,6 +1,7 @@
 //! Stored generated columns whose value depends on the time zone of the session that wrote the row.
 //!
-//! A destination would compute them in UTC. The binlogs have their values, so the sink makes them plain columns.
+//! A destination would compute them in UTC. The binlogs have their values, so the sink makes them
+//! plain columns.
 
 use binlog_catalog::internals::Cursor;
 use binlog_catalog::sql::{Token, tokens};
@@ -24,12 +25,14 @@ fn depends_on_zone(table: &Table, column: &Column) -> bool {
 /// The warning that a column of the table `label` is made a plain one.
 pub(super) fn plain_warning(label: &str, column: &Column) -> String {
     format!(
-        "{label}: column `{}` is not generated here: its value depends on the time zone of each writer",
+        "{label}: column `{}` is not generated here: its value depends on the time zone of each \
+         writer",
         column.name
     )
 }
 
-/// Removes `[GENERATED ALWAYS] AS (…) STORED` from the zoned columns of `table` in the text of a CREATE TABLE.
+/// Removes `[GENERATED ALWAYS] AS (…) STORED` from the zoned columns of `table` in the text of a
+/// CREATE TABLE.
 pub(super) fn as_plain_columns(text: &str, table: &Table) -> String {
     let words: Vec<Token<'_>> = tokens(text).collect();
     let mut out = String::new();

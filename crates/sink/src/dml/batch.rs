@@ -1,4 +1,5 @@
-//! Groups the row changes between two DDLs by table, and decides for which tables their order matters.
+//! Groups the row changes between two DDLs by table, and decides for which tables their order
+//! matters.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,8 +18,8 @@ use crate::sql::layout::Layout;
 pub(crate) enum KeyedTable<'a> {
     /// The last state of each changed row. Their order does not matter.
     NetChanges(NetChanges<'a>),
-    /// All changes, in the order of the stream. Needed if an update must preserve values that exist only in the
-    /// destination, or if a row lacks a value for its key.
+    /// All changes, in the order of the stream. Needed if an update must preserve values that exist
+    /// only in the destination, or if a row lacks a value for its key.
     OneByOne(Vec<OrderedChange<'a>>),
 }
 
@@ -29,13 +30,17 @@ pub(crate) struct Batch<'a> {
     pub(crate) keyed: Vec<KeyedTable<'a>>,
     /// Changes of all keyless tables, in the order of the stream.
     pub(crate) keyless: Vec<OrderedChange<'a>>,
-    /// Tables and columns with texts that are invalid in their character set. The server replaces invalid characters.
+    /// Tables and columns with texts that are invalid in their character set. The server replaces
+    /// invalid characters.
     pub(crate) invalid_text_columns: Vec<(TableRef, String, CommitTs)>,
 }
 
-/// Splits the transactions so that each table has a single definition within a batch. Consecutive transactions can see
-/// different definitions, because some DDLs change a table without producing an event for the sink.
-pub(crate) fn split_at_table_changes<'a>(transactions: Vec<&'a Transaction>) -> Vec<Vec<&'a Transaction>> {
+/// Splits the transactions so that each table has a single definition within a batch. Consecutive
+/// transactions can see different definitions, because some DDLs change a table without producing
+/// an event for the sink.
+pub(crate) fn split_at_table_changes<'a>(
+    transactions: Vec<&'a Transaction>,
+) -> Vec<Vec<&'a Transaction>> {
     let mut batches: Vec<Vec<&'a Transaction>> = Vec::new();
     let mut batch: Vec<&'a Transaction> = Vec::new();
     let mut definitions: HashMap<(&'a str, &'a str), &'a Arc<Table>> = HashMap::new();
@@ -73,17 +78,20 @@ struct TableChanges<'a> {
     apply_one_by_one: bool,
 }
 
-/// Whether only an UPDATE statement can apply this update, because `after` lacks some values of the destination's row.
+/// Whether only an UPDATE statement can apply this update, because `after` lacks some values of the
+/// destination's row.
 fn needs_update_statement(layout: &Layout, before: &Row, after: &Row) -> bool {
-    // If no other unique key can conflict, ON DUPLICATE KEY UPDATE keeps the columns that only the destination has.
+    // If no other unique key can conflict, ON DUPLICATE KEY UPDATE keeps the columns that only the
+    // destination has.
     let loses_extra_columns = layout.has_extra_columns
         && (layout.unique_keys.has_more_than_row_key() || !same_key(layout, before, after));
     loses_extra_columns || !layout.has_all_values(after)
 }
 
 impl<'a> Batch<'a> {
-    /// Groups the changes of one batch of [`split_at_table_changes`]. Skips changes that an earlier run has applied:
-    /// keyless changes up to `applied_progress`, and any change for which `is_applied` returns true.
+    /// Groups the changes of one batch of [`split_at_table_changes`]. Skips changes that an earlier
+    /// run has applied: keyless changes up to `applied_progress`, and any change for which
+    /// `is_applied` returns true.
     pub(crate) fn new(
         transactions: impl IntoIterator<Item = &'a Transaction>,
         applied_progress: RowProgress,
@@ -115,13 +123,18 @@ impl<'a> Batch<'a> {
                 };
                 let Some(table_changes) = tables.get_mut(index) else { continue };
                 check_value_count(&table_changes.layout, change, txn.commit_ts)?;
-                if let ChangeKind::Insert(row) | ChangeKind::Update { after: row, .. } = &change.kind
+                if let ChangeKind::Insert(row) | ChangeKind::Update { after: row, .. } =
+                    &change.kind
                     && let Some(column) = table_changes.layout.invalid_text_column(row)
                     && !invalid_text_columns
                         .iter()
                         .any(|(table, name, _)| *table == change.table && *name == column.name)
                 {
-                    invalid_text_columns.push((change.table.clone(), column.name.clone(), txn.commit_ts));
+                    invalid_text_columns.push((
+                        change.table.clone(),
+                        column.name.clone(),
+                        txn.commit_ts,
+                    ));
                 }
                 let row = OrderedChange {
                     layout: Arc::clone(&table_changes.layout),
@@ -144,12 +157,14 @@ impl<'a> Batch<'a> {
                     table_changes.rows.push(row);
                 }
             }
-            // At the last keyless change, mark the whole record or chunk as applied instead of saving the change's
-            // number. A later run may use a different table filter, and would then number the changes differently.
+            // At the last keyless change, mark the whole record or chunk as applied instead of
+            // saving the change's number. A later run may use a different table filter, and would
+            // then number the changes differently.
             if keyless.len() > earlier_changes
                 && let Some(last) = keyless.last_mut()
             {
-                last.progress_after.applied_changes = txn.chunk.through.unwrap_or(RowProgress::ALL_CHANGES);
+                last.progress_after.applied_changes =
+                    txn.chunk.through.unwrap_or(RowProgress::ALL_CHANGES);
             }
         }
         keyless.retain(|row| row.progress_after > applied_progress);
@@ -165,9 +180,15 @@ impl<'a> Batch<'a> {
     }
 }
 
-fn check_value_count(layout: &Layout, change: &RowChange, commit_ts: CommitTs) -> Result<(), Error> {
+fn check_value_count(
+    layout: &Layout,
+    change: &RowChange,
+    commit_ts: CommitTs,
+) -> Result<(), Error> {
     match &change.kind {
-        ChangeKind::Insert(row) | ChangeKind::Delete(row) => layout.check_value_count(row, commit_ts),
+        ChangeKind::Insert(row) | ChangeKind::Delete(row) => {
+            layout.check_value_count(row, commit_ts)
+        }
         ChangeKind::Update { before, after } => {
             layout.check_value_count(before, commit_ts)?;
             layout.check_value_count(after, commit_ts)
@@ -202,7 +223,10 @@ mod tests {
             commit_ts: CommitTs::new(commit_ts),
             schema_version: SchemaVersion(1),
             chunk: Chunk::WHOLE,
-            changes: kinds.into_iter().map(|kind| RowChange { table: table.clone(), kind }).collect(),
+            changes: kinds
+                .into_iter()
+                .map(|kind| RowChange { table: table.clone(), kind })
+                .collect(),
         }
     }
 
@@ -237,7 +261,10 @@ mod tests {
         assert_eq!(batch.keyless.len(), 4);
         assert_eq!(batch.keyless[1].progress_after.applied_changes, RowProgress::ALL_CHANGES);
         let at = |commit_ts, sequence| RowProgress {
-            record: RecordId { commit_ts: CommitTs::new(commit_ts), start_ts: StartTs::new(commit_ts - 1) },
+            record: RecordId {
+                commit_ts: CommitTs::new(commit_ts),
+                start_ts: StartTs::new(commit_ts - 1),
+            },
             applied_changes: sequence,
         };
         let left = |done| Batch::new(&txns, done, |_, _| false, Layout::new).unwrap().keyless.len();
@@ -250,14 +277,18 @@ mod tests {
     fn row_progress_counts_over_all_chunks_of_a_record() {
         let t = table(&["a"], false);
         let kinds = || vec![ChangeKind::Insert(row(&[1])), ChangeKind::Insert(row(&[2]))];
-        let part = |before, through| Transaction { chunk: Chunk { before, through }, ..txn(10, &t, kinds()) };
+        let part = |before, through| Transaction {
+            chunk: Chunk { before, through },
+            ..txn(10, &t, kinds())
+        };
         let txns = [part(0, Some(5)), part(5, None)];
-        let sequences: Vec<u64> = Batch::new(&txns, RowProgress::default(), |_, _| false, Layout::new)
-            .unwrap()
-            .keyless
-            .iter()
-            .map(|row| row.progress_after.applied_changes)
-            .collect();
+        let sequences: Vec<u64> =
+            Batch::new(&txns, RowProgress::default(), |_, _| false, Layout::new)
+                .unwrap()
+                .keyless
+                .iter()
+                .map(|row| row.progress_after.applied_changes)
+                .collect();
         // The filter excludes three changes of the first chunk.
         assert_eq!(sequences, [1, 5, 6, RowProgress::ALL_CHANGES]);
     }

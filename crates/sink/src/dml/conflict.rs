@@ -1,8 +1,10 @@
-//! Computes conflict keys. Rows that share a conflict key must be written in the order of the stream.
+//! Computes conflict keys. Rows that share a conflict key must be written in the order of the
+//! stream.
 //!
-//! A conflict key is a hash of the values in a unique key. The destination decides which values are equal, by its
-//! collations, padding and prefixes. So two values must hash alike if *any* server might treat them as equal. A
-//! collision between different values is harmless: it only prevents their rows from being written in parallel.
+//! A conflict key is a hash of the values in a unique key. The destination decides which values are
+//! equal, by its collations, padding and prefixes. So two values must hash alike if *any* server
+//! might treat them as equal. A collision between different values is harmless: it only prevents
+//! their rows from being written in parallel.
 //!
 //! Some rows have no conflict key, and wait for all earlier changes of their table:
 //!
@@ -28,17 +30,20 @@ struct UniqueKey {
 }
 
 impl UniqueKeys {
-    /// Collects the public unique indexes. `row_key`: offsets of the columns by which the sink finds rows.
+    /// Collects the public unique indexes. `row_key`: offsets of the columns by which the sink
+    /// finds rows.
     pub(crate) fn new(table: &Table, row_key: Option<&[usize]>) -> Self {
         let mut keys: Vec<UniqueKey> = Vec::new();
         // A TiDB destination enforces these among some rows.
         let partial = binlog_catalog::meta::partial_unique_indexes(&table.json);
-        for index in
-            table.indexes.iter().filter(|i| i.public && (i.unique || i.primary || partial.contains(&i.id)))
+        for index in table
+            .indexes
+            .iter()
+            .filter(|i| i.public && (i.unique || i.primary || partial.contains(&i.id)))
         {
             let offsets = index.columns.iter().map(|column| &column.offset);
-            let is_row_key =
-                row_key.is_some_and(|key| key.iter().eq(offsets)) && !keys.iter().any(|k| k.is_row_key);
+            let is_row_key = row_key.is_some_and(|key| key.iter().eq(offsets))
+                && !keys.iter().any(|k| k.is_row_key);
             keys.push(UniqueKey { columns: index.columns.clone(), is_row_key });
         }
         UniqueKeys { keys }
@@ -54,9 +59,9 @@ impl UniqueKeys {
         self.keys.iter().map(|key| key.columns.as_slice())
     }
 
-    /// Appends the conflict keys of a row. A written row has one for each unique key. A deleted row has only one, for
-    /// the key by which the sink finds it. Returns false if the keys cannot be computed. The row must then wait for all
-    /// earlier changes of its table.
+    /// Appends the conflict keys of a row. A written row has one for each unique key. A deleted row
+    /// has only one, for the key by which the sink finds it. Returns false if the keys cannot be
+    /// computed. The row must then wait for all earlier changes of its table.
     pub(crate) fn push_conflict_keys(
         &self,
         table: &Table,
@@ -72,7 +77,9 @@ impl UniqueKeys {
             key_number.hash(&mut hash);
             let mut result = HashResult::Hashed;
             for IndexColumn { offset, prefix, .. } in &key.columns {
-                let (Some(Some(value)), Some(column)) = (row.get(*offset), table.columns.get(*offset)) else {
+                let (Some(Some(value)), Some(column)) =
+                    (row.get(*offset), table.columns.get(*offset))
+                else {
                     return false;
                 };
                 match hash_value(&mut hash, value, column, *prefix) {
@@ -97,11 +104,18 @@ enum HashResult {
     Unhashable,
 }
 
-fn hash_value(hash: &mut DefaultHasher, value: &Value, column: &Column, prefix: Option<u32>) -> HashResult {
+fn hash_value(
+    hash: &mut DefaultHasher,
+    value: &Value,
+    column: &Column,
+    prefix: Option<u32>,
+) -> HashResult {
     match value {
         Value::Null => return HashResult::Null,
         Value::Int(v) | Value::Year(v) => i128::from(*v).hash(hash),
-        Value::UInt(v) | Value::Enum(v) | Value::Set(v) | Value::Bit(v) => i128::from(*v).hash(hash),
+        Value::UInt(v) | Value::Enum(v) | Value::Set(v) | Value::Bit(v) => {
+            i128::from(*v).hash(hash)
+        }
         Value::Float(v) => hash_double(hash, f64::from(*v)),
         Value::Double(v) => hash_double(hash, *v),
         Value::Decimal(text) => {
@@ -128,7 +142,12 @@ fn hash_double(hash: &mut DefaultHasher, value: f64) {
     (value + 0.0).to_bits().hash(hash);
 }
 
-fn hash_text(hash: &mut DefaultHasher, bytes: &[u8], collate: &str, prefix: Option<u32>) -> HashResult {
+fn hash_text(
+    hash: &mut DefaultHasher,
+    bytes: &[u8],
+    collate: &str,
+    prefix: Option<u32>,
+) -> HashResult {
     let Ok(text) = std::str::from_utf8(bytes) else { return HashResult::Unhashable };
     let text = match prefix.and_then(|p| text.char_indices().nth(p as usize)) {
         Some((end, _)) => text.get(..end).unwrap_or(text),
@@ -193,10 +212,14 @@ mod tests {
 
     #[test]
     fn a_partial_unique_index_orders_rows_but_identifies_none() {
-        let json = String::from_utf8(binlog_catalog::meta::table_json(&table("utf8mb4_bin", None))).unwrap();
-        let json =
-            json.replace(r#""is_primary":false"#, r#""is_primary":false,"condition_expr_string":"`id` > 0""#);
-        let partial = binlog_catalog::meta::parse_table(&Bytes::from(json), SchemaVersion(1)).unwrap();
+        let json = String::from_utf8(binlog_catalog::meta::table_json(&table("utf8mb4_bin", None)))
+            .unwrap();
+        let json = json.replace(
+            r#""is_primary":false"#,
+            r#""is_primary":false,"condition_expr_string":"`id` > 0""#,
+        );
+        let partial =
+            binlog_catalog::meta::parse_table(&Bytes::from(json), SchemaVersion(1)).unwrap();
         assert!(partial.indexes.iter().any(|index| index.name == "u" && !index.unique));
         assert!(conflict(&partial, "a", "a") && !conflict(&partial, "a", "b"));
     }
@@ -209,9 +232,13 @@ mod tests {
         assert_eq!(keys(&prefix, 1, None).map(|k| k.len()), Some(1));
         let mut out = Vec::new();
         let row = vec![Some(Value::Int(1)), None];
-        assert!(!UniqueKeys::new(&prefix, Some(&[0])).push_conflict_keys(&prefix, &row, true, &mut out));
+        assert!(
+            !UniqueKeys::new(&prefix, Some(&[0])).push_conflict_keys(&prefix, &row, true, &mut out)
+        );
         out.clear();
-        assert!(UniqueKeys::new(&prefix, Some(&[0])).push_conflict_keys(&prefix, &row, false, &mut out));
+        assert!(
+            UniqueKeys::new(&prefix, Some(&[0])).push_conflict_keys(&prefix, &row, false, &mut out)
+        );
         assert_eq!(out.len(), 1);
     }
 

@@ -1,7 +1,8 @@
 //! Computes how many copies of each row must be inserted into keyless tables, or deleted from them.
 //!
-//! Equal rows of such a table cannot be told apart, so only their number matters. An update deletes one copy of a row
-//! and inserts one copy of another. If a row changes many times, the destination searches for it only once.
+//! Equal rows of such a table cannot be told apart, so only their number matters. An update deletes
+//! one copy of a row and inserts one copy of another. If a row changes many times, the destination
+//! searches for it only once.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -24,8 +25,8 @@ pub(crate) struct CopyCount<'a> {
     pub(crate) commit_ts: CommitTs,
 }
 
-/// Returns the net count for each row, deletes before inserts. `None`: a change lacks values that only the destination
-/// knows, so the changes must be applied one by one.
+/// Returns the net count for each row, deletes before inserts. `None`: a change lacks values that
+/// only the destination knows, so the changes must be applied one by one.
 pub(crate) fn net_copy_counts<'r, 'a: 'r>(
     changes: impl IntoIterator<Item = &'r OrderedChange<'a>>,
 ) -> Option<Vec<CopyCount<'a>>> {
@@ -84,9 +85,11 @@ mod tests {
     }
 
     fn counted(kinds: &[ChangeKind]) -> Option<Vec<(Row, i64)>> {
-        let table =
-            TableBuilder::new(TableId(1), "t", SchemaVersion(1)).column("a", ColumnType::int()).build();
-        let layout = Arc::new(Layout::new(&TableRef { schema: "d".into(), table: Arc::new(table) }));
+        let table = TableBuilder::new(TableId(1), "t", SchemaVersion(1))
+            .column("a", ColumnType::int())
+            .build();
+        let layout =
+            Arc::new(Layout::new(&TableRef { schema: "d".into(), table: Arc::new(table) }));
         let rows: Vec<OrderedChange<'_>> = kinds
             .iter()
             .map(|kind| OrderedChange {

@@ -6,19 +6,23 @@ use binlog_database::{DbKind, literal};
 use super::statement::{push_value, quoted_column};
 use crate::sql::layout::Layout;
 
-/// Maximum number of `(… IN (…))` groups in a condition. Servers compare each row with every group. With many groups,
-/// MySQL also skips its index dives during planning, and may choose a table scan.
+/// Maximum number of `(… IN (…))` groups in a condition. Servers compare each row with every group.
+/// With many groups, MySQL also skips its index dives during planning, and may choose a table scan.
 const MAX_GROUPS: usize = 100;
 
-/// Writes `` (`k` IN (1,2)) ``. For a key of several columns: `` (`k` = 1 AND `l` IN ('x','y')) OR (…) ``.
+/// Writes `` (`k` IN (1,2)) ``. For a key of several columns: `` (`k` = 1 AND `l` IN ('x','y')) OR
+/// (…) ``.
 ///
-/// A condition such as `` (`k`,`l`) IN ((1,'x'),…) `` would be shorter, but servers have bugs with tuples:
+/// A condition such as `` (`k`,`l`) IN ((1,'x'),…) `` would be shorter, but servers have bugs with
+/// tuples:
 ///
-/// - MariaDB does not convert the character set of texts in tuples, and scans the table if there is only one tuple.
+/// - MariaDB does not convert the character set of texts in tuples, and scans the table if there is
+///   only one tuple.
 /// - MySQL compares ENUM and SET values in tuples as text.
 #[derive(Debug, Default)]
 pub(crate) struct KeyList {
-    /// How the last group starts: `` (`k` = 1 AND `l` IN ( ``. The next key may continue this group.
+    /// How the last group starts: `` (`k` = 1 AND `l` IN ( ``. The next key may continue this
+    /// group.
     last_group: String,
     group_count: usize,
 }
@@ -27,15 +31,18 @@ impl KeyList {
     /// The end of the condition. Append it after the last key.
     pub(crate) const CLOSING: &str = "))";
 
-    /// Appends the key of `row` to `sql`. Push keys in sorted order, so that keys with equal leading columns share a
-    /// group. Returns false, without appending, if the key would need a group beyond [`MAX_GROUPS`].
+    /// Appends the key of `row` to `sql`. Push keys in sorted order, so that keys with equal
+    /// leading columns share a group. Returns false, without appending, if the key would need a
+    /// group beyond [`MAX_GROUPS`].
     pub(crate) fn push(&mut self, sql: &mut String, layout: &Layout, row: &Row) -> bool {
         self.push_columns(sql, layout, layout.key_offsets.as_deref().unwrap_or_default(), row)
     }
 
-    /// Writes the whole condition for the values of `rows` in `columns`. `None`: the server could not compare one of them.
+    /// Writes the whole condition for the values of `rows` in `columns`. `None`: the server could
+    /// not compare one of them.
     ///
-    /// TiDB scans the table for a long OR of whole rows. With this condition before it, it uses the index.
+    /// TiDB scans the table for a long OR of whole rows. With this condition before it, it uses the
+    /// index.
     pub(crate) fn of<'a>(
         layout: &Layout,
         columns: &[usize],
@@ -62,7 +69,13 @@ impl KeyList {
         (list.group_count > 0).then(|| sql + Self::CLOSING + ")")
     }
 
-    fn push_columns(&mut self, sql: &mut String, layout: &Layout, key: &[usize], row: &Row) -> bool {
+    fn push_columns(
+        &mut self,
+        sql: &mut String,
+        layout: &Layout,
+        key: &[usize],
+        row: &Row,
+    ) -> bool {
         let Some((last_offset, leading_offsets)) = key.split_last() else { return false };
         let mut group = String::from("(");
         for offset in leading_offsets {

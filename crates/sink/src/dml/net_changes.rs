@@ -1,11 +1,13 @@
-//! Reduces all changes of a row to its last state: the row is deleted, or *put*, which means inserted or replaced.
+//! Reduces all changes of a row to its last state: the row is deleted, or *put*, which means
+//! inserted or replaced.
 //!
-//! All deletes of a table run before all puts. The puts may then run in any order and in parallel, even if rows swap
-//! the values of a unique key. They do not conflict with each other, because all these rows exist together in the
-//! source. A put can only conflict with the old state of another changed row, and replaces it.
+//! All deletes of a table run before all puts. The puts may then run in any order and in parallel,
+//! even if rows swap the values of a unique key. They do not conflict with each other, because all
+//! these rows exist together in the source. A put can only conflict with the old state of another
+//! changed row, and replaces it.
 //!
-//! Keys are compared bytewise, so two distinct keys may be equal under their column's collation. In that case, at most
-//! one of the two rows is put, and only after the other has been deleted.
+//! Keys are compared bytewise, so two distinct keys may be equal under their column's collation. In
+//! that case, at most one of the two rows is put, and only after the other has been deleted.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -20,7 +22,8 @@ use crate::sql::layout::Layout;
 /// The last state of a row.
 #[derive(Clone, Debug)]
 pub(crate) struct NetChange<'a> {
-    /// The first key column, or 0 if it is not an integer. Sorting by it groups neighbouring rows into one statement.
+    /// The first key column, or 0 if it is not an integer. Sorting by it groups neighbouring rows
+    /// into one statement.
     pub(crate) sort_number: i128,
     /// The key columns as SQL literals, separated by commas.
     pub(crate) key_literals: String,
@@ -40,7 +43,8 @@ pub(crate) struct NetChange<'a> {
 #[derive(Debug)]
 pub(crate) struct NetChanges<'a> {
     pub(crate) layout: Arc<Layout>,
-    /// Sorted by key. Includes rows that were inserted and deleted again: a run that crashed may have inserted them.
+    /// Sorted by key. Includes rows that were inserted and deleted again: a run that crashed may
+    /// have inserted them.
     pub(crate) deletes: Vec<NetChange<'a>>,
     /// Sorted by key.
     pub(crate) puts: Vec<NetChange<'a>>,

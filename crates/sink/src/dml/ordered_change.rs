@@ -33,10 +33,11 @@ pub(crate) fn split<'c, 'a>(
     };
     let mut bytes = 0;
     changes.split_inclusive(move |change| {
-        let (ChangeKind::Insert(row) | ChangeKind::Delete(row) | ChangeKind::Update { after: row, .. }) =
-            change.kind;
-        bytes +=
-            KEY_BYTES * (1 + change.layout.table.table.indexes.len()) + row.iter().map(size).sum::<usize>();
+        let (ChangeKind::Insert(row)
+        | ChangeKind::Delete(row)
+        | ChangeKind::Update { after: row, .. }) = change.kind;
+        bytes += KEY_BYTES * (1 + change.layout.table.table.indexes.len())
+            + row.iter().map(size).sum::<usize>();
         let is_full = bytes >= max_bytes;
         bytes %= max_bytes;
         is_full

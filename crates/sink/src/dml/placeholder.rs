@@ -1,8 +1,8 @@
 //! Generates placeholder values for unique-key columns that are missing from a row.
 //!
-//! While TiDB drops a column, it writes rows without the column, and no longer checks its unique indexes. The
-//! destination still has the column and the indexes. So each row needs a distinct value in that column. The value must
-//! be deterministic, because the row may be applied twice.
+//! While TiDB drops a column, it writes rows without the column, and no longer checks its unique
+//! indexes. The destination still has the column and the indexes. So each row needs a distinct
+//! value in that column. The value must be deterministic, because the row may be applied twice.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
@@ -17,8 +17,8 @@ const TIMESTAMP_SECONDS: u64 = 1 << 31;
 /// Number of seconds that a TIME can express.
 const TIME_SECONDS: u64 = 839 * 3600 - 1;
 
-/// Returns `row` with a value in each NOT NULL column of a unique key. `progress` identifies the change, and the
-/// missing values are computed from it.
+/// Returns `row` with a value in each NOT NULL column of a unique key. `progress` identifies the
+/// change, and the missing values are computed from it.
 pub(crate) fn with_placeholders(layout: &Layout, row: &Row, progress: RowProgress) -> Row {
     let mut filled = row.clone();
     for offset in layout.missing_key_columns(row) {
@@ -60,7 +60,9 @@ fn placeholder(column: &Column, seed: u64) -> Value {
             let number = (seed % 10u64.pow(integer_digits)).to_string();
             column.value_of(number.as_bytes()).unwrap_or_else(|_| column.zero())
         }
-        tp::DATE | tp::NEW_DATE => time_value(TimeKind::Date, seed % TIMESTAMP_SECONDS / 86_400 * 86_400),
+        tp::DATE | tp::NEW_DATE => {
+            time_value(TimeKind::Date, seed % TIMESTAMP_SECONDS / 86_400 * 86_400)
+        }
         tp::DATETIME => time_value(TimeKind::DateTime, seed % TIMESTAMP_SECONDS),
         tp::TIMESTAMP => time_value(TimeKind::Timestamp, seed % (TIMESTAMP_SECONDS - 2) + 1),
         tp::DURATION => {

@@ -50,16 +50,19 @@ pub(crate) fn push_row(out: &mut String, layout: &Layout, columns: &[usize], row
 pub(crate) fn push_value(out: &mut String, layout: &Layout, offset: usize, row: &Row) {
     match (row.get(offset), layout.column(offset)) {
         (Some(Some(Value::Json(value))), Some(_)) => out.push_str(&json::value(layout, value)),
-        (Some(Some(Value::Text(bytes))), Some(column)) => match stored_text(layout, bytes, column) {
-            Some(text) => literal::push_text(out, &text),
-            None => literal::push_hex(out, bytes),
-        },
+        (Some(Some(Value::Text(bytes))), Some(column)) => {
+            match stored_text(layout, bytes, column) {
+                Some(text) => literal::push_text(out, &text),
+                None => literal::push_hex(out, bytes),
+            }
+        }
         (Some(Some(value)), Some(column)) => literal::push_literal(out, value, column),
         _ => out.push_str("DEFAULT"),
     }
 }
 
-/// Returns the text as the server stores it. `None`: the bytes are invalid text, which only TiDB stores unchanged.
+/// Returns the text as the server stores it. `None`: the bytes are invalid text, which only TiDB
+/// stores unchanged.
 fn stored_text<'a>(layout: &Layout, bytes: &'a [u8], column: &Column) -> Option<Cow<'a, str>> {
     match std::str::from_utf8(bytes) {
         Ok(text) => Some(text.into()),
@@ -69,7 +72,8 @@ fn stored_text<'a>(layout: &Layout, bytes: &'a [u8], column: &Column) -> Option<
     }
 }
 
-/// Returns `` DELETE comment FROM `s`.`t` WHERE ``, to be followed by a [`KeyList`](super::key_list::KeyList).
+/// Returns `` DELETE comment FROM `s`.`t` WHERE ``, to be followed by a
+/// [`KeyList`](super::key_list::KeyList).
 pub(crate) fn delete_head(comment: &str, layout: &Layout) -> String {
     format!("DELETE {comment} FROM {} WHERE ", quoted_table(layout))
 }
@@ -142,9 +146,13 @@ pub(crate) fn update_from_values(layout: &Layout, columns: &[usize]) -> String {
     format!(" ON DUPLICATE KEY UPDATE {}", assignments.join(","))
 }
 
-/// Writes a DELETE for the rows that would collide with `after` on a unique key, except `before` itself. `None`: no row
-/// can conflict, because `after` has no complete unique key.
-pub(crate) fn delete_conflicting_rows(layout: &Layout, before: &Row, after: &Row) -> Option<String> {
+/// Writes a DELETE for the rows that would collide with `after` on a unique key, except `before`
+/// itself. `None`: no row can conflict, because `after` has no complete unique key.
+pub(crate) fn delete_conflicting_rows(
+    layout: &Layout,
+    before: &Row,
+    after: &Row,
+) -> Option<String> {
     let mut conditions: Vec<String> = Vec::new();
     for key in layout.unique_keys.key_columns() {
         let mut condition = String::new();
@@ -160,9 +168,8 @@ pub(crate) fn delete_conflicting_rows(layout: &Layout, before: &Row, after: &Row
             let and = if condition.is_empty() { "" } else { " AND " };
             let name = quoted_column(layout, *offset);
             match prefix {
-                Some(length) => {
-                    condition.push_str(&format!("{and}LEFT({name},{length}) = LEFT({value},{length})"))
-                }
+                Some(length) => condition
+                    .push_str(&format!("{and}LEFT({name},{length}) = LEFT({value},{length})")),
                 None => condition.push_str(&format!("{and}{name} = {value}")),
             }
         }
@@ -177,17 +184,20 @@ pub(crate) fn delete_conflicting_rows(layout: &Layout, before: &Row, after: &Row
     })
 }
 
-/// Writes the condition that finds rows by all values of `row`, byte for byte. Skips columns without a value.
+/// Writes the condition that finds rows by all values of `row`, byte for byte. Skips columns
+/// without a value.
 ///
 /// - `<=>` treats NULL as equal to NULL.
-/// - Text is compared twice. The bytewise comparison tells apart strings that the collation treats as equal. The
-///   ordinary comparison lets the server use an index.
+/// - Text is compared twice. The bytewise comparison tells apart strings that the collation treats
+///   as equal. The ordinary comparison lets the server use an index.
 /// - FLOAT values are widened to DOUBLE for the comparison.
 /// - JSON is compared as JSON. MariaDB has no JSON type, so there it is compared as text.
 pub(crate) fn equal_row_condition(layout: &Layout, row: &Row) -> String {
     let mut out = String::new();
     for offset in layout.columns_with_value(row) {
-        let (Some(Some(value)), Some(column)) = (row.get(offset), layout.column(offset)) else { continue };
+        let (Some(Some(value)), Some(column)) = (row.get(offset), layout.column(offset)) else {
+            continue;
+        };
         if !out.is_empty() {
             out.push_str(" AND ");
         }
@@ -201,8 +211,11 @@ pub(crate) fn equal_row_condition(layout: &Layout, row: &Row) -> String {
                 Some(text) => {
                     let stored_bytes = format!("CAST(CONVERT({name} USING utf8mb4) AS BINARY)");
                     let hex = literal::hex(text.as_bytes());
-                    match literal::lossy_text(&text, column).filter(|_| layout.kind != DbKind::TiDb) {
-                        None => out.push_str(&format!("{name} <=> {literal} AND {stored_bytes} <=> {hex}")),
+                    match literal::lossy_text(&text, column).filter(|_| layout.kind != DbKind::TiDb)
+                    {
+                        None => out.push_str(&format!(
+                            "{name} <=> {literal} AND {stored_bytes} <=> {hex}"
+                        )),
                         Some(lossy) if layout.is_portable => {
                             out.push_str(&format!(
                                 "{stored_bytes} IN ({hex}, {})",
@@ -241,11 +254,14 @@ mod tests {
 
     #[test]
     fn whole_numbers_stay_doubles_in_json_columns() {
-        let table =
-            TableBuilder::new(TableId(1), "t", SchemaVersion(1)).column("j", ColumnType::json()).build();
+        let table = TableBuilder::new(TableId(1), "t", SchemaVersion(1))
+            .column("j", ColumnType::json())
+            .build();
         let table = TableRef { schema: "d".into(), table: Arc::new(table) };
-        let row =
-            vec![Some(Value::Json(JsonBinary { type_code: 0x0b, body: 1f64.to_le_bytes().to_vec().into() }))];
+        let row = vec![Some(Value::Json(JsonBinary {
+            type_code: 0x0b,
+            body: 1f64.to_le_bytes().to_vec().into(),
+        }))];
         let written = |kind| {
             let layout = Layout::new(&table).with_kind(kind);
             let mut sql = String::new();

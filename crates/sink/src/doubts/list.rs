@@ -1,6 +1,7 @@
 //! Keeps doubts with their tables through renames, drops and recoveries. Does no I/O.
 //!
-//! After a crash, a run sees some DDLs again. So each entry knows the last DDL that it has followed.
+//! After a crash, a run sees some DDLs again. So each entry knows the last DDL that it has
+//! followed.
 
 use std::collections::VecDeque;
 
@@ -9,7 +10,8 @@ use binlog_catalog::{Ddl, SchemaChange, TableKind, TableRef, doubt_about};
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 use serde::{Deserialize, Serialize};
 
-/// With more entries, one doubt about all tables stands for the rest. So the list fits into one row of any server.
+/// With more entries, one doubt about all tables stands for the rest. So the list fits into one row
+/// of any server.
 pub(super) const MAX_ENTRIES: usize = 5000;
 /// How long a dropped table keeps its doubts, in case FLASHBACK brings it back.
 const KEEP_DROPPED_MILLIS: u64 = 30 * 24 * 3600 * 1000;
@@ -21,8 +23,8 @@ const MAX_REPEATS: usize = 1000;
 #[serde(transparent)]
 pub(super) struct List {
     entries: Vec<Entry>,
-    /// The doubts that said nothing new. A DDL before them may still take the known doubt away from their table's name.
-    /// A run after a crash finds them again, so they are not saved.
+    /// The doubts that said nothing new. A DDL before them may still take the known doubt away from
+    /// their table's name. A run after a crash finds them again, so they are not saved.
     #[serde(skip)]
     repeats: VecDeque<Entry>,
 }
@@ -42,7 +44,8 @@ struct Entry {
     /// The id of the table, if it was dropped or truncated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     dropped_table: Option<i64>,
-    /// The entry is no doubt yet. The table has misplaced rows, so each DDL that removes a partition makes one.
+    /// The entry is no doubt yet. The table has misplaced rows, so each DDL that removes a
+    /// partition makes one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_standing: bool,
 }
@@ -74,13 +77,15 @@ impl Entry {
         (a.cause, &a.table, &a.database, a.after_job) == (b.cause, &b.table, &b.database, b.after_job)
             && self.dropped_table == other.dropped_table
             && self.is_standing == other.is_standing
-            // Each definition of a view has its own doubt. A run after a crash would not find a repeated one again.
+            // Each definition of a view has its own doubt. A run after a crash would not find a
+            // repeated one again.
             && (a.cause != DoubtCause::View || a.since == b.since)
     }
 
     /// The entry as a DDL leaves it, for `table`.
     fn moved_to(&self, table: &TableRef, ddl: &Ddl) -> Entry {
-        let mut entry = Entry { followed_through: ddl.commit_ts, dropped_table: None, ..self.clone() };
+        let mut entry =
+            Entry { followed_through: ddl.commit_ts, dropped_table: None, ..self.clone() };
         entry.doubt.database = table.schema.to_string();
         entry.doubt.table = table.table.name.clone();
         entry
@@ -88,8 +93,10 @@ impl Entry {
 
     /// The entries that a DDL makes of this one. `None`: it does not concern this entry.
     fn after(&self, ddl: &Ddl) -> Option<Vec<Entry>> {
-        let dropped =
-            |table: &TableRef| Entry { dropped_table: Some(table.table.id.0), ..self.moved_to(table, ddl) };
+        let dropped = |table: &TableRef| Entry {
+            dropped_table: Some(table.table.id.0),
+            ..self.moved_to(table, ddl)
+        };
         ddl.changes.iter().find_map(|change| match change {
             _ if self.doubt.after_job == Some(ddl.job_id) => {
                 let mut entry = self.clone();
@@ -101,7 +108,8 @@ impl Entry {
                 if self.is_standing && self.is_about(table) =>
             {
                 let reason =
-                    "a DDL has removed a partition, and only TiDB knows which misplaced rows were in it";
+                    "a DDL has removed a partition, and only TiDB knows which misplaced rows were \
+                     in it";
                 let doubt =
                     |table| Entry::new(doubt_about(table, ddl.commit_ts, DoubtCause::MisplacedRows, reason));
                 Some(change.tables().into_iter().map(doubt).chain([self.moved_to(table, ddl)]).collect())
@@ -150,18 +158,22 @@ impl List {
         self.add_entry(Entry::new(doubt));
     }
 
-    /// Adds a doubt about misplaced rows. Even when it has ended, each DDL that removes a partition makes a new one.
+    /// Adds a doubt about misplaced rows. Even when it has ended, each DDL that removes a partition
+    /// makes a new one.
     pub(super) fn add_standing(&mut self, doubt: Doubt) {
         self.add_entry(Entry { is_standing: true, ..Entry::new(doubt.clone()) });
         self.add(doubt);
     }
 
-    /// Whether the destination is known to have other values or rows in this table, so that it may lack a row.
+    /// Whether the destination is known to have other values or rows in this table, so that it may
+    /// lack a row.
     pub(super) fn explains_missing_rows(&self, database: &str, table: &str) -> bool {
         use DoubtCause::{Conversion, DdlUnderWrites, MisplacedRows, RenamedIntoFilter};
         self.entries.iter().any(|entry| {
-            matches!(entry.doubt.cause, Conversion | DdlUnderWrites | MisplacedRows | RenamedIntoFilter)
-                && entry.has_name(database, table)
+            matches!(
+                entry.doubt.cause,
+                Conversion | DdlUnderWrites | MisplacedRows | RenamedIntoFilter
+            ) && entry.has_name(database, table)
         })
     }
 
@@ -185,9 +197,15 @@ impl List {
     pub(super) fn follow(&mut self, ddl: &Ddl) {
         let mut changed = Vec::new();
         self.entries.retain(|entry| {
-            let age = ddl.commit_ts.ts().physical().saturating_sub(entry.followed_through.ts().physical());
-            let after = (entry.followed_through < ddl.commit_ts).then(|| entry.after(ddl)).flatten();
-            let stays = after.is_none() && (entry.dropped_table.is_none() || age < KEEP_DROPPED_MILLIS);
+            let age = ddl
+                .commit_ts
+                .ts()
+                .physical()
+                .saturating_sub(entry.followed_through.ts().physical());
+            let after =
+                (entry.followed_through < ddl.commit_ts).then(|| entry.after(ddl)).flatten();
+            let stays =
+                after.is_none() && (entry.dropped_table.is_none() || age < KEEP_DROPPED_MILLIS);
             changed.extend(after.into_iter().flatten());
             stays
         });
@@ -209,8 +227,8 @@ impl List {
                 && matches!(ddl.job_type, job_type::RENAME_TABLE | job_type::RENAME_TABLES)
                 && table.table.kind == TableKind::Table
             {
-                let reason =
-                    "it was renamed from a name that the filter excludes, so its earlier rows are missing";
+                let reason = "it was renamed from a name that the filter excludes, so its earlier \
+                              rows are missing";
                 self.add(doubt_about(table, ddl.commit_ts, DoubtCause::RenamedIntoFilter, reason));
             }
         }
@@ -219,7 +237,9 @@ impl List {
     pub(super) fn current(&self) -> Vec<Doubt> {
         let entries = self.entries.iter().filter(|entry| entry.is_current());
         let mut doubts: Vec<Doubt> = entries.map(|entry| entry.doubt.clone()).collect();
-        doubts.sort_by(|a, b| (&a.database, &a.table, a.since).cmp(&(&b.database, &b.table, b.since)));
+        doubts.sort_by(|a, b| {
+            (&a.database, &a.table, a.since).cmp(&(&b.database, &b.table, b.since))
+        });
         doubts
     }
 

@@ -1,6 +1,7 @@
 //! The tables of a destination that may differ from the source.
 //!
-//! **Invariant:** a doubt is saved before a checkpoint or an intent lets a later run pass its cause.
+//! **Invariant:** a doubt is saved before a checkpoint or an intent lets a later run pass its
+//! cause.
 
 mod list;
 mod store;
@@ -27,12 +28,15 @@ pub struct Doubts(Arc<Shared>);
 #[derive(Debug, Default)]
 struct Shared {
     list: Mutex<List>,
-    /// The latest cause of this run for each table, by its name in lower case. The list keeps only the earliest ones.
+    /// The latest cause of this run for each table, by its name in lower case. The list keeps only
+    /// the earliest ones.
     latest: Mutex<BTreeMap<String, CommitTs>>,
-    /// The names that submitted DDLs give to tables which may lack rows. The list follows a DDL only when it is durable.
+    /// The names that submitted DDLs give to tables which may lack rows. The list follows a DDL
+    /// only when it is durable.
     coming_names: Mutex<BTreeSet<String>>,
     expects_repairs: bool,
-    /// The tables in which a DELETE by key has found no row, and the commit_ts of the last such DELETE.
+    /// The tables in which a DELETE by key has found no row, and the commit_ts of the last such
+    /// DELETE.
     suspects: Mutex<BTreeMap<(String, String), CommitTs>>,
     omissions: Mutex<BTreeSet<String>>,
     /// Where the list is saved, and the list that is there. `None`: it is only in memory.
@@ -78,7 +82,8 @@ impl Doubts {
         Err(Error::RowNotFound { location, action, expected, found, statement })
     }
 
-    /// Notes that a DELETE by key has found no row. That is no doubt yet, because a run after a crash repeats changes.
+    /// Notes that a DELETE by key has found no row. That is no doubt yet, because a run after a
+    /// crash repeats changes.
     pub(crate) fn suspect(&self, location: &ErrorLocation) {
         if self.expects_repairs() {
             lock(&self.0.suspects)
@@ -86,25 +91,33 @@ impl Doubts {
         }
     }
 
-    /// Returns the tables in which a DELETE above `after` has found no row since the last call, as database and table.
+    /// Returns the tables in which a DELETE above `after` has found no row since the last call, as
+    /// database and table.
     pub fn take_suspects(&self, after: CommitTs) -> Vec<(String, String)> {
         let suspects = std::mem::take(&mut *lock(&self.0.suspects));
-        suspects.into_iter().filter(|(_, commit_ts)| *commit_ts > after).map(|(name, _)| name).collect()
+        suspects
+            .into_iter()
+            .filter(|(_, commit_ts)| *commit_ts > after)
+            .map(|(name, _)| name)
+            .collect()
     }
 
     /// Whether a doubt says that the table may have other rows than the source.
     pub(crate) fn may_lack_rows(&self, database: &str, table: &str) -> bool {
         let has_doubt = lock(&self.0.list).explains_missing_rows(database, table);
-        has_doubt || lock(&self.0.coming_names).contains(&format!("{database}.{table}").to_lowercase())
+        has_doubt
+            || lock(&self.0.coming_names).contains(&format!("{database}.{table}").to_lowercase())
     }
 
-    /// Call this when a DDL is submitted. The rows after it may be applied before [`Doubts::follow`] gets it.
+    /// Call this when a DDL is submitted. The rows after it may be applied before
+    /// [`Doubts::follow`] gets it.
     pub(crate) fn expect(&self, ddl: &Ddl) {
         for change in &ddl.changes {
             let lacks_rows = match change {
-                SchemaChange::RenameTable { .. } | SchemaChange::ExchangePartition { .. } => {
-                    change.tables().iter().any(|table| self.may_lack_rows(&table.schema, &table.table.name))
-                }
+                SchemaChange::RenameTable { .. } | SchemaChange::ExchangePartition { .. } => change
+                    .tables()
+                    .iter()
+                    .any(|table| self.may_lack_rows(&table.schema, &table.table.name)),
                 // The filter makes this of a rename.
                 SchemaChange::CreateTable(_) => {
                     matches!(ddl.job_type, job_type::RENAME_TABLE | job_type::RENAME_TABLES)
@@ -112,8 +125,10 @@ impl Doubts {
                 _ => false,
             };
             if lacks_rows {
-                let names =
-                    change.tables().into_iter().map(|table| format!("{}.{}", table.schema, table.table.name));
+                let names = change
+                    .tables()
+                    .into_iter()
+                    .map(|table| format!("{}.{}", table.schema, table.table.name));
                 lock(&self.0.coming_names).extend(names.map(|name| name.to_lowercase()));
             }
         }
@@ -124,13 +139,21 @@ impl Doubts {
         lock(&self.0.coming_names).clear();
     }
 
-    /// Notes that an exchange has put rows into a partition of `table` where their values do not belong, or may have.
+    /// Notes that an exchange has put rows into a partition of `table` where their values do not
+    /// belong, or may have.
     pub(crate) fn add_misplaced_rows(&self, table: &TableRef, since: CommitTs) {
-        let reason = "an exchange without validation may have put rows into a partition where their values do not belong";
-        lock(&self.0.list).add_standing(doubt_about(table, since, DoubtCause::MisplacedRows, reason));
+        let reason = "an exchange without validation may have put rows into a partition where \
+                      their values do not belong";
+        lock(&self.0.list).add_standing(doubt_about(
+            table,
+            since,
+            DoubtCause::MisplacedRows,
+            reason,
+        ));
     }
 
-    /// Reads the doubts that an earlier run has saved. From now on, [`Doubts::save`] writes to the same place.
+    /// Reads the doubts that an earlier run has saved. From now on, [`Doubts::save`] writes to the
+    /// same place.
     pub(crate) async fn open(&self, place: Place) -> Result<(), Error> {
         let list = Box::pin(place.read()).await?;
         lock(&self.0.list).clone_from(&list);
@@ -158,7 +181,8 @@ impl Doubts {
     /// If the destination or the file cannot be written.
     pub async fn save(&self) -> Result<(), Error> {
         let Some((place, saved)) = &mut *self.0.saved.lock().await else { return Ok(()) };
-        let changed = Some(lock(&self.0.list)).filter(|list| **list != *saved).map(|list| list.clone());
+        let changed =
+            Some(lock(&self.0.list)).filter(|list| **list != *saved).map(|list| list.clone());
         if let Some(list) = changed {
             Box::pin(place.write(&list)).await?;
             *saved = list;
@@ -194,12 +218,14 @@ impl Doubts {
         lock(&self.0.list).remove(name, |_| true)
     }
 
-    /// Ends some doubts about a table that was right at `position`. They all stay if it has got a later one.
+    /// Ends some doubts about a table that was right at `position`. They all stay if it has got a
+    /// later one.
     pub fn settle(&self, name: &str, position: CommitTs, ends: impl Fn(&Doubt) -> bool) {
         let latest = lock(&self.0.latest);
         if latest.get(&name.to_lowercase()).is_none_or(|since| *since <= position) {
-            lock(&self.0.list)
-                .remove(name, |doubt| doubt.since <= position && doubt.after_job.is_none() && ends(doubt));
+            lock(&self.0.list).remove(name, |doubt| {
+                doubt.since <= position && doubt.after_job.is_none() && ends(doubt)
+            });
         }
     }
 

@@ -1,4 +1,5 @@
-//! Saves the list of doubts as one JSON text, beside the checkpoint. A destination without doubts has no such table or file.
+//! Saves the list of doubts as one JSON text, beside the checkpoint. A destination without doubts
+//! has no such table or file.
 
 use std::path::PathBuf;
 
@@ -32,9 +33,13 @@ struct Saved<T> {
 }
 
 pub(super) fn parse(text: &str) -> Result<List, String> {
-    let saved: Saved<serde_json::Value> = serde_json::from_str(text).map_err(|error| error.to_string())?;
+    let saved: Saved<serde_json::Value> =
+        serde_json::from_str(text).map_err(|error| error.to_string())?;
     if saved.version > VERSION {
-        return Err(format!("a later version of this program has written it, in format {}", saved.version));
+        return Err(format!(
+            "a later version of this program has written it, in format {}",
+            saved.version
+        ));
     }
     serde_json::from_value(saved.doubts).map_err(|error| error.to_string())
 }
@@ -65,8 +70,9 @@ impl Place {
             Place::Table { destination, schema, table, cluster } => {
                 let mut session = Session::open(destination).await?;
                 let of_cluster = format!("WHERE clusterID = '{cluster}'");
-                let mut texts =
-                    own_table(schema, table).select_column(&mut session, "doubts", &of_cluster).await?;
+                let mut texts = own_table(schema, table)
+                    .select_column(&mut session, "doubts", &of_cluster)
+                    .await?;
                 session.close().await;
                 texts.pop()
             }

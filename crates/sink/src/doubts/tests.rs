@@ -5,8 +5,9 @@ use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs, TableId};
 use super::*;
 
 fn table(id: i64, name: &str) -> TableRef {
-    let table =
-        TableBuilder::new(TableId(id), name, SchemaVersion(1)).column("id", ColumnType::int()).build();
+    let table = TableBuilder::new(TableId(id), name, SchemaVersion(1))
+        .column("id", ColumnType::int())
+        .build();
     TableRef { schema: "d".into(), table: Arc::new(table) }
 }
 
@@ -74,7 +75,8 @@ fn a_doubt_ends_with_its_rows_and_returns_with_them() {
 #[test]
 fn an_exchange_spreads_a_doubt() {
     let doubts = doubting("a", DoubtCause::Value);
-    let exchange = SchemaChange::ExchangePartition { partitioned: table(2, "p"), plain: table(1, "a") };
+    let exchange =
+        SchemaChange::ExchangePartition { partitioned: table(2, "p"), plain: table(1, "a") };
     doubts.follow(&ddl(20, vec![exchange]));
     assert_eq!(names(&doubts), ["d.a", "d.p"]);
     assert!(doubts.trust("D.P") && !doubts.trust("d.p"));
@@ -94,7 +96,8 @@ fn a_rename_that_arrives_as_a_creation_is_a_doubt() {
 #[test]
 fn beyond_the_limit_one_doubt_stands_for_the_rest() {
     let doubts = Doubts::default();
-    (0..list::MAX_ENTRIES + 3).for_each(|number| doubts.add(doubt(&number.to_string(), DoubtCause::Import)));
+    (0..list::MAX_ENTRIES + 3)
+        .for_each(|number| doubts.add(doubt(&number.to_string(), DoubtCause::Import)));
     assert_eq!((doubts.list().len(), names(&doubts)[0].as_str()), (list::MAX_ENTRIES + 1, "*.*"));
 }
 
@@ -140,7 +143,8 @@ fn a_doubt_that_comes_again_during_a_comparison_stays() {
     assert_eq!(doubts.list(), []);
 }
 
-/// The sink learns of a doubt when it gets its cause, which may be before it has applied earlier DDLs.
+/// The sink learns of a doubt when it gets its cause, which may be before it has applied earlier
+/// DDLs.
 #[test]
 fn a_doubt_about_a_later_table_with_the_same_name_is_not_lost() {
     let earlier = doubt("a", DoubtCause::Import);
@@ -181,8 +185,11 @@ fn misplaced_rows_make_a_doubt_at_each_ddl_that_removes_a_partition() {
 #[test]
 fn a_row_may_be_missing_in_a_table_whose_values_are_in_doubt() {
     let finds_no_row = |doubts: &Doubts, name: &str| {
-        let location =
-            ErrorLocation { schema: "d".into(), table: name.to_owned(), commit_ts: CommitTs::new(30) };
+        let location = ErrorLocation {
+            schema: "d".into(),
+            table: name.to_owned(),
+            commit_ts: CommitTs::new(30),
+        };
         doubts.check_copies(&location, "delete", (1, 0), "DELETE")
     };
     let doubts = doubting("a", DoubtCause::Conversion);
@@ -200,7 +207,8 @@ fn a_missing_row_makes_a_new_doubt_after_misplaced_rows_were_trusted() {
     let doubts = Doubts::default();
     doubts.add_misplaced_rows(&table(1, "a"), CommitTs::new(10));
     assert!(doubts.trust("d.a"));
-    let location = ErrorLocation { schema: "d".into(), table: "a".to_owned(), commit_ts: CommitTs::new(30) };
+    let location =
+        ErrorLocation { schema: "d".into(), table: "a".to_owned(), commit_ts: CommitTs::new(30) };
     doubts.check_copies(&location, "delete", (1, 0), "DELETE").unwrap();
     assert_eq!(names(&doubts), ["d.a"]);
 }
@@ -211,6 +219,9 @@ fn the_refusal_of_a_second_definition_of_a_view_survives_a_crash() {
     killed.add(Doubt::new(("d", "v"), CommitTs::new(20), DoubtCause::View, "why"));
     let saved = serde_json::to_string(&*lock(&killed.0.list)).unwrap();
     let mut list: List = serde_json::from_str(&saved).unwrap();
-    list.follow(&ddl(20, vec![SchemaChange::AlterTable { before: table(1, "v"), after: table(2, "v") }]));
+    list.follow(&ddl(
+        20,
+        vec![SchemaChange::AlterTable { before: table(1, "v"), after: table(2, "v") }],
+    ));
     assert_eq!(list.current().len(), 1);
 }

@@ -1,7 +1,7 @@
 //! Recovers when somebody drops a column in the destination while the sink is running.
 //!
-//! The statements for this column fail. The sink then reads the table definitions again, and repeats all events that
-//! are not durable yet, as after a crash. This needs
+//! The statements for this column fail. The sink then reads the table definitions again, and
+//! repeats all events that are not durable yet, as after a crash. This needs
 //! [`SinkOptions::skip_missing_columns`](crate::SinkOptions::skip_missing_columns).
 
 use std::sync::Arc;
@@ -24,26 +24,30 @@ impl MySqlSink {
         }
     }
 
-    /// Schedules another attempt if a column is missing, or returns the error. Call this while no job is running.
+    /// Schedules another attempt if a column is missing, or returns the error. Call this while no
+    /// job is running.
     pub(crate) fn schedule_repeat(&mut self, error: Error) -> Result<(), Error> {
         let unfinished = &mut self.unfinished;
         let may_help = self.options.skip_missing_columns && error.is_unknown_column();
         if !may_help || unfinished.failed_attempts >= MAX_ATTEMPTS {
             return Err(error);
         }
-        tracing::warn!(%error, "the destination no longer has a column: reading its table definitions again");
+        tracing::warn!(%error, "the destination no longer has a column: reading its table \
+            definitions again");
         unfinished.failed_attempts += 1;
         unfinished.must_repeat = true;
         Ok(())
     }
 
-    /// Repeats the events that are not durable, if that is scheduled. Cancel safe: the next call starts over.
+    /// Repeats the events that are not durable, if that is scheduled. Cancel safe: the next call
+    /// starts over.
     pub(crate) async fn repeat_if_scheduled(&mut self) -> Result<(), Error> {
         if !self.unfinished.must_repeat {
             return Ok(());
         }
         if self.options.keep_checkpoint {
-            self.saved_state = Some(SavedState::open(&mut self.main_connection, &self.options).await?);
+            self.saved_state =
+                Some(SavedState::open(&mut self.main_connection, &self.options).await?);
         }
         self.destination_columns = DestinationColumns::new(self.options.skip_missing_columns);
         self.known_definitions.clear();

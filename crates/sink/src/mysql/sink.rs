@@ -1,10 +1,13 @@
-//! Applies events to a MySQL, MariaDB or TiDB server: plans jobs, and gives them to several connections.
+//! Applies events to a MySQL, MariaDB or TiDB server: plans jobs, and gives them to several
+//! connections.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use binlog_catalog::meta::job_type;
-use binlog_catalog::{Ddl, Event, SchemaChange, SequenceValue, Table, TableRef, Transaction, doubt_about};
+use binlog_catalog::{
+    Ddl, Event, SchemaChange, SequenceValue, Table, TableRef, Transaction, doubt_about,
+};
 use binlog_database::error_class::{ErrorClass, classify};
 use binlog_database::server_identity::ServerInstance;
 use binlog_database::{DbKind, MySqlDestination};
@@ -50,7 +53,8 @@ pub(crate) struct MySqlSink {
     pub(super) pipeline: Pipeline,
     /// Checkpoint, progress and intents. `None`: the sink saves nothing.
     pub(super) saved_state: Option<SavedState>,
-    /// A comment in each row statement. If this run crashes, the next one finds its statements by the comment.
+    /// A comment in each row statement. If this run crashes, the next one finds its statements by
+    /// the comment.
     run_comment: String,
     /// The definition that each table had in its last event.
     pub(super) known_definitions: HashMap<TableName, Arc<Table>>,
@@ -70,7 +74,8 @@ impl MySqlSink {
     ) -> Result<Self, Error> {
         options.workers = options.workers.max(1);
         options.batch_rows = options.batch_rows.max(1);
-        let mut main_connection = Connection { doubts: doubts.clone(), ..Connection::new(destination) };
+        let mut main_connection =
+            Connection { doubts: doubts.clone(), ..Connection::new(destination) };
         let main = &mut main_connection;
         let mut server = Server::detect(main).await?;
         server.dialect.compares_bytes = options.source_compares_bytes;
@@ -80,14 +85,22 @@ impl MySqlSink {
         if let Some(marks) = options.loopback_marks {
             loopback::create_mark_table(main, marks, options.workers).await?;
         }
-        let instance =
-            main.pin_server(options.keep_checkpoint).await.map_err(Error::cannot("identify the server"))?;
-        let saved_state =
-            if options.keep_checkpoint { Some(SavedState::open(main, &options).await?) } else { None };
+        let instance = main
+            .pin_server(options.keep_checkpoint)
+            .await
+            .map_err(Error::cannot("identify the server"))?;
+        let saved_state = if options.keep_checkpoint {
+            Some(SavedState::open(main, &options).await?)
+        } else {
+            None
+        };
         let recycle_bin = recycle_bin::open(main, &server, options.recycle_bin.clone()).await?;
-        let run_comment =
-            saved_state.as_ref().map(|state| state.sink_tables.run_comment.clone()).unwrap_or_default();
-        let pipeline = open_pipeline(destination, &options, &instance, saved_state.as_ref(), &doubts, 0);
+        let run_comment = saved_state
+            .as_ref()
+            .map(|state| state.sink_tables.run_comment.clone())
+            .unwrap_or_default();
+        let pipeline =
+            open_pipeline(destination, &options, &instance, saved_state.as_ref(), &doubts, 0);
         tracing::info!(destination = %destination, server = server.version, dialect = server.dialect.name(), "opened the destination");
         Ok(MySqlSink {
             destination: destination.clone(),
@@ -137,8 +150,9 @@ impl MySqlSink {
         self.saved_state.as_ref().map(|state| state.earlier_progress).unwrap_or_default()
     }
 
-    /// Saves the checkpoint. For a TiDB destination, also records the destination's current timestamp, about once a
-    /// minute. This is possible only while the destination contains exactly the events up to the checkpoint.
+    /// Saves the checkpoint. For a TiDB destination, also records the destination's current
+    /// timestamp, about once a minute. This is possible only while the destination contains exactly
+    /// the events up to the checkpoint.
     pub(crate) async fn save_checkpoint(&mut self, checkpoint: Checkpoint) -> Result<(), Error> {
         let equals_source = self.server.dialect.is_tidb()
             && self.pipeline.unfinished_jobs() == 0
@@ -159,15 +173,16 @@ impl MySqlSink {
         match self.main_connection.fetch(&format!("SELECT SETVAL({name}, {value})")).await {
             // A later DDL may have dropped it.
             Err(error) if classify(&error) == ErrorClass::Permanent => {
-                self.warnings.report(format!("sequence {name} does not follow the source: {error}"));
+                self.warnings
+                    .report(format!("sequence {name} does not follow the source: {error}"));
                 Ok(())
             }
             result => result.map(drop).map_err(Error::cannot("set a sequence")),
         }
     }
 
-    /// Whether to hold back new events until all jobs have finished, because the next checkpoint needs the
-    /// destination's timestamp (see [`MySqlSink::save_checkpoint`]).
+    /// Whether to hold back new events until all jobs have finished, because the next checkpoint
+    /// needs the destination's timestamp (see [`MySqlSink::save_checkpoint`]).
     fn must_finish_all_jobs(&self) -> bool {
         let Some(state) = &self.saved_state else { return false };
         let saved = state.checkpoint.map_or(CommitTs::ZERO, |c| c.commit_ts);
@@ -211,12 +226,16 @@ impl MySqlSink {
     /// Plans and submits events. Returns the last of their tickets.
     pub(super) async fn submit_events(&mut self, events: &[Event]) -> Result<u64, Error> {
         let mut last_ticket = None;
-        // Plan each DDL together with the rows before it. The rows after it may need to know its new columns.
+        // Plan each DDL together with the rows before it. The rows after it may need to know its
+        // new columns.
         for events in events.split_inclusive(|event| matches!(event, Event::Ddl(_))) {
-            self.destination_columns.read_tables(&mut self.main_connection, &self.pipeline, events).await?;
+            self.destination_columns
+                .read_tables(&mut self.main_connection, &self.pipeline, events)
+                .await?;
             let ticket = self.plan_and_submit(events)?;
             if let Some(event @ Event::Ddl(ddl)) = events.last() {
-                let may_be_applied = self.earlier_intent(record_of(event)).is_some() || self.is_unsure(ddl);
+                let may_be_applied =
+                    self.earlier_intent(record_of(event)).is_some() || self.is_unsure(ddl);
                 self.destination_columns.apply_ddl(ddl, may_be_applied, ticket);
             }
             last_ticket = Some(ticket);
@@ -251,18 +270,25 @@ impl MySqlSink {
         self.saved_state.as_ref().is_some_and(|state| ddl.commit_ts <= state.unsure_through)
     }
 
-    fn plan_ddl(&mut self, ddl: &Ddl, record: RecordId, jobs: &mut Vec<PlannedJob>) -> Result<(), Error> {
+    fn plan_ddl(
+        &mut self,
+        ddl: &Ddl,
+        record: RecordId,
+        jobs: &mut Vec<PlannedJob>,
+    ) -> Result<(), Error> {
         let mut earlier_intent = self.earlier_intent(record);
         let unsure = self.is_unsure(ddl);
         if earlier_intent.is_some_and(|intent| intent.is_done) {
             return Ok(());
         }
         if ddl.job_type == job_type::CREATE_TABLES {
-            // An earlier release may have run the statements in another order. Each of them can be repeated.
+            // An earlier release may have run the statements in another order. Each of them can be
+            // repeated.
             earlier_intent.iter_mut().for_each(|intent| intent.finished_statements = 0);
         }
-        // After a restart, an early index drop may be emitted again, ahead of a different record. Skip it if a later
-        // DDL of the table has finished, because the index name may now refer to a new index.
+        // After a restart, an early index drop may be emitted again, ahead of a different record.
+        // Skip it if a later DDL of the table has finished, because the index name may now refer to
+        // a new index.
         let is_outdated = |change: &SchemaChange| {
             matches!((change, &self.saved_state), (SchemaChange::AlterTable { before, .. }, Some(state))
                 if state.done_ddls.has_later_ddl_of(before, record))
@@ -273,8 +299,11 @@ impl MySqlSink {
         self.drop_expired(ddl.commit_ts, jobs);
         let may_have_run = earlier_intent.is_some() || unsure;
         let dialect = &self.server.dialect;
-        let statements = crate::ddl::plan(dialect, ddl, &self.recycle_bin, may_have_run, &mut self.warnings)?;
-        self.warnings.take_omissions().for_each(|text| self.main_connection.doubts.add_omission(text));
+        let statements =
+            crate::ddl::plan(dialect, ddl, &self.recycle_bin, may_have_run, &mut self.warnings)?;
+        self.warnings
+            .take_omissions()
+            .for_each(|text| self.main_connection.doubts.add_omission(text));
         let mut scope = DdlScope::of(ddl, dialect.kind);
         for change in &ddl.changes {
             for name in self.recycle_bin.apply(change, ddl.commit_ts) {
@@ -284,7 +313,8 @@ impl MySqlSink {
         if statements.is_empty() {
             return Ok(());
         }
-        let claim = if self.options.keep_transactions_whole { Claim::Everything } else { scope.claim() };
+        let claim =
+            if self.options.keep_transactions_whole { Claim::Everything } else { scope.claim() };
         let ddl_run = DdlRun {
             record,
             job_id: ddl.job_id.0,
@@ -314,7 +344,8 @@ impl MySqlSink {
             let table = name.table.to_string();
             let location = ErrorLocation { schema, table, commit_ts: now };
             let claim = Claim::Tables(vec![name]);
-            let drop = RowStatement { sql, location, on_duplicate: OnDuplicate::Error, deleted_rows: 0 };
+            let drop =
+                RowStatement { sql, location, on_duplicate: OnDuplicate::Error, deleted_rows: 0 };
             jobs.push((Job::Rows(drop), claim));
             self.recycle_bin.forget(id);
         }
@@ -337,13 +368,14 @@ impl MySqlSink {
         jobs: &mut Vec<PlannedJob>,
     ) -> Result<(), Error> {
         let saved_state = self.saved_state.as_ref();
-        let is_applied =
-            |table: &_, record| saved_state.is_some_and(|s| s.applied_before.is_applied(table, record));
+        let is_applied = |table: &_, record| {
+            saved_state.is_some_and(|s| s.applied_before.is_applied(table, record))
+        };
         let layout_of = |table: &TableRef| {
             let differences = self.destination_columns.differences(table);
             let filter = self.options.change_filter.as_ref();
-            let lacks_changes =
-                filter.is_some_and(|filter| filter.leaves_out_changes(&table.schema, &table.table.name));
+            let lacks_changes = filter
+                .is_some_and(|filter| filter.leaves_out_changes(&table.schema, &table.table.name));
             Layout {
                 lacks_changes,
                 ..Layout::for_destination(table, &differences).with_kind(self.server.dialect.kind)
@@ -352,10 +384,16 @@ impl MySqlSink {
         let batch = Batch::new(transactions, self.earlier_progress(), is_applied, layout_of)?;
         for (table, column, commit_ts) in &batch.invalid_text_columns {
             let reason = format!(
-                "column `{column}` holds bytes that are not text in its character set: {} stores \u{fffd} in their place",
+                "column `{column}` holds bytes that are not text in its character set: {} stores \
+                 \u{fffd} in their place",
                 self.server.dialect.name()
             );
-            self.main_connection.doubts.add(doubt_about(table, *commit_ts, DoubtCause::Value, reason));
+            self.main_connection.doubts.add(doubt_about(
+                table,
+                *commit_ts,
+                DoubtCause::Value,
+                reason,
+            ));
         }
         let row_count: usize = batch.keyed.iter().map(row_count).sum();
         // Spread a small batch across all connections. Use longer statements for a large batch.
@@ -374,11 +412,12 @@ impl MySqlSink {
         let first_job = jobs.len();
         for table in &batch.keyed {
             if let Some((name, definition)) = name_and_definition(table)
-                && let Some(earlier) = self.known_definitions.insert(name.clone(), Arc::clone(definition))
+                && let Some(earlier) =
+                    self.known_definitions.insert(name.clone(), Arc::clone(definition))
                 && !same_definition(&earlier, definition)
             {
-                // The table's definition has changed, so the conflict keys of these rows cannot be compared with
-                // those of earlier rows. Wait for the earlier rows instead.
+                // The table's definition has changed, so the conflict keys of these rows cannot be
+                // compared with those of earlier rows. Wait for the earlier rows instead.
                 jobs.push((Job::Fence, Claim::Tables(vec![name])));
             }
             writer.plan_table(table, jobs)?;
@@ -393,8 +432,9 @@ impl MySqlSink {
             jobs.extend(merge_into_transaction(planned, &batch.keyless, limits)?);
             return Ok(());
         }
-        // With `late_rows`, the keyless changes may be the net changes of many records. The saved row progress is
-        // correct only once all of them are applied, so keep them in one transaction.
+        // With `late_rows`, the keyless changes may be the net changes of many records. The saved
+        // row progress is correct only once all of them are applied, so keep them in one
+        // transaction.
         let max_bytes = if self.options.late_rows { usize::MAX } else { MAX_KEYLESS_BYTES };
         plan_keyless(&batch.keyless, max_bytes, limits, jobs)
     }

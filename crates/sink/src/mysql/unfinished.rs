@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use binlog_catalog::Event;
 
-/// The events that are not durable yet. Empty without [`SinkOptions::skip_missing_columns`](crate::SinkOptions).
+/// The events that are not durable yet. Empty without
+/// [`SinkOptions::skip_missing_columns`](crate::SinkOptions).
 #[derive(Debug, Default)]
 pub(crate) struct UnfinishedEvents {
     /// The events of each submission, with its last ticket.
@@ -19,7 +20,9 @@ pub(crate) struct UnfinishedEvents {
 impl UnfinishedEvents {
     /// Removes the events up to this ticket, which are now durable.
     pub(crate) fn remove_durable(&mut self, ticket: u64) {
-        while let Some((last_ticket, _)) = self.submissions.pop_front_if(|(last, _)| *last <= ticket) {
+        while let Some((last_ticket, _)) =
+            self.submissions.pop_front_if(|(last, _)| *last <= ticket)
+        {
             self.last_durable_ticket = last_ticket;
             self.failed_attempts = 0;
         }

@@ -84,7 +84,8 @@ impl BinlogWriter {
         let numbering = state.numbering();
         options.definitions.0.numbering = numbering;
         let uuids = state.uuids();
-        // Some clients read it as a signed number, and operators choose small ids for their own servers.
+        // Some clients read it as a signed number, and operators choose small ids for their own
+        // servers.
         let server_id = uuids[0].1.as_fields().0 >> 2 | 1 << 30;
         let files = Writer::open(
             WriterOptions { max_file_bytes: options.max_file_bytes, ..files },
@@ -98,8 +99,17 @@ impl BinlogWriter {
         let checkpoint = state.checkpoint;
         let start = state.start();
         let (ddl_states, transaction, rows, warnings) = Default::default();
-        let mut writer =
-            BinlogWriter { files, dir, options, state, uuids, ddl_states, transaction, rows, warnings };
+        let mut writer = BinlogWriter {
+            files,
+            dir,
+            options,
+            state,
+            uuids,
+            ddl_states,
+            transaction,
+            rows,
+            warnings,
+        };
         tracing::info!(server_uuid = %writer.uuid_at(checkpoint), initial_commit_ts = %start, mysql_numbering = %numbering, "opened MySQL's binlog");
         writer.publish(checkpoint).map(|()| writer)
     }
@@ -113,30 +123,43 @@ impl BinlogWriter {
     }
 
     fn uuid_at(&self, commit_ts: CommitTs) -> Uuid {
-        self.uuids.iter().rfind(|(since, _)| *since <= commit_ts).map(|(_, uuid)| *uuid).unwrap_or_default()
+        self.uuids
+            .iter()
+            .rfind(|(since, _)| *since <= commit_ts)
+            .map(|(_, uuid)| *uuid)
+            .unwrap_or_default()
     }
 
     /// Gives the groups from `since` on a new UUID.
     pub(crate) fn add_break(&mut self, since: CommitTs, what: String) -> io::Result<()> {
         let written = self.files.end().commit_ts;
         let late = format!("{what} at {since}, too late");
-        if self.state.breaks.iter().any(|known| (known.0, &known.1) == (since, &what) || known.1 == late) {
+        if self
+            .state
+            .breaks
+            .iter()
+            .any(|known| (known.0, &known.1) == (since, &what) || known.1 == late)
+        {
             return Ok(());
         }
-        // If the files have passed it, they are unlike those of a drainer that has had the same order in time.
+        // If the files have passed it, they are unlike those of a drainer that has had the same
+        // order in time.
         self.state.breaks.insert(if since > written {
             (since, what)
         } else {
             (written.ts().next().into(), late)
         });
         self.uuids = self.state.uuids();
-        tracing::warn!(%since, server_uuid = %self.uuid_at(CommitTs::MAX), "the stream lacks changes, so it gets a new UUID");
+        tracing::warn!(%since, server_uuid = %self.uuid_at(CommitTs::MAX), "the stream lacks \
+            changes, so it gets a new UUID");
         self.state.save(&self.dir)
     }
 
     pub(crate) fn append(&mut self, event: &Event) -> Result<(), Error> {
         match event {
-            Event::Transaction(transaction) => self.append_rows(transaction).map_err(Error::MySqlBinlog),
+            Event::Transaction(transaction) => {
+                self.append_rows(transaction).map_err(Error::MySqlBinlog)
+            }
             Event::Ddl(ddl) => self.append_ddl(ddl.clone()),
         }
     }
@@ -161,12 +184,17 @@ impl BinlogWriter {
         self.commit().map_err(Error::MySqlBinlog)?;
         let mut state = self.ddl_states.back().map_or(&self.state.ddl, |(_, state)| state).clone();
         self.prepare(&mut ddl, &mut state);
-        let mut bin =
-            BinContents::new(self.options.recycle_bin.clone(), state.recycle_bin.iter().map(String::as_str));
+        let mut bin = BinContents::new(
+            self.options.recycle_bin.clone(),
+            state.recycle_bin.iter().map(String::as_str),
+        );
         let uuid = self.uuid_at(ddl.commit_ts);
         let mut write = |query: Query<'_>| {
-            let changes_rows = ["INSERT", "UPDATE", "DELETE"].iter().any(|verb| query.sql.starts_with(verb));
-            self.files.statement(uuid, ddl.commit_ts, query, changes_rows).map_err(Error::MySqlBinlog)
+            let changes_rows =
+                ["INSERT", "UPDATE", "DELETE"].iter().any(|verb| query.sql.starts_with(verb));
+            self.files
+                .statement(uuid, ddl.commit_ts, query, changes_rows)
+                .map_err(Error::MySqlBinlog)
         };
         for (id, name) in bin.expired(ddl.commit_ts).into_iter().filter(|_| !ddl.early_index_drop) {
             write(Query {
@@ -190,12 +218,14 @@ impl BinlogWriter {
         Ok(())
     }
 
-    /// Removes what would stop a replica: views, whose text is TiDB's, and a repeated early index drop.
+    /// Removes what would stop a replica: views, whose text is TiDB's, and a repeated early index
+    /// drop.
     fn prepare(&mut self, ddl: &mut Ddl, state: &mut DdlState) {
         ddl.changes.retain_mut(|change| {
             for table in change.tables() {
                 self.rows.forget(table);
-                if table.table.kind == TableKind::View && !matches!(change, SchemaChange::DropDatabase { .. })
+                if table.table.kind == TableKind::View
+                    && !matches!(change, SchemaChange::DropDatabase { .. })
                 {
                     self.warnings.report(format!(
                         "MySQL's binlog leaves out the view `{}`.`{}`",
@@ -216,7 +246,8 @@ impl BinlogWriter {
         });
     }
 
-    /// Makes all whole groups durable, and tells the readers. No further event is at or below `complete_through`.
+    /// Makes all whole groups durable, and tells the readers. No further event is at or below
+    /// `complete_through`.
     pub(crate) fn publish(&mut self, complete_through: CommitTs) -> io::Result<()> {
         // The filter may have removed the last chunk of a transaction.
         if self.transaction.is_some_and(|(commit_ts, _)| commit_ts <= complete_through) {
@@ -238,7 +269,9 @@ impl BinlogWriter {
 
     pub(crate) fn save(&mut self, checkpoint: Checkpoint) -> io::Result<()> {
         self.publish(checkpoint.commit_ts)?;
-        while let Some((_, state)) = self.ddl_states.pop_front_if(|(at, _)| *at <= checkpoint.commit_ts) {
+        while let Some((_, state)) =
+            self.ddl_states.pop_front_if(|(at, _)| *at <= checkpoint.commit_ts)
+        {
             self.state.ddl = state;
         }
         self.state.checkpoint = checkpoint.commit_ts;

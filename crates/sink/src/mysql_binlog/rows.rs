@@ -56,8 +56,10 @@ impl RowEvents {
         for changes in transaction.changes.chunk_by(|a, b| is_same(&a.table, &b.table)) {
             let Some(RowChange { table, .. }) = changes.first() else { continue };
             binlog_catalog::packed::limit_cache(&mut self.tables);
-            let mapped =
-                self.tables.entry(table.table.id).or_insert_with(|| MappedTable::new(dialect, table));
+            let mapped = self
+                .tables
+                .entry(table.table.id)
+                .or_insert_with(|| MappedTable::new(dialect, table));
             if !is_same(&mapped.layout.table, table) {
                 *mapped = MappedTable::new(dialect, table);
             }
@@ -69,7 +71,9 @@ impl RowEvents {
                 progress.applied_changes += 1;
                 let (kind, before, after) = match &change.kind {
                     ChangeKind::Insert(row) => (kind::WRITE_ROWS, None, Some(row)),
-                    ChangeKind::Update { before, after } => (kind::UPDATE_ROWS, Some(before), Some(after)),
+                    ChangeKind::Update { before, after } => {
+                        (kind::UPDATE_ROWS, Some(before), Some(after))
+                    }
                     ChangeKind::Delete(row) => (kind::DELETE_ROWS, Some(row), None),
                 };
                 let images = [
@@ -78,11 +82,15 @@ impl RowEvents {
                 ];
                 start.clear();
                 mapped.map.put_rows_start(start, images.iter().flatten().map(AsRef::as_ref));
-                // A replica looks for all keyless rows of an event at once. It would miss one that changes twice.
+                // A replica looks for all keyless rows of an event at once. It would miss one that
+                // changes twice.
                 let keyless = before.zip(after).filter(|_| mapped.layout.key_offsets.is_none());
                 let changes_again =
                     keyless.is_some_and(|(before, _)| results.contains(&mapped.bytes_of(before)));
-                if kind != open_kind || changes_again || body.len() >= EVENT_BYTES || !body.starts_with(start)
+                if kind != open_kind
+                    || changes_again
+                    || body.len() >= EVENT_BYTES
+                    || !body.starts_with(start)
                 {
                     mapped.finish_event(writer, std::mem::replace(&mut open_kind, kind), body)?;
                     body.extend_from_slice(start);
@@ -94,8 +102,10 @@ impl RowEvents {
                         let at = mapped.layout.location_at(record.commit_ts);
                         let column = &table.table.columns[offset].name;
                         io::Error::other(format!(
-                            "{at}: MySQL cannot hold a value of column `{column}`. -accept-doubts-through {} replaces invalid \
-                             characters, and `binlogctl skip` leaves the transaction out", record.commit_ts
+                            "{at}: MySQL cannot hold a value of column `{column}`. \
+                             -accept-doubts-through {} replaces invalid characters, and `binlogctl \
+                             skip` leaves the transaction out",
+                            record.commit_ts
                         ))
                     })?;
                 }
@@ -109,7 +119,11 @@ impl RowEvents {
 impl MappedTable {
     fn new(dialect: &Dialect, table: &TableRef) -> Self {
         let map = TableMap::new(table, |column| stored_type(dialect, &table.table, column));
-        MappedTable { layout: Layout::new(table), map, has_latin1: table.table.columns.iter().any(is_latin1) }
+        MappedTable {
+            layout: Layout::new(table),
+            map,
+            has_latin1: table.table.columns.iter().any(is_latin1),
+        }
     }
 
     fn bytes_of(&self, row: &Row) -> Option<Vec<u8>> {
@@ -126,7 +140,8 @@ impl MappedTable {
         Ok(())
     }
 
-    /// Gives a row the values that it lacks, because most clients need all. `written` is set for an image after the change.
+    /// Gives a row the values that it lacks, because most clients need all. `written` is set for an
+    /// image after the change.
     fn image<'a>(&self, row: &'a Row, written: Option<RowProgress>) -> Cow<'a, Row> {
         if !self.has_latin1 && row.iter().all(Option::is_some) {
             return Cow::Borrowed(row);
@@ -134,23 +149,33 @@ impl MappedTable {
         let layout = &self.layout;
         let table = &self.layout.table.table;
         // A replica finds a keyless row by all values of the image.
-        let may_add = written.is_some() || layout.key_offsets.is_some() && layout.has_key_values(row);
-        let mut row =
-            written.map_or_else(|| row.clone(), |progress| with_placeholders(layout, row, progress));
+        let may_add =
+            written.is_some() || layout.key_offsets.is_some() && layout.has_key_values(row);
+        let mut row = written
+            .map_or_else(|| row.clone(), |progress| with_placeholders(layout, row, progress));
         let is_indexed = |column: &Column| {
-            table.indexes.iter().flat_map(|index| &index.columns).any(|part| part.offset == column.offset)
+            table
+                .indexes
+                .iter()
+                .flat_map(|index| &index.columns)
+                .any(|part| part.offset == column.offset)
         };
         for (value, column) in row.iter_mut().zip(&table.columns) {
             match value {
-                Some(Value::Text(bytes)) if is_latin1(column) && std::str::from_utf8(bytes).is_err() => {
+                Some(Value::Text(bytes))
+                    if is_latin1(column) && std::str::from_utf8(bytes).is_err() =>
+                {
                     *bytes = decode_text(bytes, column).into()
                 }
                 // A replica would store a made-up value. It computes one that is left out.
                 None if column.is_generated()
-                    && (column.generated_stored || column.ty.is_not_null() || is_indexed(column)) => {}
+                    && (column.generated_stored
+                        || column.ty.is_not_null()
+                        || is_indexed(column)) => {}
                 None if may_add && column.is_generated() => *value = Some(Value::Null),
                 None if may_add => {
-                    let other = || if column.ty.is_not_null() { column.zero() } else { Value::Null };
+                    let other =
+                        || if column.ty.is_not_null() { column.zero() } else { Value::Null };
                     *value = Some(column.origin_value().ok().flatten().unwrap_or_else(other));
                 }
                 _ => {}

@@ -13,8 +13,8 @@ use sha2::{Digest as _, Sha256};
 use crate::ddl::numbering::Numbering;
 
 const FILE_NAME: &str = "tidb-bin.json";
-/// The version of this file. Version 1 has no `numbering`, and means the first one. A file keeps its version, so that the
-/// release which has made it can still open it.
+/// The version of this file. Version 1 has no `numbering`, and means the first one. A file keeps
+/// its version, so that the release which has made it can still open it.
 const VERSION: u32 = 2;
 
 /// All that two drainers must share to write the same GTIDs.
@@ -33,8 +33,8 @@ pub struct Identity {
 pub(super) struct DdlState {
     /// The names in the replicas' recycle bin.
     pub(super) recycle_bin: Vec<String>,
-    /// The ids of table and index for each early index drop. A stream that starts again repeats it, but a replica
-    /// cannot drop an index twice.
+    /// The ids of table and index for each early index drop. A stream that starts again repeats it,
+    /// but a replica cannot drop an index twice.
     pub(super) dropped_indexes: BTreeSet<(i64, i64)>,
 }
 
@@ -54,15 +54,23 @@ pub(super) struct State {
 }
 
 impl State {
-    /// Reads the state of a directory, or saves a new one. Later starts keep the first `start` and `captures`.
-    /// `numbering` is the one that the operator asks for.
-    pub(super) fn open(dir: &Path, identity: Identity, numbering: Option<Numbering>) -> io::Result<Self> {
+    /// Reads the state of a directory, or saves a new one. Later starts keep the first `start` and
+    /// `captures`. `numbering` is the one that the operator asks for.
+    pub(super) fn open(
+        dir: &Path,
+        identity: Identity,
+        numbering: Option<Numbering>,
+    ) -> io::Result<Self> {
         let path = dir.join(FILE_NAME);
         let refuse = |why: String| Err(io::Error::other(format!("{}: {why}", path.display())));
         let state = match std::fs::read(&path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return refuse(error.to_string()),
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                return refuse(error.to_string());
+            }
             Err(_) if !file_numbers(dir)?.is_empty() => {
-                return refuse("it is missing. Move the files away, and write them again".to_owned());
+                return refuse(
+                    "it is missing. Move the files away, and write them again".to_owned(),
+                );
             }
             Err(_) if identity.captures.is_none() => {
                 return refuse("no pump is registered. Start the pumps first".to_owned());
@@ -81,13 +89,15 @@ impl State {
         };
         if state.identity.settings != identity.settings {
             return refuse(format!(
-                "the files were written for {}, and this drainer has {}. Give it new directories, and its clients a new snapshot",
+                "the files were written for {}, and this drainer has {}. Give it new directories, \
+                 and its clients a new snapshot",
                 state.identity.settings, identity.settings
             ));
         }
         if let Some(wanted) = numbering.filter(|wanted| *wanted != state.numbering()) {
             return refuse(format!(
-                "the files have the GTID numbering {}, and -mysql-numbering is {wanted}. Remove that flag, or give the drainer new directories",
+                "the files have the GTID numbering {}, and -mysql-numbering is {wanted}. Remove \
+                 that flag, or give the drainer new directories",
                 state.numbering()
             ));
         }
@@ -122,8 +132,10 @@ impl State {
     /// Each UUID, with the commit_ts from which it counts.
     pub(super) fn uuids(&self) -> Vec<(CommitTs, Uuid)> {
         let Identity { start, captures, settings } = &self.identity;
-        let first =
-            (CommitTs::ZERO, format!("{} {start} {} {settings}", self.numbering(), *captures == Some(true)));
+        let first = (
+            CommitTs::ZERO,
+            format!("{} {start} {} {settings}", self.numbering(), *captures == Some(true)),
+        );
         let mut hash = Sha256::new();
         let next = |(since, text): &(CommitTs, String)| {
             hash.update(format!("{since} {text}\n"));
@@ -153,7 +165,11 @@ mod tests {
     }
 
     fn identity() -> Identity {
-        Identity { start: CommitTs::new(5), captures: Some(false), settings: "cluster 7".to_owned() }
+        Identity {
+            start: CommitTs::new(5),
+            captures: Some(false),
+            settings: "cluster 7".to_owned(),
+        }
     }
 
     fn frozen(version: u32) -> Vec<u8> {
@@ -168,7 +184,8 @@ mod tests {
         assert_eq!(State::parse(&frozen(2)).unwrap(), new);
         assert_ne!(new.uuids()[0], State::parse(&frozen(1)).unwrap().uuids()[0]);
 
-        let later = String::from_utf8(frozen(2)).unwrap().replace("\"numbering\":2", "\"numbering\":99");
+        let later =
+            String::from_utf8(frozen(2)).unwrap().replace("\"numbering\":2", "\"numbering\":99");
         assert!(State::parse(later.as_bytes()).unwrap_err().contains("a later version"));
     }
 

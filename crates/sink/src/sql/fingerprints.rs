@@ -1,8 +1,9 @@
 //! Finds many rows of a keyless table in one pass over it.
 //!
-//! The server computes a *fingerprint* of each row, and looks it up in a list. The fingerprint begins with a *hash*: 128
-//! bits of the SHA-256 of the values that all servers print alike. Floats and JSON follow, and the server prints them on
-//! both sides of the comparison. If a fingerprint finds nothing, the caller searches for the row by its values.
+//! The server computes a *fingerprint* of each row, and looks it up in a list. The fingerprint
+//! begins with a *hash*: 128 bits of the SHA-256 of the values that all servers print alike. Floats
+//! and JSON follow, and the server prints them on both sides of the comparison. If a fingerprint
+//! finds nothing, the caller searches for the row by its values.
 
 use std::collections::HashMap;
 
@@ -60,7 +61,8 @@ impl Fingerprints {
             printed.iter().map(|(_, column)| printed_sql(layout, column, &backtick(&column.name))),
         );
         let of_row = |row: &&Row| {
-            let texts = hashed.iter().map(|(offset, column)| hashed_text(layout, *offset, column, row));
+            let texts =
+                hashed.iter().map(|(offset, column)| hashed_text(layout, *offset, column, row));
             let mut hash = sha(texts.collect::<Option<Vec<_>>>()?.join(",").as_bytes());
             hash.truncate(Self::HASH_DIGITS);
             let values = printed.iter().map(|(offset, column)| {
@@ -79,7 +81,12 @@ impl Fingerprints {
         }
         let table = statement::quoted_table(layout);
         let of_table = Fingerprint { hash, sql };
-        rows.iter().any(Option::is_some).then(|| Fingerprints { table, of_table, rows, scope: String::new() })
+        rows.iter().any(Option::is_some).then(|| Fingerprints {
+            table,
+            of_table,
+            rows,
+            scope: String::new(),
+        })
     }
 
     /// The hash of a row. `None`: the statements do not look for this row.
@@ -98,16 +105,28 @@ impl Fingerprints {
         self.scope = format!("_tidb_rowid IN ({}) AND ", ids.join(","));
     }
 
-    /// Writes `FROM … WHERE …` for all copies of the rows that `is_chosen` accepts. It must accept one with a hash.
+    /// Writes `FROM … WHERE …` for all copies of the rows that `is_chosen` accepts. It must accept
+    /// one with a hash.
     pub fn source(&self, is_chosen: impl Fn(usize) -> bool) -> String {
         let chosen = self.rows.iter().enumerate().filter(|(index, _)| is_chosen(*index));
-        let list: Vec<&str> = chosen.filter_map(|(_, row)| Some(row.as_ref()?.sql.as_str())).collect();
-        format!("FROM {} WHERE {}{} IN ({})", self.table, self.scope, self.of_table.sql, list.join(","))
+        let list: Vec<&str> =
+            chosen.filter_map(|(_, row)| Some(row.as_ref()?.sql.as_str())).collect();
+        format!(
+            "FROM {} WHERE {}{} IN ({})",
+            self.table,
+            self.scope,
+            self.of_table.sql,
+            list.join(",")
+        )
     }
 
     /// Writes the query for the `hash` and the `copies` of each row that exists.
     pub fn count_query(&self) -> String {
-        format!("SELECT {} AS hash, COUNT(*) AS copies {} GROUP BY 1", self.hash_sql(), self.source(|_| true))
+        format!(
+            "SELECT {} AS hash, COUNT(*) AS copies {} GROUP BY 1",
+            self.hash_sql(),
+            self.source(|_| true)
+        )
     }
 
     /// Reads the result of [`Fingerprints::count_query`]. `None`: the row has no hash.
@@ -116,7 +135,9 @@ impl Fingerprints {
             .iter()
             .filter_map(|row| Some((row.first()?.as_deref()?, row.get(1)?.as_ref()?.parse().ok()?)))
             .collect();
-        (0..self.rows.len()).map(|index| Some(found.get(self.hash(index)?).copied().unwrap_or(0))).collect()
+        (0..self.rows.len())
+            .map(|index| Some(found.get(self.hash(index)?).copied().unwrap_or(0)))
+            .collect()
     }
 }
 
@@ -134,7 +155,8 @@ fn joined(hash: &str, printed: impl Iterator<Item = String>) -> String {
     sha_sql(printed).map_or_else(|| hash.to_owned(), |rest| format!("CONCAT({hash}, {rest})"))
 }
 
-/// The expression that gives the [`hashed_text`] of a column. `None`: servers print this type in different ways.
+/// The expression that gives the [`hashed_text`] of a column. `None`: servers print this type in
+/// different ways.
 fn hashed_sql(column: &Column) -> Option<String> {
     let name = backtick(&column.name);
     Some(match column.ty.tp {

@@ -16,7 +16,8 @@ pub struct GuardedChange {
     pub table: TableRef,
     /// The row before the change. `None`: it must not exist.
     pub expected: Option<Row>,
-    /// The row after the change. `None`: delete it. Columns without a value keep their old one or get the default.
+    /// The row after the change. `None`: delete it. Columns without a value keep their old one or
+    /// get the default.
     pub wanted: Option<Row>,
     /// Number of identical rows to insert or delete in a keyless table. Otherwise 1.
     pub copies: u64,
@@ -29,12 +30,13 @@ pub struct GuardedChange {
 pub enum Guard {
     /// All values.
     Row,
-    /// The key, and the values that the update changes. Others may change the rest of the row at any time.
+    /// The key, and the values that the update changes. Others may change the rest of the row at
+    /// any time.
     Columns,
 }
 
-/// Returns the text of a change in version 1 of an undo's digest. An interrupted undo has saved that digest, so this text
-/// must stay as it is. No server runs it.
+/// Returns the text of a change in version 1 of an undo's digest. An interrupted undo has saved
+/// that digest, so this text must stay as it is. No server runs it.
 pub fn first_digest_text(change: &GuardedChange) -> Option<String> {
     let layout = Layout::new(&change.table);
     let sql = match (&change.expected, &change.wanted) {
@@ -45,7 +47,8 @@ pub fn first_digest_text(change: &GuardedChange) -> Option<String> {
         }
         (None, Some(wanted)) => statement::insert_row("INSERT", &layout, wanted),
         (Some(expected), Some(wanted)) => {
-            let changed = |(new, old): (&Option<Value>, _)| new.as_ref().filter(|_| new != old).cloned();
+            let changed =
+                |(new, old): (&Option<Value>, _)| new.as_ref().filter(|_| new != old).cloned();
             let changed_values: Row = wanted.iter().zip(expected).map(changed).collect();
             let mut assignments = statement::assignments(&layout, &changed_values);
             if assignments.is_empty() {
@@ -67,7 +70,9 @@ fn expected_row_condition(layout: &Layout, row: &Row) -> String {
     let is_json = |v: &Option<Value>| matches!(v, Some(Value::Json(_)));
     let without_json: Row = row.iter().map(|v| if is_json(v) { None } else { v.clone() }).collect();
     let mut out = statement::equal_row_condition(layout, &without_json);
-    for (column, value) in layout.table.table.columns.iter().zip(row).filter(|(c, _)| c.is_writable()) {
+    for (column, value) in
+        layout.table.table.columns.iter().zip(row).filter(|(c, _)| c.is_writable())
+    {
         let Some(value @ Value::Json(_)) = value else { continue };
         let mut text = String::new();
         literal::push_literal(&mut text, value, column);
@@ -106,8 +111,14 @@ mod tests {
             })
             .unwrap_or_default()
         };
-        assert_eq!(sql(row(2), row(1)), "UPDATE `d`.`t` SET `v` = 1 WHERE `id` <=> 1 AND `v` <=> 2 LIMIT 1;");
-        assert_eq!(sql(row(2), None), "DELETE FROM `d`.`t` WHERE `id` <=> 1 AND `v` <=> 2 LIMIT 1;");
+        assert_eq!(
+            sql(row(2), row(1)),
+            "UPDATE `d`.`t` SET `v` = 1 WHERE `id` <=> 1 AND `v` <=> 2 LIMIT 1;"
+        );
+        assert_eq!(
+            sql(row(2), None),
+            "DELETE FROM `d`.`t` WHERE `id` <=> 1 AND `v` <=> 2 LIMIT 1;"
+        );
         assert_eq!(sql(None, row(1)), "INSERT INTO `d`.`t` (`id`,`v`) VALUES (1,1);");
         assert_eq!(sql(row(1), row(1)), "");
     }
@@ -123,7 +134,8 @@ mod tests {
         table.columns[2].ty.flag |= flag::ON_UPDATE_NOW;
         let table = TableRef { schema: "d".into(), table: Arc::new(table) };
         let row = |v: i64| Some(vec![Some(Value::Int(1)), Some(Value::Int(v)), Some(Value::Null)]);
-        let change = GuardedChange { table, expected: row(2), wanted: row(1), copies: 1, guard: Guard::Row };
+        let change =
+            GuardedChange { table, expected: row(2), wanted: row(1), copies: 1, guard: Guard::Row };
         let sql = first_digest_text(&change).unwrap();
         assert!(sql.starts_with("UPDATE `d`.`t` SET `v` = 1,`at` = `at` WHERE "), "{sql}");
     }

@@ -15,8 +15,8 @@ use super::row_values::{RowValues, fit_case};
 use crate::dml::key_list::KeyList;
 use crate::dml::statement::{self, quoted_column};
 
-/// Each row needs a bit in [`GuardedGroup::state_query`]. Larger groups save nothing: a server compares each row with
-/// every branch of a CASE.
+/// Each row needs a bit in [`GuardedGroup::state_query`]. Larger groups save nothing: a server
+/// compares each row with every branch of a CASE.
 const MAX_ROWS: usize = 62;
 /// A group ends when its rows take this much memory. Servers refuse statements that are too long.
 const MAX_BYTES: usize = 256 << 10;
@@ -30,7 +30,8 @@ struct Shape {
     guarded: Vec<usize>,
     /// The columns that get their wanted values.
     written: Vec<usize>,
-    /// Columns with ON UPDATE CURRENT_TIMESTAMP that get their wanted values only if they still have the expected ones.
+    /// Columns with ON UPDATE CURRENT_TIMESTAMP that get their wanted values only if they still
+    /// have the expected ones.
     optional: Vec<usize>,
     /// How many copies of each keyless row to delete. 0: this is another kind of change.
     deleted_copies: u64,
@@ -39,8 +40,9 @@ struct Shape {
 impl Shape {
     /// `None`: there is nothing to change.
     fn of(layout: &Layout, change: &GuardedChange) -> Option<Self> {
-        let columns =
-            |row: &Option<Row>| row.as_ref().map(|row| layout.columns_with_value(row)).unwrap_or_default();
+        let columns = |row: &Option<Row>| {
+            row.as_ref().map(|row| layout.columns_with_value(row)).unwrap_or_default()
+        };
         let mut shape = Shape {
             guarded: columns(&change.expected),
             written: columns(&change.wanted),
@@ -56,11 +58,12 @@ impl Shape {
                     let updates_itself =
                         |offset: &usize| layout.column(*offset).is_some_and(|c| c.updates_itself());
                     if !shape.written.iter().all(updates_itself) {
-                        (shape.optional, shape.written) = shape.written.into_iter().partition(updates_itself);
+                        (shape.optional, shape.written) =
+                            shape.written.into_iter().partition(updates_itself);
                     }
-                    shape
-                        .guarded
-                        .retain(|offset| shape.written.contains(offset) || key_of(layout).contains(offset));
+                    shape.guarded.retain(|offset| {
+                        shape.written.contains(offset) || key_of(layout).contains(offset)
+                    });
                 }
             }
             _ => {}
@@ -69,7 +72,8 @@ impl Shape {
     }
 }
 
-/// Sorts changes into groups. Only a run of deletes, of updates or of inserts in one table changes its order.
+/// Sorts changes into groups. Only a run of deletes, of updates or of inserts in one table changes
+/// its order.
 #[derive(Debug)]
 pub struct GuardedGroups {
     server: Option<DbKind>,
@@ -81,7 +85,8 @@ pub struct GuardedGroups {
 }
 
 impl GuardedGroups {
-    /// The groups write their statements for this kind of server. `None`: for a script that runs in all of them.
+    /// The groups write their statements for this kind of server. `None`: for a script that runs in
+    /// all of them.
     pub fn new(server: Option<DbKind>) -> Self {
         GuardedGroups { server, run: None, open: BTreeMap::new(), open_bytes: 0 }
     }
@@ -94,8 +99,9 @@ impl GuardedGroups {
         });
         let mut complete =
             if continues && self.open_bytes < MAX_OPEN_BYTES { Vec::new() } else { self.finish() };
-        let (layout, _) =
-            self.run.get_or_insert_with(|| (Arc::new(Layout::for_server(&change.table, self.server)), kind));
+        let (layout, _) = self.run.get_or_insert_with(|| {
+            (Arc::new(Layout::for_server(&change.table, self.server)), kind)
+        });
         let Some(shape) = Shape::of(layout, &change) else { return complete };
         if bytes >= MAX_BYTES || !can_share(layout, &shape, &change) {
             complete.push(GuardedGroup::new(layout, shape, vec![change]));
@@ -129,7 +135,8 @@ impl GuardedGroups {
 fn can_share(layout: &Layout, shape: &Shape, change: &GuardedChange) -> bool {
     let key = key_of(layout);
     let row = change.expected.as_ref().or(change.wanted.as_ref());
-    let fit = |columns: &[usize], row: &Row| columns.iter().all(|offset| fit_case(layout, *offset, row));
+    let fit =
+        |columns: &[usize], row: &Row| columns.iter().all(|offset| fit_case(layout, *offset, row));
     let is_found = row.is_some_and(|row| fit(key, row)) || KeyList::of(layout, key, row).is_some();
     is_found
         && change
@@ -179,8 +186,8 @@ impl GuardedGroup {
         self.changes.iter().map(|change| change.copies).sum()
     }
 
-    /// Whether the group deletes several rows of a keyless table. No single statement can do that: use
-    /// [`GuardedGroup::fingerprints`], and [`GuardedGroup::only`] for the rest.
+    /// Whether the group deletes several rows of a keyless table. No single statement can do that:
+    /// use [`GuardedGroup::fingerprints`], and [`GuardedGroup::only`] for the rest.
     pub fn is_search(&self) -> bool {
         self.shape.deleted_copies > 0 && self.changes.len() > 1
     }
@@ -199,18 +206,20 @@ impl GuardedGroup {
         rows.flatten().collect()
     }
 
-    /// The statement, without a semicolon. It leaves out the rows that are not as expected, and fails if a key or a unique
-    /// value is taken. Only the first call writes it.
+    /// The statement, without a semicolon. It leaves out the rows that are not as expected, and
+    /// fails if a key or a unique value is taken. Only the first call writes it.
     pub fn statement(&self) -> &str {
         self.statement.get_or_init(|| self.write("", ""))
     }
 
-    /// Like [`GuardedGroup::statement`], but also leaves out the rows whose key or unique value is taken.
+    /// Like [`GuardedGroup::statement`], but also leaves out the rows whose key or unique value is
+    /// taken.
     pub fn lenient_statement(&self) -> String {
         self.write(" IGNORE", "")
     }
 
-    /// Like [`GuardedGroup::statement`], for the delete or update of one row that must only happen if `condition` holds.
+    /// Like [`GuardedGroup::statement`], for the delete or update of one row that must only happen
+    /// if `condition` holds.
     pub fn statement_if(&self, condition: &str) -> String {
         self.write("", &format!("{condition} AND "))
     }
@@ -257,12 +266,13 @@ impl GuardedGroup {
                 layout.column(offset)?.updates_itself().then(|| format!("{name} = {name}"))
             }
         };
-        let assignments: Vec<String> = layout.written_columns.iter().filter_map(assignment).collect();
+        let assignments: Vec<String> =
+            layout.written_columns.iter().filter_map(assignment).collect();
         format!("UPDATE{modifier} {table} SET {} WHERE {condition}", assignments.join(","))
     }
 
-    /// Writes a query for one number. Its bit n is set if the row of change n is **not** in `state`. `None`: the table has
-    /// no key.
+    /// Writes a query for one number. Its bit n is set if the row of change n is **not** in
+    /// `state`. `None`: the table has no key.
     pub fn state_query(&self, state: RowState) -> Option<String> {
         let layout = &*self.layout;
         let key = self.layout.key_offsets.as_ref()?;

@@ -1,7 +1,8 @@
 //! Writes and finds JSON values, with the types inside them.
 //!
-//! The text of JSON has only strings and numbers. So a date, for example, is put into its place with `JSON_REPLACE`.
-//! MariaDB has no JSON type, and gets only the text. A script hides the rest from it in `/*!50700 … */`.
+//! The text of JSON has only strings and numbers. So a date, for example, is put into its place
+//! with `JSON_REPLACE`. MariaDB has no JSON type, and gets only the text. A script hides the rest
+//! from it in `/*!50700 … */`.
 
 use std::fmt::Write as _;
 
@@ -19,7 +20,8 @@ fn has_types(layout: &Layout) -> bool {
     layout.is_portable || layout.kind.has_json_type()
 }
 
-/// Returns `sql` in a form that only servers with a JSON type run. It must not contain a user's text.
+/// Returns `sql` in a form that only servers with a JSON type run. It must not contain a user's
+/// text.
 fn if_has_types(layout: &Layout, sql: &str) -> String {
     match layout.is_portable {
         true => format!("/*!50700 {sql} */"),
@@ -43,7 +45,9 @@ fn hidden_types(layout: &Layout, json: &JsonBinary) -> Vec<JsonScalar> {
     if !has_types(layout) {
         return Vec::new();
     }
-    json.scalars(|ty| ty != ScalarType::Integer && (ty != ScalarType::WholeDouble || layout.is_portable))
+    json.scalars(|ty| {
+        ty != ScalarType::Integer && (ty != ScalarType::WholeDouble || layout.is_portable)
+    })
 }
 
 /// Whether the text is enough for this server.
@@ -70,7 +74,8 @@ fn scalar_literal(layout: &Layout, scalar: &JsonScalar) -> Option<String> {
         (ScalarType::Date, _) => format!("CAST('{text}' AS DATE)"),
         (ScalarType::DateTime, _) => format!("CAST('{text}' AS DATETIME(6))"),
         (ScalarType::Time, _) => format!("CAST('{text}' AS TIME(6))"),
-        // The number of the type is a part of the value's text, and each server gives a literal its own one.
+        // The number of the type is a part of the value's text, and each server gives a literal its
+        // own one.
         (ScalarType::Opaque(tp::VAR_STRING), DbKind::TiDb)
         | (ScalarType::Opaque(tp::VARCHAR), DbKind::MySql) => bytes(),
         (ScalarType::Opaque(_), _) if layout.is_portable => {
@@ -93,11 +98,15 @@ pub(crate) fn value(layout: &Layout, json: &JsonBinary) -> String {
     if replacements.is_empty() {
         return text;
     }
-    format!("{}{text}{}", if_has_types(layout, "JSON_REPLACE("), if_has_types(layout, &(replacements + ")")))
+    format!(
+        "{}{text}{}",
+        if_has_types(layout, "JSON_REPLACE("),
+        if_has_types(layout, &(replacements + ")"))
+    )
 }
 
-/// Writes the condition that the column `name` has this value. A row that came from a dump has lost the types inside its
-/// JSON, and matches, too.
+/// Writes the condition that the column `name` has this value. A row that came from a dump has lost
+/// the types inside its JSON, and matches, too.
 pub(crate) fn condition(layout: &Layout, name: &str, json: &JsonBinary) -> String {
     let is_equal = format!("{name} <=> {}", parsed(layout, &value(layout, json)));
     if is_plain(layout, json) {
@@ -110,12 +119,15 @@ pub(crate) fn condition(layout: &Layout, name: &str, json: &JsonBinary) -> Strin
     format!("({is_equal} OR {found} <=> {})", parsed(layout, &text_literal(layout, json)))
 }
 
-/// Writes the condition that the JSON in a row has the same types as in `row`. Servers take `1` and `1.0` as equal, so
-/// [`condition`] alone can find another row of a keyless table. `None`: there is nothing to tell apart.
+/// Writes the condition that the JSON in a row has the same types as in `row`. Servers take `1` and
+/// `1.0` as equal, so [`condition`] alone can find another row of a keyless table. `None`: there is
+/// nothing to tell apart.
 pub(crate) fn same_types(layout: &Layout, row: &Row) -> Option<String> {
     let mut conditions = Vec::new();
     for &offset in layout.written_columns.iter().filter(|_| has_types(layout)) {
-        let (Some(Some(Value::Json(json))), Some(column)) = (row.get(offset), layout.column(offset)) else {
+        let (Some(Some(Value::Json(json))), Some(column)) =
+            (row.get(offset), layout.column(offset))
+        else {
             continue;
         };
         let mut scalars = json.scalars(|_| true);
@@ -136,5 +148,7 @@ pub(crate) fn same_types(layout: &Layout, row: &Row) -> Option<String> {
 
 /// Writes an ORDER BY that puts the rows with the [`same_types`] first, or nothing.
 pub(crate) fn order_by_types(layout: &Layout, row: &Row) -> String {
-    same_types(layout, row).map(|condition| format!(" ORDER BY ({condition}) DESC")).unwrap_or_default()
+    same_types(layout, row)
+        .map(|condition| format!(" ORDER BY ({condition}) DESC"))
+        .unwrap_or_default()
 }

@@ -23,7 +23,8 @@ pub(crate) struct TableDifferences {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Layout {
     pub(crate) table: TableRef,
-    /// Positions of the columns that the sink writes: visible, and present but not generated in the destination.
+    /// Positions of the columns that the sink writes: visible, and present but not generated in the
+    /// destination.
     pub(crate) written_columns: Vec<usize>,
     /// See [`TableDifferences::has_extra_columns`].
     pub(crate) has_extra_columns: bool,
@@ -31,7 +32,8 @@ pub(crate) struct Layout {
     pub(crate) lacks_changes: bool,
     /// The kind of the destination.
     pub(crate) kind: DbKind,
-    /// The statements are for a script, and must run in MySQL, MariaDB and TiDB. `kind` is MariaDB then.
+    /// The statements are for a script, and must run in MySQL, MariaDB and TiDB. `kind` is MariaDB
+    /// then.
     pub(crate) is_portable: bool,
     /// Positions of the columns by which the sink finds a row. `None`: the table has no key.
     pub(crate) key_offsets: Option<Vec<usize>>,
@@ -46,7 +48,11 @@ impl Layout {
 
     /// Creates the layout for a kind of server. `None`: for a script that runs in all of them.
     pub(crate) fn for_server(table: &TableRef, kind: Option<DbKind>) -> Self {
-        Layout { kind: kind.unwrap_or(DbKind::MariaDb), is_portable: kind.is_none(), ..Self::new(table) }
+        Layout {
+            kind: kind.unwrap_or(DbKind::MariaDb),
+            is_portable: kind.is_none(),
+            ..Self::new(table)
+        }
     }
 
     /// Sets the kind of the destination.
@@ -81,7 +87,11 @@ impl Layout {
     }
 
     pub(crate) fn location_at(&self, commit_ts: CommitTs) -> ErrorLocation {
-        ErrorLocation { schema: self.table.schema.clone(), table: self.table.table.name.clone(), commit_ts }
+        ErrorLocation {
+            schema: self.table.schema.clone(),
+            table: self.table.table.name.clone(),
+            commit_ts,
+        }
     }
 
     /// Returns the positions of the written columns that have a value in `row`.
@@ -116,21 +126,31 @@ impl Layout {
         if matches!(self.kind, DbKind::TiDb | DbKind::Sqlite) {
             return None;
         }
-        self.written_columns.iter().find_map(|offset| match (row.get(*offset), self.column(*offset)) {
-            (Some(Some(Value::Text(bytes))), Some(column)) => {
-                (std::str::from_utf8(bytes).is_err() && !is_latin1(column)).then_some(column)
+        self.written_columns.iter().find_map(|offset| {
+            match (row.get(*offset), self.column(*offset)) {
+                (Some(Some(Value::Text(bytes))), Some(column)) => {
+                    (std::str::from_utf8(bytes).is_err() && !is_latin1(column)).then_some(column)
+                }
+                _ => None,
             }
-            _ => None,
         })
     }
 
-    /// Whether the row has values for its key. A value is missing while TiDB is dropping a key column.
+    /// Whether the row has values for its key. A value is missing while TiDB is dropping a key
+    /// column.
     pub(crate) fn has_key_values(&self, row: &Row) -> bool {
-        self.key_offsets.iter().flatten().all(|offset| row.get(*offset).is_some_and(Option::is_some))
+        self.key_offsets
+            .iter()
+            .flatten()
+            .all(|offset| row.get(*offset).is_some_and(Option::is_some))
     }
 
-    /// Returns the positions of NOT NULL columns that belong to a unique key and have no value in `row`.
-    pub(crate) fn missing_key_columns<'a>(&'a self, row: &'a Row) -> impl Iterator<Item = usize> + 'a {
+    /// Returns the positions of NOT NULL columns that belong to a unique key and have no value in
+    /// `row`.
+    pub(crate) fn missing_key_columns<'a>(
+        &'a self,
+        row: &'a Row,
+    ) -> impl Iterator<Item = usize> + 'a {
         let parts = self.unique_keys.key_columns().flatten().map(|column| column.offset);
         parts.filter(move |offset| {
             self.written_columns.contains(offset)
@@ -141,5 +161,11 @@ impl Layout {
 }
 
 fn writable_columns(table: &Table) -> Vec<usize> {
-    table.columns.iter().enumerate().filter(|(_, c)| c.is_writable()).map(|(offset, _)| offset).collect()
+    table
+        .columns
+        .iter()
+        .enumerate()
+        .filter(|(_, c)| c.is_writable())
+        .map(|(offset, _)| offset)
+        .collect()
 }

@@ -19,6 +19,10 @@ impl TableName {
 
     /// Returns the name for a statement in SQLite or MySQL.
     pub(crate) fn quoted(&self, sqlite: bool) -> String {
-        if sqlite { sqlite_table(&self.schema, &self.table) } else { mysql_table(&self.schema, &self.table) }
+        if sqlite {
+            sqlite_table(&self.schema, &self.table)
+        } else {
+            mysql_table(&self.schema, &self.table)
+        }
     }
 }

@@ -39,12 +39,14 @@ impl RowPattern<'_> {
     pub(crate) fn mysql_condition(&self, layout: &Layout) -> String {
         let mut parts = Vec::new();
         parts.extend(
-            Some(statement::equal_row_condition(layout, self.values)).filter(|text| !text.is_empty()),
+            Some(statement::equal_row_condition(layout, self.values))
+                .filter(|text| !text.is_empty()),
         );
         for digest in self.digests {
             let Some(column) = layout.column(digest.column_offset) else { continue };
             let name = backtick(&column.name);
-            let value = if column.ty.is_text() { format!("CONVERT({name} USING utf8mb4)") } else { name };
+            let value =
+                if column.ty.is_text() { format!("CONVERT({name} USING utf8mb4)") } else { name };
             let mut checksum = String::new();
             literal::push_hex_digits(&mut checksum, &digest.sha256);
             parts.push(format!(
@@ -57,11 +59,16 @@ impl RowPattern<'_> {
         if parts.is_empty() { "TRUE".to_owned() } else { format!("({})", parts.join(" AND ")) }
     }
 
-    /// Writes the conditions for long values in SQLite. Compares only lengths, because SQLite has no checksums.
+    /// Writes the conditions for long values in SQLite. Compares only lengths, because SQLite has
+    /// no checksums.
     pub(crate) fn sqlite_lengths(&self, layout: &Layout) -> String {
         let length = |digest: &ValueDigest| {
             let column = layout.column(digest.column_offset)?;
-            Some(format!(" AND length(CAST({} AS BLOB)) = {}", double_quote(&column.name), digest.length))
+            Some(format!(
+                " AND length(CAST({} AS BLOB)) = {}",
+                double_quote(&column.name),
+                digest.length
+            ))
         };
         self.digests.iter().filter_map(length).collect()
     }
@@ -71,7 +78,8 @@ pub(crate) fn key_of(layout: &Layout) -> &[usize] {
     layout.key_offsets.as_deref().unwrap_or_default()
 }
 
-/// Joins the `conditions` of `rows` by OR, so that the server looks the rows up in the index over `columns`.
+/// Joins the `conditions` of `rows` by OR, so that the server looks the rows up in the index over
+/// `columns`.
 pub(crate) fn any_condition<'a>(
     layout: &Layout,
     columns: &[usize],
@@ -87,28 +95,41 @@ pub(crate) fn any_condition<'a>(
 
 /// Writes a query that counts the rows that match at least one pattern.
 pub(crate) fn count_any_query(layout: &Layout, patterns: &[RowPattern<'_>]) -> String {
-    let conditions: Vec<String> = patterns.iter().map(|pattern| pattern.mysql_condition(layout)).collect();
-    let any =
-        any_condition(layout, key_of(layout), patterns.iter().map(|pattern| pattern.values), &conditions);
+    let conditions: Vec<String> =
+        patterns.iter().map(|pattern| pattern.mysql_condition(layout)).collect();
+    let any = any_condition(
+        layout,
+        key_of(layout),
+        patterns.iter().map(|pattern| pattern.values),
+        &conditions,
+    );
     format!("SELECT COUNT(*) FROM {} WHERE {any}", statement::quoted_table(layout))
 }
 
 /// Writes a query that counts for each pattern how many rows match it. See [`count_query`].
 pub(crate) fn count_copies_query(layout: &Layout, patterns: &[RowPattern<'_>]) -> String {
-    let conditions: Vec<String> = patterns.iter().map(|pattern| pattern.mysql_condition(layout)).collect();
+    let conditions: Vec<String> =
+        patterns.iter().map(|pattern| pattern.mysql_condition(layout)).collect();
     let table = statement::quoted_table(layout);
-    let any =
-        any_condition(layout, key_of(layout), patterns.iter().map(|pattern| pattern.values), &conditions);
+    let any = any_condition(
+        layout,
+        key_of(layout),
+        patterns.iter().map(|pattern| pattern.values),
+        &conditions,
+    );
     count_query(&table, conditions.iter().map(String::as_str), &any)
 }
 
-/// Converts the result of a `count_copies_query` to one count per pattern. `patterns` is the number of patterns.
+/// Converts the result of a `count_copies_query` to one count per pattern. `patterns` is the number
+/// of patterns.
 pub fn copy_counts(patterns: usize, rows: Vec<Vec<Option<String>>>) -> Vec<u64> {
     let mut copies = vec![0; patterns];
     for row in rows {
-        let mut numbers = row.into_iter().map(|text| text.and_then(|text| text.parse::<u64>().ok()));
+        let mut numbers =
+            row.into_iter().map(|text| text.and_then(|text| text.parse::<u64>().ok()));
         if let (Some(Some(index)), Some(Some(count))) = (numbers.next(), numbers.next())
-            && let Some(copies) = usize::try_from(index).ok().and_then(|index| copies.get_mut(index))
+            && let Some(copies) =
+                usize::try_from(index).ok().and_then(|index| copies.get_mut(index))
         {
             *copies = count;
         }
@@ -126,9 +147,9 @@ pub fn only_keys(table: &Table, rows: &[&Row]) -> Vec<Row> {
     rows.iter().map(only_key).collect()
 }
 
-/// Writes a query that counts for each condition how many rows meet it, in one pass over the table. A row counts only
-/// for the first condition that it meets. The result has one (index, count) row for each condition with a non-zero
-/// count.
+/// Writes a query that counts for each condition how many rows meet it, in one pass over the table.
+/// A row counts only for the first condition that it meets. The result has one (index, count) row
+/// for each condition with a non-zero count.
 ///
 /// `any_condition` joins the conditions by OR.
 pub(crate) fn count_query<'a>(
@@ -136,13 +157,15 @@ pub(crate) fn count_query<'a>(
     conditions: impl Iterator<Item = &'a str>,
     any_condition: &str,
 ) -> String {
-    // Name the columns. TiDB would use the start of the expression as the name, and may cut it inside a character.
+    // Name the columns. TiDB would use the start of the expression as the name, and may cut it
+    // inside a character.
     let mut sql = String::from("SELECT CAST(CASE");
     for (number, condition) in conditions.enumerate() {
         sql.push_str(&format!(" WHEN {condition} THEN {number}"));
     }
     sql + &format!(
-        " END AS UNSIGNED) AS number, CAST(COUNT(*) AS UNSIGNED) AS copies FROM {table} WHERE {any_condition} GROUP BY 1"
+        " END AS UNSIGNED) AS number, CAST(COUNT(*) AS UNSIGNED) AS copies FROM {table} WHERE \
+         {any_condition} GROUP BY 1"
     )
 }
 
@@ -155,8 +178,8 @@ mod tests {
         let sql = count_query("`t`", ["`a` <=> '中'", "`a` <=> '文'"].into_iter(), "TRUE");
         assert_eq!(
             sql,
-            "SELECT CAST(CASE WHEN `a` <=> '中' THEN 0 WHEN `a` <=> '文' THEN 1 END AS UNSIGNED) AS number, \
-             CAST(COUNT(*) AS UNSIGNED) AS copies FROM `t` WHERE TRUE GROUP BY 1"
+            "SELECT CAST(CASE WHEN `a` <=> '中' THEN 0 WHEN `a` <=> '文' THEN 1 END AS UNSIGNED) AS \
+             number, CAST(COUNT(*) AS UNSIGNED) AS copies FROM `t` WHERE TRUE GROUP BY 1"
         );
     }
 }

@@ -16,19 +16,22 @@ use crate::warn_once::WarnOnce;
 
 /// Session settings that this crate's SQL text needs. Write them at the start of a script.
 ///
-/// Each server refuses the settings of the others. The stock clients drop the comments that only one server runs, so the
-/// script asks the server what it is. The comments serve a TiDB that hides its name.
+/// Each server refuses the settings of the others. The stock clients drop the comments that only
+/// one server runs, so the script asks the server what it is. The comments serve a TiDB that hides
+/// its name.
 pub const SESSION_SQL: &str = "SET NAMES utf8mb4;\nSET time_zone = '+00:00';\n\
     SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES';\n\
     SET autocommit = 1, sql_safe_updates = 0;\n\
-    SET foreign_key_checks = 0 /*M! , check_constraint_checks = 0 */ /*T! , allow_auto_random_explicit_insert = 1 */;\n\
-    SET @own_settings = CASE \
-    WHEN @@version_comment LIKE '%TiDB%' THEN 'SET allow_auto_random_explicit_insert = 1, tidb_txn_mode = ''pessimistic''' \
-    WHEN VERSION() LIKE '%MariaDB%' THEN 'SET check_constraint_checks = 0' ELSE 'SET foreign_key_checks = 0' END;\n\
-    PREPARE own_settings FROM @own_settings;\nEXECUTE own_settings;\nDEALLOCATE PREPARE own_settings;\n";
+    SET foreign_key_checks = 0 /*M! , check_constraint_checks = 0 */ /*T! , \
+    allow_auto_random_explicit_insert = 1 */;\n\
+    SET @own_settings = CASE WHEN @@version_comment LIKE '%TiDB%' THEN 'SET \
+    allow_auto_random_explicit_insert = 1, tidb_txn_mode = ''pessimistic''' WHEN VERSION() LIKE \
+    '%MariaDB%' THEN 'SET check_constraint_checks = 0' ELSE 'SET foreign_key_checks = 0' END;\n\
+    PREPARE own_settings FROM @own_settings;\nEXECUTE own_settings;\nDEALLOCATE PREPARE \
+    own_settings;\n";
 
-/// Starts a transaction in which each statement reports conflicts immediately. In optimistic mode, TiDB would report
-/// some of them only at COMMIT. Other servers ignore the comment.
+/// Starts a transaction in which each statement reports conflicts immediately. In optimistic mode,
+/// TiDB would report some of them only at COMMIT. Other servers ignore the comment.
 pub const BEGIN_SQL: &str = "BEGIN /*T! PESSIMISTIC */";
 
 /// The database for which to write SQL text.
@@ -39,7 +42,8 @@ pub enum SqlDialect {
     MariaDb,
     /// MySQL.
     MySql,
-    /// TiDB. A DDL keeps its original text if it has details that only TiDB supports, such as partitions.
+    /// TiDB. A DDL keeps its original text if it has details that only TiDB supports, such as
+    /// partitions.
     TiDb,
 }
 
@@ -72,11 +76,14 @@ pub fn render_dml_sql(txn: &Transaction, dialect: SqlDialect) -> Vec<String> {
         .iter()
         .map(|change| {
             // Users also run the default dialect in MySQL and TiDB.
-            let layout =
-                Layout::for_server(&change.table, (dialect != SqlDialect::MariaDb).then(|| dialect.into()));
+            let layout = Layout::for_server(
+                &change.table,
+                (dialect != SqlDialect::MariaDb).then(|| dialect.into()),
+            );
             let condition = |row: &Row| match layout.key_offsets {
                 Some(_)
-                    if layout.check_value_count(row, txn.commit_ts).is_ok() && layout.has_key_values(row) =>
+                    if layout.check_value_count(row, txn.commit_ts).is_ok()
+                        && layout.has_key_values(row) =>
                 {
                     statement::key_condition(&layout, row)
                 }
@@ -88,7 +95,9 @@ pub fn render_dml_sql(txn: &Transaction, dialect: SqlDialect) -> Vec<String> {
                     let assignments = statement::assignments(&layout, after);
                     statement::update_where(&layout, &assignments, &condition(before)) + ";"
                 }
-                ChangeKind::Delete(row) => statement::delete_where(&layout, &condition(row), 1) + ";",
+                ChangeKind::Delete(row) => {
+                    statement::delete_where(&layout, &condition(row), 1) + ";"
+                }
             }
         })
         .collect()
@@ -109,14 +118,19 @@ pub fn render_ddl_sql(ddl: &Ddl, dialect: SqlDialect) -> Vec<String> {
                 lines.extend(zone.iter().map(|name| format!("SET time_zone = {name};")));
                 let modes = Some(statement.sql_modes.join(",")).filter(|modes| !modes.is_empty());
                 lines.extend(
-                    modes.iter().map(|modes| format!("SET sql_mode = CONCAT(@@sql_mode, ',{modes}');")),
+                    modes
+                        .iter()
+                        .map(|modes| format!("SET sql_mode = CONCAT(@@sql_mode, ',{modes}');")),
                 );
-                let sql =
-                    if is_tidb { uncomment_tidb_clauses(&statement.sql) } else { statement.sql.to_string() };
+                let sql = if is_tidb {
+                    uncomment_tidb_clauses(&statement.sql)
+                } else {
+                    statement.sql.to_string()
+                };
                 lines.push(format!("{};", sql.trim().trim_end_matches(';')));
-                lines.extend(
-                    modes.map(|_| "SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES';".to_owned()),
-                );
+                lines.extend(modes.map(|_| {
+                    "SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES';".to_owned()
+                }));
                 lines.extend(zone.map(|_| "SET time_zone = '+00:00';".to_owned()));
             }
             lines
@@ -149,8 +163,10 @@ mod tests {
 
     #[test]
     fn no_clause_for_tidb_stays_in_a_comment() {
-        let sql = "CREATE TABLE t (a BIGINT KEY /*T![auto_rand] AUTO_RANDOM(5) */ COMMENT '/*T! x */') /*T! PRE_SPLIT_REGIONS=2 */";
-        let plain = "CREATE TABLE t (a BIGINT KEY AUTO_RANDOM(5) COMMENT '/*T! x */') PRE_SPLIT_REGIONS=2";
+        let sql = "CREATE TABLE t (a BIGINT KEY /*T![auto_rand] AUTO_RANDOM(5) */ COMMENT '/*T! x \
+                   */') /*T! PRE_SPLIT_REGIONS=2 */";
+        let plain =
+            "CREATE TABLE t (a BIGINT KEY AUTO_RANDOM(5) COMMENT '/*T! x */') PRE_SPLIT_REGIONS=2";
         assert_eq!(uncomment_tidb_clauses(sql), plain);
     }
 

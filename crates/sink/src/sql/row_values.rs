@@ -1,4 +1,5 @@
-//! Writes expressions that have another value for each of several rows: `CASE id WHEN 1 THEN 10 WHEN 2 THEN 20 END`.
+//! Writes expressions that have another value for each of several rows:
+//! `CASE id WHEN 1 THEN 10 WHEN 2 THEN 20 END`.
 
 use binlog_catalog::{Column, Row, Value, tp};
 use binlog_database::literal;
@@ -32,7 +33,8 @@ impl<'a> RowValues<'a> {
             }
             sql + " THEN "
         };
-        let case = number_key.map_or("CASE".to_owned(), |key| format!("CASE {}", quoted_column(layout, key)));
+        let case = number_key
+            .map_or("CASE".to_owned(), |key| format!("CASE {}", quoted_column(layout, key)));
         RowValues { layout, case, branches: rows.iter().map(branch).collect() }
     }
 
@@ -55,7 +57,10 @@ impl<'a> RowValues<'a> {
         self.choose(rows.iter().map(|row| {
             let mut sql = String::new();
             match (row.get(offset), self.layout.column(offset)) {
-                (Some(Some(value @ (Value::Time { .. } | Value::Duration { .. }))), Some(column)) => {
+                (
+                    Some(Some(value @ (Value::Time { .. } | Value::Duration { .. }))),
+                    Some(column),
+                ) => {
                     literal::push_text(&mut sql, &time_text(value, column));
                 }
                 _ => statement::push_value(&mut sql, self.layout, offset, row),
@@ -64,14 +69,17 @@ impl<'a> RowValues<'a> {
         }))
     }
 
-    /// Writes the condition that finds each row by its key, if it has its values in `columns`, byte for byte.
+    /// Writes the condition that finds each row by its key, if it has its values in `columns`, byte
+    /// for byte.
     pub(super) fn condition(&self, columns: &[usize], rows: &[&Row]) -> String {
         let layout = self.layout;
         let key = key_of(self.layout);
         let of_row = |row: &&Row| {
             let values = row.iter().enumerate();
             let row = values
-                .map(|(offset, value)| value.as_ref().filter(|_| columns.contains(&offset)).cloned())
+                .map(|(offset, value)| {
+                    value.as_ref().filter(|_| columns.contains(&offset)).cloned()
+                })
                 .collect();
             Some(statement::equal_row_condition(layout, &row))
                 .filter(|sql| !sql.is_empty())
@@ -80,8 +88,10 @@ impl<'a> RowValues<'a> {
         if let [row] = rows {
             return of_row(row);
         }
-        let all_fit = rows.iter().all(|row| columns.iter().all(|offset| fit_case(layout, *offset, row)));
-        let Some(mut sql) = KeyList::of(layout, key, rows.iter().copied()).filter(|_| all_fit) else {
+        let all_fit =
+            rows.iter().all(|row| columns.iter().all(|offset| fit_case(layout, *offset, row)));
+        let Some(mut sql) = KeyList::of(layout, key, rows.iter().copied()).filter(|_| all_fit)
+        else {
             return any_condition(
                 layout,
                 key,
@@ -91,7 +101,10 @@ impl<'a> RowValues<'a> {
         };
         for &offset in columns {
             // The list of keys compares texts only by their collation.
-            if layout.column(offset).is_some_and(|column| column.ty.is_text() || !key.contains(&offset)) {
+            if layout
+                .column(offset)
+                .is_some_and(|column| column.ty.is_text() || !key.contains(&offset))
+            {
                 sql.push_str(" AND ");
                 sql.push_str(&self.is_equal(offset, rows));
             }
@@ -99,18 +112,22 @@ impl<'a> RowValues<'a> {
         sql
     }
 
-    /// Writes the condition that a column has the value of its row. A server converts a literal to the type of the column,
-    /// but not the result of a CASE.
+    /// Writes the condition that a column has the value of its row. A server converts a literal to
+    /// the type of the column, but not the result of a CASE.
     pub(super) fn is_equal(&self, offset: usize, rows: &[&Row]) -> String {
         let name = quoted_column(self.layout, offset);
         let values = self.column(offset, rows);
         let Some(column) = self.layout.column(offset) else { return "FALSE".to_owned() };
         match column.ty.tp {
             _ if column.ty.is_text() => {
-                format!("CAST(CONVERT({name} USING utf8mb4) AS BINARY) <=> CAST({values} AS BINARY)")
+                format!(
+                    "CAST(CONVERT({name} USING utf8mb4) AS BINARY) <=> CAST({values} AS BINARY)"
+                )
             }
             tp::JSON => format!("{name} <=> {}", json::parsed(self.layout, &values)),
-            tp::ENUM | tp::SET | tp::BIT | tp::YEAR => format!("CAST({name} AS UNSIGNED) <=> {values}"),
+            tp::ENUM | tp::SET | tp::BIT | tp::YEAR => {
+                format!("CAST({name} AS UNSIGNED) <=> {values}")
+            }
             tp::DATE | tp::DATETIME | tp::TIMESTAMP | tp::DURATION => {
                 format!("CAST({name} AS CHAR) <=> {values}")
             }
@@ -121,16 +138,21 @@ impl<'a> RowValues<'a> {
 
 /// Whether a value comes out of a CASE as it went in, whatever the values of the other rows are.
 pub(super) fn fit_case(layout: &Layout, offset: usize, row: &Row) -> bool {
-    let (Some(Some(value)), Some(column)) = (row.get(offset), layout.column(offset)) else { return false };
+    let (Some(Some(value)), Some(column)) = (row.get(offset), layout.column(offset)) else {
+        return false;
+    };
     match value {
-        Value::UInt(number) | Value::Set(number) | Value::Bit(number) => i64::try_from(*number).is_ok(),
+        Value::UInt(number) | Value::Set(number) | Value::Bit(number) => {
+            i64::try_from(*number).is_ok()
+        }
         Value::Text(bytes) => column.ty.is_text() && is_storable(layout, offset, bytes),
         Value::Json(value) => json::is_plain(layout, value),
         _ => true,
     }
 }
 
-/// Returns a time as the server prints it in this column, which may have got more digits since the value was written.
+/// Returns a time as the server prints it in this column, which may have got more digits since the
+/// value was written.
 pub(super) fn time_text(value: &Value, column: &Column) -> String {
     let mut value = value.clone();
     if let Value::Time { fsp, .. } | Value::Duration { fsp, .. } = &mut value {

@@ -1,4 +1,5 @@
-//! Runs a SQLite sink in a task of its own, so that the caller can prepare the next events meanwhile.
+//! Runs a SQLite sink in a task of its own, so that the caller can prepare the next events
+//! meanwhile.
 
 use binlog_catalog::Event;
 use binlog_types::TableId;
@@ -109,7 +110,10 @@ impl SqliteActor {
 
     pub(crate) async fn save_checkpoint(&mut self, checkpoint: Checkpoint) -> Result<(), Error> {
         let (reply, result) = oneshot::channel();
-        self.requests.send(Request::SaveCheckpoint(checkpoint, reply)).await.map_err(|_| Error::Stopped)?;
+        self.requests
+            .send(Request::SaveCheckpoint(checkpoint, reply))
+            .await
+            .map_err(|_| Error::Stopped)?;
         result.await.map_err(|_| Error::Stopped)??;
         self.checkpoint = Some(checkpoint);
         Ok(())

@@ -18,12 +18,14 @@ pub(super) async fn copy_rows(
     copy: &TableCopy,
     location: &ErrorLocation,
 ) -> Result<(), Error> {
-    let names: Vec<String> = copy.columns.iter().map(|(column, _)| double_quote(&column.name)).collect();
+    let names: Vec<String> =
+        copy.columns.iter().map(|(column, _)| double_quote(&column.name)).collect();
     let insert_into = format!("INSERT INTO {} ({})", copy.new_table, names.join(","));
     if copy.converts_values() {
         return convert_rows(connection, copy, &insert_into, location).await;
     }
-    let sources: Vec<String> = copy.columns.iter().map(|(_, source)| select_expression(source)).collect();
+    let sources: Vec<String> =
+        copy.columns.iter().map(|(_, source)| select_expression(source)).collect();
     let sql = format!("{insert_into} SELECT {} FROM {}", sources.join(","), copy.old_table);
     let mut query = sqlx::query(AssertSqlSafe(sql.clone()));
     for (column, source) in &copy.columns {
@@ -57,7 +59,9 @@ async fn convert_rows(
         .columns
         .iter()
         .filter_map(|(_, source)| match source {
-            ValueSource::Column(name, _) | ValueSource::ConvertedColumn(name, _) => Some(name.as_str()),
+            ValueSource::Column(name, _) | ValueSource::ConvertedColumn(name, _) => {
+                Some(name.as_str())
+            }
             ValueSource::Constant(_) => None,
         })
         .collect();
@@ -70,7 +74,9 @@ async fn convert_rows(
             format!("{select} ORDER BY {id} LIMIT {PAGE_ROWS}"),
             format!("{select} WHERE {id} > ? ORDER BY {id} LIMIT {PAGE_ROWS}"),
         ),
-        None => (format!("{select} LIMIT {PAGE_ROWS}"), format!("{select} LIMIT {PAGE_ROWS} OFFSET ?")),
+        None => {
+            (format!("{select} LIMIT {PAGE_ROWS}"), format!("{select} LIMIT {PAGE_ROWS} OFFSET ?"))
+        }
     };
     let mut last_position: Option<i64> = None;
     loop {
@@ -118,10 +124,13 @@ fn convert(
     copy: &TableCopy,
     location: &ErrorLocation,
 ) -> Result<Value, Error> {
-    let value = stored.into_value(old).and_then(|value| old.cast(&value, new, copy.time_zone.as_ref()));
+    let value =
+        stored.into_value(old).and_then(|value| old.cast(&value, new, copy.time_zone.as_ref()));
     match value {
         Ok(Value::Null) if new.ty.is_not_null() => Ok(new.zero()),
         Ok(value) => Ok(value),
-        Err(source) => Err(Error::ValueDoesNotFit { location: location.clone(), source: Box::new(source) }),
+        Err(source) => {
+            Err(Error::ValueDoesNotFit { location: location.clone(), source: Box::new(source) })
+        }
     }
 }

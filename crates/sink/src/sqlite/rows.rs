@@ -132,7 +132,10 @@ async fn delete_rows(
         let Some(last) = chunk.last() else { continue };
         let names = quoted_columns(layout, &key);
         let placeholders = placeholders(chunk.len(), key.len());
-        let sql = format!("DELETE FROM {} WHERE ({names}) IN (VALUES {placeholders})", quoted_table(layout));
+        let sql = format!(
+            "DELETE FROM {} WHERE ({names}) IN (VALUES {placeholders})",
+            quoted_table(layout)
+        );
         let values: Vec<_> = chunk.iter().map(|delete| (&key, delete.key_row)).collect();
         execute(connection, layout, last.commit_ts, &sql, &values).await?;
     }
@@ -208,10 +211,13 @@ async fn apply_one_by_one(
             }
             ChangeKind::Update { before, after } => {
                 let columns = layout.columns_with_value(after);
-                let assignments: Vec<String> =
-                    columns.iter().map(|offset| format!("{} = ?", quoted_column(layout, *offset))).collect();
+                let assignments: Vec<String> = columns
+                    .iter()
+                    .map(|offset| format!("{} = ?", quoted_column(layout, *offset)))
+                    .collect();
                 let (condition, condition_columns) = row_condition(layout, before, 1);
-                // In a table with a key, replace rows that conflict. They are older states of other rows.
+                // In a table with a key, replace rows that conflict. They are older states of other
+                // rows.
                 let verb = if has_key { "UPDATE OR REPLACE" } else { "UPDATE" };
                 let sql = format!("{verb} {table} SET {} WHERE {condition}", assignments.join(","));
                 ("update", sql, vec![(columns, after), (condition_columns, before)])
@@ -219,13 +225,18 @@ async fn apply_one_by_one(
         };
         let changed_rows = execute(connection, layout, change.commit_ts, &sql, &values).await?;
         if !has_key {
-            doubts.check_copies(&layout.location_at(change.commit_ts), action, (1, changed_rows), &sql)?;
+            doubts.check_copies(
+                &layout.location_at(change.commit_ts),
+                action,
+                (1, changed_rows),
+                &sql,
+            )?;
         } else if changed_rows == 0
             && let ChangeKind::Update { before, after } = change.kind
             && layout.has_key_values(before)
         {
-            // The row is missing. With `late_rows`, changes can be replayed, and another row may have replaced this
-            // one. Insert it again.
+            // The row is missing. With `late_rows`, changes can be replayed, and another row may
+            // have replaced this one. Insert it again.
             let row = with_placeholders(layout, after, change.progress_after);
             let columns = layout.columns_with_value(&row);
             let sql = insert_statement("INSERT OR REPLACE", layout, &columns, 1);
@@ -245,14 +256,24 @@ pub(crate) async fn count_matching(
     let mut found = 0;
     for chunk in patterns.chunks(max_rows) {
         let condition = |pattern: &RowPattern<'_>| {
-            let same_values = equal_values_condition(layout, &layout.columns_with_value(pattern.values));
+            let same_values =
+                equal_values_condition(layout, &layout.columns_with_value(pattern.values));
             format!("({same_values}{})", pattern.sqlite_lengths(layout))
         };
         let conditions: Vec<String> = chunk.iter().map(condition).collect();
-        let sql = format!("SELECT COUNT(*) FROM {} WHERE {}", quoted_table(layout), conditions.join(" OR "));
+        let sql = format!(
+            "SELECT COUNT(*) FROM {} WHERE {}",
+            quoted_table(layout),
+            conditions.join(" OR ")
+        );
         let mut query = sqlx::query(AssertSqlSafe(sql.clone()));
         for pattern in chunk {
-            query = bind_columns(query, layout, &layout.columns_with_value(pattern.values), pattern.values);
+            query = bind_columns(
+                query,
+                layout,
+                &layout.columns_with_value(pattern.values),
+                pattern.values,
+            );
         }
         let with_statement = &binlog_database::Error::in_statement(&sql);
         let row = query.fetch_one(&mut *connection).await.map_err(with_statement)?;
@@ -266,22 +287,28 @@ fn equal_values_condition(layout: &Layout, columns: &[usize]) -> String {
     if columns.is_empty() {
         return "1".to_owned();
     }
-    let conditions = columns.iter().map(|offset| format!("{} IS ?", quoted_column(layout, *offset)));
+    let conditions =
+        columns.iter().map(|offset| format!("{} IS ?", quoted_column(layout, *offset)));
     conditions.collect::<Vec<_>>().join(" AND ")
 }
 
-/// Writes the condition that finds `copies` copies of a row. Also returns the columns whose values must be bound to
-/// it.
+/// Writes the condition that finds `copies` copies of a row. Also returns the columns whose values
+/// must be bound to it.
 fn row_condition(layout: &Layout, row: &Row, copies: u64) -> (String, Vec<usize>) {
     match &layout.key_offsets {
-        Some(key) if layout.has_key_values(row) => (equal_values_condition(layout, key), key.clone()),
+        Some(key) if layout.has_key_values(row) => {
+            (equal_values_condition(layout, key), key.clone())
+        }
         // The table has no key, or the row has no values for it.
         _ => {
             let table = quoted_table(layout);
             let columns = layout.columns_with_value(row);
             let id = row_id(&layout.table.table).unwrap_or("rowid");
             let same_values = equal_values_condition(layout, &columns);
-            (format!("{id} IN (SELECT {id} FROM {table} WHERE {same_values} LIMIT {copies})"), columns)
+            (
+                format!("{id} IN (SELECT {id} FROM {table} WHERE {same_values} LIMIT {copies})"),
+                columns,
+            )
         }
     }
 }

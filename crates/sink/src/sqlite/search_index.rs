@@ -1,4 +1,5 @@
-//! Gives a keyless table an index for the time of one transaction, so that not each delete reads the whole table.
+//! Gives a keyless table an index for the time of one transaction, so that not each delete reads
+//! the whole table.
 
 use std::collections::{HashMap, HashSet};
 
@@ -41,7 +42,11 @@ pub(super) async fn create(
         if !columns.is_empty() {
             run(
                 connection,
-                format!("CREATE INDEX {name} ON {} ({})", sqlite_table(database, table), columns.join(",")),
+                format!(
+                    "CREATE INDEX {name} ON {} ({})",
+                    sqlite_table(database, table),
+                    columns.join(",")
+                ),
             )
             .await?;
             names.push(name);
@@ -50,14 +55,18 @@ pub(super) async fn create(
     Ok(names)
 }
 
-pub(super) async fn remove(connection: &mut SqliteConnection, names: Vec<String>) -> Result<(), Error> {
+pub(super) async fn remove(
+    connection: &mut SqliteConnection,
+    names: Vec<String>,
+) -> Result<(), Error> {
     for name in names {
         run(connection, format!("DROP INDEX {name}")).await?;
     }
     Ok(())
 }
 
-/// The columns that tell the rows apart best. One is enough if all its values differ. Short values go first.
+/// The columns that tell the rows apart best. One is enough if all its values differ. Short values
+/// go first.
 fn telling_columns(layout: &Layout, rows: &[&Row]) -> Vec<String> {
     let mut columns = Vec::new();
     for offset in layout.columns_with_value(rows[0]) {
@@ -71,7 +80,10 @@ fn telling_columns(layout: &Layout, rows: &[&Row]) -> Vec<String> {
     }
     columns.sort_unstable();
     columns.truncate(if matches!(columns.first(), Some((0, ..))) { 1 } else { MAX_COLUMNS });
-    columns.iter().filter_map(|(.., offset)| Some(double_quote(&layout.column(*offset)?.name))).collect()
+    columns
+        .iter()
+        .filter_map(|(.., offset)| Some(double_quote(&layout.column(*offset)?.name)))
+        .collect()
 }
 
 async fn run(connection: &mut SqliteConnection, sql: String) -> Result<(), Error> {

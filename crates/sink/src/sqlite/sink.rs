@@ -1,7 +1,8 @@
 //! Applies events to a SQLite file.
 //!
-//! Each call of `apply` is one transaction, which also saves the position. So each event is applied exactly once,
-//! including DDL and rows of keyless tables. With `late_rows`, rows of tables with a key may be applied again.
+//! Each call of `apply` is one transaction, which also saves the position. So each event is applied
+//! exactly once, including DDL and rows of keyless tables. With `late_rows`, rows of tables with a
+//! key may be applied again.
 
 use std::path::Path;
 use std::time::Duration;
@@ -39,7 +40,11 @@ pub(crate) struct SqliteSink {
 }
 
 impl SqliteSink {
-    pub(crate) async fn open(path: &Path, options: SinkOptions, doubts: Doubts) -> Result<Self, Error> {
+    pub(crate) async fn open(
+        path: &Path,
+        options: SinkOptions,
+        doubts: Doubts,
+    ) -> Result<Self, Error> {
         let settings = SqliteConnectOptions::new()
             .filename(path)
             .create_if_missing(true)
@@ -49,8 +54,10 @@ impl SqliteSink {
             .foreign_keys(false)
             .busy_timeout(Duration::from_secs(30))
             .disable_statement_logging();
-        let connect_error =
-            |source| binlog_database::Error::Connect { destination: path.display().to_string(), source };
+        let connect_error = |source| binlog_database::Error::Connect {
+            destination: path.display().to_string(),
+            source,
+        };
         let mut connection = settings.connect().await.map_err(connect_error)?;
         let saved_state = if options.keep_checkpoint {
             let schema = &options.checkpoint_schema;
@@ -95,13 +102,16 @@ impl SqliteSink {
 
     pub(crate) async fn apply(&mut self, events: &[Event]) -> Result<(), Error> {
         let applied = self.applied_progress();
-        // Late rows may be older than the progress. `write_rows` skips the ones that are already applied.
+        // Late rows may be older than the progress. `write_rows` skips the ones that are already
+        // applied.
         let may_be_late = |event: &Event| self.late_rows && matches!(event, Event::Transaction(_));
         let is_new = |event: &&Event| {
             self.saved_state.is_none() || RowProgress::after(event) > applied || may_be_late(event)
         };
         let events: Vec<&Event> = events.iter().filter(is_new).collect();
-        let Some(last) = events.iter().map(|event| RowProgress::after(event)).max() else { return Ok(()) };
+        let Some(last) = events.iter().map(|event| RowProgress::after(event)).max() else {
+            return Ok(());
+        };
         let progress = last.max(applied);
         self.run_control_statement("BEGIN IMMEDIATE").await?;
         let mut result = self.apply_events(&events).await;
@@ -168,34 +178,44 @@ impl SqliteSink {
         }
     }
 
-    /// Drops the remaining tables of a dropped database. The DDL may not list them all, because the program may not
-    /// know tables created before it started reading the stream.
-    async fn drop_remaining_tables(&mut self, database: &str, commit_ts: CommitTs) -> Result<(), Error> {
+    /// Drops the remaining tables of a dropped database. The DDL may not list them all, because the
+    /// program may not know tables created before it started reading the stream.
+    async fn drop_remaining_tables(
+        &mut self,
+        database: &str,
+        commit_ts: CommitTs,
+    ) -> Result<(), Error> {
         let prefix = sqlite_text(&sqlite_table_name(database, ""));
         let sql = format!(
-            "SELECT name FROM sqlite_master WHERE type = 'table' AND substr(name, 1, length({prefix})) = {prefix}"
+            "SELECT name FROM sqlite_master WHERE type = 'table' AND substr(name, 1, \
+             length({prefix})) = {prefix}"
         );
         let sink_error = Error::cannot("look for the tables of a dropped database");
-        let rows =
-            sqlx::raw_sql(AssertSqlSafe(sql)).fetch_all(&mut self.connection).await.map_err(&sink_error)?;
+        let rows = sqlx::raw_sql(AssertSqlSafe(sql))
+            .fetch_all(&mut self.connection)
+            .await
+            .map_err(&sink_error)?;
         for row in rows {
             let name: String = row.try_get(0).map_err(&sink_error)?;
             let sql = format!("DROP TABLE {}", double_quote(&name));
-            let location = ErrorLocation { schema: database.into(), table: String::new(), commit_ts };
-            let result = sqlx::raw_sql(AssertSqlSafe(sql.clone())).execute(&mut self.connection).await;
+            let location =
+                ErrorLocation { schema: database.into(), table: String::new(), commit_ts };
+            let result =
+                sqlx::raw_sql(AssertSqlSafe(sql.clone())).execute(&mut self.connection).await;
             result.map_err(|source| Error::statement(&location, &sql, source))?;
         }
         Ok(())
     }
 
     async fn write_rows(&mut self, transactions: Vec<&Transaction>) -> Result<(), Error> {
-        // An earlier run may have applied some rows of the first transaction, if that run split it into different
-        // chunks.
+        // An earlier run may have applied some rows of the first transaction, if that run split it
+        // into different chunks.
         let saved_state = self.saved_state.as_ref();
         let applied = saved_state.map(|state| state.applied_progress).unwrap_or_default();
         for transactions in split_at_table_changes(transactions) {
-            let is_applied =
-                |table: &_, record| saved_state.is_some_and(|state| state.is_applied(table, record));
+            let is_applied = |table: &_, record| {
+                saved_state.is_some_and(|state| state.is_applied(table, record))
+            };
             let layout_of = |table: &_| Layout::new(table).with_kind(DbKind::Sqlite);
             let batch = Batch::new(transactions, applied, is_applied, layout_of)?;
             rows::apply_batch(&mut self.connection, &self.doubts, &batch).await?;

@@ -3,11 +3,12 @@
 //! - `checkpoint`: the position up to which everything is applied
 //! - `progress`: the last fully applied record after the checkpoint
 //! - `part`: how many row changes of the next record are applied, if it arrives in chunks
-//! - `applied_ddl`: the DDLs applied after the checkpoint, so that older rows of their tables are not applied again.
-//!   Used only with [`SinkOptions::late_rows`](crate::SinkOptions::late_rows)
+//! - `applied_ddl`: the DDLs applied after the checkpoint, so that older rows of their tables are
+//!   not applied again. Used only with [`SinkOptions::late_rows`](crate::SinkOptions::late_rows)
 //!
-//! `progress` and `part` also record the checkpoint that was current when they were written. If the stored checkpoint
-//! is lower, somebody has rewound it on purpose. The sink then ignores the row, and logs a warning.
+//! `progress` and `part` also record the checkpoint that was current when they were written. If the
+//! stored checkpoint is lower, somebody has rewound it on purpose. The sink then ignores the row,
+//! and logs a warning.
 
 use binlog_catalog::{Ddl, TableRef};
 use binlog_database::DbKind;
@@ -59,20 +60,26 @@ impl SavedState {
                 state.quoted_table("checkpoint")
             ),
             format!(
-                "CREATE TABLE IF NOT EXISTS {} (clusterID TEXT PRIMARY KEY, commit_ts INTEGER NOT NULL, start_ts INTEGER NOT NULL, \
-                 checkpoint_ts INTEGER NOT NULL)",
+                "CREATE TABLE IF NOT EXISTS {} (clusterID TEXT PRIMARY KEY, commit_ts INTEGER NOT \
+                 NULL, start_ts INTEGER NOT NULL, checkpoint_ts INTEGER NOT NULL)",
                 state.quoted_table("progress")
             ),
             format!(
-                "CREATE TABLE IF NOT EXISTS {} (clusterID TEXT PRIMARY KEY, commit_ts INTEGER NOT NULL, start_ts INTEGER NOT NULL, \
-                 sequence INTEGER NOT NULL, checkpoint_ts INTEGER NOT NULL)",
+                "CREATE TABLE IF NOT EXISTS {} (clusterID TEXT PRIMARY KEY, commit_ts INTEGER NOT \
+                 NULL, start_ts INTEGER NOT NULL, sequence INTEGER NOT NULL, checkpoint_ts INTEGER \
+                 NOT NULL)",
                 state.quoted_table("part")
             ),
         ] {
-            sqlx::raw_sql(AssertSqlSafe(sql)).execute(&mut *connection).await.map_err(&sink_error)?;
+            sqlx::raw_sql(AssertSqlSafe(sql))
+                .execute(&mut *connection)
+                .await
+                .map_err(&sink_error)?;
         }
         state.read_checkpoint(connection).await?;
-        state.read_applied_progress(connection, "progress", &RowProgress::ALL_CHANGES.to_string()).await?;
+        state
+            .read_applied_progress(connection, "progress", &RowProgress::ALL_CHANGES.to_string())
+            .await?;
         state.read_applied_progress(connection, "part", "sequence").await?;
         if late_rows {
             state.read_applied_ddls(connection).await?;
@@ -95,7 +102,10 @@ impl SavedState {
             self.quoted_table("checkpoint"),
             self.cluster
         );
-        let row = sqlx::raw_sql(AssertSqlSafe(sql)).fetch_optional(connection).await.map_err(&sink_error)?;
+        let row = sqlx::raw_sql(AssertSqlSafe(sql))
+            .fetch_optional(connection)
+            .await
+            .map_err(&sink_error)?;
         let Some(row) = row else { return Ok(()) };
         let text: String = row.try_get(0).map_err(&sink_error)?;
         (self.checkpoint, self.ts_map) = parse_checkpoint(&text).map_err(|reason| {
@@ -104,8 +114,8 @@ impl SavedState {
         Ok(())
     }
 
-    /// Reads the progress from `table`. `applied_changes` is the SQL expression (a column or a constant) for the number
-    /// of applied changes.
+    /// Reads the progress from `table`. `applied_changes` is the SQL expression (a column or a
+    /// constant) for the number of applied changes.
     async fn read_applied_progress(
         &mut self,
         connection: &mut SqliteConnection,
@@ -114,11 +124,15 @@ impl SavedState {
     ) -> Result<(), Error> {
         let sink_error = Error::cannot("read the position");
         let sql = format!(
-            "SELECT commit_ts, start_ts, {applied_changes}, checkpoint_ts FROM {} WHERE clusterID = '{}'",
+            "SELECT commit_ts, start_ts, {applied_changes}, checkpoint_ts FROM {} WHERE clusterID \
+             = '{}'",
             self.quoted_table(table),
             self.cluster
         );
-        let row = sqlx::raw_sql(AssertSqlSafe(sql)).fetch_optional(connection).await.map_err(&sink_error)?;
+        let row = sqlx::raw_sql(AssertSqlSafe(sql))
+            .fetch_optional(connection)
+            .await
+            .map_err(&sink_error)?;
         let Some(row) = row else { return Ok(()) };
         let field = |column: usize| row.try_get::<i64, _>(column).map_err(&sink_error);
         let commit_ts = field(0)?;
@@ -142,8 +156,8 @@ impl SavedState {
         Ok(())
     }
 
-    /// Whether an earlier run applied a DDL of `table` after `record`. If so, it also applied the table's rows in
-    /// `record`.
+    /// Whether an earlier run applied a DDL of `table` after `record`. If so, it also applied the
+    /// table's rows in `record`.
     pub(super) fn is_applied(&self, table: &TableRef, record: RecordId) -> bool {
         self.applied_before.is_applied(table, record)
     }
@@ -151,14 +165,18 @@ impl SavedState {
     async fn read_applied_ddls(&mut self, connection: &mut SqliteConnection) -> Result<(), Error> {
         let table = self.quoted_table("applied_ddl");
         let sql = format!(
-            "CREATE TABLE IF NOT EXISTS {table} (clusterID TEXT, commit_ts INTEGER, start_ts INTEGER, scope TEXT NOT NULL, \
-             PRIMARY KEY (clusterID, commit_ts, start_ts))"
+            "CREATE TABLE IF NOT EXISTS {table} (clusterID TEXT, commit_ts INTEGER, start_ts \
+             INTEGER, scope TEXT NOT NULL, PRIMARY KEY (clusterID, commit_ts, start_ts))"
         );
         let sink_error = Error::cannot("read the applied DDLs");
         sqlx::raw_sql(AssertSqlSafe(sql)).execute(&mut *connection).await.map_err(&sink_error)?;
-        let sql =
-            format!("SELECT commit_ts, start_ts, scope FROM {table} WHERE clusterID = '{}'", self.cluster);
-        for row in sqlx::raw_sql(AssertSqlSafe(sql)).fetch_all(connection).await.map_err(&sink_error)? {
+        let sql = format!(
+            "SELECT commit_ts, start_ts, scope FROM {table} WHERE clusterID = '{}'",
+            self.cluster
+        );
+        for row in
+            sqlx::raw_sql(AssertSqlSafe(sql)).fetch_all(connection).await.map_err(&sink_error)?
+        {
             let field = |index: usize| row.try_get::<i64, _>(index).map_err(&sink_error);
             let record = RecordId {
                 commit_ts: CommitTs::new(field(0)?.unsigned_abs()),

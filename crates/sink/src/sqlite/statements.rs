@@ -31,17 +31,19 @@ pub(crate) async fn run(
             copy::copy_rows(connection, copy, &planned.location).await?;
             continue;
         }
-        let result = sqlx::raw_sql(AssertSqlSafe(planned.sql.clone())).execute(&mut *connection).await;
+        let result =
+            sqlx::raw_sql(AssertSqlSafe(planned.sql.clone())).execute(&mut *connection).await;
         result.map_err(with_statement)?;
     }
     Ok(())
 }
 
-/// Changes the tables of a SQLite file as `ddl` says, in one transaction. The position in the stream stays. Does
-/// nothing for a server.
+/// Changes the tables of a SQLite file as `ddl` says, in one transaction. The position in the
+/// stream stays. Does nothing for a server.
 pub(crate) async fn alter_file(session: &mut Session, ddl: &Ddl) -> Result<(), Error> {
     let Some(connection) = session.sqlite_connection() else { return Ok(()) };
-    let planned = plan(&Dialect::sqlite(), ddl, &BinContents::default(), false, &mut WarnOnce::default())?;
+    let planned =
+        plan(&Dialect::sqlite(), ddl, &BinContents::default(), false, &mut WarnOnce::default())?;
     let begin = "BEGIN IMMEDIATE";
     let mut transaction =
         connection.begin_with(begin).await.map_err(binlog_database::Error::in_statement(begin))?;

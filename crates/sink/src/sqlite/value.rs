@@ -29,12 +29,14 @@ pub(super) fn bind<'q>(
             Err(_) => query.bind(bytes.to_vec()),
         },
         Value::Bytes(bytes) => query.bind(bytes.to_vec()),
-        Value::Enum(_) | Value::Set(_) | Value::Time { .. } | Value::Duration { .. } | Value::Json(_) => {
-            match String::from_utf8(value.to_text(column).unwrap_or_default()) {
-                Ok(text) => query.bind(text),
-                Err(error) => query.bind(error.into_bytes()),
-            }
-        }
+        Value::Enum(_)
+        | Value::Set(_)
+        | Value::Time { .. }
+        | Value::Duration { .. }
+        | Value::Json(_) => match String::from_utf8(value.to_text(column).unwrap_or_default()) {
+            Ok(text) => query.bind(text),
+            Err(error) => query.bind(error.into_bytes()),
+        },
     }
 }
 

@@ -11,8 +11,8 @@ use crate::Error as SinkError;
 
 /// Chooses the collations of databases and tables in the destination.
 ///
-/// If a statement names no collation, TiDB compares strings byte by byte. Other servers default to a case-insensitive
-/// collation, so keys that are distinct in the source could collide there.
+/// If a statement names no collation, TiDB compares strings byte by byte. Other servers default to
+/// a case-insensitive collation, so keys that are distinct in the source could collide there.
 #[derive(Debug)]
 pub(super) struct Collations {
     /// The destination is TiDB, so it compares texts as the source does.
@@ -24,26 +24,33 @@ pub(super) struct Collations {
 }
 
 impl Collations {
-    pub(super) async fn read(session: &mut Session, compares_bytes: bool) -> Result<Self, SinkError> {
+    pub(super) async fn read(
+        session: &mut Session,
+        compares_bytes: bool,
+    ) -> Result<Self, SinkError> {
         let is_tidb = session.is_tidb();
         let mut byte_collations = HashSet::new();
         if compares_bytes && !is_tidb && !session.is_sqlite() {
-            let sql = "SELECT collation_name FROM information_schema.collations \
-                       WHERE collation_name LIKE '%\\_nopad\\_bin' OR collation_name = 'utf8mb4_0900_bin'";
-            byte_collations = session.fetch_texts(sql).await?.into_iter().flatten().flatten().collect();
+            let sql = "SELECT collation_name FROM information_schema.collations WHERE \
+                       collation_name LIKE '%\\_nopad\\_bin' OR collation_name = \
+                       'utf8mb4_0900_bin'";
+            byte_collations =
+                session.fetch_texts(sql).await?.into_iter().flatten().flatten().collect();
         }
         Ok(Collations { is_tidb, compares_bytes, byte_collations })
     }
 
-    /// Chooses the collation for `charset`. `in_statement` is the collation that the statement names, if any. Returns
-    /// `None` to leave the statement unchanged.
+    /// Chooses the collation for `charset`. `in_statement` is the collation that the statement
+    /// names, if any. Returns `None` to leave the statement unchanged.
     fn choose(&self, charset: &str, in_statement: Option<&str>) -> Option<String> {
         let charset = charset.to_ascii_lowercase();
-        let has_bin_collation = ["utf8mb4", "utf8", "utf8mb3", "latin1", "ascii"].contains(&charset.as_str());
+        let has_bin_collation =
+            ["utf8mb4", "utf8", "utf8mb3", "latin1", "ascii"].contains(&charset.as_str());
         if !has_bin_collation || in_statement.is_some() && !self.compares_bytes {
             return None;
         }
-        // MariaDB accepts both `utf8` and `utf8mb3`, but lists the collations under only one of these names.
+        // MariaDB accepts both `utf8` and `utf8mb3`, but lists the collations under only one of
+        // these names.
         let is_known = |name: &String| {
             self.byte_collations.contains(name)
                 || self.byte_collations.contains(&name.replace("utf8_", "utf8mb3_"))
@@ -58,12 +65,15 @@ impl Collations {
         if self.is_tidb {
             return statement.text.to_owned();
         }
-        let text = statement.with_collations(|charset, in_statement| self.choose(charset, in_statement));
+        let text =
+            statement.with_collations(|charset, in_statement| self.choose(charset, in_statement));
         let creates_database = matches!(statement.subject, Subject::Database { drop: false, .. })
             && Verb::of(&text) == Some(Verb::Create);
         let names_collation = || {
             let mut tokens = tokens(&text);
-            tokens.any(|token| ["charset", "character", "collate"].iter().any(|word| token.is_word(word)))
+            tokens.any(|token| {
+                ["charset", "character", "collate"].iter().any(|word| token.is_word(word))
+            })
         };
         match self.choose("utf8mb4", None) {
             Some(collation) if creates_database && !names_collation() => {
@@ -96,10 +106,15 @@ mod tests {
                 "CREATE DATABASE `charset` DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
             ),
             (
-                "CREATE DATABASE /*!32312 IF NOT EXISTS*/ d /*!40100 DEFAULT CHARACTER SET latin1 */",
-                "CREATE DATABASE /*!32312 IF NOT EXISTS*/ d /*!40100 DEFAULT CHARACTER SET latin1 COLLATE latin1_bin */",
+                "CREATE DATABASE /*!32312 IF NOT EXISTS*/ d /*!40100 DEFAULT CHARACTER SET latin1 \
+                 */",
+                "CREATE DATABASE /*!32312 IF NOT EXISTS*/ d /*!40100 DEFAULT CHARACTER SET latin1 \
+                 COLLATE latin1_bin */",
             ),
-            ("CREATE DATABASE d COLLATE latin1_swedish_ci", "CREATE DATABASE d COLLATE latin1_swedish_ci"),
+            (
+                "CREATE DATABASE d COLLATE latin1_swedish_ci",
+                "CREATE DATABASE d COLLATE latin1_swedish_ci",
+            ),
             ("DROP DATABASE d", "DROP DATABASE d"),
         ] {
             assert_eq!(collations.add_to(&Statement::parse(text)), expected);

@@ -1,4 +1,5 @@
-//! Runs the DDL of binlog files. The files contain the text that TiDB executed. The mapper changes the text if the destination needs another form.
+//! Runs the DDL of binlog files. The files contain the text that TiDB executed. The mapper changes
+//! the text if the destination needs another form.
 
 use binlog_catalog::Ddl;
 use binlog_catalog::ddl::{Statement, Subject};
@@ -17,15 +18,15 @@ impl TableMapper {
     pub async fn run_ddl(&mut self, ddl: &Ddl, unsure: bool) -> Result<(), Error> {
         self.forget_tables();
         let query = respell(&mut self.session, &ddl.query).await;
-        let query =
-            query.map_err(|source| Error::Sink { position: ddl.commit_ts.ts().prev().into(), source })?;
+        let query = query
+            .map_err(|source| Error::Sink { position: ddl.commit_ts.ts().prev().into(), source })?;
         let statement = Statement::parse(&query);
         let text = match self.add_database(&statement, ddl).await? {
             Some(text) => text,
             None => self.destination_text(&statement, ddl),
         };
-        // Handle multiple partitions one by one. The server rejects a list that has as many names as the table has
-        // partitions, even if some of the names do not exist.
+        // Handle multiple partitions one by one. The server rejects a list that has as many names
+        // as the table has partitions, even if some of the names do not exist.
         let mut outcome = if statement.partitions_one_by_one().len() > 1 {
             self.drop_partitions(&statement, ddl, String::new()).await?
         } else {
@@ -75,9 +76,11 @@ impl TableMapper {
             }
             StatementOutcome::Unsupported(why)
             | StatementOutcome::HasPrimaryKey(why)
-            | StatementOutcome::NoPartition(why) => {
-                Err(Error::DdlFailed { commit_ts: ddl.commit_ts, statement: ddl.query.clone(), why })
-            }
+            | StatementOutcome::NoPartition(why) => Err(Error::DdlFailed {
+                commit_ts: ddl.commit_ts,
+                statement: ddl.query.clone(),
+                why,
+            }),
         }
     }
 
@@ -107,8 +110,9 @@ impl TableMapper {
         }
     }
 
-    /// Handles ADD PRIMARY KEY on a table that already has a primary key. If both keys have the same columns, the
-    /// statement is already done. If the existing key is a hidden one that MySQL generated, it is replaced.
+    /// Handles ADD PRIMARY KEY on a table that already has a primary key. If both keys have the
+    /// same columns, the statement is already done. If the existing key is a hidden one that MySQL
+    /// generated, it is replaced.
     async fn replace_primary_key(
         &mut self,
         statement: &Statement<'_>,
@@ -122,9 +126,11 @@ impl TableMapper {
         let table = added.table.1;
         let position = ddl.commit_ts.ts().prev().into();
         let described = self.session.describe(&database, &table).await;
-        let described = described.map_err(|source| Error::Sink { position, source: source.into() })?;
+        let described =
+            described.map_err(|source| Error::Sink { position, source: source.into() })?;
         let Some(key) = described.as_ref().and_then(|table| table.primary_key()) else {
-            // The server refused a second primary key, but the table shows none. So its key is hidden.
+            // The server refused a second primary key, but the table shows none. So its key is
+            // hidden.
             return match statement.with_first_clause(DROP_HIDDEN_KEY) {
                 Some(text) => self.execute(statement, ddl, &text, false).await,
                 None => Ok(StatementOutcome::HasPrimaryKey(why)),
@@ -139,8 +145,9 @@ impl TableMapper {
         })
     }
 
-    /// Drops or truncates the statement's partitions one by one. Skips a partition that the destination table lacks.
-    /// Its rows cannot be deleted instead, because the files do not say which rows it contained.
+    /// Drops or truncates the statement's partitions one by one. Skips a partition that the
+    /// destination table lacks. Its rows cannot be deleted instead, because the files do not say
+    /// which rows it contained.
     async fn drop_partitions(
         &mut self,
         statement: &Statement<'_>,
@@ -156,10 +163,16 @@ impl TableMapper {
                 StatementOutcome::Done => {}
                 StatementOutcome::NoPartition(_) => {
                     let Subject::Tables(tables) = &statement.subject else { continue };
-                    let reason = "the destination lacks a partition that the source has emptied, so it may still have those rows";
+                    let reason = "the destination lacks a partition that the source has emptied, \
+                                  so it may still have those rows";
                     for (database, table) in tables {
                         let name = (database.as_deref().unwrap_or_default(), table.as_str());
-                        self.doubts.add(Doubt::new(name, ddl.commit_ts, DoubtCause::Definition, reason));
+                        self.doubts.add(Doubt::new(
+                            name,
+                            ddl.commit_ts,
+                            DoubtCause::Definition,
+                            reason,
+                        ));
                     }
                 }
                 refused => return Ok(refused),
@@ -176,21 +189,27 @@ impl TableMapper {
             tracing::warn!(
                 commit_ts = ddl.commit_ts.raw(),
                 statement = statement.text,
-                "creating a GLOBAL TEMPORARY table as an ordinary table; it stays empty, because no binlog has its rows"
+                "creating a GLOBAL TEMPORARY table as an ordinary table; it stays empty, because \
+                 no binlog has its rows"
             );
             return text;
         }
         self.collations.add_to(statement)
     }
 
-    /// Qualifies the source table of a RENAME TABLE that omits its database. Looks the table up in the destination to
-    /// find the database. Returns `None` if the statement needs no change.
-    async fn add_database(&mut self, statement: &Statement<'_>, ddl: &Ddl) -> Result<Option<String>, Error> {
+    /// Qualifies the source table of a RENAME TABLE that omits its database. Looks the table up in
+    /// the destination to find the database. Returns `None` if the statement needs no change.
+    async fn add_database(
+        &mut self,
+        statement: &Statement<'_>,
+        ddl: &Ddl,
+    ) -> Result<Option<String>, Error> {
         let Some((from, to)) = statement.moved_from_unnamed_database() else { return Ok(None) };
         let to = (to.0.unwrap_or_default(), to.1);
         let position = ddl.commit_ts.ts().prev().into();
         let databases = self.session.databases_with_table(&from).await;
-        let databases = databases.map_err(|source| Error::Sink { position, source: source.into() })?;
+        let databases =
+            databases.map_err(|source| Error::Sink { position, source: source.into() })?;
         match databases.as_slice() {
             [database] if !database.eq_ignore_ascii_case(&to.0) => Ok(Some(format!(
                 "RENAME TABLE {}.{} TO {}.{}",
@@ -217,11 +236,13 @@ impl TableMapper {
     }
 }
 
-/// Whether a statement changes no rows and no columns. Such a statement may be skipped if the destination does not support it. Examples are
-/// placement rules, TiFlash replicas, sequences, resource groups, table caching, attributes, the visibility of indexes, new or reorganised
+/// Whether a statement changes no rows and no columns. Such a statement may be skipped if the
+/// destination does not support it. Examples are placement rules, TiFlash replicas, sequences,
+/// resource groups, table caching, attributes, the visibility of indexes, new or reorganised
 /// partitions, and views.
 ///
-/// The whole statement must qualify. Skipping a statement that also changes a table or column would lose rows.
+/// The whole statement must qualify. Skipping a statement that also changes a table or column would
+/// lose rows.
 pub(super) fn touches_no_rows(text: &str) -> bool {
     let tokens: Vec<Token<'_>> = tokens(text).collect();
     // A comma means several changes in one statement. These are not checked one by one.

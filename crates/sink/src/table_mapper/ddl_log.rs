@@ -1,4 +1,5 @@
-//! Knows the source's tables for a SQLite file, which cannot run the text of a DDL and does not keep MySQL's types.
+//! Knows the source's tables for a SQLite file, which cannot run the text of a DDL and does not
+//! keep MySQL's types.
 //!
 //! The file has the texts of all DDLs. Each start makes the definitions from them again.
 
@@ -25,18 +26,24 @@ impl DdlLog {
         options: &SinkOptions,
         checkpoint: CommitTs,
     ) -> Result<Self, Error> {
-        let sink_error =
-            |source: binlog_database::Error| Error::Sink { position: checkpoint, source: source.into() };
+        let sink_error = |source: binlog_database::Error| Error::Sink {
+            position: checkpoint,
+            source: source.into(),
+        };
         let table = session.quoted_table_name(&options.checkpoint_schema, "ddl_log");
         let cluster = options.cluster_id;
         let sql = format!(
-            "CREATE TABLE IF NOT EXISTS {table} (clusterID TEXT, commit_ts INTEGER, query TEXT NOT NULL, PRIMARY KEY (clusterID, commit_ts)); \
-             DELETE FROM {table} WHERE clusterID = '{cluster}' AND commit_ts > {checkpoint}"
+            "CREATE TABLE IF NOT EXISTS {table} (clusterID TEXT, commit_ts INTEGER, query TEXT NOT \
+             NULL, PRIMARY KEY (clusterID, commit_ts)); DELETE FROM {table} WHERE clusterID = \
+             '{cluster}' AND commit_ts > {checkpoint}"
         );
         session.execute(&sql).await.map_err(sink_error)?;
-        let sql = format!("SELECT query FROM {table} WHERE clusterID = '{cluster}' ORDER BY commit_ts");
+        let sql =
+            format!("SELECT query FROM {table} WHERE clusterID = '{cluster}' ORDER BY commit_ts");
         let mut definitions = TextSchema::default();
-        for query in session.fetch_texts(&sql).await.map_err(sink_error)?.into_iter().flatten().flatten() {
+        for query in
+            session.fetch_texts(&sql).await.map_err(sink_error)?.into_iter().flatten().flatten()
+        {
             if let Err(why) = definitions.apply_text(&query, checkpoint) {
                 return Err(Error::DdlFailed { commit_ts: checkpoint, statement: query, why });
             }
@@ -45,15 +52,28 @@ impl DdlLog {
     }
 
     /// Saves a DDL, and returns its changes.
-    pub(super) async fn add(&mut self, session: &mut Session, ddl: &Ddl) -> Result<Vec<SchemaChange>, Error> {
+    pub(super) async fn add(
+        &mut self,
+        session: &mut Session,
+        ddl: &Ddl,
+    ) -> Result<Vec<SchemaChange>, Error> {
         let commit_ts = ddl.commit_ts;
         let changes = self.definitions.apply_text(&ddl.query, commit_ts);
-        let changes =
-            changes.map_err(|why| Error::DdlFailed { commit_ts, statement: ddl.query.clone(), why })?;
+        let changes = changes.map_err(|why| Error::DdlFailed {
+            commit_ts,
+            statement: ddl.query.clone(),
+            why,
+        })?;
         let query = session.text_literal(&ddl.query);
-        let sql = format!("REPLACE INTO {} VALUES ('{}', {commit_ts}, {query})", self.table, self.cluster);
+        let sql = format!(
+            "REPLACE INTO {} VALUES ('{}', {commit_ts}, {query})",
+            self.table, self.cluster
+        );
         let position = commit_ts.ts().prev().into();
-        session.execute(&sql).await.map_err(|source| Error::Sink { position, source: source.into() })?;
+        session
+            .execute(&sql)
+            .await
+            .map_err(|source| Error::Sink { position, source: source.into() })?;
         Ok(changes)
     }
 }

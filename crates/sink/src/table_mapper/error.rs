@@ -14,7 +14,10 @@ pub enum MapperError {
         source: crate::Error,
     },
     /// Rows change in a table that the destination does not have.
-    #[error("table {table} does not exist in the destination, but its rows change at commit_ts {commit_ts}")]
+    #[error(
+        "table {table} does not exist in the destination, but its rows change at commit_ts \
+         {commit_ts}"
+    )]
     MissingTable {
         /// As `db.table`.
         table: String,
@@ -23,7 +26,8 @@ pub enum MapperError {
     },
     /// Rows have columns that the destination's table does not have.
     #[error(
-        "table {table} in the destination lacks columns that a row has at commit_ts {commit_ts}: {}",
+        "table {table} in the destination lacks columns that a row has at commit_ts {commit_ts}: \
+         {}",
         columns.join(", ")
     )]
     MissingColumns {
@@ -36,7 +40,8 @@ pub enum MapperError {
     },
     /// The destination cannot execute a DDL.
     #[error(
-        "cannot execute the DDL at commit_ts {commit_ts} in the destination: {why}; statement: {statement}"
+        "cannot execute the DDL at commit_ts {commit_ts} in the destination: {why}; statement: \
+         {statement}"
     )]
     DdlFailed {
         /// The commit_ts of the DDL.

@@ -1,4 +1,5 @@
-//! Applies the DDL of a message of the relay log or of Kafka, so that it takes effect once although it is only text.
+//! Applies the DDL of a message of the relay log or of Kafka, so that it takes effect once although
+//! it is only text.
 
 use std::sync::Arc;
 
@@ -13,14 +14,23 @@ use super::error::MapperError as Error;
 use crate::{Checkpoint, Sink};
 
 impl TableMapper {
-    /// Applies a DDL, and saves a checkpoint before and after it. So only the first DDL after a crash is `unsure`.
-    /// All earlier events must be durable.
-    pub async fn apply_ddl(&mut self, sink: &mut Sink, ddl: Ddl, unsure: bool) -> Result<(), Error> {
+    /// Applies a DDL, and saves a checkpoint before and after it. So only the first DDL after a
+    /// crash is `unsure`. All earlier events must be durable.
+    pub async fn apply_ddl(
+        &mut self,
+        sink: &mut Sink,
+        ddl: Ddl,
+        unsure: bool,
+    ) -> Result<(), Error> {
         let position: CommitTs = ddl.commit_ts.ts().prev().into();
         let sink_error = |source| Error::Sink { position, source };
-        // The text does not tell the schema version. With 0, a drainer looks it up by the commit_ts.
-        let checkpoint =
-            |commit_ts| Checkpoint { commit_ts, schema_version: SchemaVersion(0), consistent: false };
+        // The text does not tell the schema version. With 0, a drainer looks it up by the
+        // commit_ts.
+        let checkpoint = |commit_ts| Checkpoint {
+            commit_ts,
+            schema_version: SchemaVersion(0),
+            consistent: false,
+        };
         let saved = sink.checkpoint().await.map_err(sink_error)?;
         let may_have_begun = unsure && saved.is_some_and(|saved| saved.commit_ts == position);
         sink.save_checkpoint(checkpoint(position)).await.map_err(sink_error)?;
@@ -38,15 +48,22 @@ impl TableMapper {
                 sink.apply(vec![Event::Ddl(Ddl { changes, ..ddl })]).await.map_err(sink_error)?;
             }
             None if may_have_begun && exchanges_partition(&statement) => {
-                let why = "a crash has interrupted it, and a second run would undo it; run it yourself if it has not taken effect";
-                return Err(Error::DdlFailed { commit_ts, statement: ddl.query, why: why.to_owned() });
+                let why = "a crash has interrupted it, and a second run would undo it; run it \
+                           yourself if it has not taken effect";
+                return Err(Error::DdlFailed {
+                    commit_ts,
+                    statement: ddl.query,
+                    why: why.to_owned(),
+                });
             }
             None => {
                 let result = self.run_ddl(&ddl, unsure).await;
                 if result.is_err() && !unsure && !exchanges_partition(&statement) {
-                    // Otherwise the next run sees a crash, and may take the same error for a sign that the DDL has run.
-                    let _ =
-                        sink.save_checkpoint(Checkpoint { consistent: true, ..checkpoint(position) }).await;
+                    // Otherwise the next run sees a crash, and may take the same error for a sign
+                    // that the DDL has run.
+                    let _ = sink
+                        .save_checkpoint(Checkpoint { consistent: true, ..checkpoint(position) })
+                        .await;
                 }
                 result?;
             }
@@ -55,17 +72,25 @@ impl TableMapper {
         sink.save_checkpoint(checkpoint(commit_ts)).await.map_err(sink_error)
     }
 
-    /// Runs a DDL that ends the uniqueness of a key of `table`, before the source's own DDL arrives. All earlier events
-    /// must be durable.
+    /// Runs a DDL that ends the uniqueness of a key of `table`, before the source's own DDL
+    /// arrives. All earlier events must be durable.
     ///
-    /// In a SQLite file, only the key that identifies rows is unique. The table becomes keyless, because the source may be
-    /// dropping its other keys, too. [`TableMapper::describe`] shows the key again after each DDL and each restart. The
-    /// caller then repeats this call.
-    pub async fn relax_key(&mut self, sink: &mut Sink, table: &TableRef, ddl: Ddl) -> Result<(), Error> {
+    /// In a SQLite file, only the key that identifies rows is unique. The table becomes keyless,
+    /// because the source may be dropping its other keys, too. [`TableMapper::describe`] shows the
+    /// key again after each DDL and each restart. The caller then repeats this call.
+    pub async fn relax_key(
+        &mut self,
+        sink: &mut Sink,
+        table: &TableRef,
+        ddl: Ddl,
+    ) -> Result<(), Error> {
         if self.session.is_sqlite() {
             let before = self.describe(table, ddl.commit_ts).await?;
             let mut keyless = Table::clone(&before.table);
-            keyless.indexes.iter_mut().for_each(|index| (index.primary, index.unique) = (false, false));
+            keyless
+                .indexes
+                .iter_mut()
+                .for_each(|index| (index.primary, index.unique) = (false, false));
             let after = TableRef { table: Arc::new(keyless), ..before.clone() };
             self.destination_tables
                 .insert((table.schema.to_string(), table.table.name.clone()), after.clone());
@@ -73,7 +98,8 @@ impl TableMapper {
             let position = ddl.commit_ts.ts().prev().into();
             let changes = vec![SchemaChange::AlterTable { before, after }];
             let altered =
-                crate::sqlite::statements::alter_file(&mut self.session, &Ddl { changes, ..ddl }).await;
+                crate::sqlite::statements::alter_file(&mut self.session, &Ddl { changes, ..ddl })
+                    .await;
             altered.map_err(|source| Error::Sink { position, source })?;
         } else {
             self.run_ddl(&ddl, false).await?;
@@ -88,8 +114,8 @@ fn exchanges_partition(statement: &Statement<'_>) -> bool {
         && tokens(statement.text).any(|token| token.is_word("exchange"))
 }
 
-/// The changes of a RENAME of several tables. Its text must not run twice, because that would swap the names back. The
-/// sink renames the tables one by one, and records each step.
+/// The changes of a RENAME of several tables. Its text must not run twice, because that would swap
+/// the names back. The sink renames the tables one by one, and records each step.
 fn several_renames(statement: &Statement<'_>) -> Option<Vec<SchemaChange>> {
     let mut changes: Vec<SchemaChange> = Vec::new();
     // The current name of each table. Its position serves as its ID.

@@ -1,7 +1,8 @@
-//! Maps rows of the Go version's binlog files, relay log and Kafka messages to the destination's tables.
+//! Maps rows of the Go version's binlog files, relay log and Kafka messages to the destination's
+//! tables.
 //!
-//! The files contain column names and types, but no key definitions. The mapper reads each table's keys from the
-//! destination, and caches them until the next DDL.
+//! The files contain column names and types, but no key definitions. The mapper reads each table's
+//! keys from the destination, and caches them until the next DDL.
 
 mod collations;
 mod ddl;
@@ -33,7 +34,8 @@ struct Mapping {
     destination_table: TableRef,
     /// For each destination column, the index of its value in a row from the files.
     columns: Vec<Option<usize>>,
-    /// Keeps the definition alive, because its address is part of the cache key and must not be reused.
+    /// Keeps the definition alive, because its address is part of the cache key and must not be
+    /// reused.
     _definition: Arc<Table>,
 }
 
@@ -54,12 +56,14 @@ pub struct TableMapper {
 }
 
 impl TableMapper {
-    /// Connects to the destination. `compares_bytes` means that the source ignores collations, and compares strings
-    /// byte by byte.
+    /// Connects to the destination. `compares_bytes` means that the source ignores collations, and
+    /// compares strings byte by byte.
     pub async fn open(destination: &Destination, compares_bytes: bool) -> Result<Self, Error> {
         let sink_error = |source| Error::Sink { position: CommitTs::ZERO, source };
-        let mut session = Session::open(destination).await.map_err(crate::Error::from).map_err(sink_error)?;
-        let collations = Collations::read(&mut session, compares_bytes).await.map_err(sink_error)?;
+        let mut session =
+            Session::open(destination).await.map_err(crate::Error::from).map_err(sink_error)?;
+        let collations =
+            Collations::read(&mut session, compares_bytes).await.map_err(sink_error)?;
         Ok(TableMapper {
             session,
             doubts: Doubts::default(),
@@ -83,8 +87,8 @@ impl TableMapper {
         &mut self.session
     }
 
-    /// Prepares the mapper for a SQLite file. Its tables are those that [`TableMapper::apply_ddl`] has created up to
-    /// the checkpoint. Does nothing for a server.
+    /// Prepares the mapper for a SQLite file. Its tables are those that [`TableMapper::apply_ddl`]
+    /// has created up to the checkpoint. Does nothing for a server.
     pub async fn read_definitions(
         &mut self,
         options: &SinkOptions,
@@ -98,7 +102,8 @@ impl TableMapper {
 
     /// Gives the rows the columns and keys that their tables have in the destination now.
     pub async fn map_transaction(&mut self, mut txn: Transaction) -> Result<Transaction, Error> {
-        // The sink identifies a record by commit_ts and start_ts, but the files have no start_ts. So number the records with the same commit_ts.
+        // The sink identifies a record by commit_ts and start_ts, but the files have no start_ts.
+        // So number the records with the same commit_ts.
         self.earlier_records =
             if txn.commit_ts == self.last_commit_ts { self.earlier_records + 1 } else { 0 };
         self.last_commit_ts = txn.commit_ts;
@@ -117,7 +122,11 @@ impl TableMapper {
         Ok(txn)
     }
 
-    async fn mapping(&mut self, file_table: &TableRef, commit_ts: CommitTs) -> Result<Arc<Mapping>, Error> {
+    async fn mapping(
+        &mut self,
+        file_table: &TableRef,
+        commit_ts: CommitTs,
+    ) -> Result<Arc<Mapping>, Error> {
         let key = (file_table.schema.clone(), Arc::as_ptr(&file_table.table) as usize);
         if let Some(known) = self.mappings.get(&key) {
             return Ok(Arc::clone(known));
@@ -127,8 +136,10 @@ impl TableMapper {
             file_table.table.columns.iter().position(|c| c.name.eq_ignore_ascii_case(&column.name))
         };
         let columns = destination_table.table.columns.iter().map(index).collect();
-        // Generated columns may be missing. For example, TiDB adds hidden ones for expression indexes.
-        let is_missing = |c: &&Column| c.is_writable() && destination_table.table.column(&c.name).is_none();
+        // Generated columns may be missing. For example, TiDB adds hidden ones for expression
+        // indexes.
+        let is_missing =
+            |c: &&Column| c.is_writable() && destination_table.table.column(&c.name).is_none();
         let missing = file_table.table.columns.iter().filter(is_missing);
         let missing: Vec<String> = missing.map(|column| column.name.clone()).collect();
         if !missing.is_empty() {
@@ -138,14 +149,21 @@ impl TableMapper {
         if self.mappings.len() >= MAX_MAPPINGS {
             self.mappings.clear();
         }
-        let mapping =
-            Arc::new(Mapping { destination_table, columns, _definition: Arc::clone(&file_table.table) });
+        let mapping = Arc::new(Mapping {
+            destination_table,
+            columns,
+            _definition: Arc::clone(&file_table.table),
+        });
         self.mappings.insert(key, Arc::clone(&mapping));
         Ok(mapping)
     }
 
     /// Returns the destination's definition of `file_table`.
-    pub async fn describe(&mut self, file_table: &TableRef, commit_ts: CommitTs) -> Result<TableRef, Error> {
+    pub async fn describe(
+        &mut self,
+        file_table: &TableRef,
+        commit_ts: CommitTs,
+    ) -> Result<TableRef, Error> {
         let name = (file_table.schema.to_string(), file_table.table.name.clone());
         if let Some(known) = self.destination_tables.get(&name) {
             return Ok(known.clone());
@@ -161,7 +179,8 @@ impl TableMapper {
         })?;
         let table = described.ok_or_else(missing)?;
         if table.key_columns().is_none() {
-            tracing::warn!(table = %format!("{}.{}", name.0, name.1), "the table has no key, so its rows are applied one after the other, which is slower");
+            tracing::warn!(table = %format!("{}.{}", name.0, name.1), "the table has no key, so \
+                its rows are applied one after the other, which is slower");
         }
         let table = TableRef { schema: file_table.schema.clone(), table: Arc::new(table) };
         self.destination_tables.insert(name, table.clone());
@@ -182,8 +201,9 @@ impl TableMapper {
 
 impl Mapping {
     fn apply(&self, row: &mut Row) {
-        let value =
-            |column: &Option<usize>| column.and_then(|index| row.get_mut(index).and_then(Option::take));
+        let value = |column: &Option<usize>| {
+            column.and_then(|index| row.get_mut(index).and_then(Option::take))
+        };
         let mapped: Row = self.columns.iter().map(value).collect();
         *row = mapped;
     }

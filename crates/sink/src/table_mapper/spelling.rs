@@ -1,4 +1,5 @@
-//! Spells the names in a DDL as the destination does. TiDB ignores their case, but MySQL and MariaDB on Linux do not.
+//! Spells the names in a DDL as the destination does. TiDB ignores their case, but MySQL and
+//! MariaDB on Linux do not.
 
 use binlog_catalog::ddl::{Statement, Subject, rename_databases};
 use binlog_catalog::internals::Verb;
@@ -8,7 +9,8 @@ use binlog_database::{Session, literal};
 
 use crate::Error;
 
-/// Returns the text with the destination's names for the databases and tables that it has in another case.
+/// Returns the text with the destination's names for the databases and tables that it has in
+/// another case.
 pub(super) async fn respell(session: &mut Session, query: &str) -> Result<String, Error> {
     if session.is_tidb() || session.is_sqlite() {
         return Ok(query.to_owned());
@@ -23,11 +25,13 @@ pub(super) async fn respell(session: &mut Session, query: &str) -> Result<String
     for (database, table) in tables.into_iter().skip(usize::from(is_creation)) {
         let name = (database.unwrap_or_default(), table.to_lowercase());
         let sql = format!(
-            "SELECT table_name FROM information_schema.tables WHERE table_schema = {} AND LOWER(table_name) = {}",
+            "SELECT table_name FROM information_schema.tables WHERE table_schema = {} AND \
+             LOWER(table_name) = {}",
             literal::text(&name.0),
             literal::text(&name.1)
         );
-        let found = tokens(&text).find(|word| word.start >= start && word.name().as_ref() == Some(&table));
+        let found =
+            tokens(&text).find(|word| word.start >= start && word.name().as_ref() == Some(&table));
         let Some(place) = found.map(|word| word.start..word.end()) else { continue };
         start = place.start + 1;
         // A second mention is the new name in a rename.

@@ -48,11 +48,13 @@ async fn ddl_that_other_servers_do_not_take_as_it_is_written() {
         ] {
             mapper.run_ddl(&ddl(query), false).await.unwrap();
         }
-        let tables = "SELECT table_schema, table_name FROM information_schema.tables WHERE table_schema LIKE 'd_' ORDER BY 1";
+        let tables = "SELECT table_schema, table_name FROM information_schema.tables WHERE \
+                      table_schema LIKE 'd_' ORDER BY 1";
         assert_eq!(server.sql(tables).unwrap(), "d1\tt\nd2\tb3\n");
         // Which of them is meant, nobody can say.
         server.sql("CREATE TABLE d1.b3(a INT)").unwrap();
-        let refused = mapper.run_ddl(&ddl("use `d2`; RENAME TABLE b3 TO d2.b4"), false).await.unwrap_err();
+        let refused =
+            mapper.run_ddl(&ddl("use `d2`; RENAME TABLE b3 TO d2.b4"), false).await.unwrap_err();
         assert!(refused.to_string().contains("several databases have one: d1, d2"), "{refused}");
     }
 }
@@ -66,16 +68,19 @@ async fn keys_that_differ_in_the_source_differ_in_the_destination() {
                 format!("CREATE DATABASE d{number}"),
                 format!("use `d{number}`; CREATE TABLE plain (a VARCHAR(9) PRIMARY KEY)"),
                 format!(
-                    "use `d{number}`; CREATE TABLE named (a VARCHAR(9) PRIMARY KEY) DEFAULT CHARSET=utf8mb4"
+                    "use `d{number}`; CREATE TABLE named (a VARCHAR(9) PRIMARY KEY) DEFAULT \
+                     CHARSET=utf8mb4"
                 ),
                 format!(
-                    "use `d{number}`; CREATE TABLE ci (a VARCHAR(9) COLLATE utf8mb4_general_ci PRIMARY KEY)"
+                    "use `d{number}`; CREATE TABLE ci (a VARCHAR(9) COLLATE utf8mb4_general_ci \
+                     PRIMARY KEY)"
                 ),
             ] {
                 mapper.run_ddl(&ddl(&query), false).await.unwrap();
             }
-            let add =
-                |table: &str, keys: &str| server.sql(&format!("INSERT INTO d{number}.{table} VALUES {keys}"));
+            let add = |table: &str, keys: &str| {
+                server.sql(&format!("INSERT INTO d{number}.{table} VALUES {keys}"))
+            };
             for table in ["plain", "named"] {
                 add(table, "('a'), ('A')").unwrap();
                 assert_eq!(add(table, "('a ')").is_ok(), compares_bytes, "{table}");
@@ -88,8 +93,8 @@ async fn keys_that_differ_in_the_source_differ_in_the_destination() {
 #[tokio::test]
 async fn partitions_that_the_destination_lacks_do_not_stop_the_restore() {
     for server in SqlServer::both().unwrap() {
-        let parts =
-            "PARTITION BY RANGE (a) (PARTITION p0 VALUES LESS THAN (10), PARTITION p1 VALUES LESS THAN (20))";
+        let parts = "PARTITION BY RANGE (a) (PARTITION p0 VALUES LESS THAN (10), PARTITION p1 \
+                     VALUES LESS THAN (20))";
         server
             .sql(&format!(
                 "CREATE DATABASE d; CREATE TABLE d.t(a INT) {parts}; CREATE TABLE d.plain(a INT);
@@ -115,16 +120,25 @@ async fn partitions_that_the_destination_lacks_do_not_stop_the_restore() {
 async fn an_added_primary_key_replaces_only_a_hidden_one() {
     let server = Mysql::start_with(&["--sql-generate-invisible-primary-key=ON"]).unwrap();
     server
-        .sql("CREATE DATABASE d; CREATE TABLE d.hidden(a INT NOT NULL, b INT NOT NULL); CREATE TABLE d.own(a INT, b INT, PRIMARY KEY (b))")
+        .sql(
+            "CREATE DATABASE d; CREATE TABLE d.hidden(a INT NOT NULL, b INT NOT NULL); CREATE \
+             TABLE d.own(a INT, b INT, PRIMARY KEY (b))",
+        )
         .unwrap();
     let mut mapper = mapper(&server).await;
-    let key = "SELECT column_name FROM information_schema.statistics WHERE table_schema = 'd' AND table_name = 'hidden'";
+    let key = "SELECT column_name FROM information_schema.statistics WHERE table_schema = 'd' AND \
+               table_name = 'hidden'";
     for _ in 0..2 {
-        mapper.run_ddl(&ddl("use `d`; ALTER TABLE hidden ADD PRIMARY KEY (a, b)"), false).await.unwrap();
+        mapper
+            .run_ddl(&ddl("use `d`; ALTER TABLE hidden ADD PRIMARY KEY (a, b)"), false)
+            .await
+            .unwrap();
         assert_eq!(server.sql(key).unwrap(), "a\nb\n");
     }
-    let refused =
-        mapper.run_ddl(&ddl("use `d`; ALTER TABLE own ADD PRIMARY KEY (a)"), false).await.unwrap_err();
+    let refused = mapper
+        .run_ddl(&ddl("use `d`; ALTER TABLE own ADD PRIMARY KEY (a)"), false)
+        .await
+        .unwrap_err();
     assert!(refused.to_string().contains("Multiple primary key"), "{refused}");
 }
 
@@ -170,11 +184,13 @@ fn only_ddl_that_touches_no_rows_may_be_skipped() {
         "ALTER TABLE t PARTITION p0 ATTRIBUTES='merge_option=allow'",
         "ALTER TABLE t TTL=`c` + INTERVAL 1 DAY TTL_ENABLE = 'ON'",
         "ALTER TABLE t REMOVE TTL",
-        "ALTER TABLE t ADD PARTITION (PARTITION p VALUES LESS THAN (5), PARTITION q VALUES LESS THAN (9))",
+        "ALTER TABLE t ADD PARTITION (PARTITION p VALUES LESS THAN (5), PARTITION q VALUES LESS \
+         THAN (9))",
         "ALTER TABLE t REMOVE PARTITIONING",
         "ALTER TABLE `a` ALTER INDEX `i1r` INVISIBLE",
         "ALTER TABLE t SHARD_ROW_ID_BITS = 4",
-        "CREATE ALGORITHM = UNDEFINED DEFINER = `root`@`%` SQL SECURITY DEFINER VIEW v (a) AS SELECT 1",
+        "CREATE ALGORITHM = UNDEFINED DEFINER = `root`@`%` SQL SECURITY DEFINER VIEW v (a) AS \
+         SELECT 1",
         "CREATE OR REPLACE VIEW v AS SELECT tidb_version()",
         "ALTER TABLE `my table` /*T![placement] PLACEMENT POLICY=`p` */",
     ] {
@@ -204,7 +220,10 @@ fn only_ddl_that_touches_no_rows_may_be_skipped() {
 async fn names_in_another_case_mean_the_same_table() {
     for server in SqlServer::both().unwrap() {
         server
-            .sql("CREATE DATABASE shop; CREATE TABLE shop.orders(a INT); INSERT INTO shop.orders VALUES (1)")
+            .sql(
+                "CREATE DATABASE shop; CREATE TABLE shop.orders(a INT); INSERT INTO shop.orders \
+                 VALUES (1)",
+            )
             .unwrap();
         let mut mapper = mapper(&server).await;
         for query in [

@@ -95,7 +95,9 @@ async fn all_rows_are_converted() {
         let database = Database::file();
         let mut sink = database.open().await;
         let fill = txn(110, rows.collect());
-        sink.apply(vec![created(100, &[&before]), fill, alter(&before, &after, None)]).await.unwrap();
+        sink.apply(vec![created(100, &[&before]), fill, alter(&before, &after, None)])
+            .await
+            .unwrap();
         let mut found = database.rows("d", "t").await;
         let mut expected: Vec<String> = (0..1234).map(|n| format!("{},7,{n}.0", n - 600)).collect();
         found.sort();
@@ -125,7 +127,8 @@ async fn existing_rows_get_the_value_of_a_new_column() {
         of_names(tp::SET, &["x", "y"]),
     ];
     for ty in types {
-        let before = in_db(builder(1, "t").column("id", ColumnType::int()).primary_key(&["id"]).build());
+        let before =
+            in_db(builder(1, "t").column("id", ColumnType::int()).primary_key(&["id"]).build());
         let after = in_db(
             builder(1, "t")
                 .column("id", ColumnType::int())
@@ -138,7 +141,9 @@ async fn existing_rows_get_the_value_of_a_new_column() {
         let database = Database::file();
         let mut sink = database.open().await;
         let fill = txn(110, vec![insert(&before, vec![int(1)])]);
-        sink.apply(vec![created(100, &[&before]), fill, alter(&before, &after, None)]).await.unwrap();
+        sink.apply(vec![created(100, &[&before]), fill, alter(&before, &after, None)])
+            .await
+            .unwrap();
         assert_eq!(database.rows("d", "t").await, [format!("1,{expected}")], "{:#x}", column.ty.tp);
     }
 }
@@ -175,9 +180,14 @@ async fn timestamps_are_converted_in_the_time_zone_of_the_session() {
         let mut partial = row(2, &after, text);
         partial[2] = None;
         let later = txn((1 << 50) + 1, vec![insert(&after, partial)]);
-        sink.apply(vec![created(100, &[&before]), fill, alter(&before, &after, zone.clone()), later])
-            .await
-            .unwrap();
+        sink.apply(vec![
+            created(100, &[&before]),
+            fill,
+            alter(&before, &after, zone.clone()),
+            later,
+        ])
+        .await
+        .unwrap();
         assert_eq!(
             database.rows("d", "t").await,
             [
@@ -191,12 +201,14 @@ async fn timestamps_are_converted_in_the_time_zone_of_the_session() {
         let mut sink = database.open().await;
         sink.apply(vec![created(100, &[&before])]).await.unwrap();
         let unknown = Zone::of_location("Mars/Olympus", 0);
-        let error = sink.apply(vec![alter(&before, &after, unknown)]).await.unwrap_err().to_string();
+        let error =
+            sink.apply(vec![alter(&before, &after, unknown)]).await.unwrap_err().to_string();
         assert!(error.contains("mysql_tzinfo_to_sql"), "{error}");
     }
 }
 
-/// TiDB rounds times that lose their fraction, and removes the time from dates. MariaDB would cut the fraction off.
+/// TiDB rounds times that lose their fraction, and removes the time from dates. MariaDB would cut
+/// the fraction off.
 #[tokio::test]
 async fn removed_fractions_are_rounded() {
     let before = table(ColumnType::datetime(2));
@@ -210,7 +222,9 @@ async fn removed_fractions_are_rounded() {
         for database in [mariadb, file] {
             let mut sink = database.open().await;
             let fill = txn(110, vec![insert(&before, vec![int(1), Some(late.clone())])]);
-            sink.apply(vec![created(100, &[&before]), fill, alter(&before, &after, None)]).await.unwrap();
+            sink.apply(vec![created(100, &[&before]), fill, alter(&before, &after, None)])
+                .await
+                .unwrap();
             assert_eq!(database.rows("d", "t").await, [format!("1,{expected}")]);
         }
     }
@@ -233,7 +247,9 @@ async fn current_date_is_a_default() {
     for database in Database::all() {
         let mut sink = database.open().await;
         let old = txn(110, vec![insert(&before, vec![int(1), None])]);
-        sink.apply(vec![created(100, &[&before]), old, alter(&before, &after, None)]).await.unwrap();
+        sink.apply(vec![created(100, &[&before]), old, alter(&before, &after, None)])
+            .await
+            .unwrap();
         let rows = database.rows("d", "t").await;
         // 2^50 is a timestamp in 1970.
         let (date, rest) = rows[0].strip_prefix("1,").unwrap().split_once(',').unwrap();
@@ -242,7 +258,8 @@ async fn current_date_is_a_default() {
     }
 }
 
-/// The servers of the tests have no tables of time zones. TiDB takes the repeated hour as winter time.
+/// The servers of the tests have no tables of time zones. TiDB takes the repeated hour as winter
+/// time.
 #[tokio::test]
 async fn a_datetime_becomes_a_timestamp_by_the_offset_of_its_own_season() {
     let before = table(ColumnType::datetime(0));

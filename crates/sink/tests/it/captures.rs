@@ -42,12 +42,17 @@ async fn every_type_in_a_server() {
     for server in Database::servers() {
         drain("types", &server).await;
         // MariaDB writes some doubles without an exponent.
-        let mut comparison =
-            Comparison::with_mariadb().numeric("types", "floats", "d").numeric("types_v1", "floats", "d");
+        let mut comparison = Comparison::with_mariadb()
+            .numeric("types", "floats", "d")
+            .numeric("types_v1", "floats", "d");
         if server.name() == "MySQL" {
             comparison = comparison.json("types", "jsons", "j").json("types_v1", "jsons", "j");
         }
-        assert_same(&without_ttl(expected("types")), &without_ttl(server.contents().await), &comparison);
+        assert_same(
+            &without_ttl(expected("types")),
+            &without_ttl(server.contents().await),
+            &comparison,
+        );
     }
 }
 
@@ -59,8 +64,9 @@ async fn every_type_in_sqlite() {
     assert_same(&without_ttl(expected("types")), &without_ttl(file.contents().await), &comparison);
 }
 
-/// The recycle bin also restores rows that no binlog has, after RECOVER and FLASHBACK: `d1.trunc_old`, `d1.rec_me`
-/// and `fb2.t`. The test opens a new sink after each DDL, because the destination itself lists the kept tables.
+/// The recycle bin also restores rows that no binlog has, after RECOVER and FLASHBACK:
+/// `d1.trunc_old`, `d1.rec_me` and `fb2.t`. The test opens a new sink after each DDL, because the
+/// destination itself lists the kept tables.
 #[tokio::test]
 async fn every_ddl() {
     for database in Database::all() {
@@ -85,7 +91,9 @@ async fn every_ddl() {
 fn is_kept(change: &SchemaChange) -> bool {
     matches!(
         change,
-        SchemaChange::DropDatabase { .. } | SchemaChange::DropTable(_) | SchemaChange::TruncateTable { .. }
+        SchemaChange::DropDatabase { .. }
+            | SchemaChange::DropTable(_)
+            | SchemaChange::TruncateTable { .. }
     )
 }
 

@@ -28,8 +28,11 @@ impl Write for Log {
 }
 
 fn table(id: i64, name: &str) -> TableRef {
-    let latin1 =
-        ColumnType { charset: "latin1".into(), collate: "latin1_bin".into(), ..ColumnType::varchar(20) };
+    let latin1 = ColumnType {
+        charset: "latin1".into(),
+        collate: "latin1_bin".into(),
+        ..ColumnType::varchar(20)
+    };
     let table = builder(id, name)
         .column("id", ColumnType::int())
         .column("l", latin1)
@@ -41,11 +44,12 @@ fn table(id: i64, name: &str) -> TableRef {
 #[tokio::test]
 async fn values_that_the_server_changes_are_logged() {
     for server in SqlServer::both().unwrap() {
-        let columns =
-            "id int, l varchar(20) character set latin1, u varchar(20) character set utf8mb4, s varchar(3)";
+        let columns = "id int, l varchar(20) character set latin1, u varchar(20) character set \
+                       utf8mb4, s varchar(3)";
         server
             .sql(&format!(
-                "CREATE DATABASE d; CREATE TABLE d.k({columns}, PRIMARY KEY (id)); CREATE TABLE d.n({columns})"
+                "CREATE DATABASE d; CREATE TABLE d.k({columns}, PRIMARY KEY (id)); CREATE TABLE \
+                 d.n({columns})"
             ))
             .unwrap();
         let log = Log::default();
@@ -60,7 +64,8 @@ async fn values_that_the_server_changes_are_logged() {
         let both = |t| [insert(t, row(1, "abc")), insert(t, row(2, "abcdef"))];
         sink.apply(vec![txn(200, tables.iter().flat_map(both).collect())]).await.unwrap();
         for name in ["k", "n"] {
-            let found = server.sql(&format!("SELECT id, l, u, s FROM d.{name} ORDER BY id")).unwrap();
+            let found =
+                server.sql(&format!("SELECT id, l, u, s FROM d.{name} ORDER BY id")).unwrap();
             assert_eq!(found, "1\tcafé\ta\u{fffd}\tabc\n2\tcafé\ta\u{fffd}\tabc\n");
         }
         let gone = tables.iter().map(|table| delete(table, row(1, "abc"))).collect();
@@ -68,25 +73,37 @@ async fn values_that_the_server_changes_are_logged() {
         for name in ["k", "n"] {
             assert_eq!(server.sql(&format!("SELECT id FROM d.{name}")).unwrap(), "2\n");
         }
-        let doubts: Vec<String> = sink.doubts().list().iter().map(binlog_types::Doubt::name).collect();
+        let doubts: Vec<String> =
+            sink.doubts().list().iter().map(binlog_types::Doubt::name).collect();
         assert_eq!(doubts, ["d.k", "d.n"]);
         drop(guard);
         let log = String::from_utf8(log.0.lock().unwrap().clone()).unwrap();
         assert!(log.contains("column `u` holds bytes that are not text"), "{log}");
-        assert!(log.contains("cannot store a value unchanged: ") && log.contains("column 's'"), "{log}");
+        assert!(
+            log.contains("cannot store a value unchanged: ") && log.contains("column 's'"),
+            "{log}"
+        );
     }
 }
 
 /// TiDB can be set to accept 4-byte characters in utf8 columns, and an old TiDB always does.
 #[tokio::test]
 async fn rows_with_characters_that_utf8_lacks_are_kept_or_at_least_found() {
-    let utf8 = ColumnType { charset: "utf8".into(), collate: "utf8_bin".into(), ..ColumnType::varchar(20) };
-    let table =
-        |id, name| in_db(builder(id, name).column("id", ColumnType::int()).column("u", utf8.clone()).build());
+    let utf8 = ColumnType {
+        charset: "utf8".into(),
+        collate: "utf8_bin".into(),
+        ..ColumnType::varchar(20)
+    };
+    let table = |id, name| {
+        in_db(builder(id, name).column("id", ColumnType::int()).column("u", utf8.clone()).build())
+    };
     for server in SqlServer::both().unwrap() {
         // A backup has the source's character set.
         server
-            .sql("CREATE DATABASE d; CREATE TABLE d.loaded(id int, u varchar(20) character set utf8mb3)")
+            .sql(
+                "CREATE DATABASE d; CREATE TABLE d.loaded(id int, u varchar(20) character set \
+                 utf8mb3)",
+            )
             .unwrap();
         let loaded = table(1, "loaded");
         let ours = table(2, "ours");
@@ -104,7 +121,10 @@ async fn rows_with_characters_that_utf8_lacks_are_kept_or_at_least_found() {
         let many = both(&|table| (3..=8).map(|id| delete(table, row(id))).collect());
         sink.apply(vec![txn(220, many)]).await.unwrap();
         for name in ["loaded", "ours"] {
-            assert_eq!(server.sql(&format!("SELECT id FROM d.{name} ORDER BY id")).unwrap(), "9\n10\n");
+            assert_eq!(
+                server.sql(&format!("SELECT id FROM d.{name} ORDER BY id")).unwrap(),
+                "9\n10\n"
+            );
         }
     }
 }

@@ -27,7 +27,11 @@ fn parts(commit_ts: u64, changes: &[RowChange], cuts: &[usize]) -> Vec<Event> {
 }
 
 fn checkpoint(commit_ts: u64) -> Checkpoint {
-    Checkpoint { commit_ts: CommitTs::new(commit_ts), schema_version: SchemaVersion(1), consistent: false }
+    Checkpoint {
+        commit_ts: CommitTs::new(commit_ts),
+        schema_version: SchemaVersion(1),
+        consistent: false,
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -41,7 +45,8 @@ async fn chunks_are_applied_once_after_a_crash_between_them() {
                 .build(),
         );
         let bare = in_db(builder(2, "b").column("v", ColumnType::int()).build());
-        // All rows of the keyless table are equal, so their number shows whether a change was applied twice.
+        // All rows of the keyless table are equal, so their number shows whether a change was
+        // applied twice.
         let mut changes = Vec::new();
         for n in 0..40 {
             changes.push(insert(&keyed, vec![int(n), int(0)]));
@@ -58,8 +63,8 @@ async fn chunks_are_applied_once_after_a_crash_between_them() {
         sink.apply(vec![created(10, &[&keyed, &bare])]).await.unwrap();
         sink.save_checkpoint(checkpoint(10)).await.unwrap();
         for (round, first, again) in [
-            // A crash after the second chunk. Then the transaction arrives in the same chunks, in other ones, and as
-            // a whole.
+            // A crash after the second chunk. Then the transaction arrives in the same chunks, in
+            // other ones, and as a whole.
             (0, 2, parts(20, &changes, &cuts)),
             (1, 2, parts(40, &changes, &[20, 70])),
             (2, 3, vec![txn(60, changes.clone())]),
@@ -71,7 +76,10 @@ async fn chunks_are_applied_once_after_a_crash_between_them() {
             }
             drop(sink);
             sink = database.open().await;
-            assert_eq!(sink.checkpoint().await.unwrap().map(|c| c.commit_ts.raw()), Some(commit_ts - 10));
+            assert_eq!(
+                sink.checkpoint().await.unwrap().map(|c| c.commit_ts.raw()),
+                Some(commit_ts - 10)
+            );
             sink.apply(again).await.unwrap();
             sink.apply(vec![txn(commit_ts + 5, vec![insert(&bare, vec![int(9)])])]).await.unwrap();
             // Repeat everything after the checkpoint. All of it is already applied.

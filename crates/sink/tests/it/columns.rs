@@ -4,7 +4,9 @@ use binlog_catalog::{ColumnType, Event, TableRef};
 use binlog_sink::{Sink, SinkOptions};
 use binlog_testkit::{Mariadb, SqlServer};
 
-use crate::support::{builder, ddl, delete, destination_of, in_db, insert, int, options, txn, update};
+use crate::support::{
+    builder, ddl, delete, destination_of, in_db, insert, int, options, txn, update,
+};
 
 fn table(id: i64, name: &str, unique: bool) -> TableRef {
     let table = builder(id, name).column("id", ColumnType::int()).column("v", ColumnType::int());
@@ -29,7 +31,8 @@ async fn columns_that_only_the_destination_has_keep_their_values() {
             .sql(
                 "CREATE DATABASE d;
              CREATE TABLE d.k(id int primary key, v int, note varchar(9) default 'none');
-             CREATE TABLE d.u(id int primary key, v int, note varchar(9) default 'none', unique key v(v));
+             CREATE TABLE d.u(id int primary key, v int, note varchar(9) default 'none', unique \
+             key v(v));
              CREATE TABLE d.g(id int primary key, v int, twice int as (v * 2) stored)",
             )
             .unwrap();
@@ -37,8 +40,9 @@ async fn columns_that_only_the_destination_has_keep_their_values() {
         let u = table(2, "u", true);
         let g = table(3, "g", false);
         let row = |id, v| vec![int(id), int(v)];
-        let fill =
-            |at: u64, table: &TableRef| txn(at, (1..=4).map(|id| insert(table, row(id, id))).collect());
+        let fill = |at: u64, table: &TableRef| {
+            txn(at, (1..=4).map(|id| insert(table, row(id, id))).collect())
+        };
         let note = "UPDATE d.k SET note = concat('k', id); UPDATE d.u SET note = concat('u', id)";
         let changes = |at: u64, table: &TableRef| {
             vec![
@@ -47,13 +51,19 @@ async fn columns_that_only_the_destination_has_keep_their_values() {
                 // Row 4 gets the old value of row 1.
                 txn(
                     at + 2,
-                    vec![update(table, row(1, 10), row(1, 11)), update(table, row(4, 4), row(4, 10))],
+                    vec![
+                        update(table, row(1, 10), row(1, 11)),
+                        update(table, row(4, 4), row(4, 10)),
+                    ],
                 ),
             ]
         };
-        let events: Vec<Event> =
-            [changes(210, &k), changes(220, &u), vec![txn(230, vec![update(&g, row(1, 1), row(1, 7))])]]
-                .concat();
+        let events: Vec<Event> = [
+            changes(210, &k),
+            changes(220, &u),
+            vec![txn(230, vec![update(&g, row(1, 1), row(1, 7))])],
+        ]
+        .concat();
         let mut sink = open(&server, false).await;
         sink.apply(vec![fill(200, &k), fill(201, &u), fill(202, &g)]).await.unwrap();
         server.sql(note).unwrap();
@@ -66,7 +76,8 @@ async fn columns_that_only_the_destination_has_keep_their_values() {
         drop(sink);
         let mut sink = open(&server, false).await;
         sink.apply(events).await.unwrap();
-        let values = |name: &str| server.sql(&format!("SELECT id, v FROM d.{name} ORDER BY 1")).unwrap();
+        let values =
+            |name: &str| server.sql(&format!("SELECT id, v FROM d.{name} ORDER BY 1")).unwrap();
         assert_eq!(values("k"), "1\t11\n2\t20\n4\t10\n30\t30\n");
         assert_eq!(values("u"), values("k"));
         assert_eq!(server.sql("SELECT note FROM d.k WHERE id = 1").unwrap().trim(), "k1");
@@ -78,7 +89,9 @@ async fn columns_that_only_the_destination_has_keep_their_values() {
 async fn columns_that_only_the_destination_has_keep_their_values_without_a_key() {
     let server = Mariadb::start().unwrap();
     server.sql("CREATE DATABASE d; CREATE TABLE d.n(id int, v int, note varchar(9))").unwrap();
-    let n = in_db(builder(1, "n").column("id", ColumnType::int()).column("v", ColumnType::int()).build());
+    let n = in_db(
+        builder(1, "n").column("id", ColumnType::int()).column("v", ColumnType::int()).build(),
+    );
     let row = |id, v| vec![int(id), int(v)];
     let mut sink = open(&server, false).await;
     sink.apply(vec![txn(200, (1..=6).map(|id| insert(&n, row(id, id))).collect())]).await.unwrap();
@@ -113,7 +126,9 @@ async fn a_column_that_somebody_adds_later_gets_its_values() {
 #[tokio::test]
 async fn a_generated_column_that_becomes_a_plain_one_gets_its_values() {
     let server = Mariadb::start().unwrap();
-    server.sql("CREATE DATABASE d; CREATE TABLE d.g(id int primary key, v int as (id + 1) stored)").unwrap();
+    server
+        .sql("CREATE DATABASE d; CREATE TABLE d.g(id int primary key, v int as (id + 1) stored)")
+        .unwrap();
     let g = table(1, "g", false);
     let mut sink = open(&server, false).await;
     sink.apply(vec![txn(200, vec![insert(&g, vec![int(1), int(2)])])]).await.unwrap();
@@ -128,21 +143,30 @@ async fn values_of_a_dropped_column_are_skipped() {
     for server in SqlServer::both().unwrap() {
         server
         .sql(
-            "CREATE DATABASE d; CREATE TABLE d.p(id int primary key, v int); CREATE TABLE d.n(id int, v int)",
+            "CREATE DATABASE d; CREATE TABLE d.p(id int primary key, v int); CREATE TABLE d.n(id \
+             int, v int)",
         )
         .unwrap();
         let p = table(1, "p", false);
-        let n = in_db(builder(2, "n").column("id", ColumnType::int()).column("v", ColumnType::int()).build());
+        let n = in_db(
+            builder(2, "n").column("id", ColumnType::int()).column("v", ColumnType::int()).build(),
+        );
         let row = |id, v| vec![int(id), int(v)];
         let mut sink = open(&server, true).await;
-        sink.apply(vec![txn(200, vec![insert(&p, row(1, 1)), insert(&n, row(1, 1))])]).await.unwrap();
+        sink.apply(vec![txn(200, vec![insert(&p, row(1, 1)), insert(&n, row(1, 1))])])
+            .await
+            .unwrap();
         server.sql("ALTER TABLE d.p DROP v; ALTER TABLE d.n DROP v").unwrap();
-        let later = (0..50)
-            .map(|i| txn(210 + i, vec![insert(&p, row(i as i64 + 2, 2)), insert(&n, row(i as i64 + 2, 2))]));
+        let later = (0..50).map(|i| {
+            txn(210 + i, vec![insert(&p, row(i as i64 + 2, 2)), insert(&n, row(i as i64 + 2, 2))])
+        });
         sink.apply(later.collect()).await.unwrap();
-        sink.apply(vec![txn(300, vec![insert(&p, row(100, 3)), insert(&n, row(100, 3))])]).await.unwrap();
+        sink.apply(vec![txn(300, vec![insert(&p, row(100, 3)), insert(&n, row(100, 3))])])
+            .await
+            .unwrap();
         for name in ["p", "n"] {
-            let counted = server.sql(&format!("SELECT COUNT(*), COUNT(DISTINCT id) FROM d.{name}")).unwrap();
+            let counted =
+                server.sql(&format!("SELECT COUNT(*), COUNT(DISTINCT id) FROM d.{name}")).unwrap();
             assert_eq!(counted.trim(), "52\t52", "{name}");
         }
     }
@@ -157,8 +181,8 @@ async fn missing_columns_do_not_shorten_statements() {
     let mut sink = open(&server, true).await;
     sink.apply(vec![txn(200, (0..2000).map(|id| insert(&p, row(id, 1))).collect())]).await.unwrap();
     let statements = || -> u64 {
-        let status = "SELECT SUM(VARIABLE_VALUE) FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME IN \
-                      ('COM_INSERT', 'COM_UPDATE', 'COM_REPLACE')";
+        let status = "SELECT SUM(VARIABLE_VALUE) FROM information_schema.GLOBAL_STATUS WHERE \
+                      VARIABLE_NAME IN ('COM_INSERT', 'COM_UPDATE', 'COM_REPLACE')";
         server.sql(status).unwrap().trim().parse().unwrap()
     };
     let before = statements();

@@ -8,7 +8,8 @@ use binlog_testkit::SqlServer;
 use binlog_types::{CommitTs, Doubt, DoubtCause, SchemaVersion};
 
 use crate::support::{
-    Database, builder, created, ddl, delete, destination_of, in_db, insert, int, options, text, txn, update,
+    Database, builder, created, ddl, delete, destination_of, in_db, insert, int, options, text,
+    txn, update,
 };
 
 fn table(name: &str) -> TableRef {
@@ -33,7 +34,9 @@ async fn doubts_are_saved_with_the_checkpoint() {
         sink.apply(vec![ddl(120, "rename", vec![rename])]).await.unwrap();
         let commit_ts = CommitTs::new(120);
         let schema_version = SchemaVersion(1);
-        sink.save_checkpoint(Checkpoint { commit_ts, schema_version, consistent: false }).await.unwrap();
+        sink.save_checkpoint(Checkpoint { commit_ts, schema_version, consistent: false })
+            .await
+            .unwrap();
         drop(sink);
 
         let expected = Doubt::new(("d", "u"), CommitTs::new(110), DoubtCause::Import, reason);
@@ -94,7 +97,8 @@ async fn a_table_without_its_deletes_ends_the_same_in_any_batches() {
     for server in SqlServer::both().unwrap() {
         for size in [1, events.len()] {
             server.sql("DROP DATABASE IF EXISTS d; DROP DATABASE IF EXISTS tidb_binlog").unwrap();
-            let options = SinkOptions { change_filter: Some(Arc::new(WithoutDeletes)), ..options() };
+            let options =
+                SinkOptions { change_filter: Some(Arc::new(WithoutDeletes)), ..options() };
             let mut sink = Sink::open(&destination_of(&server), options).await.unwrap();
             sink.apply(vec![created(100, &[&t])]).await.unwrap();
             for batch in events.chunks(size) {

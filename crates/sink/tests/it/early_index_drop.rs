@@ -21,7 +21,8 @@ fn ahead(commit_ts: u64, tables: &[&TableRef]) -> Event {
     let changes = tables
         .iter()
         .map(|table| SchemaChange::AlterTable { before: (*table).clone(), after: without(table) });
-    let Event::Ddl(told) = ddl(commit_ts, "ALTER TABLE … DROP INDEX `u`", changes.collect()) else {
+    let Event::Ddl(told) = ddl(commit_ts, "ALTER TABLE … DROP INDEX `u`", changes.collect())
+    else {
         unreachable!("it is a DDL")
     };
     let start_ts = StartTs::new(commit_ts - 2);
@@ -39,18 +40,29 @@ struct Story {
 fn story() -> Story {
     let keyed = builder(1, "keyed").column("id", ColumnType::int()).column("u", ColumnType::int());
     let keyed = in_db(keyed.primary_key(&["id"]).unique("u", &["u"]).build());
-    let keyless =
-        builder(2, "keyless").column("u", ColumnType::int().not_null()).column("v", ColumnType::int());
+    let keyless = builder(2, "keyless")
+        .column("u", ColumnType::int().not_null())
+        .column("v", ColumnType::int());
     let keyless = in_db(keyless.unique("u", &["u"]).build());
     let k = without(&keyed);
     let n = without(&keyless);
     let row = |a, b| vec![int(a), int(b)];
     let events = vec![
-        txn(200, vec![insert(&keyed, row(1, 1)), insert(&keyless, row(1, 1)), insert(&keyless, row(2, 2))]),
+        txn(
+            200,
+            vec![
+                insert(&keyed, row(1, 1)),
+                insert(&keyless, row(1, 1)),
+                insert(&keyless, row(2, 2)),
+            ],
+        ),
         txn(210, vec![update(&keyless, row(2, 2), row(3, 2))]),
         ahead(300, &[&keyed, &keyless]),
         txn(300, vec![insert(&k, row(2, 1)), insert(&n, row(1, 1)), insert(&n, row(1, 7))]),
-        txn(310, vec![update(&n, row(1, 7), row(3, 2)), insert(&k, row(3, 1)), delete(&k, row(1, 1))]),
+        txn(
+            310,
+            vec![update(&n, row(1, 7), row(3, 2)), insert(&k, row(3, 1)), delete(&k, row(1, 1))],
+        ),
         ddl(
             400,
             "ALTER TABLE keyed DROP INDEX u",
@@ -91,14 +103,18 @@ async fn early_index_drops_are_repeated_after_a_crash() {
             ddl(
                 at,
                 "drop",
-                vec![SchemaChange::DropTable(keyed.clone()), SchemaChange::DropTable(keyless.clone())],
+                vec![
+                    SchemaChange::DropTable(keyed.clone()),
+                    SchemaChange::DropTable(keyless.clone()),
+                ],
             )
         };
         for (saved, cut) in (1..events.len()).flat_map(|cut| [(0, cut), (cut, cut)]) {
             // Each round has later timestamps.
             let base = 1000 * (2 * cut + usize::from(saved > 0)) as u64;
-            let later =
-                |events: &[Event]| -> Vec<Event> { events.iter().map(|event| moved(event, base)).collect() };
+            let later = |events: &[Event]| -> Vec<Event> {
+                events.iter().map(|event| moved(event, base)).collect()
+            };
             let mut sink = database.open().await;
             sink.apply(later(&[drop(50), created(100, &[&keyed, &keyless])])).await.unwrap();
             sink.apply(later(&events[..cut])).await.unwrap();
@@ -108,7 +124,8 @@ async fn early_index_drops_are_repeated_after_a_crash() {
             };
             // An early index drop has the position of its transaction.
             let commit_ts = if saved == 3 { CommitTs::new(base + 299) } else { commit_ts };
-            let checkpoint = Checkpoint { commit_ts, schema_version: SchemaVersion(1), consistent: false };
+            let checkpoint =
+                Checkpoint { commit_ts, schema_version: SchemaVersion(1), consistent: false };
             sink.save_checkpoint(checkpoint).await.unwrap();
             std::mem::drop(sink);
             let mut sink = database.open().await;
@@ -142,7 +159,8 @@ fn moved(event: &Event, by: u64) -> Event {
     }
 }
 
-/// A restart repeats the early drop before another record. By then, a later DDL may have created the index again.
+/// A restart repeats the early drop before another record. By then, a later DDL may have created
+/// the index again.
 #[tokio::test]
 async fn a_repeated_early_drop_keeps_a_new_index() {
     let keyed = story().keyed;
@@ -157,8 +175,11 @@ async fn a_repeated_early_drop_keeps_a_new_index() {
         let mut sink = database.open().await;
         sink.apply(vec![created(100, &[&keyed]), ahead(160, &[&keyed])]).await.unwrap();
         sink.apply(later_ddls.to_vec()).await.unwrap();
-        let checkpoint =
-            Checkpoint { commit_ts: CommitTs::new(165), schema_version: SchemaVersion(1), consistent: false };
+        let checkpoint = Checkpoint {
+            commit_ts: CommitTs::new(165),
+            schema_version: SchemaVersion(1),
+            consistent: false,
+        };
         sink.save_checkpoint(checkpoint).await.unwrap();
         drop(sink);
         let mut sink = database.open().await;

@@ -1,5 +1,5 @@
-//! Runs the DDL fuzz target (`fuzz/`) for a short time: on DDL jobs of a real TiDB, on mutations of them, and on
-//! random bytes.
+//! Runs the DDL fuzz target (`fuzz/`) for a short time: on DDL jobs of a real TiDB, on mutations of
+//! them, and on random bytes.
 
 use binlog_catalog::meta::job_of_key;
 use binlog_testkit::fixtures;
@@ -15,7 +15,8 @@ mod targets;
 
 #[test]
 fn no_job_makes_the_planner_panic() {
-    let jobs = fixtures::meta("ddl").unwrap().into_iter().filter(|(key, _)| job_of_key(key).is_some());
+    let jobs =
+        fixtures::meta("ddl").unwrap().into_iter().filter(|(key, _)| job_of_key(key).is_some());
     let seeds: Vec<Vec<u8>> = jobs.map(|(_, job)| job.to_vec()).collect();
     drive::drive(&sink_targets::TARGETS, &seeds);
 }

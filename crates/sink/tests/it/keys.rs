@@ -9,7 +9,11 @@ use crate::support::{
 use binlog_sink::{Sink, SinkOptions, SqlDialect, render_dml_sql};
 
 fn text_in(charset: &str, collate: &str) -> ColumnType {
-    ColumnType { charset: charset.into(), collate: collate.into(), ..ColumnType::varchar(20).not_null() }
+    ColumnType {
+        charset: charset.into(),
+        collate: collate.into(),
+        ..ColumnType::varchar(20).not_null()
+    }
 }
 
 /// Column types for the key, as the server names them, with five values each.
@@ -35,7 +39,11 @@ fn kinds() -> Vec<(&'static str, ColumnType, Vec<Option<Value>>)> {
             text_in("utf8mb4", "utf8mb4_bin"),
             texts(["é", "😀", "", "'", "中"]),
         ),
-        ("enum('a','b','c','d','e')", ColumnType::enumeration(names).not_null(), numbers(Value::Enum)),
+        (
+            "enum('a','b','c','d','e')",
+            ColumnType::enumeration(names).not_null(),
+            numbers(Value::Enum),
+        ),
         ("set('a','b','c','d','e')", set, numbers(Value::Set)),
     ]
 }
@@ -49,14 +57,17 @@ fn fill(server: &SqlServer) -> Vec<(TableRef, Vec<Row>)> {
             let name = format!("{}{at}", if keyed { "k" } else { "n" });
             let key = if keyed { ", PRIMARY KEY (a, i)" } else { "" };
             server
-                .sql(&format!("CREATE TABLE d.{name}(a {sql} NOT NULL, i int NOT NULL, v int{key})"))
+                .sql(&format!(
+                    "CREATE TABLE d.{name}(a {sql} NOT NULL, i int NOT NULL, v int{key})"
+                ))
                 .unwrap();
             let table = builder(tables.len() as i64 + 1, &name)
                 .column("a", ty.clone())
                 .column("i", ColumnType::int().not_null())
                 .column("v", ColumnType::int());
             let table = if keyed { table.primary_key(&["a", "i"]) } else { table };
-            let rows = values.iter().flat_map(|v| (1..=3).map(|i| vec![v.clone(), int(i), int(i * 10)]));
+            let rows =
+                values.iter().flat_map(|v| (1..=3).map(|i| vec![v.clone(), int(i), int(i * 10)]));
             tables.push((in_db(table.build()), rows.collect()));
         }
     }
@@ -73,11 +84,14 @@ async fn rows_are_found_by_keys_of_any_type() {
         };
         let changed = |row: &Row| vec![row[0].clone(), row[1].clone(), int(7)];
         let fill = all(&|table, rows| rows.iter().map(|row| insert(table, row.clone())).collect());
-        let change =
-            all(&|table, rows| rows[..2].iter().map(|r| update(table, r.clone(), changed(r))).collect());
-        let most = all(&|table, rows| rows[2..14].iter().map(|row| delete(table, row.clone())).collect());
-        let last =
-            all(&|table, rows| vec![delete(table, rows[14].clone()), delete(table, changed(&rows[0]))]);
+        let change = all(&|table, rows| {
+            rows[..2].iter().map(|r| update(table, r.clone(), changed(r))).collect()
+        });
+        let most =
+            all(&|table, rows| rows[2..14].iter().map(|row| delete(table, row.clone())).collect());
+        let last = all(&|table, rows| {
+            vec![delete(table, rows[14].clone()), delete(table, changed(&rows[0]))]
+        });
         for (at, changes) in (200..).step_by(10).zip([fill, change, most, last]) {
             sink.apply(vec![txn(at, changes)]).await.unwrap();
         }
@@ -108,7 +122,9 @@ async fn a_delete_by_a_composite_key_reads_its_rows_only() {
         sink.apply(vec![created(100, &[&table]), fill]).await.unwrap();
         let before = scanned(&server);
         sink.apply(vec![txn(200, vec![delete(&table, row(5))])]).await.unwrap();
-        sink.apply(vec![txn(210, (100..2100).map(|n| delete(&table, row(n))).collect())]).await.unwrap();
+        sink.apply(vec![txn(210, (100..2100).map(|n| delete(&table, row(n))).collect())])
+            .await
+            .unwrap();
         let read = scanned(&server) - before;
         assert!(read < 2000, "{read} rows were read by scanning");
         assert_eq!(server.sql("SELECT COUNT(*) FROM d.k").unwrap().trim(), "5999");
@@ -118,7 +134,8 @@ async fn a_delete_by_a_composite_key_reads_its_rows_only() {
 /// Clusters that were created before TiDB 6.0 compare texts by their bytes.
 #[tokio::test]
 async fn keys_that_differ_in_case_or_spaces_stay_different() {
-    let ty = ColumnType { collate: "utf8mb4_general_ci".into(), ..ColumnType::varchar(20).not_null() };
+    let ty =
+        ColumnType { collate: "utf8mb4_general_ci".into(), ..ColumnType::varchar(20).not_null() };
     let table = in_db(builder(1, "k").column("a", ty).primary_key(&["a"]).build());
     for server in SqlServer::both().unwrap() {
         let options = SinkOptions { source_compares_bytes: true, ..options() };
@@ -130,7 +147,8 @@ async fn keys_that_differ_in_case_or_spaces_stay_different() {
     }
 }
 
-/// A script finds rows of keyless tables by all their values. JSON is text in MariaDB, and a type in MySQL.
+/// A script finds rows of keyless tables by all their values. JSON is text in MariaDB, and a type
+/// in MySQL.
 #[tokio::test]
 async fn scripts_find_rows_with_json() {
     let table = in_db(builder(1, "n").column("j", ColumnType::json()).build());
@@ -150,8 +168,11 @@ async fn scripts_find_rows_with_json() {
         panic!("a transaction")
     };
     for server in SqlServer::both().unwrap() {
-        let dialect =
-            if server.kind() == ServerKind::Mysql { SqlDialect::MySql } else { SqlDialect::MariaDb };
+        let dialect = if server.kind() == ServerKind::Mysql {
+            SqlDialect::MySql
+        } else {
+            SqlDialect::MariaDb
+        };
         server.sql("CREATE DATABASE d; CREATE TABLE d.n(j json)").unwrap();
         server.sql(&render_dml_sql(&script, dialect).join("\n")).unwrap();
         assert_eq!(server.sql("SELECT * FROM d.n").unwrap(), "");
@@ -160,11 +181,13 @@ async fn scripts_find_rows_with_json() {
 
 #[tokio::test]
 async fn thousands_of_keyless_rows_are_found_in_a_few_passes() {
-    let table =
-        builder(1, "t").column("i", ColumnType::int()).column("s", text_in("utf8mb4", "utf8mb4_general_ci"));
+    let table = builder(1, "t")
+        .column("i", ColumnType::int())
+        .column("s", text_in("utf8mb4", "utf8mb4_general_ci"));
     let table = in_db(table.column("d", ColumnType::double()).build());
     let row = |i, s, d| vec![int(i), text(s), Some(Value::Double(d))];
-    // Rows that stay: a second copy, one that only the collation takes for equal, and one with another double.
+    // Rows that stay: a second copy, one that only the collation takes for equal, and one with
+    // another double.
     let kept: Vec<Row> =
         (0..5000).flat_map(|i| [row(i, "a", 0.5), row(i, "A", 0.5), row(i, "a", 1.5)]).collect();
     // The last two have one hash, so no fingerprint tells them apart.

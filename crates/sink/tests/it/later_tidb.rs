@@ -1,29 +1,39 @@
-//! Tables that only TiDB 7 and 8 can make. Their definitions are made up after `PartitionInfo` and `locateHashPartition` in
-//! <https://github.com/pingcap/tidb/tree/v8.5.0/pkg>.
+//! Tables that only TiDB 7 and 8 can make. Their definitions are made up after `PartitionInfo` and
+//! `locateHashPartition` in <https://github.com/pingcap/tidb/tree/v8.5.0/pkg>.
 
 use binlog_catalog::{ColumnType, Event, SchemaChange, Table, TableRef, Value, tp};
 
-use crate::support::{Database, builder, created, ddl, delete, in_db, insert, int, text, txn, update};
+use crate::support::{
+    Database, builder, created, ddl, delete, in_db, insert, int, text, txn, update,
+};
 
-/// The table with partitions. `head` has the method, and each partition is its id with further fields.
+/// The table with partitions. `head` has the method, and each partition is its id with further
+/// fields.
 fn partitioned(table: &Table, head: &str, partitions: &[(i64, &str)]) -> TableRef {
-    let definition =
-        |(id, more): &(i64, &str)| format!(r#"{{"id":{id},"name":{{"O":"p{id}","L":"p{id}"}}{more}}}"#);
+    let definition = |(id, more): &(i64, &str)| {
+        format!(r#"{{"id":{id},"name":{{"O":"p{id}","L":"p{id}"}}{more}}}"#)
+    };
     let definitions = partitions.iter().map(definition).collect::<Vec<_>>().join(",");
     let count = partitions.len();
-    let json =
-        format!(r#"{{"partition":{{{head},"enable":true,"num":{count},"definitions":[{definitions}]}}}}"#);
+    let json = format!(
+        r#"{{"partition":{{{head},"enable":true,"num":{count},"definitions":[{definitions}]}}}}"#
+    );
     in_db(Table { partitioned: true, json: json.into(), ..table.clone() })
 }
 
 fn lose_partitions(before: &TableRef, after: &TableRef) -> Event {
-    ddl(120, "alter", vec![SchemaChange::DropPartitions { before: before.clone(), after: after.clone() }])
+    ddl(
+        120,
+        "alter",
+        vec![SchemaChange::DropPartitions { before: before.clone(), after: after.clone() }],
+    )
 }
 
 #[tokio::test]
 async fn a_global_unique_value_is_free_again_after_its_partition_is_dropped() {
-    let columns =
-        builder(1, "t").column("zone", ColumnType::int()).column("nick", ColumnType::varchar(9).not_null());
+    let columns = builder(1, "t")
+        .column("zone", ColumnType::int())
+        .column("nick", ColumnType::varchar(9).not_null());
     let table = columns.unique("nick", &["nick"]).build();
     let head = r#""type":1,"expr":"`zone`""#;
     let low = (2, r#","less_than":["10"]"#);
@@ -32,11 +42,13 @@ async fn a_global_unique_value_is_free_again_after_its_partition_is_dropped() {
     let after = partitioned(&table, head, &[high]);
     let row = |zone, nick| vec![int(zone), text(nick)];
     for database in Database::all() {
-        let mut fill =
-            Vec::from([row(5, "ash"), row(6, "elm"), row(7, "fir")].map(|row| insert(&before, row)));
+        let mut fill = Vec::from(
+            [row(5, "ash"), row(6, "elm"), row(7, "fir")].map(|row| insert(&before, row)),
+        );
         fill.push(update(&before, row(6, "elm"), row(16, "elm")));
         let again = txn(130, vec![insert(&after, row(15, "ash"))]);
-        let events = vec![created(100, &[&before]), txn(110, fill), lose_partitions(&before, &after), again];
+        let events =
+            vec![created(100, &[&before]), txn(110, fill), lose_partitions(&before, &after), again];
         database.open().await.apply(events).await.unwrap();
         assert_eq!(database.rows("d", "t").await, ["15,ash", "16,elm"], "{}", database.name());
     }
@@ -50,13 +62,19 @@ async fn a_hash_partition_has_the_rows_that_tidb_puts_there() {
         let mut sink = database.open().await;
         for (name, ty, values, kept) in [
             ("signed", ColumnType::bigint(), &signed[..], &["-2", "0", "2"][..]),
-            ("unsigned", ColumnType::bigint().unsigned(), &unsigned, &["18446744073709551614", "2"]),
+            (
+                "unsigned",
+                ColumnType::bigint().unsigned(),
+                &unsigned,
+                &["18446744073709551614", "2"],
+            ),
         ] {
             let table = builder(name.len() as i64, name).column("v", ty).build();
             let head = r#""type":2,"expr":"`v`""#;
             let [before, after] =
                 [21, 29].map(|id| partitioned(&table, head, &[(20, ""), (id, ""), (22, "")]));
-            let fill = values.iter().map(|value| insert(&before, vec![Some(value.clone())])).collect();
+            let fill =
+                values.iter().map(|value| insert(&before, vec![Some(value.clone())])).collect();
             let at = 100 * name.len() as u64;
             let truncate = SchemaChange::DropPartitions { before: before.clone(), after };
             sink.apply(vec![
@@ -85,8 +103,12 @@ async fn a_key_partition_over_text_is_refused() {
 
 #[tokio::test]
 async fn vectors_keep_their_text_and_identify_keyless_rows() {
-    let vector =
-        ColumnType { tp: tp::VECTOR_FLOAT32, flen: -1, charset: "binary".into(), ..ColumnType::default() };
+    let vector = ColumnType {
+        tp: tp::VECTOR_FLOAT32,
+        flen: -1,
+        charset: "binary".into(),
+        ..ColumnType::default()
+    };
     let t = in_db(builder(1, "t").column("n", ColumnType::int()).column("shape", vector).build());
     let long = format!("[{}1]", "0.12345678,".repeat(15_999));
     let row = |n, shape: &str| vec![int(n), text(shape)];

@@ -12,7 +12,11 @@ use crate::support::{
 };
 
 /// An ALTER TABLE, and the table after it.
-fn altered(commit_ts: u64, before: &TableRef, change: impl FnOnce(&mut Table)) -> (Event, TableRef) {
+fn altered(
+    commit_ts: u64,
+    before: &TableRef,
+    change: impl FnOnce(&mut Table),
+) -> (Event, TableRef) {
     let mut table = (*before.table).clone();
     change(&mut table);
     let after = TableRef { table: Arc::new(table), ..before.clone() };
@@ -29,7 +33,8 @@ async fn a_password_needs_no_tls() {
     let server = Mysql::start_with(&["--tls-version="]).unwrap();
     server.sql("CREATE USER app@'127.0.0.1' IDENTIFIED BY 'sécret'").unwrap();
     let Destination::MySql(destination) = destination_of(&server) else { unreachable!() };
-    let destination = MySqlDestination { user: "app".into(), password: "sécret".into(), ..destination };
+    let destination =
+        MySqlDestination { user: "app".into(), password: "sécret".into(), ..destination };
     binlog_database::Session::open(&Destination::MySql(destination))
         .await
         .unwrap()
@@ -57,14 +62,17 @@ async fn sessions_override_the_servers_settings() {
         };
         server
             .sql(&format!(
-                "SET GLOBAL sql_safe_updates = 1, GLOBAL sql_select_limit = 1, GLOBAL max_join_size = 1, \
-                 GLOBAL completion_type = 2, GLOBAL {limit}, GLOBAL autocommit = 0;"
+                "SET GLOBAL sql_safe_updates = 1, GLOBAL sql_select_limit = 1, GLOBAL \
+                 max_join_size = 1, GLOBAL completion_type = 2, GLOBAL {limit}, GLOBAL autocommit \
+                 = 0;"
             ))
             .unwrap();
         let row = |a, b| vec![int(a), int(b)];
         let rows = |table: &TableRef| (0..3000).map(|a| insert(table, row(a, 1))).collect();
         let mut sink = Sink::open(&destination_of(&server), options()).await.unwrap();
-        sink.apply(vec![created(100, &[&k, &n]), txn(200, rows(&k)), txn(210, rows(&n))]).await.unwrap();
+        sink.apply(vec![created(100, &[&k, &n]), txn(200, rows(&k)), txn(210, rows(&n))])
+            .await
+            .unwrap();
         let changes = |table: &TableRef| {
             let deletes = (0..2000).map(|a| delete(table, row(a, 1)));
             deletes.chain([update(table, row(2500, 1), row(2500, 2))]).collect()
@@ -75,7 +83,8 @@ async fn sessions_override_the_servers_settings() {
         server.sql("SET GLOBAL max_execution_time = 0").ok();
         for table in ["k", "n"] {
             let sql = format!(
-                "SET autocommit = 1, sql_select_limit = 10, sql_big_selects = 1; SELECT COUNT(*), SUM(b) FROM d.{table}"
+                "SET autocommit = 1, sql_select_limit = 10, sql_big_selects = 1; SELECT COUNT(*), \
+                 SUM(b) FROM d.{table}"
             );
             assert_eq!(server.sql(&sql).unwrap(), "1000\t1001\n", "{:?}", server.kind());
         }
@@ -104,23 +113,32 @@ async fn a_table_without_a_key_has_a_hidden_one_where_the_server_asks_for_it() {
         loaded.columns[0].ty.flag &= !flag::AUTO_INCREMENT;
         let loaded = in_db(loaded);
         let is_given = setting.contains("generate");
-        let key = if is_given { "" } else { ", my_row_id bigint auto_increment invisible primary key" };
-        server.sql(&format!("CREATE DATABASE d; CREATE TABLE d.loaded(a int not null, b int{key})")).unwrap();
+        let key =
+            if is_given { "" } else { ", my_row_id bigint auto_increment invisible primary key" };
+        server
+            .sql(&format!("CREATE DATABASE d; CREATE TABLE d.loaded(a int not null, b int{key})"))
+            .unwrap();
         let mut sink = Sink::open(&destination_of(&server), options()).await.unwrap();
         sink.apply(vec![created(100, &[&ours])]).await.unwrap();
         for (at, table) in (1..).zip([&ours, &loaded]) {
             let at = 1000 * at;
             let row = |a, b| vec![int(a), int(b)];
-            let key = |index: &mut binlog_catalog::Index| (index.primary, index.unique) = (true, true);
+            let key =
+                |index: &mut binlog_catalog::Index| (index.primary, index.unique) = (true, true);
             let (add, keyed) = altered(at + 10, table, |t| key(&mut t.indexes[0]));
             let (drop, keyless) = altered(at + 30, &keyed, |t| t.indexes.clear());
             let fill = (1..=5).map(|n| insert(table, row(n, n))).collect();
-            sink.apply(vec![txn(at, fill), txn(at + 5, vec![delete(table, row(5, 5))])]).await.unwrap();
-            sink.apply(vec![add, txn(at + 20, vec![update(&keyed, row(1, 1), row(1, 10))])]).await.unwrap();
+            sink.apply(vec![txn(at, fill), txn(at + 5, vec![delete(table, row(5, 5))])])
+                .await
+                .unwrap();
+            sink.apply(vec![add, txn(at + 20, vec![update(&keyed, row(1, 1), row(1, 10))])])
+                .await
+                .unwrap();
             let name = &table.table.name;
             let all = "1\t10\n2\t2\n3\t3\n4\t4\n";
-            let rows =
-                |server: &SqlServer| server.sql(&format!("SELECT * FROM d.{name} ORDER BY 1")).unwrap();
+            let rows = |server: &SqlServer| {
+                server.sql(&format!("SELECT * FROM d.{name} ORDER BY 1")).unwrap()
+            };
             assert_eq!(rows(&server), all, "{setting} {name}");
             sink.apply(vec![drop, txn(at + 40, vec![insert(&keyless, row(2, 2))])]).await.unwrap();
             assert_eq!(rows(&server), all.replace("2\t2\n", "2\t2\n2\t2\n"), "{setting} {name}");
@@ -141,7 +159,8 @@ async fn long_texts_and_long_keys_fit() {
         }
         let plain = in_db(plain.index("k", &["a", "b", "c", "d"]).build());
         let unique = in_db(unique.unique("k", &["a", "b", "c", "d"]).build());
-        let mut long = builder(3, "wide").column("id", ColumnType::int()).column("a", latin1(10_000));
+        let mut long =
+            builder(3, "wide").column("id", ColumnType::int()).column("a", latin1(10_000));
         long = long.column("b", latin1(10_000)).default_value("it's");
         let long = in_db(long.column("c", ColumnType::varchar(9000)).primary_key(&["id"]).build());
         let mut sink = Sink::open(&destination_of(&server), options()).await.unwrap();
@@ -158,7 +177,8 @@ async fn long_texts_and_long_keys_fit() {
         let make = server.kind();
         assert_eq!(server.sql("SELECT * FROM d.plain").unwrap(), "文\t文\t文\t文\n", "{make:?}");
         assert_eq!(server.sql("SELECT * FROM d.uniq").unwrap(), "é\té\té\té\n", "{make:?}");
-        let lengths = "SELECT CHAR_LENGTH(a), CHAR_LENGTH(b), CHAR_LENGTH(c) FROM d.wide ORDER BY id";
+        let lengths =
+            "SELECT CHAR_LENGTH(a), CHAR_LENGTH(b), CHAR_LENGTH(c) FROM d.wide ORDER BY id";
         assert_eq!(server.sql(lengths).unwrap(), "9000\t9000\t9000\n1\t4\t1\n", "{make:?}");
         // A new column does not change the others.
         let (add, _) = altered(300, &long, |t| {
@@ -185,8 +205,15 @@ async fn a_table_may_have_many_columns() {
     row[240] = text("x");
     for server in SqlServer::both().unwrap() {
         let mut sink = Sink::open(&destination_of(&server), options()).await.unwrap();
-        sink.apply(vec![created(100, &[&table]), txn(200, vec![insert(&table, row.clone())])]).await.unwrap();
-        assert_eq!(server.sql("SELECT id, c239 FROM d.t").unwrap(), "1\tx\n", "{:?}", server.kind());
+        sink.apply(vec![created(100, &[&table]), txn(200, vec![insert(&table, row.clone())])])
+            .await
+            .unwrap();
+        assert_eq!(
+            server.sql("SELECT id, c239 FROM d.t").unwrap(),
+            "1\tx\n",
+            "{:?}",
+            server.kind()
+        );
     }
 }
 
@@ -205,7 +232,8 @@ async fn auto_increment_is_removed_while_its_index_changes() {
         let (add, _) = altered(210, &without, |t| t.indexes = table.table.indexes.clone());
         let mut sink = Sink::open(&destination_of(&server), options()).await.unwrap();
         let extra = || {
-            let sql = "SELECT extra FROM information_schema.columns WHERE table_schema = 'd' AND column_name = 'id'";
+            let sql = "SELECT extra FROM information_schema.columns WHERE table_schema = 'd' AND \
+                       column_name = 'id'";
             server.sql(sql).unwrap().trim().to_owned()
         };
         sink.apply(vec![created(100, &[&table])]).await.unwrap();
@@ -220,14 +248,18 @@ async fn auto_increment_is_removed_while_its_index_changes() {
 #[tokio::test]
 async fn doubles_get_auto_increment_only_where_supported() {
     for server in SqlServer::both().unwrap() {
-        let mut table =
-            builder(1, "t").column("id", ColumnType::double().not_null()).primary_key(&["id"]).build();
+        let mut table = builder(1, "t")
+            .column("id", ColumnType::double().not_null())
+            .primary_key(&["id"])
+            .build();
         table.columns[0].ty.flag |= flag::AUTO_INCREMENT;
         let table = in_db(table);
         assert_eq!(table.table.columns[0].ty.tp, tp::DOUBLE);
         let mut sink = Sink::open(&destination_of(&server), options()).await.unwrap();
         let row = vec![Some(Value::Double(1.0))];
-        sink.apply(vec![created(100, &[&table]), txn(200, vec![insert(&table, row)])]).await.unwrap();
+        sink.apply(vec![created(100, &[&table]), txn(200, vec![insert(&table, row)])])
+            .await
+            .unwrap();
         assert_eq!(server.sql("SELECT id FROM d.t").unwrap().trim(), "1");
     }
 }
@@ -267,7 +299,9 @@ async fn generated_columns_compare_texts_as_the_source_does() {
     for server in SqlServer::both().unwrap() {
         let mut sink = Sink::open(&destination_of(&server), options()).await.unwrap();
         let row = vec![int(1), None, text("x"), None];
-        sink.apply(vec![created(100, &[&table]), txn(200, vec![insert(&table, row)])]).await.unwrap();
+        sink.apply(vec![created(100, &[&table]), txn(200, vec![insert(&table, row)])])
+            .await
+            .unwrap();
         assert_eq!(server.sql("SELECT g, n FROM d.t").unwrap(), "0\t1\n", "{:?}", server.kind());
     }
 }

@@ -33,18 +33,30 @@ async fn a_silent_connection_is_closed() {
         let proxy = Proxy::before(&server).await;
         let table = keyed();
         let mut sink = Sink::open(&proxy.destination(READ_TIMEOUT), options()).await.unwrap();
-        sink.apply(vec![created(100, &[&table]), txn(200, vec![insert(&table, vec![int(1), int(1)])])])
-            .await
-            .unwrap();
-        let checkpoint =
-            Checkpoint { commit_ts: CommitTs::new(200), schema_version: SchemaVersion(1), consistent: false };
+        sink.apply(vec![
+            created(100, &[&table]),
+            txn(200, vec![insert(&table, vec![int(1), int(1)])]),
+        ])
+        .await
+        .unwrap();
+        let checkpoint = Checkpoint {
+            commit_ts: CommitTs::new(200),
+            schema_version: SchemaVersion(1),
+            consistent: false,
+        };
         proxy.silence();
-        let saved = tokio::time::timeout(Duration::from_secs(20), sink.save_checkpoint(checkpoint)).await;
+        let saved =
+            tokio::time::timeout(Duration::from_secs(20), sink.save_checkpoint(checkpoint)).await;
         saved.expect("the bookkeeping waits for a silent connection").unwrap();
         let update = txn(210, vec![update(&table, vec![int(1), int(1)], vec![int(1), int(2)])]);
-        tokio::time::timeout(Duration::from_secs(20), sink.apply(vec![update])).await.unwrap().unwrap();
+        tokio::time::timeout(Duration::from_secs(20), sink.apply(vec![update]))
+            .await
+            .unwrap()
+            .unwrap();
         assert_eq!(server.sql("SELECT v FROM d.k").unwrap().trim(), "2");
-        assert!(server.sql("SELECT checkPoint FROM tidb_binlog.checkpoint").unwrap().contains("200"));
+        assert!(
+            server.sql("SELECT checkPoint FROM tidb_binlog.checkpoint").unwrap().contains("200")
+        );
     }
 }
 
@@ -59,7 +71,8 @@ async fn a_new_connection_does_not_end_the_session_of_another_client() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_connection_ends_the_statement_of_the_old_one() {
     let server = Mariadb::start().unwrap();
-    let count = "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE INFO LIKE 'DO BENCHMARK%'";
+    let count =
+        "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE INFO LIKE 'DO BENCHMARK%'";
     let is_running = || server.sql(count).unwrap().trim() == "1";
     for destination in [destination_of(&server), socket_of(&server)] {
         let mut session = Session::open(&destination).await.unwrap();
@@ -81,7 +94,11 @@ async fn a_new_connection_ends_the_statement_of_the_old_one() {
 
 fn socket_of(server: &SqlServer) -> Destination {
     let socket = Some(server.sql("SELECT @@socket").unwrap().trim().to_owned());
-    Destination::MySql(MySqlDestination { socket, user: "root".into(), ..MySqlDestination::default() })
+    Destination::MySql(MySqlDestination {
+        socket,
+        user: "root".into(),
+        ..MySqlDestination::default()
+    })
 }
 
 async fn check_reused_session_id(destination_of: fn(&SqlServer) -> Destination) {
@@ -105,7 +122,8 @@ async fn check_reused_session_id(destination_of: fn(&SqlServer) -> Destination) 
     assert_eq!(other.fetch_number(own_id).await.unwrap(), id, "the session was ended");
 }
 
-/// The new server lacks the last commits of the old one. The sink stops, and a new sink applies them again, once.
+/// The new server lacks the last commits of the old one. The sink stops, and a new sink applies
+/// them again, once.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replica_that_lacks_the_last_commits_is_noticed() {
     let old = Mariadb::start().unwrap();
@@ -116,8 +134,11 @@ async fn a_replica_that_lacks_the_last_commits_is_noticed() {
         let id = at as i64;
         txn(at, vec![insert(&keyed, vec![int(id), int(id)]), insert(&keyless, vec![int(id)])])
     };
-    let checkpoint =
-        |at| Checkpoint { commit_ts: CommitTs::new(at), schema_version: SchemaVersion(1), consistent: false };
+    let checkpoint = |at| Checkpoint {
+        commit_ts: CommitTs::new(at),
+        schema_version: SchemaVersion(1),
+        consistent: false,
+    };
     let proxy = Proxy::before(&old).await;
     let through = proxy.destination(READ_TIMEOUT);
     // Both servers have everything so far.
@@ -168,23 +189,23 @@ async fn a_ddl_whose_answer_is_lost_is_found_to_be_done() {
         let change = SchemaChange::AlterTable { before: table.clone(), after: in_db(wide) };
         let mut holder = Session::open(&destination_of(&server)).await.unwrap();
         holder.execute("LOCK TABLES d.k WRITE").await.unwrap();
-        let altering =
-            tokio::spawn(
-                async move { sink.apply(vec![ddl(200, "alter table k add w int", vec![change])]).await },
-            );
+        let altering = tokio::spawn(async move {
+            sink.apply(vec![ddl(200, "alter table k add w int", vec![change])]).await
+        });
         // The statement takes longer than the read timeout, but the server still runs it.
         tokio::time::sleep(Duration::from_secs(3)).await;
         assert!(!altering.is_finished());
         proxy.silence();
         holder.execute("UNLOCK TABLES").await.unwrap();
-        // The silence may also hit the sink's question whether the statement still runs. That costs 30 s.
+        // The silence may also hit the sink's question whether the statement still runs. That costs
+        // 30 s.
         tokio::time::timeout(Duration::from_secs(90), altering)
             .await
             .expect("it waits for ever")
             .unwrap()
             .unwrap();
-        let columns =
-            "SELECT COUNT(*) FROM information_schema.columns WHERE table_schema = 'd' AND table_name = 'k'";
+        let columns = "SELECT COUNT(*) FROM information_schema.columns WHERE table_schema = 'd' \
+                       AND table_name = 'k'";
         assert_eq!(server.sql(columns).unwrap().trim(), "3");
     }
 }
@@ -195,14 +216,17 @@ async fn duplicates_that_show_at_the_end_of_a_whole_transaction_are_replaced() {
     let proxy = Proxy::before(&server).await;
     let options = SinkOptions { workers: 1, keep_transactions_whole: true, ..options() };
     let table = keyed();
-    let events = vec![created(100, &[&table]), txn(200, vec![insert(&table, vec![int(1), int(1)])])];
+    let events =
+        vec![created(100, &[&table]), txn(200, vec![insert(&table, vec![int(1), int(1)])])];
     let mut sink = Sink::open(&proxy.destination(READ_TIMEOUT), options.clone()).await.unwrap();
     sink.apply(events.clone()).await.unwrap();
     drop(sink);
     let mut sink = Sink::open(&proxy.destination(READ_TIMEOUT), options).await.unwrap();
     proxy.find_a_duplicate_at_the_next_commit();
-    let more =
-        vec![txn(210, vec![insert(&table, vec![int(2), int(2)]), insert(&table, vec![int(3), int(3)])])];
+    let more = vec![txn(
+        210,
+        vec![insert(&table, vec![int(2), int(2)]), insert(&table, vec![int(3), int(3)])],
+    )];
     sink.apply([events, more].concat()).await.unwrap();
     assert!(proxy.found());
     assert_eq!(server.sql("SELECT id, v FROM d.k ORDER BY 1").unwrap(), "1\t1\n2\t2\n3\t3\n");
@@ -214,9 +238,10 @@ async fn writes_are_retried_while_the_server_is_read_only() {
     for server in SqlServer::both().unwrap() {
         let (rights, settings): (_, &[&str]) = match server.kind() {
             ServerKind::Mariadb => ("ALL", &["read_only"]),
-            ServerKind::Mysql => {
-                ("SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, ALTER, INDEX", &["read_only", "offline_mode"])
-            }
+            ServerKind::Mysql => (
+                "SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, ALTER, INDEX",
+                &["read_only", "offline_mode"],
+            ),
         };
         server
             .sql(&format!("CREATE USER app@'127.0.0.1'; GRANT {rights} ON *.* TO app@'127.0.0.1'"))
@@ -226,7 +251,8 @@ async fn writes_are_retried_while_the_server_is_read_only() {
         }
         let table = keyed();
         let Destination::MySql(destination) = destination_of(&server) else { unreachable!() };
-        let destination = Destination::MySql(MySqlDestination { user: "app".into(), ..destination });
+        let destination =
+            Destination::MySql(MySqlDestination { user: "app".into(), ..destination });
         let mut sink = Sink::open(&destination, options()).await.unwrap();
         sink.apply(vec![created(100, &[&table])]).await.unwrap();
         for (id, setting) in (1..).zip(settings) {
@@ -238,10 +264,15 @@ async fn writes_are_retried_while_the_server_is_read_only() {
             });
             tokio::time::sleep(Duration::from_secs(1)).await;
             server.sql(&format!("SET GLOBAL {setting} = 0")).unwrap();
-            let done = tokio::time::timeout(Duration::from_secs(20), applying).await.unwrap().unwrap();
+            let done =
+                tokio::time::timeout(Duration::from_secs(20), applying).await.unwrap().unwrap();
             sink = done.0;
             done.1.unwrap();
-            assert_eq!(server.sql("SELECT COUNT(*) FROM d.k").unwrap().trim(), id.to_string(), "{setting}");
+            assert_eq!(
+                server.sql("SELECT COUNT(*) FROM d.k").unwrap().trim(),
+                id.to_string(),
+                "{setting}"
+            );
         }
     }
 }
@@ -252,9 +283,11 @@ async fn a_row_that_is_too_long_is_an_error() {
     for server in [Mariadb::start_with(&[SHORT]).unwrap(), Mysql::start_with(&[SHORT]).unwrap()] {
         let long = "x".repeat(1 << 20);
         for (name, key) in [("n", &[][..]), ("k", &["id"][..])] {
-            let table =
-                builder(1, name).column("id", ColumnType::int()).column("t", ColumnType::varchar(4_000_000));
-            let mut table = if key.is_empty() { table.build() } else { table.primary_key(key).build() };
+            let table = builder(1, name)
+                .column("id", ColumnType::int())
+                .column("t", ColumnType::varchar(4_000_000));
+            let mut table =
+                if key.is_empty() { table.build() } else { table.primary_key(key).build() };
             table.columns[1].ty.tp = binlog_catalog::tp::LONG_BLOB;
             let table = in_db(table);
             let mut sink = Sink::open(&destination_of(&server), options()).await.unwrap();
@@ -278,8 +311,10 @@ async fn a_row_that_is_too_long_is_an_error() {
 #[tokio::test]
 async fn many_long_rows_without_a_key_go_in_several_searches() {
     for server in [Mariadb::start_with(&[SHORT]).unwrap(), Mysql::start_with(&[SHORT]).unwrap()] {
-        let mut table =
-            builder(1, "n").column("a", ColumnType::int()).column("t", ColumnType::varchar(100_000)).build();
+        let mut table = builder(1, "n")
+            .column("a", ColumnType::int())
+            .column("t", ColumnType::varchar(100_000))
+            .build();
         table.columns[1].ty.tp = binlog_catalog::tp::LONG_BLOB;
         let table = in_db(table);
         let row = |a: i64| vec![int(a), text(&"y".repeat(50_000))];
@@ -290,7 +325,9 @@ async fn many_long_rows_without_a_key_go_in_several_searches() {
         ])
         .await
         .unwrap();
-        sink.apply(vec![txn(210, (0..39).map(|a| delete(&table, row(a))).collect())]).await.unwrap();
+        sink.apply(vec![txn(210, (0..39).map(|a| delete(&table, row(a))).collect())])
+            .await
+            .unwrap();
         assert_eq!(server.sql("SELECT a FROM d.n").unwrap().trim(), "39");
     }
 }
@@ -302,7 +339,8 @@ async fn ddl_of_missing_objects_is_skipped_if_lenient() {
         let mut narrow = (*table.table).clone();
         narrow.name = "moved".into();
         let rename = || {
-            let change = SchemaChange::RenameTable { before: table.clone(), after: in_db(narrow.clone()) };
+            let change =
+                SchemaChange::RenameTable { before: table.clone(), after: in_db(narrow.clone()) };
             vec![ddl(200, "rename table k to moved", vec![change])]
         };
         server.sql("CREATE DATABASE d").unwrap();

@@ -4,19 +4,30 @@ use binlog_catalog::{ColumnType, SchemaChange};
 use binlog_sink::Checkpoint;
 use binlog_types::{CommitTs, SchemaVersion};
 
-use crate::support::{Database, builder, created, ddl, delete, in_db, insert, int, text, txn, update};
+use crate::support::{
+    Database, builder, created, ddl, delete, in_db, insert, int, text, txn, update,
+};
 
 fn checkpoint(commit_ts: u64) -> Checkpoint {
-    Checkpoint { commit_ts: CommitTs::new(commit_ts), schema_version: SchemaVersion(58), consistent: false }
+    Checkpoint {
+        commit_ts: CommitTs::new(commit_ts),
+        schema_version: SchemaVersion(58),
+        consistent: false,
+    }
 }
 
 #[tokio::test]
 async fn rows_without_a_key_are_applied_once() {
-    let table =
-        in_db(builder(1, "hist").column("a", ColumnType::int()).column("b", ColumnType::varchar(10)).build());
+    let table = in_db(
+        builder(1, "hist")
+            .column("a", ColumnType::int())
+            .column("b", ColumnType::varchar(10))
+            .build(),
+    );
     let row = |a: i64| vec![int(a), text("x")];
-    let first: Vec<_> =
-        (0..50).map(|i| txn(200 + i, vec![insert(&table, row(1)), insert(&table, row(2))])).collect();
+    let first: Vec<_> = (0..50)
+        .map(|i| txn(200 + i, vec![insert(&table, row(1)), insert(&table, row(2))]))
+        .collect();
     let later = vec![
         txn(300, vec![delete(&table, row(1)), update(&table, row(2), row(3))]),
         txn(310, vec![insert(&table, row(1))]),
@@ -48,7 +59,11 @@ async fn a_repeated_truncate_keeps_later_rows() {
     let keyed = in_db(builder(1, "k").column("id", ColumnType::int()).primary_key(&["id"]).build());
     let keyless = in_db(builder(2, "n").column("a", ColumnType::int()).build());
     let truncate = |at, table: &binlog_catalog::TableRef| {
-        ddl(at, "truncate", vec![SchemaChange::TruncateTable { before: table.clone(), after: table.clone() }])
+        ddl(
+            at,
+            "truncate",
+            vec![SchemaChange::TruncateTable { before: table.clone(), after: table.clone() }],
+        )
     };
     let events = vec![
         created(100, &[&keyed, &keyless]),
@@ -80,7 +95,8 @@ async fn rows_may_swap_unique_values() {
     let row = |id, u| vec![int(id), int(u)];
     let fill = txn(200, (0..100).map(|i| insert(&table, row(i, i))).collect());
     // Each row gets its neighbour's value. Then rows also swap keys.
-    let shift = txn(210, (0..100).map(|i| update(&table, row(i, i), row(i, (i + 1) % 100))).collect());
+    let shift =
+        txn(210, (0..100).map(|i| update(&table, row(i, i), row(i, (i + 1) % 100))).collect());
     let swap = txn(
         220,
         vec![
@@ -145,7 +161,10 @@ async fn an_update_keeps_columns_without_a_value() {
         created(100, &[&table]),
         txn(
             200,
-            vec![insert(&table, vec![int(1), int(1), int(42)]), insert(&table, vec![int(2), int(1), None])],
+            vec![
+                insert(&table, vec![int(1), int(1), int(42)]),
+                insert(&table, vec![int(2), int(1), None]),
+            ],
         ),
         txn(210, vec![update(&table, vec![int(1), int(1), None], vec![int(1), int(5), None])]),
     ];
@@ -164,7 +183,8 @@ async fn a_missing_row_of_a_keyless_table_is_an_error() {
     for database in Database::all() {
         let mut sink = database.open().await;
         sink.apply(vec![created(100, &[&table])]).await.unwrap();
-        let error = sink.apply(vec![txn(200, vec![delete(&table, vec![int(1)])])]).await.unwrap_err();
+        let error =
+            sink.apply(vec![txn(200, vec![delete(&table, vec![int(1)])])]).await.unwrap_err();
         assert!(!error.is_retryable());
         let shown = error.to_string();
         assert!(shown.contains("`d`.`n`") && shown.contains("200"), "{shown}");
@@ -185,7 +205,8 @@ async fn the_checkpoint_row_has_the_originals_format() {
         );
         // The original saved the timestamp of a TiDB destination. It is kept.
         server
-        .sql("update tidb_binlog.checkpoint set checkPoint = '{\"consistent\":true,\"commitTS\":5,\"ts-map\":{\"primary-ts\":5,\"secondary-ts\":6},\"schema-version\":2}'")
+        .sql("update tidb_binlog.checkpoint set checkPoint = \
+              '{\"consistent\":true,\"commitTS\":5,\"ts-map\":{\"primary-ts\":5,\"secondary-ts\":6},\"schema-version\":2}'")
         .unwrap();
         let mut sink = database.open().await;
         assert!(sink.checkpoint().await.unwrap().unwrap().consistent);
@@ -205,13 +226,16 @@ async fn a_restart_of_the_server_is_waited_for() {
             .primary_key(&["id"])
             .build(),
     );
-    let keyless =
-        in_db(builder(2, "n").column("a", ColumnType::int()).column("v", ColumnType::int()).build());
+    let keyless = in_db(
+        builder(2, "n").column("a", ColumnType::int()).column("v", ColumnType::int()).build(),
+    );
     for mut server in binlog_testkit::SqlServer::both().unwrap() {
-        let mut sink =
-            binlog_sink::Sink::open(&crate::support::destination_of(&server), crate::support::options())
-                .await
-                .unwrap();
+        let mut sink = binlog_sink::Sink::open(
+            &crate::support::destination_of(&server),
+            crate::support::options(),
+        )
+        .await
+        .unwrap();
         sink.apply(vec![created(100, &[&keyed, &keyless])]).await.unwrap();
         const ROWS: i64 = 4000;
         for round in 0..3 {
@@ -229,10 +253,13 @@ async fn a_restart_of_the_server_is_waited_for() {
                 .collect();
             let destination = crate::support::destination_of(&server);
             let applying = tokio::spawn(async move {
-                // As the drainer does, continue with a new sink if this one has noticed the restart.
+                // As the drainer does, continue with a new sink if this one has noticed the
+                // restart.
                 if let Err(error) = sink.apply(events.clone()).await {
                     assert!(error.may_have_lost_rows(), "{error}");
-                    sink = binlog_sink::Sink::open(&destination, crate::support::options()).await.unwrap();
+                    sink = binlog_sink::Sink::open(&destination, crate::support::options())
+                        .await
+                        .unwrap();
                     sink.apply(events).await.unwrap();
                 }
                 sink
@@ -240,7 +267,8 @@ async fn a_restart_of_the_server_is_waited_for() {
             tokio::time::sleep(std::time::Duration::from_millis(40 + 90 * round as u64)).await;
             server.kill9();
             server.restart().unwrap();
-            // This sink might notice the restart only in the next round, and be opened again during the next kill.
+            // This sink might notice the restart only in the next round, and be opened again during
+            // the next kill.
             drop(applying.await.unwrap());
             let destination = crate::support::destination_of(&server);
             sink = binlog_sink::Sink::open(&destination, crate::support::options()).await.unwrap();
@@ -254,7 +282,8 @@ async fn a_restart_of_the_server_is_waited_for() {
     }
 }
 
-/// The second update comes without the value of a column that TiDB is dropping, so the rows are written one by one.
+/// The second update comes without the value of a column that TiDB is dropping, so the rows are
+/// written one by one.
 #[tokio::test]
 async fn a_row_comes_back_after_another_took_its_unique_value() {
     for database in Database::all() {
@@ -267,7 +296,10 @@ async fn a_row_comes_back_after_another_took_its_unique_value() {
         let first = txn(200, vec![insert(&table, row(1, 1)), insert(&table, row(2, 2))]);
         sink.apply(vec![created(100, &[&table]), first]).await.unwrap();
         sink.apply(vec![
-            txn(210, vec![update(&table, row(1, 2), row(1, 2)), update(&table, row(2, 3), row(2, 3))]),
+            txn(
+                210,
+                vec![update(&table, row(1, 2), row(1, 2)), update(&table, row(2, 3), row(2, 3))],
+            ),
             txn(220, vec![update(&table, partial_row(), partial_row())]),
         ])
         .await

@@ -17,9 +17,9 @@ fn schema_of(change: &SchemaChange) -> &str {
     match change {
         SchemaChange::CreateDatabase(d) | SchemaChange::DropDatabase { database: d, .. } => &d.name,
         SchemaChange::AlterDatabase { after, .. } => &after.name,
-        SchemaChange::CreateTable(t) | SchemaChange::DropTable(t) | SchemaChange::RecoverTable(t) => {
-            &t.schema
-        }
+        SchemaChange::CreateTable(t)
+        | SchemaChange::DropTable(t)
+        | SchemaChange::RecoverTable(t) => &t.schema,
         SchemaChange::AlterTable { after, .. }
         | SchemaChange::RenameTable { after, .. }
         | SchemaChange::TruncateTable { after, .. }
@@ -36,8 +36,10 @@ pub(crate) fn events(name: &str) -> Vec<Event> {
 /// Like [`events`], with other settings of the interpreter.
 pub(crate) fn events_with(name: &str, set_up: impl FnOnce(&mut Interpreter)) -> Vec<Event> {
     let (start, end) = job_history_range();
-    let jobs = fixtures::meta(name).unwrap().into_iter().filter(|(key, _)| (&start..&end).contains(&key));
-    let objects: Vec<SchemaObject> = jobs.flat_map(|(_, json)| objects_of_job(&json).unwrap()).collect();
+    let jobs =
+        fixtures::meta(name).unwrap().into_iter().filter(|(key, _)| (&start..&end).contains(&key));
+    let objects: Vec<SchemaObject> =
+        jobs.flat_map(|(_, json)| objects_of_job(&json).unwrap()).collect();
     let complete = objects.iter().map(|o| o.schema_version).max().unwrap_or(0);
     let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(0)));
     set_up(&mut interpreter);
@@ -52,7 +54,8 @@ pub(crate) fn events_with(name: &str, set_up: impl FnOnce(&mut Interpreter)) -> 
                 prewrites.insert(binlog.start_ts, prewrite_body(&binlog));
             }
             BinlogType::Commit => {
-                let body = prewrites.remove(&binlog.start_ts).expect("a commit follows its prewrite");
+                let body =
+                    prewrites.remove(&binlog.start_ts).expect("a commit follows its prewrite");
                 records.push((binlog.commit_ts as u64, binlog.start_ts as u64, body));
             }
             _ => {}
@@ -61,7 +64,10 @@ pub(crate) fn events_with(name: &str, set_up: impl FnOnce(&mut Interpreter)) -> 
     records.sort_by_key(|(commit_ts, start_ts, _)| (*commit_ts, *start_ts));
     let mut events = Vec::new();
     for (commit_ts, start_ts, body) in records {
-        match interpreter.interpret(StartTs::new(start_ts), CommitTs::new(commit_ts), &body).unwrap() {
+        match interpreter
+            .interpret(StartTs::new(start_ts), CommitTs::new(commit_ts), &body)
+            .unwrap()
+        {
             Interpreted::Event(Event::Ddl(mut ddl)) => {
                 ddl.changes.retain(|change| !SYSTEM.contains(&schema_of(change)));
                 events.push(Event::Ddl(ddl));

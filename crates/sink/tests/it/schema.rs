@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use binlog_catalog::{ColumnType, Event, SchemaChange, Table, TableRef, Value};
 
-use crate::support::{Database, builder, created, ddl, delete, in_db, insert, int, text, txn, update};
+use crate::support::{
+    Database, builder, created, ddl, delete, in_db, insert, int, text, txn, update,
+};
 
 fn changed(table: &TableRef, change: impl FnOnce(&mut Table)) -> TableRef {
     let mut next = (*table.table).clone();
@@ -32,7 +34,8 @@ async fn columns_are_added_dropped_moved_and_changed() {
             .build(),
     );
     let after = changed(&before, |table| {
-        // `a` and `b` swap names. `c` moves to the front, and loses the default that existing rows got.
+        // `a` and `b` swap names. `c` moves to the front, and loses the default that existing rows
+        // got.
         table.columns[1].name = "b".into();
         table.columns[2].name = "a".into();
         let mut c = table.columns[2].clone();
@@ -82,7 +85,9 @@ async fn tables_swap_names() {
         let fill = txn(110, vec![insert(&one, vec![int(1)]), insert(&two, vec![int(2)])]);
         for _ in 0..2 {
             let mut sink = database.open().await;
-            sink.apply(vec![created(100, &[&one, &two]), fill.clone(), swap.clone()]).await.unwrap();
+            sink.apply(vec![created(100, &[&one, &two]), fill.clone(), swap.clone()])
+                .await
+                .unwrap();
             assert_eq!(database.rows("d", "one").await, ["2"]);
             assert_eq!(database.rows("d", "two").await, ["1"]);
         }
@@ -94,8 +99,10 @@ async fn tables_swap_names() {
 async fn a_swap_survives_a_crash_at_each_step() {
     for database in Database::all_if_long() {
         let Database::Server(server) = &database else { continue };
-        let one = in_db(builder(1, "one").column("id", ColumnType::int()).primary_key(&["id"]).build());
-        let two = in_db(builder(2, "two").column("id", ColumnType::int()).primary_key(&["id"]).build());
+        let one =
+            in_db(builder(1, "one").column("id", ColumnType::int()).primary_key(&["id"]).build());
+        let two =
+            in_db(builder(2, "two").column("id", ColumnType::int()).primary_key(&["id"]).build());
         let swap = ddl(
             200,
             "rename",
@@ -110,10 +117,13 @@ async fn a_swap_survives_a_crash_at_each_step() {
                 },
             ],
         );
-        let steps = ["d.one to d._binlog_rename_1", "d.two to d.one", "d._binlog_rename_1 to d.two"];
+        let steps =
+            ["d.one to d._binlog_rename_1", "d.two to d.one", "d._binlog_rename_1 to d.two"];
         for ended in 0..=steps.len() {
             for recorded in [ended.saturating_sub(1), ended] {
-                server.sql("drop database if exists d; drop database if exists tidb_binlog").unwrap();
+                server
+                    .sql("drop database if exists d; drop database if exists tidb_binlog")
+                    .unwrap();
                 let mut sink = database.open().await;
                 let fill = txn(110, vec![insert(&one, vec![int(1)]), insert(&two, vec![int(2)])]);
                 sink.apply(vec![created(100, &[&one, &two]), fill]).await.unwrap();
@@ -123,14 +133,23 @@ async fn a_swap_survives_a_crash_at_each_step() {
                 let done = u8::from(recorded == steps.len());
                 server
                 .sql(&format!(
-                    "replace into tidb_binlog.ddl_intent values (7710986823498564611, 200, 199, 200, {recorded}, {done}, 0, '', \
+                    "replace into tidb_binlog.ddl_intent values (7710986823498564611, 200, 199, \
+                     200, {recorded}, {done}, 0, '', \
                      '{{\"tables\":[[\"d\",\"one\"],[\"d\",\"two\"]]}}')"
                 ))
                 .unwrap();
                 let mut sink = database.open().await;
                 sink.apply(vec![swap.clone()]).await.unwrap();
-                assert_eq!(database.rows("d", "one").await, ["2"], "{ended} ended, {recorded} recorded");
-                assert_eq!(database.rows("d", "two").await, ["1"], "{ended} ended, {recorded} recorded");
+                assert_eq!(
+                    database.rows("d", "one").await,
+                    ["2"],
+                    "{ended} ended, {recorded} recorded"
+                );
+                assert_eq!(
+                    database.rows("d", "two").await,
+                    ["1"],
+                    "{ended} ended, {recorded} recorded"
+                );
             }
         }
     }
@@ -157,11 +176,15 @@ async fn dropping_a_database_drops_all_its_tables() {
         let [a, b] = [(1, "a"), (2, "b")]
             .map(|(id, name)| in_db(builder(id, name).column("id", ColumnType::int()).build()));
         let mut sink = database.open().await;
-        let other = binlog_catalog::Database { name: "d.d".into(), ..binlog_catalog::Database::default() };
-        let changes =
-            vec![SchemaChange::CreateDatabase(Arc::new(other)), SchemaChange::CreateTable(kept.clone())];
+        let other =
+            binlog_catalog::Database { name: "d.d".into(), ..binlog_catalog::Database::default() };
+        let changes = vec![
+            SchemaChange::CreateDatabase(Arc::new(other)),
+            SchemaChange::CreateTable(kept.clone()),
+        ];
         sink.apply(vec![created(100, &[&a, &b]), ddl(110, "create", changes)]).await.unwrap();
-        let dropped = binlog_catalog::Database { name: "d".into(), ..binlog_catalog::Database::default() };
+        let dropped =
+            binlog_catalog::Database { name: "d".into(), ..binlog_catalog::Database::default() };
         let change = SchemaChange::DropDatabase { database: Arc::new(dropped), tables: vec![a] };
         sink.apply(vec![ddl(200, "drop database d", vec![change])]).await.unwrap();
         let left = database.contents().await.tables;
@@ -190,7 +213,8 @@ async fn columns_of_long_keys_keep_their_character_set() {
         database.open().await.apply(vec![created(100, &[&table])]).await.unwrap();
         let charset = |column: &str| {
             let sql = format!(
-                "SELECT character_set_name FROM information_schema.columns WHERE table_schema = 'd' AND column_name = '{column}'"
+                "SELECT character_set_name FROM information_schema.columns WHERE table_schema = \
+                 'd' AND column_name = '{column}'"
             );
             server.sql(&sql).unwrap().trim().to_owned()
         };
@@ -198,19 +222,31 @@ async fn columns_of_long_keys_keep_their_character_set() {
     }
 }
 
-/// A table from a backup has the source's character set, in which an index may have more characters than in utf8mb4.
+/// A table from a backup has the source's character set, in which an index may have more characters
+/// than in utf8mb4.
 #[tokio::test]
 async fn utf8_columns_of_a_backup_become_utf8mb4_when_they_change() {
-    let utf8 = ColumnType { charset: "utf8".into(), collate: "utf8_bin".into(), ..ColumnType::varchar(500) };
-    let before =
-        in_db(builder(1, "t").column("a", utf8.clone()).column("b", utf8).index("ab", &["a", "b"]).build());
+    let utf8 = ColumnType {
+        charset: "utf8".into(),
+        collate: "utf8_bin".into(),
+        ..ColumnType::varchar(500)
+    };
+    let before = in_db(
+        builder(1, "t")
+            .column("a", utf8.clone())
+            .column("b", utf8)
+            .index("ab", &["a", "b"])
+            .build(),
+    );
     let after = changed(&before, |table| table.columns[0].comment = "new".into());
     for database in Database::servers() {
         let Database::Server(server) = &database else { unreachable!() };
-        let table = "CREATE TABLE d.t(a varchar(500), b varchar(500), KEY ab(a, b)) CHARACTER SET utf8mb3";
+        let table =
+            "CREATE TABLE d.t(a varchar(500), b varchar(500), KEY ab(a, b)) CHARACTER SET utf8mb3";
         server.sql(&format!("CREATE DATABASE d; {table}")).unwrap();
         database.open().await.apply(vec![alter(200, &before, &after)]).await.unwrap();
-        let sql = "SELECT character_set_name FROM information_schema.columns WHERE table_schema = 'd' AND column_name = 'a'";
+        let sql = "SELECT character_set_name FROM information_schema.columns WHERE table_schema = \
+                   'd' AND column_name = 'a'";
         assert_eq!(server.sql(sql).unwrap(), "utf8mb4\n");
     }
 }
@@ -261,9 +297,12 @@ async fn rows_without_a_dropped_key_column_are_found() {
         ];
         sink.apply(vec![created(100, &[&only, &beside]), txn(110, full)]).await.unwrap();
         sink.apply(vec![txn(120, half)]).await.unwrap();
-        sink.apply(vec![alter(200, &only, &without(&only)), alter(210, &beside, &without(&beside))])
-            .await
-            .unwrap();
+        sink.apply(vec![
+            alter(200, &only, &without(&only)),
+            alter(210, &beside, &without(&beside)),
+        ])
+        .await
+        .unwrap();
         assert_eq!(database.rows("d", "t").await, ["20", "3", "40", "5"]);
         assert_eq!(database.rows("d", "p").await, ["1", "2", "3"]);
     }
@@ -274,7 +313,8 @@ async fn a_view_works_without_the_account_of_its_definer() {
     let table = in_db(builder(1, "t").column("v", ColumnType::int()).build());
     let view = builder(2, "w").column("v", ColumnType::int()).build();
     let view = in_db(Table { kind: binlog_catalog::TableKind::View, ..view });
-    let query = "CREATE ALGORITHM = UNDEFINED DEFINER = `gone`@`%` SQL SECURITY DEFINER VIEW `d`.`w` AS SELECT `v` FROM `d`.`t`";
+    let query = "CREATE ALGORITHM = UNDEFINED DEFINER = `gone`@`%` SQL SECURITY DEFINER VIEW \
+                 `d`.`w` AS SELECT `v` FROM `d`.`t`";
     for database in Database::servers() {
         let events = vec![
             created(100, &[&table]),

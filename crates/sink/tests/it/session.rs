@@ -11,7 +11,11 @@ use crate::support::{
 };
 
 fn checkpoint(commit_ts: u64) -> Checkpoint {
-    Checkpoint { commit_ts: CommitTs::new(commit_ts), schema_version: SchemaVersion(3), consistent: false }
+    Checkpoint {
+        commit_ts: CommitTs::new(commit_ts),
+        schema_version: SchemaVersion(3),
+        consistent: false,
+    }
 }
 
 fn mysql(server: &SqlServer) -> MySqlDestination {
@@ -23,10 +27,17 @@ fn mysql(server: &SqlServer) -> MySqlDestination {
 async fn a_checkpoint_of_another_drainer_is_not_overwritten() {
     for database in Database::servers() {
         let Database::Server(server) = &database else { panic!("a server") };
-        server.sql("CREATE DATABASE tidb_binlog; CREATE TABLE tidb_binlog.checkpoint(clusterID bigint unsigned primary key, checkPoint MEDIUMTEXT)").unwrap();
+        server
+            .sql(
+                "CREATE DATABASE tidb_binlog; CREATE TABLE tidb_binlog.checkpoint(clusterID bigint \
+                 unsigned primary key, checkPoint MEDIUMTEXT)",
+            )
+            .unwrap();
         let row = r#"{"consistent":false,"commitTS":100,"ts-map":{"primary-ts":1,"secondary-ts":2},"schema-version":3}"#;
         let cluster = options().cluster_id;
-        server.sql(&format!("INSERT INTO tidb_binlog.checkpoint VALUES ({cluster}, '{row}')")).unwrap();
+        server
+            .sql(&format!("INSERT INTO tidb_binlog.checkpoint VALUES ({cluster}, '{row}')"))
+            .unwrap();
         let mut first = database.open().await;
         assert_eq!(first.checkpoint().await.unwrap(), Some(checkpoint(100)));
         first.save_checkpoint(checkpoint(110)).await.unwrap();
@@ -34,8 +45,9 @@ async fn a_checkpoint_of_another_drainer_is_not_overwritten() {
         let stored = server.sql("SELECT checkPoint FROM tidb_binlog.checkpoint").unwrap();
         assert_eq!(stored.trim(), row.replace("100", "110"));
         first.save_checkpoint(checkpoint(130)).await.unwrap();
-        let history =
-            server.sql("SELECT COUNT(*) FROM tidb_binlog.checkpoint_history WHERE slot >= 0").unwrap();
+        let history = server
+            .sql("SELECT COUNT(*) FROM tidb_binlog.checkpoint_history WHERE slot >= 0")
+            .unwrap();
         assert_eq!(history.trim(), "1", "one a minute");
         // A drainer of the original does not take over. It just writes.
         server.sql(&format!("UPDATE tidb_binlog.checkpoint SET checkPoint = '{row}'")).unwrap();
@@ -50,8 +62,9 @@ async fn an_earlier_sink_writes_nothing_once_a_later_one_has_opened() {
     for database in Database::servers() {
         let table = builder(1, "k").column("id", ColumnType::int()).column("v", ColumnType::int());
         let table = in_db(table.primary_key(&["id"]).build());
-        let set =
-            |at, from, to| txn(at, vec![update(&table, vec![int(1), int(from)], vec![int(1), int(to)])]);
+        let set = |at, from, to| {
+            txn(at, vec![update(&table, vec![int(1), int(from)], vec![int(1), int(to)])])
+        };
         let mut first = database.open().await;
         let row = txn(200, vec![insert(&table, vec![int(1), int(1)])]);
         first.apply(vec![created(100, &[&table]), row]).await.unwrap();
@@ -89,7 +102,9 @@ async fn a_checkpoint_may_be_on_another_server() {
     sink.save_checkpoint(checkpoint(7)).await.unwrap();
     sink.close().await.unwrap();
     assert_eq!(open().await.unwrap().checkpoint().await.unwrap(), Some(checkpoint(7)));
-    assert!(elsewhere.sql("SELECT checkPoint FROM my_binlog.cp").unwrap().contains("\"commitTS\":7"));
+    assert!(
+        elsewhere.sql("SELECT checkPoint FROM my_binlog.cp").unwrap().contains("\"commitTS\":7")
+    );
     assert!(rows.sql("SELECT checkPoint FROM my_binlog.cp").is_err());
 }
 
@@ -103,8 +118,9 @@ async fn an_operator_may_move_a_checkpoint_on_another_server() {
     for moved in [500, 900] {
         let mut sink = Sink::open(&destination, options.clone()).await.unwrap();
         sink.save_checkpoint(checkpoint(700)).await.unwrap();
-        let change =
-            format!("UPDATE tidb_binlog.checkpoint SET checkPoint = REPLACE(checkPoint, 700, {moved})");
+        let change = format!(
+            "UPDATE tidb_binlog.checkpoint SET checkPoint = REPLACE(checkPoint, 700, {moved})"
+        );
         elsewhere.sql(&change).unwrap();
         let sink = Sink::open(&destination, options.clone()).await.unwrap();
         assert_eq!(sink.checkpoint().await.unwrap(), Some(checkpoint(moved)));
@@ -122,19 +138,28 @@ async fn session_settings_and_loopback_marks_are_applied() {
             ],
             ..mysql(&server)
         };
-        let options = SinkOptions { loopback_marks: Some(LoopbackMarks { channel: 5 }), ..options() };
-        let keyed = in_db(builder(1, "k").column("id", ColumnType::int()).primary_key(&["id"]).build());
+        let options =
+            SinkOptions { loopback_marks: Some(LoopbackMarks { channel: 5 }), ..options() };
+        let keyed =
+            in_db(builder(1, "k").column("id", ColumnType::int()).primary_key(&["id"]).build());
         let keyless = in_db(builder(2, "n").column("a", ColumnType::varchar(20)).build());
         let mut sink = Sink::open(&Destination::MySql(destination), options.clone()).await.unwrap();
         sink.apply(vec![
             created(100, &[&keyed, &keyless]),
-            txn(200, vec![insert(&keyed, vec![int(1)]), insert(&keyless, vec![text("it's \\ \"x\"")])]),
+            txn(
+                200,
+                vec![insert(&keyed, vec![int(1)]), insert(&keyless, vec![text("it's \\ \"x\"")])],
+            ),
         ])
         .await
         .unwrap();
-        assert_eq!(server.sql("SELECT a FROM d.n WHERE a = 'it''s \\\\ \"x\"'").unwrap().lines().count(), 1);
-        let marked =
-            server.sql("SELECT SUM(val - 1) FROM retl._drainer_repl_mark WHERE channel_id = 5").unwrap();
+        assert_eq!(
+            server.sql("SELECT a FROM d.n WHERE a = 'it''s \\\\ \"x\"'").unwrap().lines().count(),
+            1
+        );
+        let marked = server
+            .sql("SELECT SUM(val - 1) FROM retl._drainer_repl_mark WHERE channel_id = 5")
+            .unwrap();
         assert_eq!(marked.trim(), "2", "one a transaction");
         sink.close().await.unwrap();
         assert_eq!(server.sql("SELECT COUNT(*) FROM retl._drainer_repl_mark").unwrap().trim(), "0");
@@ -151,10 +176,14 @@ async fn session_settings_and_loopback_marks_are_applied() {
 async fn values_of_missing_columns_are_skipped() {
     for server in SqlServer::both().unwrap() {
         server
-            .sql("CREATE DATABASE d; CREATE TABLE d.p(id int primary key, a int); CREATE TABLE d.q(a int)")
+            .sql(
+                "CREATE DATABASE d; CREATE TABLE d.p(id int primary key, a int); CREATE TABLE \
+                 d.q(a int)",
+            )
             .unwrap();
         let wide = |id, name: &str, keyed: bool| {
-            let table = builder(id, name).column("id", ColumnType::int()).column("a", ColumnType::int());
+            let table =
+                builder(id, name).column("id", ColumnType::int()).column("a", ColumnType::int());
             let table = table.column("b", ColumnType::int());
             in_db(if keyed { table.primary_key(&["id"]).build() } else { table.build() })
         };
@@ -165,7 +194,13 @@ async fn values_of_missing_columns_are_skipped() {
         let mut sink = Sink::open(&destination_of(&server), options).await.unwrap();
         sink.apply(vec![
             txn(200, vec![insert(&p, row(1, 2, 3)), insert(&q, row(1, 2, 3))]),
-            txn(210, vec![update(&p, row(1, 2, 3), row(1, 5, 6)), update(&q, row(1, 2, 3), row(1, 5, 6))]),
+            txn(
+                210,
+                vec![
+                    update(&p, row(1, 2, 3), row(1, 5, 6)),
+                    update(&q, row(1, 2, 3), row(1, 5, 6)),
+                ],
+            ),
         ])
         .await
         .unwrap();
@@ -174,7 +209,8 @@ async fn values_of_missing_columns_are_skipped() {
     }
 }
 
-/// Two drainers of one cluster write to one server, each with its own checkpoint. Their row progress is separate.
+/// Two drainers of one cluster write to one server, each with its own checkpoint. Their row
+/// progress is separate.
 #[tokio::test]
 async fn each_checkpoint_has_its_own_progress() {
     let server = Mariadb::start().unwrap();
@@ -188,7 +224,8 @@ async fn each_checkpoint_has_its_own_progress() {
         let destination = destination_of(&server);
         async move { Sink::open(&destination, options).await.unwrap() }
     };
-    let tables = ["a", "b", "c"].map(|name| in_db(builder(1, name).column("a", ColumnType::int()).build()));
+    let tables =
+        ["a", "b", "c"].map(|name| in_db(builder(1, name).column("a", ColumnType::int()).build()));
     let [a, b, c] = &tables;
     let events = |table| vec![created(100, &[table]), txn(200, vec![insert(table, vec![int(1)])])];
     open("checkpoint", false).await.apply(events(a)).await.unwrap();
@@ -214,11 +251,19 @@ async fn a_server_with_only_old_ciphers_is_reached_unless_tls_is_demanded() {
     let files = authority.issue("server", "127.0.0.1").unwrap();
     let cert = format!("--ssl-cert={}", files.cert.display());
     let key = format!("--ssl-key={}", files.key.display());
-    let server =
-        Mariadb::start_with(&[&cert, &key, "--tls-version=TLSv1.2", "--ssl-cipher=ECDHE-ECDSA-AES256-SHA"])
-            .unwrap();
+    let server = Mariadb::start_with(&[
+        &cert,
+        &key,
+        "--tls-version=TLSv1.2",
+        "--ssl-cipher=ECDHE-ECDSA-AES256-SHA",
+    ])
+    .unwrap();
     let mut destination = mysql(&server);
-    binlog_database::Session::open(&Destination::MySql(destination.clone())).await.unwrap().close().await;
+    binlog_database::Session::open(&Destination::MySql(destination.clone()))
+        .await
+        .unwrap()
+        .close()
+        .await;
     destination.tls.ssl_ca = authority.ca().display().to_string();
     assert!(binlog_database::Session::open(&Destination::MySql(destination)).await.is_err());
 }

@@ -8,7 +8,8 @@ use sqlx::{AssertSqlSafe, Connection as _, Row as _, SqliteConnection, ValueRef 
 /// Reads all tables except those of the sink.
 pub(crate) async fn contents(path: &Path) -> DatabaseContents {
     let mut contents = DatabaseContents::default();
-    let mut file = SqliteConnection::connect(&format!("sqlite://{}", path.display())).await.unwrap();
+    let mut file =
+        SqliteConnection::connect(&format!("sqlite://{}", path.display())).await.unwrap();
     let tables = "SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT LIKE 'sqlite%'";
     for row in sqlx::raw_sql(tables).fetch_all(&mut file).await.unwrap() {
         let name: String = row.get(0);
@@ -22,8 +23,11 @@ pub(crate) async fn contents(path: &Path) -> DatabaseContents {
         let columns: Vec<String> = columns.iter().map(|c| c.get(0)).collect();
         let select = format!("SELECT * FROM \"{quoted}\"");
         let rows = sqlx::raw_sql(AssertSqlSafe(select)).fetch_all(&mut file).await.unwrap();
-        let rows = rows.iter().map(|row| (0..columns.len()).map(|at| shown(row, at)).collect()).collect();
-        contents.tables.insert((schema.to_owned(), table.to_owned()), TableContents::new(columns, rows));
+        let rows =
+            rows.iter().map(|row| (0..columns.len()).map(|at| shown(row, at)).collect()).collect();
+        contents
+            .tables
+            .insert((schema.to_owned(), table.to_owned()), TableContents::new(columns, rows));
     }
     file.close().await.unwrap();
     contents
@@ -49,8 +53,8 @@ fn shown(row: &sqlx::sqlite::SqliteRow, at: usize) -> Option<Vec<u8>> {
 
 /// Expected differences for the captures with all types.
 pub(crate) fn comparison() -> Comparison {
-    // Generated columns that use MySQL's functions stay empty. YEAR 0 is the number 0, and floats are shown as
-    // doubles.
+    // Generated columns that use MySQL's functions stay empty. YEAR 0 is the number 0, and floats
+    // are shown as doubles.
     let mut comparison = Comparison::exact()
         .ignore("types", "gens", "k")
         .ignore("types_tidb", "jgen", "arr")

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use binlog_catalog::{
-    ChangeKind, Chunk, Ddl, Event, Row, RowChange, SchemaChange, Table, TableBuilder, TableRef, Transaction,
-    Value,
+    ChangeKind, Chunk, Ddl, Event, Row, RowChange, SchemaChange, Table, TableBuilder, TableRef,
+    Transaction, Value,
 };
 use binlog_database::{Destination, MySqlDestination};
 use binlog_sink::{Sink, SinkOptions};
@@ -76,7 +76,9 @@ impl Database {
     /// The rows of one table as text, sorted.
     pub(crate) async fn rows(&self, schema: &str, table: &str) -> Vec<String> {
         let truth = self.contents().await;
-        let Some(table) = truth.tables.get(&(schema.to_owned(), table.to_owned())) else { return Vec::new() };
+        let Some(table) = truth.tables.get(&(schema.to_owned(), table.to_owned())) else {
+            return Vec::new();
+        };
         let show = |v: &Option<Vec<u8>>| match v {
             Some(v) => String::from_utf8_lossy(v).into_owned(),
             None => "NULL".to_owned(),

@@ -1,4 +1,5 @@
-//! Gives a value the same bytes, however a database prints it. Different values keep different bytes.
+//! Gives a value the same bytes, however a database prints it. Different values keep different
+//! bytes.
 
 use std::borrow::Cow;
 
@@ -23,7 +24,9 @@ pub(super) fn canonical<'a>(text: &'a [u8], column: &Column) -> Cow<'a, [u8]> {
             normalise(&mut json);
             json.to_string()
         }),
-        _ if is_latin1(column) && std::str::from_utf8(text).is_err() => Some(decode_text(text, column)),
+        _ if is_latin1(column) && std::str::from_utf8(text).is_err() => {
+            Some(decode_text(text, column))
+        }
         _ => None,
     };
     rewritten.map_or(text.into(), |text| text.into_bytes().into())
@@ -58,7 +61,9 @@ fn normalise(json: &mut Json) {
         }
         Json::Number(number) if number.is_f64() => {
             let whole = number.as_f64().filter(|double| double.fract() == 0.0);
-            if let Some(integer) = whole.and_then(|double| serde_json::Number::from_i128(double as i128)) {
+            if let Some(integer) =
+                whole.and_then(|double| serde_json::Number::from_i128(double as i128))
+            {
                 *number = integer;
             }
         }
@@ -78,7 +83,12 @@ mod tests {
             (tp::BIT, ".", "\0\0.", ".\0"),
             (tp::NEW_DECIMAL, "100", "0100.00", "1.00"),
             (tp::NEW_DECIMAL, "0.5", "000.50", "0.05"),
-            (tp::DATETIME, "2026-01-01 10:00:00", "2026-01-01 10:00:00.000", "2026-01-01 10:00:00.000001"),
+            (
+                tp::DATETIME,
+                "2026-01-01 10:00:00",
+                "2026-01-01 10:00:00.000",
+                "2026-01-01 10:00:00.000001",
+            ),
             (tp::FLOAT, "0.1", "0.10000000149011612", "0.10000001"),
             (tp::DOUBLE, "1e20", "100000000000000000000", "1.0000000000000002e20"),
             (tp::DOUBLE, "0", "-0", "5e-324"),

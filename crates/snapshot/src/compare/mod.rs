@@ -1,8 +1,9 @@
 //! Compares a table with its replica, in bounded memory.
 //!
-//! Two databases sort texts differently, and a keyless table has no order. So the ranges of a comparison are ranges of
-//! the key's hash, the *buckets*. The first pass adds up the hashes of the rows in each bucket. If some sums differ, a
-//! second pass collects the rows of those buckets, to name their keys.
+//! Two databases sort texts differently, and a keyless table has no order. So the ranges of a
+//! comparison are ranges of the key's hash, the *buckets*. The first pass adds up the hashes of the
+//! rows in each bucket. If some sums differ, a second pass collects the rows of those buckets, to
+//! name their keys.
 
 mod canonical;
 mod side;
@@ -67,7 +68,8 @@ struct Shape<'a> {
 type RowsByKey = BTreeMap<(usize, String, u64), Bucket>;
 
 impl Comparison<'_> {
-    /// Describes the first differences. Empty: the tables are equal. Both sides must be pinned to their moments.
+    /// Describes the first differences. Empty: the tables are equal. Both sides must be pinned to
+    /// their moments.
     ///
     /// # Errors
     /// If a side cannot be read.
@@ -75,9 +77,15 @@ impl Comparison<'_> {
         let kind = if matches!(replica, Side::File(_)) { DbKind::Sqlite } else { DbKind::MySql };
         let shape = Shape::of(&self.table.source, kind);
         let unseen = AtomicU64::new(0);
-        let mut source =
-            Scan { side: source, table: &self.table.source, shape: &shape, rate: self.rate, rows: self.rows };
-        let mut replica = Scan { side: replica, table: &self.table.target, rows: &unseen, ..source };
+        let mut source = Scan {
+            side: source,
+            table: &self.table.source,
+            shape: &shape,
+            rate: self.rate,
+            rows: self.rows,
+        };
+        let mut replica =
+            Scan { side: replica, table: &self.table.target, rows: &unseen, ..source };
         let ends = |error| missing_object(&error).ok_or(error);
         let sums = tokio::try_join!(async { source.sums().await.map_err(Err) }, async {
             replica.sums().await.map_err(ends)
@@ -94,11 +102,13 @@ impl Comparison<'_> {
                 rows += wanted.rows + found.rows;
             }
         }
-        let [wanted, found] = [wanted, found].map(|sums| sums.iter().map(|bucket| bucket.rows).sum::<u64>());
+        let [wanted, found] =
+            [wanted, found].map(|sums| sums.iter().map(|bucket| bucket.rows).sum::<u64>());
         let mut differences = Vec::new();
         if !buckets.is_empty() {
             differences.push(format!("the source has {wanted} rows, and the destination {found}"));
-            let (wanted, found) = tokio::try_join!(source.collect(&buckets), replica.collect(&buckets))?;
+            let (wanted, found) =
+                tokio::try_join!(source.collect(&buckets), replica.collect(&buckets))?;
             differences.extend(describe(wanted, &found).take(MAX_NAMED_ROWS));
         }
         Ok(differences)
@@ -157,10 +167,13 @@ impl<'a> Shape<'a> {
     fn key_text(&self, row: &Row) -> String {
         let key = self.columns.iter().enumerate().filter(|(_, (_, is_key))| *is_key);
         let parts = key.map(|(index, (column, _))| {
-            let value = match row.text(index, column).as_deref().map(|text| canonical(text, column)) {
+            let value = match row.text(index, column).as_deref().map(|text| canonical(text, column))
+            {
                 _ if binlog_types::hides_values() => "?".to_owned(),
                 None => "NULL".to_owned(),
-                Some(bytes) if column.ty.is_bytes() || column.ty.tp == tp::BIT => literal::hex(&bytes),
+                Some(bytes) if column.ty.is_bytes() || column.ty.tp == tp::BIT => {
+                    literal::hex(&bytes)
+                }
                 Some(text) if column.ty.is_integer() => text.escape_ascii().to_string(),
                 Some(text) => format!("'{}'", String::from_utf8_lossy(&text).escape_debug()),
             };
@@ -182,7 +195,8 @@ struct Scan<'a> {
 impl Scan<'_> {
     async fn sums(&mut self) -> Result<Vec<Bucket>, Error> {
         let mut sums = vec![Bucket::default(); BUCKETS];
-        self.for_each(|_, key_hash, row_hash| sums[key_hash as usize % BUCKETS].add(row_hash)).await?;
+        self.for_each(|_, key_hash, row_hash| sums[key_hash as usize % BUCKETS].add(row_hash))
+            .await?;
         Ok(sums)
     }
 
@@ -204,8 +218,9 @@ impl Scan<'_> {
         let mut buffers = Default::default();
         let mut count = 0;
         let mut due = Instant::now();
-        let step =
-            self.rate.map_or(Duration::ZERO, |rate| Duration::from_secs(STEP_ROWS.into()) / rate.get());
+        let step = self
+            .rate
+            .map_or(Duration::ZERO, |rate| Duration::from_secs(STEP_ROWS.into()) / rate.get());
         while let Some(row) = rows.next().await? {
             let (key_hash, row_hash) = self.shape.hash(&row, &mut buffers);
             visit(&row, key_hash, row_hash);

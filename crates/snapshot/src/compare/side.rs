@@ -32,7 +32,9 @@ impl Side {
     pub async fn connect(database: &Destination) -> Result<Self, Error> {
         match database {
             Destination::MySql(server) => SnapshotReader::connect(server).await.map(Side::Server),
-            Destination::Sqlite(_) => Session::open(database).await.map(Side::File).map_err(Error::live),
+            Destination::Sqlite(_) => {
+                Session::open(database).await.map(Side::File).map_err(Error::live)
+            }
         }
     }
 
@@ -63,16 +65,21 @@ impl Side {
         columns: &[usize],
     ) -> Result<Rows<'_>, Error> {
         let select = |list: Vec<String>, name| {
-            format!("SELECT {} FROM {name}", if list.is_empty() { "1".to_owned() } else { list.join(", ") })
+            format!(
+                "SELECT {} FROM {name}",
+                if list.is_empty() { "1".to_owned() } else { list.join(", ") }
+            )
         };
         match self {
             Side::Server(reader) => Ok(Rows::Server(
-                reader.stream(select(select_list(table, columns), mysql_table(schema, &table.name))),
+                reader
+                    .stream(select(select_list(table, columns), mysql_table(schema, &table.name))),
             )),
             Side::File(session) => {
                 // In double quotes, SQLite would take the name of a missing column as a text.
-                let names =
-                    columns.iter().filter_map(|offset| Some(backtick(&table.columns.get(*offset)?.name)));
+                let names = columns
+                    .iter()
+                    .filter_map(|offset| Some(backtick(&table.columns.get(*offset)?.name)));
                 let sql = select(names.collect(), sqlite_table(schema, &table.name));
                 let connection = session
                     .sqlite_connection()
@@ -119,7 +126,8 @@ impl Row {
             return Some(format!("{number:e}").into_bytes().into());
         }
         let text: Vec<u8> = row.try_get_unchecked::<Option<_>, _>(index).ok()??;
-        let bits = (column.ty.tp == tp::BIT).then(|| std::str::from_utf8(&text).ok()?.parse::<u64>().ok());
+        let bits =
+            (column.ty.tp == tp::BIT).then(|| std::str::from_utf8(&text).ok()?.parse::<u64>().ok());
         Some(bits.flatten().map_or(text, |bits| bits.to_be_bytes().to_vec()).into())
     }
 }

@@ -17,8 +17,8 @@ use crate::error::Error;
 use crate::reader::SnapshotReader;
 use crate::source_table::SourceTable;
 
-/// A marker file: the directory is an incomplete backup, which reparo may delete. A running backup holds a lock on this
-/// file.
+/// A marker file: the directory is an incomplete backup, which reparo may delete. A running backup
+/// holds a lock on this file.
 const MARKER: &str = "reparo-backup-is-incomplete";
 const METADATA: &str = "metadata";
 const SCHEMA_HEADER: &str = "/*!40014 SET FOREIGN_KEY_CHECKS=0*/;\n/*!40101 SET NAMES utf8mb4*/;\n";
@@ -41,7 +41,8 @@ fn output_error<E: Into<io::Error>>(path: &Path) -> impl Fn(E) -> Error {
     move |source| Error::Output { path: path.display().to_string(), source: source.into() }
 }
 
-/// Returns the objects that an interrupted backup has left, without its marker. Fails if the prefix has other ones.
+/// Returns the objects that an interrupted backup has left, without its marker. Fails if the prefix
+/// has other ones.
 fn leftovers(location: &Location) -> Result<Vec<String>, Error> {
     let Listing { files, directories } = location.list().map_err(output_error(location.path()))?;
     let has = |wanted: &str| files.iter().any(|(name, _)| name == wanted);
@@ -74,7 +75,10 @@ impl BackupDirectory {
         let host = hostname().unwrap_or_default();
         let owner = format!("reparo backup, process {} on {host}", std::process::id());
         let lock = bucket.lock(&owner).map_err(output_error(path))?;
-        leftovers(location)?.iter().try_for_each(|name| bucket.delete(name)).map_err(output_error(path))?;
+        leftovers(location)?
+            .iter()
+            .try_for_each(|name| bucket.delete(name))
+            .map_err(output_error(path))?;
         bucket.create(MARKER, b"").map_err(output_error(path))?;
         let claim = Claim::Bucket { bucket, lock };
         Ok(BackupDirectory { location: location.clone(), definitions: Vec::new(), claim })
@@ -90,7 +94,8 @@ impl BackupDirectory {
                 .ok_or_else(|| Error::BackupRunning { path: path.clone() })
         };
         if path.exists() {
-            let marker = File::open(&marker).map_err(|_| Error::BackupExists { path: path.clone() })?;
+            let marker =
+                File::open(&marker).map_err(|_| Error::BackupExists { path: path.clone() })?;
             let _lock = lock(marker)?;
             fs::remove_dir_all(&path).map_err(output_error(&path))?;
         }
@@ -132,7 +137,10 @@ impl BackupDirectory {
     ) -> Result<(), Error> {
         for database in databases {
             let statement = reader.create_database_statement(database).await?;
-            self.write_definition(format!("{}-schema-create.sql", file_name(database)), &statement)?;
+            self.write_definition(
+                format!("{}-schema-create.sql", file_name(database)),
+                &statement,
+            )?;
         }
         for SourceTable { definition, create_statement, .. } in tables {
             let schema = &definition.schema;
@@ -143,8 +151,8 @@ impl BackupDirectory {
         Ok(())
     }
 
-    /// Writes the CREATE statements of the views. Skips an unreadable view with a warning, because no rows depend on
-    /// it.
+    /// Writes the CREATE statements of the views. Skips an unreadable view with a warning, because
+    /// no rows depend on it.
     pub(super) async fn write_views(
         &mut self,
         reader: &mut SnapshotReader,
@@ -158,7 +166,8 @@ impl BackupDirectory {
                 )?,
                 Err(error) => tracing::warn!(
                     error = &error as &dyn std::error::Error,
-                    "the view {schema}.{view} is not in the backup. The account may need the right SHOW VIEW"
+                    "the view {schema}.{view} is not in the backup. The account may need the right \
+                     SHOW VIEW"
                 ),
             }
         }
@@ -189,7 +198,8 @@ impl BackupDirectory {
         let final_path = match &self.claim {
             Claim::Local { final_path, .. } => final_path,
             Claim::Bucket { bucket, lock } => {
-                // After a long outage, another backup may have taken the prefix, and deleted our files.
+                // After a long outage, another backup may have taken the prefix, and deleted our
+                // files.
                 lock.check().map_err(output_error(path))?;
                 self.write(METADATA, &metadata)?;
                 return bucket.delete(MARKER).map_err(output_error(path));
@@ -225,7 +235,10 @@ mod tests {
         // A directory of somebody else is not deleted.
         let other = folder.path().join("other");
         fs::create_dir(other.with_added_extension("incomplete")).unwrap();
-        assert!(matches!(BackupDirectory::create(&Location::local(other)), Err(Error::BackupExists { .. })));
+        assert!(matches!(
+            BackupDirectory::create(&Location::local(other)),
+            Err(Error::BackupExists { .. })
+        ));
     }
 
     #[test]
@@ -238,7 +251,8 @@ mod tests {
         assert!(binlog_range::Backup::read(&backup.full_path()).is_err());
         let next = BackupDirectory::create(&backup).unwrap();
         next.finish(&[], Some(CommitTs::new(470640824479907845)), 0, 0).unwrap();
-        let names: Vec<String> = backup.list().unwrap().files.into_iter().map(|(name, _)| name).collect();
+        let names: Vec<String> =
+            backup.list().unwrap().files.into_iter().map(|(name, _)| name).collect();
         assert_eq!(names, ["checksums.json", "metadata"]);
         let found = binlog_formats::backup::find_backups(&location("backups").full_path()).unwrap();
         assert_eq!(found, [backup.full_path()]);

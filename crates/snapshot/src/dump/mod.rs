@@ -1,7 +1,8 @@
 //! Writes a snapshot into a directory or a bucket, in the format of Dumpling.
 //!
 //! - Several connections read the same snapshot. Each connection reads one table at a time.
-//! - `metadata` has the position of the snapshot in the binlogs. `checksums.json` lists each table's rows and files.
+//! - `metadata` has the position of the snapshot in the binlogs. `checksums.json` lists each
+//!   table's rows and files.
 //! - The directory gets its final name only when the backup is complete.
 
 mod directory;
@@ -83,11 +84,13 @@ impl Dump<'_> {
                 }
             }
             None => tracing::warn!(
-                "the server is not TiDB. So one connection reads everything, and the backup does not say where binlogs continue"
+                "the server is not TiDB. So one connection reads everything, and the backup does \
+                 not say where binlogs continue"
             ),
         }
         let mut backed_up_tables = read_all(&queue, readers, expected_rows).await?;
-        backed_up_tables.sort_by(|one, other| (&one.db, &one.table).cmp(&(&other.db, &other.table)));
+        backed_up_tables
+            .sort_by(|one, other| (&one.db, &one.table).cmp(&(&other.db, &other.table)));
         Ok(backed_up_tables)
     }
 }
@@ -157,8 +160,8 @@ async fn read_table(
     while let Some(row) = rows.next_texts().await? {
         files.write_row(&row)?;
         queue.rows.fetch_add(1, Ordering::Relaxed);
-        // `next_texts` never yields if the server is faster than this loop. Yield here, or timers and signals would be
-        // delayed until the end of the table.
+        // `next_texts` never yields if the server is faster than this loop. Yield here, or timers
+        // and signals would be delayed until the end of the table.
         tokio::task::consume_budget().await;
     }
     files.finish()

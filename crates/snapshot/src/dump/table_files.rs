@@ -18,8 +18,9 @@ const STATEMENT_BYTES: usize = 1 << 20;
 const FILE_BYTES: usize = 64 << 20;
 const COMPRESSION_LEVEL: i32 = 3;
 /// Session settings that make the server load the values unchanged.
-const HEADER: &str = "/*!40014 SET FOREIGN_KEY_CHECKS=0*/;\n/*!40101 SET NAMES utf8mb4*/;\n/*!40101 SET SQL_MODE='NO_AUTO_VALUE_ON_ZERO'*/;\n\
-                      /*!40103 SET TIME_ZONE='+00:00'*/;\n";
+const HEADER: &str = "/*!40014 SET FOREIGN_KEY_CHECKS=0*/;\n/*!40101 SET NAMES utf8mb4*/;\n\
+    /*!40101 SET SQL_MODE='NO_AUTO_VALUE_ON_ZERO'*/;\n\
+    /*!40103 SET TIME_ZONE='+00:00'*/;\n";
 
 /// An element of `tables` in `checksums.json`.
 #[derive(Debug, Serialize)]
@@ -43,7 +44,11 @@ pub struct FileChecksum {
 
 impl FileChecksum {
     pub(super) fn new(name: String, content: &[u8]) -> Self {
-        FileChecksum { name, bytes: content.len() as u64, sha256: format!("{:x}", Sha256::digest(content)) }
+        FileChecksum {
+            name,
+            bytes: content.len() as u64,
+            sha256: format!("{:x}", Sha256::digest(content)),
+        }
     }
 }
 
@@ -122,13 +127,20 @@ impl TableFiles {
             self.table.files.len()
         );
         let location = self.directory.join(&name);
-        let output_error = |source| Error::Output { path: location.path().display().to_string(), source };
+        let output_error =
+            |source| Error::Output { path: location.path().display().to_string(), source };
         let open_file = match &mut self.open_file {
             Some(open_file) => open_file,
             None => {
                 self.text.splice(0..0, HEADER.bytes());
                 let file = location.create().map_err(output_error)?;
-                self.open_file.insert(OpenFile { name, file, digest: Sha256::new(), bytes: 0, text_bytes: 0 })
+                self.open_file.insert(OpenFile {
+                    name,
+                    file,
+                    digest: Sha256::new(),
+                    bytes: 0,
+                    text_bytes: 0,
+                })
             }
         };
         blocking(|| open_file.write(&self.text)).map_err(output_error)?;
@@ -137,9 +149,16 @@ impl TableFiles {
     }
 
     fn end_file(&mut self) -> Result<(), Error> {
-        let Some(OpenFile { name, file, digest, bytes, .. }) = self.open_file.take() else { return Ok(()) };
-        blocking(|| file.finish()).map_err(|source| Error::Output { path: name.clone(), source })?;
-        self.table.files.push(FileChecksum { name, bytes, sha256: format!("{:x}", digest.finalize()) });
+        let Some(OpenFile { name, file, digest, bytes, .. }) = self.open_file.take() else {
+            return Ok(());
+        };
+        blocking(|| file.finish())
+            .map_err(|source| Error::Output { path: name.clone(), source })?;
+        self.table.files.push(FileChecksum {
+            name,
+            bytes,
+            sha256: format!("{:x}", digest.finalize()),
+        });
         Ok(())
     }
 
@@ -162,7 +181,8 @@ impl OpenFile {
     }
 }
 
-/// Runs a call that may wait for a bucket. Meanwhile, other tasks and signals continue on other threads.
+/// Runs a call that may wait for a bucket. Meanwhile, other tasks and signals continue on other
+/// threads.
 pub(super) fn blocking<T>(call: impl FnOnce() -> T) -> T {
     match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
         Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(call),
@@ -177,7 +197,10 @@ pub(super) fn file_name(name: &str) -> String {
             format!("%{:02X}", u32::from(c))
         }
         // Escape `-schema`, or a data file could be mistaken for a schema file.
-        '-' if name.get(start + 1..start + 7).is_some_and(|word| word.eq_ignore_ascii_case("schema")) => {
+        '-' if name
+            .get(start + 1..start + 7)
+            .is_some_and(|word| word.eq_ignore_ascii_case("schema")) =>
+        {
             "%2D".to_owned()
         }
         c => c.to_string(),
@@ -189,7 +212,8 @@ pub(super) fn file_name(name: &str) -> String {
 fn push_value(out: &mut Vec<u8>, value: Option<&[u8]>, column: &Column) {
     let Some(value) = value else { return out.extend_from_slice(b"NULL") };
     let ty = &column.ty;
-    let is_number = ty.is_integer() || matches!(ty.tp, tp::FLOAT | tp::DOUBLE | tp::NEW_DECIMAL | tp::YEAR);
+    let is_number =
+        ty.is_integer() || matches!(ty.tp, tp::FLOAT | tp::DOUBLE | tp::NEW_DECIMAL | tp::YEAR);
     if is_number {
         return out.extend_from_slice(value);
     }

@@ -1,7 +1,8 @@
 //! Fills empty tables with the rows of a snapshot of TiDB.
 //!
-//! Each table or partition is read in the order in which TiKV stores it. So each of its rows has the same number in
-//! every run, and a batch is a range of these numbers. Several connections commit the batches, each with its range.
+//! Each table or partition is read in the order in which TiKV stores it. So each of its rows has
+//! the same number in every run, and a batch is a range of these numbers. Several connections
+//! commit the batches, each with its range.
 //!
 //! **Invariant:** however often a fill is interrupted, it writes each row once.
 
@@ -32,7 +33,8 @@ use crate::text_rows::parse_row;
 const MAX_READERS: usize = 4;
 /// Each writer has a batch in memory.
 const MAX_WRITERS: usize = 32;
-/// The writers for each reader. Its batches are neighbours, and InnoDB takes them more slowly from more writers.
+/// The writers for each reader. Its batches are neighbours, and InnoDB takes them more slowly from
+/// more writers.
 const INNODB_WRITERS: usize = 2;
 
 /// From where to where the rows go.
@@ -48,7 +50,8 @@ pub struct Fill {
     pub own_schema: String,
     /// Connections that write in parallel.
     pub writers: usize,
-    /// Whether somebody else writes to the destination meanwhile. A SQLite file then stays free for half of the time.
+    /// Whether somebody else writes to the destination meanwhile. A SQLite file then stays free for
+    /// half of the time.
     pub shares_destination: bool,
     /// Leave out the columns that a table of the destination lacks.
     pub skip_missing_columns: bool,
@@ -57,11 +60,12 @@ pub struct Fill {
 }
 
 impl Fill {
-    /// Writes the rows that earlier runs have not written, and counts them. Returns a doubt for each table in which the
-    /// destination has changed a value.
+    /// Writes the rows that earlier runs have not written, and counts them. Returns a doubt for
+    /// each table in which the destination has changed a value.
     ///
     /// # Errors
-    /// If a server fails. Another run continues, unless GC has passed the snapshot or the count is wrong.
+    /// If a server fails. Another run continues, unless GC has passed the snapshot or the count is
+    /// wrong.
     pub async fn run(&self, tables: &[TablePair]) -> Result<Vec<Doubt>, Error> {
         let mut session = Session::open(&self.destination).await.map_err(Error::copy)?;
         let progress = ProgressTable::create(&mut session, &self.own_schema, self.snapshot).await?;
@@ -81,7 +85,9 @@ impl Fill {
         let useful = match session.kind() {
             DbKind::Sqlite => 1,
             DbKind::TiDb => MAX_WRITERS,
-            DbKind::MySql | DbKind::MariaDb => INNODB_WRITERS * open_parts.len().clamp(1, MAX_READERS),
+            DbKind::MySql | DbKind::MariaDb => {
+                INNODB_WRITERS * open_parts.len().clamp(1, MAX_READERS)
+            }
         };
         let writers = self.writers.clamp(1, useful);
         self.copy_parts(open_parts, writers, &progress).await?;
@@ -96,11 +102,16 @@ impl Fill {
         Ok(doubts)
     }
 
-    /// Drops the progress of the fill at `snapshot`. After that, no batch of a killed run can commit.
+    /// Drops the progress of the fill at `snapshot`. After that, no batch of a killed run can
+    /// commit.
     ///
     /// # Errors
     /// If the destination cannot be written.
-    pub async fn forget(session: &mut Session, own_schema: &str, snapshot: CommitTs) -> Result<(), Error> {
+    pub async fn forget(
+        session: &mut Session,
+        own_schema: &str,
+        snapshot: CommitTs,
+    ) -> Result<(), Error> {
         ProgressTable::remove(session, own_schema, snapshot).await
     }
 
@@ -115,7 +126,9 @@ impl Fill {
                 session.describe(&target.schema, &target.table.name).await.map_err(Error::copy)?
         {
             let found = |offset: usize| found.column(&target.table.columns.get(offset)?.name);
-            columns.retain(|offset| found(*offset).map_or(!self.skip_missing_columns, Column::is_writable));
+            columns.retain(|offset| {
+                found(*offset).map_or(!self.skip_missing_columns, Column::is_writable)
+            });
         }
         Ok(columns)
     }
@@ -160,11 +173,18 @@ impl Fill {
     ) -> Result<(), Error> {
         let mut session = Session::open(&self.destination).await.map_err(Error::copy)?;
         loop {
-            let Some(ReadRows { part, entry, rows }) = batches.lock().await.recv().await else { break };
-            let rows =
-                rows.into_iter().map(|row| parse_row(&row, &part.table.source, &part.columns, parse_value));
-            let batch =
-                ParsedRows { part: &part, entry, rows: rows.collect::<Result<_, _>>()?, progress: &progress };
+            let Some(ReadRows { part, entry, rows }) = batches.lock().await.recv().await else {
+                break;
+            };
+            let rows = rows
+                .into_iter()
+                .map(|row| parse_row(&row, &part.table.source, &part.columns, parse_value));
+            let batch = ParsedRows {
+                part: &part,
+                entry,
+                rows: rows.collect::<Result<_, _>>()?,
+                progress: &progress,
+            };
             let started_at = Instant::now();
             batch::commit(&mut session, &batch).await.map_err(Error::copy)?;
             self.rows.fetch_add(batch.entry.rows, Ordering::Relaxed);
@@ -195,7 +215,8 @@ struct ParsedRows<'a> {
 
 impl Batch for ParsedRows<'_> {
     async fn write(&self, session: &mut Session) -> Result<(), binlog_sink::Error> {
-        let warning = insert_rows(session, &self.part.table.target, &self.part.columns, &self.rows).await?;
+        let warning =
+            insert_rows(session, &self.part.table.target, &self.part.columns, &self.rows).await?;
         Ok(self.progress.save(session, self.part.id, &self.entry, warning).await?)
     }
 
@@ -204,7 +225,8 @@ impl Batch for ParsedRows<'_> {
     }
 }
 
-/// Checks that a table has all rows, because a failover may lose commits. Returns a warning about a changed value.
+/// Checks that a table has all rows, because a failover may lose commits. Returns a warning about a
+/// changed value.
 async fn check(
     session: &mut Session,
     progress: &ProgressTable,
@@ -220,8 +242,15 @@ async fn check(
     }
     let name = session.quoted_table_name(&table.target.schema, &table.target.table.name);
     // Counting may take longer than the read timeout.
-    let count =
-        session.fetch_in_transaction(&format!("SELECT COUNT(*) FROM {name}")).await.map_err(Error::copy)?;
-    let found = count.into_iter().flatten().flatten().find_map(|text| text.parse().ok()).unwrap_or(0);
-    if found == expected { Ok(warning) } else { Err(Error::CopyIncomplete { table: name, expected, found }) }
+    let count = session
+        .fetch_in_transaction(&format!("SELECT COUNT(*) FROM {name}"))
+        .await
+        .map_err(Error::copy)?;
+    let found =
+        count.into_iter().flatten().flatten().find_map(|text| text.parse().ok()).unwrap_or(0);
+    if found == expected {
+        Ok(warning)
+    } else {
+        Err(Error::CopyIncomplete { table: name, expected, found })
+    }
 }

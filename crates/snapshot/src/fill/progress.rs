@@ -7,8 +7,8 @@ use binlog_types::CommitTs;
 
 use crate::error::Error;
 
-const COLUMNS: &str = "part BIGINT, first_row BIGINT, row_count BIGINT NOT NULL, last_handle VARCHAR(20) NOT NULL, \
-                       is_last INT NOT NULL, warning TEXT, PRIMARY KEY (part, first_row)";
+const COLUMNS: &str = "part BIGINT, first_row BIGINT, row_count BIGINT NOT NULL, last_handle \
+    VARCHAR(20) NOT NULL, is_last INT NOT NULL, warning TEXT, PRIMARY KEY (part, first_row)";
 const PAGE_ENTRIES: usize = 10_000;
 
 /// The name has the version of the format.
@@ -77,11 +77,18 @@ impl ProgressTable {
         schema: &str,
         snapshot: CommitTs,
     ) -> Result<Self, Error> {
-        OwnTable::new(schema, &name(snapshot), COLUMNS).create(session).await.map_err(Error::copy)?;
+        OwnTable::new(schema, &name(snapshot), COLUMNS)
+            .create(session)
+            .await
+            .map_err(Error::copy)?;
         Ok(ProgressTable(session.quoted_table_name(schema, &name(snapshot))))
     }
 
-    pub(super) async fn remove(session: &mut Session, schema: &str, snapshot: CommitTs) -> Result<(), Error> {
+    pub(super) async fn remove(
+        session: &mut Session,
+        schema: &str,
+        snapshot: CommitTs,
+    ) -> Result<(), Error> {
         OwnTable::new(schema, &name(snapshot), COLUMNS).remove(session).await.map_err(Error::copy)
     }
 
@@ -90,14 +97,14 @@ impl ProgressTable {
         let mut from = 0;
         loop {
             let sql = format!(
-                "SELECT first_row, row_count, last_handle, is_last, warning FROM {} \
-                 WHERE part = {part} AND first_row >= {from} ORDER BY first_row LIMIT {PAGE_ENTRIES}",
+                "SELECT first_row, row_count, last_handle, is_last, warning FROM {} WHERE part = \
+                 {part} AND first_row >= {from} ORDER BY first_row LIMIT {PAGE_ENTRIES}",
                 self.0
             );
             let page = session.fetch_texts(&sql).await.map_err(Error::copy)?;
             for row in &page {
-                let entry =
-                    parse(row).ok_or_else(|| Error::OwnTableUnreadable { row: format!("{row:?}") })?;
+                let entry = parse(row)
+                    .ok_or_else(|| Error::OwnTableUnreadable { row: format!("{row:?}") })?;
                 done.add(&entry);
                 done.warning = done.warning.or_else(|| row.last()?.clone());
                 from = entry.first_row + 1;
@@ -125,7 +132,8 @@ impl ProgressTable {
 
     pub(super) fn find_sql(&self, part: i64, Entry { first_row, rows, .. }: &Entry) -> String {
         format!(
-            "SELECT COUNT(*) FROM {} WHERE part = {part} AND first_row = {first_row} AND row_count = {rows}",
+            "SELECT COUNT(*) FROM {} WHERE part = {part} AND first_row = {first_row} AND row_count \
+             = {rows}",
             self.0
         )
     }
@@ -149,10 +157,13 @@ mod tests {
     async fn version_1_opens() {
         let folder = tempfile::tempdir().unwrap();
         let mut session =
-            Session::open(&binlog_database::Destination::Sqlite(folder.path().join("db"))).await.unwrap();
+            Session::open(&binlog_database::Destination::Sqlite(folder.path().join("db")))
+                .await
+                .unwrap();
         let file = binlog_testkit::fixtures::testdata_dir().join("formats/fill-1.sql");
         session.execute(&std::fs::read_to_string(file).unwrap()).await.unwrap();
-        let table = ProgressTable::create(&mut session, "tidb_binlog", CommitTs::new(5)).await.unwrap();
+        let table =
+            ProgressTable::create(&mut session, "tidb_binlog", CommitTs::new(5)).await.unwrap();
         let done = table.read(&mut session, 80).await.unwrap();
         assert_eq!(
             (done.first_missing, done.last_handle, done.rows()),

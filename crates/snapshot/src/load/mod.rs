@@ -1,6 +1,8 @@
-//! Loads a full backup into a server: creates the tables, writes the rows over several connections, and counts them.
+//! Loads a full backup into a server: creates the tables, writes the rows over several connections,
+//! and counts them.
 //!
-//! Each batch of rows is committed with a record of it ([`table`]). So a later run continues an interrupted load.
+//! Each batch of rows is committed with a record of it ([`table`]). So a later run continues an
+//! interrupted load.
 
 mod reader;
 mod schema;
@@ -32,7 +34,8 @@ use crate::new_name::{NewName, renamed};
 pub use self::selection::SelectedBackup;
 pub use self::table::{LOAD_TABLES, LoadRow, LoadTable, SCHEMA};
 
-/// More reader threads would not help: a single one parses rows faster than most servers can insert them.
+/// More reader threads would not help: a single one parses rows faster than most servers can insert
+/// them.
 const MAX_READERS: usize = 4;
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -55,8 +58,9 @@ pub struct Load<'a> {
 }
 
 impl Load<'_> {
-    /// Loads everything that earlier runs have not loaded, and counts the rows. The caller must keep other loads away, and
-    /// has called [`LoadTable::save_start`] in this run or an earlier one.
+    /// Loads everything that earlier runs have not loaded, and counts the rows. The caller must
+    /// keep other loads away, and has called [`LoadTable::save_start`] in this run or an earlier
+    /// one.
     pub async fn run(&self, table: &mut LoadTable) -> Result<(), Error> {
         let backup = self.backup;
         let started_at = Instant::now();
@@ -68,7 +72,8 @@ impl Load<'_> {
         let names: Arc<Vec<TableName>> = Arc::new(names.collect());
 
         let databases: Vec<String> = names.iter().map(|(database, _)| database.clone()).collect();
-        let (databases, tables) = (table.databases().await?, table.existing_tables(&databases).await?);
+        let (databases, tables) =
+            (table.databases().await?, table.existing_tables(&databases).await?);
         let mut schema = self.schema_writer().await?;
         let created = schema.create_tables(backup, &databases, &tables).await;
         schema.close().await;
@@ -84,16 +89,29 @@ impl Load<'_> {
 
         table.save_end().await?;
         let seconds = started_at.elapsed().as_secs_f64();
-        tracing::info!("loaded and counted {rows} rows of {} tables in {seconds:.1} s", names.len());
+        tracing::info!(
+            "loaded and counted {rows} rows of {} tables in {seconds:.1} s",
+            names.len()
+        );
         Ok(())
     }
 
     async fn schema_writer(&self) -> Result<SchemaWriter<'_>, Error> {
-        SchemaWriter::open(self.destination, self.compares_bytes, self.new_name, self.omissions.clone()).await
+        SchemaWriter::open(
+            self.destination,
+            self.compares_bytes,
+            self.new_name,
+            self.omissions.clone(),
+        )
+        .await
     }
 
     /// Writes all rows that earlier runs have not written.
-    async fn load_rows(&self, names: &Arc<Vec<TableName>>, table: &mut LoadTable) -> Result<(), Error> {
+    async fn load_rows(
+        &self,
+        names: &Arc<Vec<TableName>>,
+        table: &mut LoadTable,
+    ) -> Result<(), Error> {
         let Load { backup, workers, .. } = *self;
         let loaded = table.read_parts().await?;
         let mut columns = Vec::with_capacity(names.len());
@@ -103,7 +121,8 @@ impl Load<'_> {
             columns.push(if has_csv { table.columns(name).await? } else { Vec::new() });
         }
         let committed = Arc::new(CommittedFiles::new(&loaded));
-        let files = Arc::new(FilesToRead::new(Arc::clone(backup), columns, self.form.clone(), loaded));
+        let files =
+            Arc::new(FilesToRead::new(Arc::clone(backup), columns, self.form.clone(), loaded));
         // Earlier runs have loaded the first bytes, so they say nothing about the speed.
         let start = files.bytes_read.load(Ordering::Relaxed);
         let total = backup.bytes();
@@ -113,7 +132,8 @@ impl Load<'_> {
         let receiver = Arc::new(tokio::sync::Mutex::new(receiver));
         let mut writers = JoinSet::new();
         for _ in 0..workers {
-            let writer = BatchWriter::open(&destination, Arc::clone(names), Arc::clone(&committed)).await?;
+            let writer =
+                BatchWriter::open(&destination, Arc::clone(names), Arc::clone(&committed)).await?;
             writers.spawn(writer.run(Arc::clone(&receiver)));
         }
         drop(receiver);
@@ -145,7 +165,8 @@ impl Load<'_> {
     }
 }
 
-/// Returns `destination`, configured so that every new session uses the time zone of the backup's TIMESTAMPs.
+/// Returns `destination`, configured so that every new session uses the time zone of the backup's
+/// TIMESTAMPs.
 fn with_time_zone(destination: &Destination, time_zone: Option<&str>) -> Destination {
     let mut destination = destination.clone();
     if let (Destination::MySql(server), Some(time_zone)) = (&mut destination, time_zone) {
@@ -169,11 +190,14 @@ async fn check_rows(
         };
         *rows_read.entry(table_index).or_default() += rows;
     }
-    for (index, ((database, name), definition)) in names.iter().zip(&backup.files.tables).enumerate() {
+    for (index, ((database, name), definition)) in
+        names.iter().zip(&backup.files.tables).enumerate()
+    {
         let read = rows_read.get(&index).copied().unwrap_or(0);
         if let Some(expected) = definition.rows.filter(|expected| *expected != read) {
             let why = format!(
-                "the files of {database}.{name} have {read} rows, but checksums.json says {expected}"
+                "the files of {database}.{name} have {read} rows, but checksums.json says \
+                 {expected}"
             );
             return Err(Error::WrongRowCount { why });
         }

@@ -45,7 +45,8 @@ impl FilesToRead {
         let files = backup.data_files();
         let mut order: Vec<usize> =
             (0..files.len()).filter(|file| !loaded.files.contains_key(file)).collect();
-        // Read the largest files first, so that no large file is still loading after all others are done.
+        // Read the largest files first, so that no large file is still loading after all others are
+        // done.
         order.sort_by_key(|file| std::cmp::Reverse(files.get(*file).map(|(_, file)| file.bytes)));
         let complete = loaded.files.keys().filter_map(|file| Some(files.get(*file)?.1.bytes)).sum();
         let bytes_read = Arc::new(AtomicU64::new(complete));

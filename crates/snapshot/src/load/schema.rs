@@ -61,7 +61,10 @@ impl<'a> SchemaWriter<'a> {
             let (statement, missing) =
                 without_missing(&table.statement, |name| sequences.contains(&name.to_lowercase()));
             for sequence in missing {
-                self.omit(format!("{name} has no default from the sequence {sequence}, which the backup or the destination lacks"));
+                self.omit(format!(
+                    "{name} has no default from the sequence {sequence}, which the backup or the \
+                     destination lacks"
+                ));
             }
             let statement = format!("use {}; {statement}", backtick(&table.database));
             self.run(&name, &table.database, statement).await?;
@@ -69,8 +72,12 @@ impl<'a> SchemaWriter<'a> {
         Ok(())
     }
 
-    /// Creates the sequences, and lets them continue after their last values. Returns their names in lower case.
-    async fn create_sequences(&mut self, backup: &SelectedBackup) -> Result<HashSet<String>, Error> {
+    /// Creates the sequences, and lets them continue after their last values. Returns their names
+    /// in lower case.
+    async fn create_sequences(
+        &mut self,
+        backup: &SelectedBackup,
+    ) -> Result<HashSet<String>, Error> {
         let mut created = HashSet::new();
         for object in backup.files.other_objects.iter().filter(|object| object.is_sequence) {
             let database = &renamed(self.new_name, &object.database);
@@ -89,7 +96,10 @@ impl<'a> SchemaWriter<'a> {
             let session = self.mapper.session();
             if session.has_table(database, &object.name).await.map_err(failed)? {
                 if let Some(value) = object.last_value {
-                    session.fetch_texts(&format!("SELECT SETVAL({name}, {value})")).await.map_err(failed)?;
+                    session
+                        .fetch_texts(&format!("SELECT SETVAL({name}, {value})"))
+                        .await
+                        .map_err(failed)?;
                 }
                 created.insert(object.name.to_lowercase());
             }
@@ -98,8 +108,9 @@ impl<'a> SchemaWriter<'a> {
     }
 
     pub(super) async fn create_views(&mut self, backup: &SelectedBackup) -> Result<(), Error> {
-        for view in
-            in_order_of_use(&backup.files.other_objects).into_iter().filter(|object| !object.is_sequence)
+        for view in in_order_of_use(&backup.files.other_objects)
+            .into_iter()
+            .filter(|object| !object.is_sequence)
         {
             self.create_if_possible(view).await?;
         }
@@ -156,14 +167,16 @@ impl<'a> SchemaWriter<'a> {
     }
 }
 
-/// Sorts objects so that dependencies come first. As a heuristic, a view depends on every object whose name appears in
-/// its statement.
+/// Sorts objects so that dependencies come first. As a heuristic, a view depends on every object
+/// whose name appears in its statement.
 fn in_order_of_use(objects: &[OtherObject]) -> Vec<&OtherObject> {
-    let names = |object: &OtherObject| tokens(&object.statement).filter_map(|token| token.name()).collect();
+    let names =
+        |object: &OtherObject| tokens(&object.statement).filter_map(|token| token.name()).collect();
     let names: Vec<HashSet<String>> = objects.iter().map(names).collect();
     let mut sorted = Vec::with_capacity(objects.len());
     let mut is_visited = vec![false; objects.len()];
-    (0..objects.len()).for_each(|index| visit(index, objects, &names, &mut is_visited, &mut sorted));
+    (0..objects.len())
+        .for_each(|index| visit(index, objects, &names, &mut is_visited, &mut sorted));
     sorted
 }
 
@@ -206,7 +219,8 @@ mod tests {
             view("x", "SELECT 1 AS `y`"),
             view("y", "SELECT 1 AS `x`"),
         ];
-        let names: Vec<&str> = in_order_of_use(&views).iter().map(|view| view.name.as_str()).collect();
+        let names: Vec<&str> =
+            in_order_of_use(&views).iter().map(|view| view.name.as_str()).collect();
         assert_eq!(names, ["c", "y", "x", "b", "a"]);
     }
 }

@@ -33,7 +33,8 @@ impl SelectedBackup {
     /// Reads the definitions of a backup. `time_zone` is the value of `-backup-time-zone`.
     ///
     /// # Errors
-    /// [`Error::Backup`], and [`Error::UnknownTimeZone`] if the backup has TIMESTAMPs and does not name their zone.
+    /// [`Error::Backup`], and [`Error::UnknownTimeZone`] if the backup has TIMESTAMPs and does not
+    /// name their zone.
     pub fn read(dir: &Path, selected: &TableFilter, time_zone: &str) -> Result<Self, Error> {
         let mut files = BackupFiles::read(dir)?;
         files.databases.retain(|database| selected.needs_database(&database.name));
@@ -54,7 +55,9 @@ impl SelectedBackup {
     /// Returns all data files, each with the index of its table. The order is stable across runs.
     pub fn data_files(&self) -> Vec<(usize, &DataFile)> {
         let tables = self.files.tables.iter().enumerate();
-        tables.flat_map(|(index, table)| table.files.iter().map(move |file| (index, file))).collect()
+        tables
+            .flat_map(|(index, table)| table.files.iter().map(move |file| (index, file)))
+            .collect()
     }
 
     /// Finds out how the backup writes its values, as far as the user has not said so.
@@ -69,19 +72,24 @@ impl SelectedBackup {
         let (sender, mut result) = tokio::sync::oneshot::channel();
         // Not a task of the runtime, which would wait for it after a signal.
         std::thread::spawn(move || {
-            sender.send(given.complete(backup.data_files().into_iter().map(|(_, file)| file), &counter))
+            sender.send(
+                given.complete(backup.data_files().into_iter().map(|(_, file)| file), &counter),
+            )
         });
         loop {
             let Ok(form) = tokio::time::timeout(Duration::from_secs(5), &mut result).await else {
                 let read = ByteSize(bytes_read.load(Ordering::Relaxed));
                 tracing::info!(
-                    "finding out how the backup writes its values: {read} of {total}. -backup-escapes and -backup-null save this"
+                    "finding out how the backup writes its values: {read} of {total}. \
+                     -backup-escapes and -backup-null save this"
                 );
                 continue;
             };
             let form = form.map_err(|_| Error::Panicked)??;
             if form.has_escapes == Some(false) {
-                tracing::info!("the backup has no escapes, as with Dumpling's --escape-backslash=false");
+                tracing::info!(
+                    "the backup has no escapes, as with Dumpling's --escape-backslash=false"
+                );
             }
             return Ok(form);
         }
@@ -95,12 +103,14 @@ impl SelectedBackup {
 
 /// Returns the time zone of the TIMESTAMPs. mydumper writes it into the files, Dumpling does not.
 fn find_time_zone(dir: &Path, files: &BackupFiles, given: &str) -> Result<Option<String>, Error> {
-    let mut tables = files.tables.iter().filter(|table| has_timestamps(table) && !table.files.is_empty());
-    let Some((table, file)) = tables.next().and_then(|table| Some((table, table.files.first()?))) else {
+    let mut tables =
+        files.tables.iter().filter(|table| has_timestamps(table) && !table.files.is_empty());
+    let Some((table, file)) = tables.next().and_then(|table| Some((table, table.files.first()?)))
+    else {
         return Ok(None);
     };
-    let in_file =
-        BatchReader::open(table, file, Vec::new(), DumpForm::default(), Arc::default())?.time_zone()?;
+    let in_file = BatchReader::open(table, file, Vec::new(), DumpForm::default(), Arc::default())?
+        .time_zone()?;
     match (in_file, given) {
         (Some(zone), "") => Ok(Some(zone)),
         (None, "") if files.has_checksums => Ok(Some(UTC.to_owned())),
@@ -109,7 +119,8 @@ fn find_time_zone(dir: &Path, files: &BackupFiles, given: &str) -> Result<Option
             table: format!("{}.{}", table.database, table.name),
         }),
         (Some(zone), given) if zone != given => Err(Error::Config(format!(
-            "-backup-time-zone {given}: the backup says that its times are in {zone}. Leave the flag out"
+            "-backup-time-zone {given}: the backup says that its times are in {zone}. Leave the \
+             flag out"
         ))),
         (_, given) => Ok(Some(given.to_owned())),
     }

@@ -1,10 +1,15 @@
-//! Removes the defaults that take the next value of a sequence from a CREATE TABLE, if the destination lacks the sequence.
+//! Removes the defaults that take the next value of a sequence from a CREATE TABLE, if the
+//! destination lacks the sequence.
 
 use binlog_catalog::internals::Cursor;
 use binlog_catalog::sql::{Token, tokens};
 
-/// Returns the statement without these defaults, and the names of their sequences. `exists` gets such a name.
-pub(super) fn without_missing(statement: &str, exists: impl Fn(&str) -> bool) -> (String, Vec<String>) {
+/// Returns the statement without these defaults, and the names of their sequences. `exists` gets
+/// such a name.
+pub(super) fn without_missing(
+    statement: &str,
+    exists: impl Fn(&str) -> bool,
+) -> (String, Vec<String>) {
     let words: Vec<Token<'_>> = tokens(statement).collect();
     let mut out = String::new();
     let mut copied = 0;

@@ -1,7 +1,7 @@
 //! The progress tables in the destination, which record how much of a backup is loaded.
 //!
-//! Each batch of rows is committed in one transaction with its progress entry. A crash therefore neither loses nor
-//! duplicates rows.
+//! Each batch of rows is committed in one transaction with its progress entry. A crash therefore
+//! neither loses nor duplicates rows.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,11 @@ pub const SCHEMA: &str = "tidb_binlog_reparo";
 
 /// The state of the last load, its complete files, and its committed batches.
 pub const LOAD_TABLES: [OwnTable; 3] = [
-    OwnTable::new(SCHEMA, "load", "id INT PRIMARY KEY, identity MEDIUMTEXT NOT NULL, complete INT NOT NULL"),
+    OwnTable::new(
+        SCHEMA,
+        "load",
+        "id INT PRIMARY KEY, identity MEDIUMTEXT NOT NULL, complete INT NOT NULL",
+    ),
     OwnTable::new(SCHEMA, "load_files", "file INT PRIMARY KEY, row_count BIGINT NOT NULL")
         .with_options("ENGINE=InnoDB"),
     OwnTable::new(
@@ -33,7 +37,8 @@ const BATCHES: OwnTable = LOAD_TABLES[2];
 /// The saved state of the last load.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LoadRow {
-    /// Identifies the backup and the selected tables. Only a command with the same identity resumes the load.
+    /// Identifies the backup and the selected tables. Only a command with the same identity resumes
+    /// the load.
     pub identity: String,
     /// All rows are loaded and counted.
     pub is_complete: bool,
@@ -67,12 +72,15 @@ impl LoadTable {
 
     /// Reads the last load. None: there was none, or the restore after it is complete.
     pub async fn read(&mut self) -> Result<Option<LoadRow>, Error> {
-        let rows = STATE.select(&mut self.session, "identity, complete", "").await.map_err(table_error)?;
+        let rows =
+            STATE.select(&mut self.session, "identity, complete", "").await.map_err(table_error)?;
         Ok(rows.first().map(|row| match row.as_slice() {
-            [Some(identity), complete] => {
-                LoadRow { identity: identity.clone(), is_complete: complete.as_deref() == Some("1") }
-            }
-            // A malformed row gets an identity that matches no command, so the user must decide what to do.
+            [Some(identity), complete] => LoadRow {
+                identity: identity.clone(),
+                is_complete: complete.as_deref() == Some("1"),
+            },
+            // A malformed row gets an identity that matches no command, so the user must decide
+            // what to do.
             _ => LoadRow { identity: format!("{row:?}"), is_complete: false },
         }))
     }
@@ -87,14 +95,15 @@ impl LoadTable {
         STATE.replace(&mut self.session, &values).await.map_err(table_error)
     }
 
-    /// Marks the load as complete, so that resuming the subsequent restore does not load the backup again.
+    /// Marks the load as complete, so that resuming the subsequent restore does not load the backup
+    /// again.
     pub(super) async fn save_end(&mut self) -> Result<(), Error> {
         let sql = format!("UPDATE {} SET complete = 1", STATE.quoted(&self.session));
         self.session.execute_with_retry(&sql).await.map(drop).map_err(table_error)
     }
 
-    /// Deletes the load's progress once the subsequent restore has finished. Later runs decide based on which tables
-    /// exist.
+    /// Deletes the load's progress once the subsequent restore has finished. Later runs decide
+    /// based on which tables exist.
     pub async fn forget(&mut self) -> Result<(), Error> {
         let has_state = STATE.exists(&mut self.session).await.map_err(table_error)?;
         if has_state { self.delete().await } else { Ok(()) }
@@ -125,7 +134,8 @@ impl LoadTable {
 
     async fn read_numbers(&mut self, sql: &str) -> Result<Vec<[u64; 3]>, Error> {
         let rows = self.session.fetch_texts(sql).await.map_err(table_error)?;
-        let number = |text: &Option<String>| text.as_deref().and_then(|text| text.parse::<u64>().ok());
+        let number =
+            |text: &Option<String>| text.as_deref().and_then(|text| text.parse::<u64>().ok());
         let numbers = rows.iter().map(|row| match row.as_slice() {
             [a, b, c] => Some([number(a)?, number(b)?, number(c)?]),
             _ => None,
@@ -135,9 +145,14 @@ impl LoadTable {
     }
 
     /// Returns the tables of the destination in these databases, as `db.table` in lower case.
-    pub async fn existing_tables(&mut self, databases: &[String]) -> Result<BTreeSet<String>, Error> {
-        let databases: BTreeSet<String> = databases.iter().map(|database| database.to_lowercase()).collect();
-        let sql = "SELECT table_schema, table_name FROM information_schema.tables WHERE table_schema NOT IN ('information_schema', 'performance_schema')";
+    pub async fn existing_tables(
+        &mut self,
+        databases: &[String],
+    ) -> Result<BTreeSet<String>, Error> {
+        let databases: BTreeSet<String> =
+            databases.iter().map(|database| database.to_lowercase()).collect();
+        let sql = "SELECT table_schema, table_name FROM information_schema.tables WHERE \
+                   table_schema NOT IN ('information_schema', 'performance_schema')";
         let rows = self.session.fetch_texts(sql).await.map_err(table_error)?;
         let name = |row: Vec<Option<String>>| match row.as_slice() {
             [Some(schema), Some(table)] if databases.contains(&schema.to_lowercase()) => {
@@ -156,7 +171,10 @@ impl LoadTable {
     }
 
     /// Returns the columns of a table.
-    pub(super) async fn columns(&mut self, (database, table): &TableName) -> Result<Vec<String>, Error> {
+    pub(super) async fn columns(
+        &mut self,
+        (database, table): &TableName,
+    ) -> Result<Vec<String>, Error> {
         let described = self.session.describe(database, table).await.map_err(table_error)?;
         let columns = described.into_iter().flat_map(|table| table.columns);
         Ok(columns.map(|column| column.name).collect())

@@ -26,14 +26,14 @@ struct CommittedFile {
 
 impl CommittedFiles {
     pub(super) fn new(loaded: &LoadedParts) -> Self {
-        let files = loaded
-            .batches
-            .iter()
-            .map(|(file, batches)| (*file, CommittedFile { batches: batches.len() as u64, total: None }));
+        let files = loaded.batches.iter().map(|(file, batches)| {
+            (*file, CommittedFile { batches: batches.len() as u64, total: None })
+        });
         CommittedFiles(Mutex::new(files.collect()))
     }
 
-    /// Applies `change` to the file's state. Returns the file's row count if all of its batches are now committed.
+    /// Applies `change` to the file's state. Returns the file's row count if all of its batches are
+    /// now committed.
     fn update(&self, file: usize, change: impl FnOnce(&mut CommittedFile)) -> Option<u64> {
         let mut files = self.0.lock();
         let state = files.entry(file).or_default();
@@ -56,8 +56,9 @@ impl BatchWriter {
         tables: Arc<Vec<TableName>>,
         committed: Arc<CommittedFiles>,
     ) -> Result<Self, Error> {
-        let session =
-            Session::open(destination).await.map_err(|source| Error::OwnTable { source: source.into() })?;
+        let session = Session::open(destination)
+            .await
+            .map_err(|source| Error::OwnTable { source: source.into() })?;
         Ok(BatchWriter { session, tables, committed })
     }
 
@@ -89,14 +90,24 @@ impl BatchWriter {
         Ok(())
     }
 
-    async fn write(&mut self, file: usize, number: u64, table: usize, batch: &Batch) -> Result<(), Error> {
+    async fn write(
+        &mut self,
+        file: usize,
+        number: u64,
+        table: usize,
+        batch: &Batch,
+    ) -> Result<(), Error> {
         let (database, table) = self.tables.get(table).cloned().unwrap_or_default();
         let name = self.session.quoted_table_name(&database, &table);
         let insert = format!("INSERT INTO {name} {} VALUES {}", batch.columns, batch.values);
         let save_batch = save_batch_sql(&self.session, file, number, batch.rows);
-        let load_error = |source| Error::LoadFailed { object: format!("{database}.{table}"), source };
-        let statements =
-            Statements { save_batch, insert, find_batch: find_batch_sql(&self.session, file, number) };
+        let load_error =
+            |source| Error::LoadFailed { object: format!("{database}.{table}"), source };
+        let statements = Statements {
+            save_batch,
+            insert,
+            find_batch: find_batch_sql(&self.session, file, number),
+        };
         crate::batch::commit(&mut self.session, &statements).await.map_err(load_error)
     }
 }

@@ -59,8 +59,9 @@ impl SnapshotReader {
     /// If the server cannot be read.
     pub async fn table_size(&mut self, schema: &str, table: &str) -> Result<TableSize, Error> {
         let sql = format!(
-            "SELECT CAST(COALESCE(table_rows, 0) AS UNSIGNED), CAST(COALESCE(data_length, 0) + COALESCE(index_length, 0) AS UNSIGNED) \
-             FROM information_schema.tables WHERE table_schema = {} AND table_name = {}",
+            "SELECT CAST(COALESCE(table_rows, 0) AS UNSIGNED), CAST(COALESCE(data_length, 0) + \
+             COALESCE(index_length, 0) AS UNSIGNED) FROM information_schema.tables WHERE \
+             table_schema = {} AND table_name = {}",
             literal::text(schema),
             literal::text(table)
         );
@@ -77,14 +78,19 @@ impl SnapshotReader {
         let columns = self.fetch(&describe::columns_query(schema, table)).await?;
         let indexes = self.fetch(&describe::indexes_query(schema, table)).await?;
         let definition = describe::table_definition(table, columns, indexes);
-        Ok(definition.map(|definition| TableRef { schema: schema.into(), table: definition.into() }))
+        Ok(definition
+            .map(|definition| TableRef { schema: schema.into(), table: definition.into() }))
     }
 
     /// Returns the statement that creates a table or view.
     ///
     /// # Errors
     /// If there is no such table.
-    pub async fn create_table_statement(&mut self, schema: &str, table: &str) -> Result<String, Error> {
+    pub async fn create_table_statement(
+        &mut self,
+        schema: &str,
+        table: &str,
+    ) -> Result<String, Error> {
         self.fetch_definition(&format!("SHOW CREATE TABLE {}", mysql_table(schema, table))).await
     }
 

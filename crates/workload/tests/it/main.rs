@@ -1,11 +1,13 @@
-//! Runs the workload with pumps in memory, decodes the binlogs that they received, and compares the rows with
-//! the model.
+//! Runs the workload with pumps in memory, decodes the binlogs that they received, and compares the
+//! rows with the model.
 
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use std::collections::BTreeMap;
 
-use binlog_catalog::{ChangeKind, Event, Interpreted, Interpreter, Row, SchemaChange, Start, Table};
+use binlog_catalog::{
+    ChangeKind, Event, Interpreted, Interpreter, Row, SchemaChange, Start, Table,
+};
 use binlog_cluster::{EmbeddedCluster, NodeKind, NodeState, NodeStatus};
 use binlog_proto::binlog::{Binlog, BinlogType};
 use binlog_proto::prewrite_body;
@@ -42,8 +44,8 @@ fn options(seed: u64) -> Options {
     Options { seed, accounts: 20, ..Options::default() }
 }
 
-/// The transactions that all pumps received: each prewrite with its commit_ts, in order of commit_ts. Also
-/// the number of rollbacks.
+/// The transactions that all pumps received: each prewrite with its commit_ts, in order of
+/// commit_ts. Also the number of rollbacks.
 fn joined(pumps: &[FakePump]) -> (Vec<(Binlog, i64)>, usize) {
     let mut stream = Vec::new();
     let mut rollbacks = 0;
@@ -53,11 +55,15 @@ fn joined(pumps: &[FakePump]) -> (Vec<(Binlog, i64)>, usize) {
         for payload in writes {
             let binlog = Binlog::decode(payload).unwrap();
             if binlog.tp == BinlogType::Prewrite as i32 {
-                assert!(open.insert(binlog.start_ts, binlog).is_none(), "one prewrite a transaction");
+                assert!(
+                    open.insert(binlog.start_ts, binlog).is_none(),
+                    "one prewrite a transaction"
+                );
                 continue;
             }
-            let prewrite =
-                open.remove(&binlog.start_ts).expect("the outcome goes to the pump that has the prewrite");
+            let prewrite = open
+                .remove(&binlog.start_ts)
+                .expect("the outcome goes to the pump that has the prewrite");
             assert_eq!(prewrite.prewrite_key, binlog.prewrite_key);
             if binlog.tp == BinlogType::Rollback as i32 {
                 assert_eq!(binlog.commit_ts, 0);
@@ -98,14 +104,16 @@ impl Replica {
             Event::Transaction(txn) => {
                 for change in txn.changes {
                     let table = &change.table.table;
-                    let rows = self.0.get_mut(&format!("{}.{}", change.table.schema, table.name)).unwrap();
+                    let rows =
+                        self.0.get_mut(&format!("{}.{}", change.table.schema, table.name)).unwrap();
                     let (old, new) = match &change.kind {
                         ChangeKind::Insert(row) => (None, Some(row)),
                         ChangeKind::Update { before, after } => (Some(before), Some(after)),
                         ChangeKind::Delete(row) => (Some(row), None),
                     };
                     if let Some(old) = old.map(|row| text(table, row)) {
-                        let at = rows.iter().position(|row| *row == old).expect("the old row is there");
+                        let at =
+                            rows.iter().position(|row| *row == old).expect("the old row is there");
                         rows.swap_remove(at);
                     }
                     rows.extend(new.map(|row| text(table, row)));
@@ -162,7 +170,11 @@ async fn the_binlogs_contain_the_rows_of_the_model() {
     assert!(calls > 0);
     assert_eq!(done.committed + done.rolled_back, 6 * 60 + 1);
     assert!(done.rolled_back > 0, "some roll back");
-    assert_eq!(bank.total_cents(), bank.expected_cents(), "transfers move money, they do not make it");
+    assert_eq!(
+        bank.total_cents(),
+        bank.expected_cents(),
+        "transfers move money, they do not make it"
+    );
     let before = bank.snapshot().await.unwrap();
     assert_eq!(before.tables["bank.accounts"].rows, 20);
     assert!(before.tables.values().all(|t| t.rows > 0));
@@ -176,7 +188,10 @@ async fn the_binlogs_contain_the_rows_of_the_model() {
     let (stream, rollbacks) = joined(&site.pumps);
     assert_eq!(rollbacks as u64, done.rolled_back);
     assert!(stream.windows(2).all(|w| w[0].1 < w[1].1), "no commit_ts twice");
-    assert!(site.pumps.iter().all(|p| p.state.lock().writes.len() > 50), "both pumps get their share");
+    assert!(
+        site.pumps.iter().all(|p| p.state.lock().writes.len() > 50),
+        "both pumps get their share"
+    );
     assert_eq!(replay(&site.pumps, before.ts.raw()).digests(), before.tables);
     assert_eq!(replay(&site.pumps, after_delete.ts.raw()).digests(), after_delete.tables);
     assert_eq!(replay(&site.pumps, after_drop.ts.raw()).digests(), after_drop.tables);
@@ -191,7 +206,8 @@ async fn the_seed_determines_the_content_for_any_timing() {
         let mut bank = Workload::connect(&site.cluster, options(seed)).await.unwrap();
         bank.create_schema().await.unwrap();
         bank.run(4, Limit::Transactions(40), |_| ()).await.unwrap();
-        // Do not compare `accounts`: two sessions may change the same note, and the last change wins.
+        // Do not compare `accounts`: two sessions may change the same note, and the last change
+        // wins.
         let mut tables = bank.snapshot().await.unwrap().tables;
         tables.remove("bank.accounts");
         snapshots.push((tables, bank.total_cents()));

@@ -15,19 +15,25 @@ pub(crate) struct ArchiveSettings {
 }
 
 impl ArchiveSettings {
-    /// Checks the values of `archive`, `archive-days` and `archive-interval`. None: the pump has no archive.
+    /// Checks the values of `archive`, `archive-days` and `archive-interval`. None: the pump has no
+    /// archive.
     pub(crate) fn parse(url: &str, days: &str, interval: &str) -> Result<Option<Self>, String> {
         if url.trim().is_empty() {
             return Ok(None);
         }
         let url = url.trim().parse().map_err(|error| format!("archive: {error}"))?;
-        let retention = Some(days.trim()).filter(|text| *text != "0").map(parse_retention).transpose();
+        let retention =
+            Some(days.trim()).filter(|text| *text != "0").map(parse_retention).transpose();
         let retention = retention.map_err(|error| format!("archive-days: {error}"))?;
-        match parse_retention(interval.trim()).map_err(|error| format!("archive-interval: {error}"))? {
+        match parse_retention(interval.trim())
+            .map_err(|error| format!("archive-interval: {error}"))?
+        {
             interval if (1..=3600).contains(&interval.as_secs()) => {
                 Ok(Some(ArchiveSettings { url, retention, interval }))
             }
-            _ => Err(format!("archive-interval is {interval}; write a duration from 1s to 1h, such as 5m")),
+            _ => Err(format!(
+                "archive-interval is {interval}; write a duration from 1s to 1h, such as 5m"
+            )),
         }
     }
 }

@@ -37,14 +37,16 @@ pub(crate) struct FirstConnection {
 /// Joins the store with its archive, if it has one.
 ///
 /// # Errors
-/// When the bucket refuses a pump that has never written to it. Any other problem only delays the uploads.
+/// When the bucket refuses a pump that has never written to it. Any other problem only delays the
+/// uploads.
 pub(crate) async fn open(
     store: &Store,
     data_dir: &DataDir,
     settings: &Settings,
     now: CommitTs,
 ) -> Result<(History, Option<FirstConnection>), Error> {
-    let history = History::new(store.clone(), IndexDirectory::of_store(&data_dir.store_path(), store.uuid()));
+    let history =
+        History::new(store.clone(), IndexDirectory::of_store(&data_dir.store_path(), store.uuid()));
     let Some(archive) = &settings.archive else { return Ok((history, None)) };
     let bucket = Bucket::open(&archive.url).map_err(|error| Error::Archive(error.into()))?;
     let history = history.with_archive(&bucket, &data_dir.empty_archive_cache()?);
@@ -53,13 +55,17 @@ pub(crate) async fn open(
     let owner = owner(data_dir.path());
     let mut connection = in_thread(move || Archiver::connect(&connecting, &owner, now));
     match timeout(START_TIMEOUT, &mut connection).await {
-        Ok(Ok(Err(error))) if is_first_use && !error.is_transient() => return Err(Error::Archive(error)),
+        Ok(Ok(Err(error))) if is_first_use && !error.is_transient() => {
+            return Err(Error::Archive(error));
+        }
         Ok(result) => {
             let sender;
             (sender, connection) = oneshot::channel();
             let _ = result.map(|result| sender.send(result));
         }
-        Err(_) => tracing::warn!("the archive is not ready yet; the pump starts without waiting for it"),
+        Err(_) => {
+            tracing::warn!("the archive is not ready yet; the pump starts without waiting for it")
+        }
     }
     Ok((history, Some(FirstConnection { connection, started_at: now })))
 }
@@ -70,12 +76,14 @@ fn owner(data_dir: &Path) -> String {
     format!("the pump in {}:{}", binlog_cli::hostname().unwrap_or_default(), dir.display())
 }
 
-/// Runs `work` on a thread that the runtime does not wait for. So a bucket that hangs cannot delay the pump's exit.
+/// Runs `work` on a thread that the runtime does not wait for. So a bucket that hangs cannot delay
+/// the pump's exit.
 fn in_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> oneshot::Receiver<T> {
     let (sender, receiver) = oneshot::channel();
     // If the thread does not start, the receiver gets an error.
-    let _ =
-        std::thread::Builder::new().name("archiver".to_owned()).spawn(move || sender.send(work()).is_ok());
+    let _ = std::thread::Builder::new()
+        .name("archiver".to_owned())
+        .spawn(move || sender.send(work()).is_ok());
     receiver
 }
 
@@ -90,18 +98,25 @@ pub(crate) async fn run(context: SharedContext, first: FirstConnection) {
 }
 
 async fn report_lag(context: &SharedContext) {
-    let at_start =
-        context.history.last_archived_range().map_or(context.registration_ts().into(), |range| range.through);
+    let at_start = context
+        .history
+        .last_archived_range()
+        .map_or(context.registration_ts().into(), |range| range.through);
     loop {
         let archived = context.history.archived_range().map(|range| range.through);
         let archived = archived.filter(|through| *through > CommitTs::ZERO).unwrap_or(at_start);
-        let millis = context.store.watermark().ts().physical().saturating_sub(archived.ts().physical());
+        let millis =
+            context.store.watermark().ts().physical().saturating_sub(archived.ts().physical());
         context.metrics.archive_lag.set(i64::try_from(millis / 1000).unwrap_or(i64::MAX));
         sleep(Duration::from_secs(1)).await;
     }
 }
 
-async fn upload_with_retries(context: &SharedContext, settings: &ArchiveSettings, first: FirstConnection) {
+async fn upload_with_retries(
+    context: &SharedContext,
+    settings: &ArchiveSettings,
+    first: FirstConnection,
+) {
     let FirstConnection { mut connection, started_at } = first;
     let mut backoff = Backoff::new(MIN_PAUSE, MAX_PAUSE.min(settings.interval));
     loop {
@@ -112,7 +127,8 @@ async fn upload_with_retries(context: &SharedContext, settings: &ArchiveSettings
             Err(_) => THREAD_FAILED.to_owned(),
         };
         context.metrics.archive_errors.inc();
-        tracing::error!(%error, "cannot upload to the archive; the pump keeps the binlogs, and tries again");
+        tracing::error!(%error, "cannot upload to the archive; the pump keeps the binlogs, and \
+            tries again");
         if context.history.archived_range() != before {
             backoff.reset();
         }

@@ -1,7 +1,8 @@
-//! Explains why bytes do not decode as a `binlog.Binlog`, with the same error texts as the Go version of TiDB Binlog
-//! ("the original").
+//! Explains why bytes do not decode as a `binlog.Binlog`, with the same error texts as the Go
+//! version of TiDB Binlog ("the original").
 
-/// The message's fields, from field number 1: the name in the original, and whether the field is a varint.
+/// The message's fields, from field number 1: the name in the original, and whether the field is a
+/// varint.
 const FIELDS: [(&str, bool); 8] = [
     ("Tp", true),
     ("StartTs", true),
@@ -134,7 +135,8 @@ mod tests {
             decode_error(&[0x7b, 0x0b, 0x08, 5, 0x0c, 0x7c, 0x08, 1, 0x79, 0, 0, 0, 0, 0, 0, 0, 0]),
             None
         );
-        let binlog = Binlog { start_ts: 1, prewrite_value: Some(vec![1, 2].into()), ..Binlog::default() };
+        let binlog =
+            Binlog { start_ts: 1, prewrite_value: Some(vec![1, 2].into()), ..Binlog::default() };
         assert_eq!(decode_error(&binlog.encode_to_vec()), None);
     }
 }

@@ -12,7 +12,8 @@ use super::malformed::decode_error;
 /// The content of a `WriteBinlog` request.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Request {
-    /// An all-zero binlog, with which TiDB checks whether the pump works. Nothing is stored, but the request fails if a prewrite would fail.
+    /// An all-zero binlog, with which TiDB checks whether the pump works. Nothing is stored, but
+    /// the request fails if a prewrite would fail.
     Ping,
     /// A prewrite. Only an online pump accepts it.
     Prewrite(Prewrite),
@@ -32,7 +33,8 @@ pub(super) struct OutcomeWrite {
 /// Why a request contains no valid binlog.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum InvalidBinlog {
-    /// The payload does not decode as a binlog. If the Go version of TiDB Binlog also rejects it, we use its text.
+    /// The payload does not decode as a binlog. If the Go version of TiDB Binlog also rejects it,
+    /// we use its text.
     #[error("{0}")]
     Undecodable(String),
     /// A type that does not exist.
@@ -47,18 +49,25 @@ impl Request {
     /// Decodes a request. Large payloads are not copied.
     pub(super) fn decode(payload: Bytes) -> Result<Self, InvalidBinlog> {
         let undecodable = |error: prost::DecodeError| {
-            InvalidBinlog::Undecodable(decode_error(&payload).unwrap_or_else(|| format!("proto: {error}")))
+            InvalidBinlog::Undecodable(
+                decode_error(&payload).unwrap_or_else(|| format!("proto: {error}")),
+            )
         };
         let binlog = Binlog::decode(payload.clone()).map_err(undecodable)?;
-        let tp = BinlogType::try_from(binlog.tp).map_err(|_| InvalidBinlog::UnknownType(binlog.tp))?;
+        let tp =
+            BinlogType::try_from(binlog.tp).map_err(|_| InvalidBinlog::UnknownType(binlog.tp))?;
         let start = binlog.start_ts;
         let commit = binlog.commit_ts;
-        let bad_timestamps = |binlog_type| Err(InvalidBinlog::Timestamps(binlog_type, start, commit));
+        let bad_timestamps =
+            |binlog_type| Err(InvalidBinlog::Timestamps(binlog_type, start, commit));
         if start == 0 && commit == 0 {
             return Ok(match tp {
                 BinlogType::Prewrite => Request::Ping,
                 // TiDB sends no such binlogs. The pump ignores them, as in the Go version.
-                _ => Request::Outcome(OutcomeWrite { write: Write::Rollback(StartTs::ZERO), ddl_job: None }),
+                _ => Request::Outcome(OutcomeWrite {
+                    write: Write::Rollback(StartTs::ZERO),
+                    ddl_job: None,
+                }),
             });
         }
         if start <= 0 || commit < 0 {
@@ -76,11 +85,16 @@ impl Request {
             // TiDB no longer sends `PreDdl` and `PostDdl`. They are stored as commits.
             BinlogType::Commit | BinlogType::PreDdl | BinlogType::PostDdl if commit > start => {
                 let extra = encode_extra(binlog.prewrite_key.as_deref());
-                let write =
-                    Write::Commit(Commit { start_ts, commit_ts: CommitTs::new(commit as u64), extra });
+                let write = Write::Commit(Commit {
+                    start_ts,
+                    commit_ts: CommitTs::new(commit as u64),
+                    extra,
+                });
                 Ok(outcome(write, (binlog.ddl_job_id > 0).then_some(JobId(binlog.ddl_job_id))))
             }
-            BinlogType::Commit | BinlogType::PreDdl | BinlogType::PostDdl => bad_timestamps(tp.as_str_name()),
+            BinlogType::Commit | BinlogType::PreDdl | BinlogType::PostDdl => {
+                bad_timestamps(tp.as_str_name())
+            }
         }
     }
 }
@@ -89,27 +103,36 @@ fn outcome(write: Write, ddl_job: Option<JobId>) -> Request {
     Request::Outcome(OutcomeWrite { write, ddl_job })
 }
 
-/// For requests of at least this size, the prewrite's body is a slice of the request. Smaller bodies are copied,
-/// because a slice would keep the whole network buffer in memory.
+/// For requests of at least this size, the prewrite's body is a slice of the request. Smaller
+/// bodies are copied, because a slice would keep the whole network buffer in memory.
 const MIN_SLICED_BYTES: usize = 64 << 10;
 
-fn to_prewrite(binlog: &Binlog, start_ts: StartTs, request: &Bytes) -> Result<Prewrite, prost::DecodeError> {
+fn to_prewrite(
+    binlog: &Binlog,
+    start_ts: StartTs,
+    request: &Bytes,
+) -> Result<Prewrite, prost::DecodeError> {
     let body = prewrite_body(binlog);
     Ok(Prewrite {
         start_ts,
         schema_version: SchemaVersion(body.schema_version()?),
         ddl: binlog.ddl_job_id > 0,
         key: binlog.prewrite_key.clone().unwrap_or_default(),
-        payload: if request.len() >= MIN_SLICED_BYTES { slice_of_request(&body, request) } else { None }
-            .unwrap_or_else(|| body.encode_to_vec().into()),
+        payload: if request.len() >= MIN_SLICED_BYTES {
+            slice_of_request(&body, request)
+        } else {
+            None
+        }
+        .unwrap_or_else(|| body.encode_to_vec().into()),
     })
 }
 
-/// Returns the body as a slice of the request. Returns `None` unless the body's fields are contiguous, in order and at
-/// the end of the request, as TiDB's encoder writes them.
+/// Returns the body as a slice of the request. Returns `None` unless the body's fields are
+/// contiguous, in order and at the end of the request, as TiDB's encoder writes them.
 fn slice_of_request(body: &PrewriteBody, request: &Bytes) -> Option<Bytes> {
     let value = body.prewrite_value.as_ref()?;
-    let without_value = PrewriteBody { prewrite_value: Some(Bytes::new()), ..body.clone() }.encode_to_vec();
+    let without_value =
+        PrewriteBody { prewrite_value: Some(Bytes::new()), ..body.clone() }.encode_to_vec();
     // The bytes after the value's tag and length.
     let suffix = without_value.get(2..)?;
     let mut prefix = vec![without_value[0]];
@@ -118,7 +141,8 @@ fn slice_of_request(body: &PrewriteBody, request: &Bytes) -> Option<Bytes> {
     let value_start = body_start + prefix.len();
     // The decoder has made the value a slice of the request, so comparing the addresses is enough.
     let in_place = request[value_start..].as_ptr() == value.as_ptr();
-    let fits = request[body_start..].starts_with(&prefix) && request[value_start + value.len()..] == *suffix;
+    let fits = request[body_start..].starts_with(&prefix)
+        && request[value_start + value.len()..] == *suffix;
     (in_place && fits).then(|| request.slice(body_start..))
 }
 
@@ -163,7 +187,8 @@ mod tests {
     fn a_large_body_is_copied_only_if_its_fields_are_out_of_order() {
         let value = PrewriteValue { schema_version: 42, mutations: vec![] }.encode_to_vec();
         let value = [value, vec![0; MIN_SLICED_BYTES]].concat();
-        let sent = Binlog { prewrite_value: Some(value.into()), ..binlog(BinlogType::Prewrite, 5, 0) };
+        let sent =
+            Binlog { prewrite_value: Some(value.into()), ..binlog(BinlogType::Prewrite, 5, 0) };
         let expected = prewrite_body(&sent).encode_to_vec();
         let bytes = Bytes::from(sent.encode_to_vec());
         let decode = |bytes: &Bytes| match Request::decode(bytes.clone()) {
@@ -175,7 +200,8 @@ mod tests {
         assert_eq!(plain.as_ptr(), bytes[bytes.len() - plain.len()..].as_ptr());
         // Another encoder may write field 7 first.
         let tail = bytes.len() - 4;
-        let reordered = Bytes::from([&bytes[tail..tail + 2], &bytes[..tail], &bytes[tail + 2..]].concat());
+        let reordered =
+            Bytes::from([&bytes[tail..tail + 2], &bytes[..tail], &bytes[tail + 2..]].concat());
         assert_eq!(decode(&reordered), expected);
     }
 
@@ -192,13 +218,17 @@ mod tests {
             (binlog(BinlogType::Rollback, 5, 0), Write::Rollback(StartTs::new(5))),
             (binlog(BinlogType::Rollback, 5, 5), Write::Fake(CommitTs::new(5))),
         ] {
-            assert_eq!(decode(&sent).unwrap(), Request::Outcome(OutcomeWrite { write, ddl_job: None }));
+            assert_eq!(
+                decode(&sent).unwrap(),
+                Request::Outcome(OutcomeWrite { write, ddl_job: None })
+            );
         }
     }
 
     #[test]
     fn invalid_binlogs_are_refused() {
-        let refused = |bytes: &'static [u8]| Request::decode(Bytes::from_static(bytes)).unwrap_err();
+        let refused =
+            |bytes: &'static [u8]| Request::decode(Bytes::from_static(bytes)).unwrap_err();
         assert!(matches!(refused(&[0xff; 3]), InvalidBinlog::Undecodable(_)));
         assert_eq!(refused(&[0xff; 3]).to_string(), "unexpected EOF");
         // The original does not look into this value, so it finds no error there.

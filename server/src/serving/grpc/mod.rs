@@ -1,4 +1,5 @@
-//! The gRPC services: `binlog.Pump`, compatible with the Go version of TiDB Binlog, and our own `Store`.
+//! The gRPC services: `binlog.Pump`, compatible with the Go version of TiDB Binlog, and our own
+//! `Store`.
 
 mod malformed;
 mod mapping;

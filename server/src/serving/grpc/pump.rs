@@ -45,14 +45,21 @@ impl PumpService {
         PumpService { context, writer, resolver }
     }
 
-    /// The rare branches are boxed. Otherwise each write would allocate and copy their large futures.
-    async fn store_binlog(&self, payload: Bytes, permit: Option<RequestPermit>) -> Result<(), Status> {
+    /// The rare branches are boxed. Otherwise each write would allocate and copy their large
+    /// futures.
+    async fn store_binlog(
+        &self,
+        payload: Bytes,
+        permit: Option<RequestPermit>,
+    ) -> Result<(), Status> {
         if self.context.settings.capture.is_some() {
             return Err(Status::unknown(
-                "this pump captures from TiKV and takes no binlogs: restart TiDB with binlog.enable = false",
+                "this pump captures from TiKV and takes no binlogs: restart TiDB with \
+                 binlog.enable = false",
             ));
         }
-        let request = mapping::Request::decode(payload).map_err(|e| Status::unknown(e.to_string()))?;
+        let request =
+            mapping::Request::decode(payload).map_err(|e| Status::unknown(e.to_string()))?;
         match request {
             mapping::Request::Ping => {
                 self.check_accepts_prewrites()?;
@@ -65,11 +72,15 @@ impl PumpService {
                 }
                 self.write(Write::Prewrite(prewrite), permit).await
             }
-            // The pump accepts outcomes in every state, so that transactions can end while it closes.
-            mapping::Request::Outcome(OutcomeWrite { write: Write::Rollback(StartTs::ZERO), .. }) => Ok(()),
-            mapping::Request::Outcome(OutcomeWrite { write: Write::Rollback(start_ts), .. }) => {
-                Box::pin(self.confirm_rollback(start_ts)).await
-            }
+            // The pump accepts outcomes in every state, so that transactions can end while it
+            // closes.
+            mapping::Request::Outcome(OutcomeWrite {
+                write: Write::Rollback(StartTs::ZERO),
+                ..
+            }) => Ok(()),
+            mapping::Request::Outcome(OutcomeWrite {
+                write: Write::Rollback(start_ts), ..
+            }) => Box::pin(self.confirm_rollback(start_ts)).await,
             mapping::Request::Outcome(OutcomeWrite { write, ddl_job }) => {
                 self.write(write, permit).await?;
                 if let Some(job) = ddl_job {
@@ -88,14 +99,21 @@ impl PumpService {
             return Err(status::not_online(state));
         }
         if let Some(reason) = self.context.store.poison_reason() {
-            return Err(Status::unknown(format!("the pump refuses writes until it is restarted: {reason}")));
+            return Err(Status::unknown(format!(
+                "the pump refuses writes until it is restarted: {reason}"
+            )));
         }
-        self.context.disk.shortage().map_or(Ok(()), |shortage| Err(Status::unknown(shortage.to_string())))
+        self.context
+            .disk
+            .shortage()
+            .map_or(Ok(()), |shortage| Err(Status::unknown(shortage.to_string())))
     }
 
-    /// Asks TiKV to confirm a rollback, because TiDB also reports one when it does not know whether its commit succeeded.
+    /// Asks TiKV to confirm a rollback, because TiDB also reports one when it does not know whether
+    /// its commit succeeded.
     ///
-    /// TiDB gets its answer after the confirmation. If the pump is killed before that, TiDB sends the rollback again, so nothing is lost.
+    /// TiDB gets its answer after the confirmation. If the pump is killed before that, TiDB sends
+    /// the rollback again, so nothing is lost.
     async fn confirm_rollback(&self, start_ts: StartTs) -> Result<(), Status> {
         let reported = self.context.store.report_rollback(start_ts);
         let (Some(resolver), Some(prewrite)) = (&self.resolver, reported) else {
@@ -106,7 +124,8 @@ impl PumpService {
             biased;
             () = self.context.stop.cancelled() => Err(status::stopping()),
             () = resolver.confirm_rollback(&prewrite) => Ok(()),
-            // TiDB regards a pump that does not answer as broken. The resolver continues in the background.
+            // TiDB regards a pump that does not answer as broken. The resolver continues in the
+            // background.
             () = sleep(ROLLBACK_TIMEOUT) => Ok(()),
         }
     }
@@ -116,7 +135,8 @@ impl PumpService {
         let written = timeout(PROBE_TIMEOUT, self.write(Write::Probe, None)).await;
         written.unwrap_or_else(|_| {
             Err(Status::unknown(format!(
-                "the pump's disk does not answer: a test write has not finished within {PROBE_TIMEOUT:?}"
+                "the pump's disk does not answer: a test write has not finished within \
+                 {PROBE_TIMEOUT:?}"
             )))
         })
     }
@@ -164,10 +184,14 @@ impl Pump for PumpService {
         metrics.write_size.observe(payload.len() as f64);
         let result = match self.check_cluster(cluster_id) {
             Err(status) => Err(status),
-            Ok(()) => self.store_binlog(payload, permit).await.inspect_err(|_| metrics.failed_binlogs.inc()),
+            Ok(()) => self
+                .store_binlog(payload, permit)
+                .await
+                .inspect_err(|_| metrics.failed_binlogs.inc()),
         };
         let duration = self.context.elapsed_since(start);
-        let histogram = if result.is_ok() { &metrics.write_succeeded } else { &metrics.write_failed };
+        let histogram =
+            if result.is_ok() { &metrics.write_succeeded } else { &metrics.write_failed };
         histogram.observe(duration.as_secs_f64());
         metrics.write_duration.observe(duration.as_secs_f64());
         if duration >= self.context.settings.slow_write_threshold {

@@ -11,7 +11,8 @@ use crate::context::SharedContext;
 /// Reads a range with a scan. Disk work runs on the blocking pool.
 #[derive(Debug)]
 pub(super) struct RangeReader<S = Scan> {
-    /// `None` while `run` has moved the scan to the blocking pool. Stays `None` if that call is cancelled.
+    /// `None` while `run` has moved the scan to the blocking pool. Stays `None` if that call is
+    /// cancelled.
     scan: Option<S>,
     /// The end of the range.
     pub(super) through: CommitTs,
@@ -36,13 +37,16 @@ pub(super) enum ReadError {
 }
 
 impl ReadError {
-    /// If GC has overtaken a reader at `position`, but the archive has the records, asks the client to connect again.
+    /// If GC has overtaken a reader at `position`, but the archive has the records, asks the client
+    /// to connect again.
     pub(super) fn unless_archived(self, context: &SharedContext, position: CommitTs) -> Self {
         match (self, context.history.safe_point()) {
-            (ReadError::Purged(_), safe_point) if position < safe_point => ReadError::Purged(safe_point),
-            (ReadError::Purged(_), _) if context.settings.archive.is_some() => {
-                ReadError::Other(Status::unavailable("the binlogs have moved to the archive; read again"))
+            (ReadError::Purged(_), safe_point) if position < safe_point => {
+                ReadError::Purged(safe_point)
             }
+            (ReadError::Purged(_), _) if context.settings.archive.is_some() => ReadError::Other(
+                Status::unavailable("the binlogs have moved to the archive; read again"),
+            ),
             (error, _) => error,
         }
     }
@@ -82,7 +86,8 @@ impl From<binlog_history::Error> for ReadError {
 }
 
 impl RangeReader {
-    /// Starts to read the first part of `range`. The range must end at or below the watermark, because later records may still arrive.
+    /// Starts to read the first part of `range`. The range must end at or below the watermark,
+    /// because later records may still arrive.
     pub(super) async fn open(snapshot: Snapshot, range: Range) -> Result<Self, ReadError> {
         let scan = run_blocking(move || snapshot.scan_first_part(range)).await??;
         Ok(RangeReader::new(scan.through(), scan))

@@ -1,5 +1,5 @@
-//! Serves `Store/Scan`: streams the fragments of a range. An open-ended scan keeps sending new fragments as they
-//! arrive.
+//! Serves `Store/Scan`: streams the fragments of a range. An open-ended scan keeps sending new
+//! fragments as they arrive.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,10 +17,12 @@ use super::tables::TableMatcher;
 use crate::context::SharedContext;
 
 const DEFAULT_BATCH_BYTES: usize = 1 << 20;
-/// The largest batch that a client can ask for, in bytes. The pump keeps one batch in memory for each client that has stopped reading.
+/// The largest batch that a client can ask for, in bytes. The pump keeps one batch in memory for
+/// each client that has stopped reading.
 const MAX_BATCH_BYTES: usize = 4 << 20;
 
-/// The stream of one client. It reads the next batch only when the connection has taken the last one.
+/// The stream of one client. It reads the next batch only when the connection has taken the last
+/// one.
 #[derive(Debug)]
 pub(super) struct ScanStream {
     context: SharedContext,
@@ -35,9 +37,11 @@ pub(super) struct ScanStream {
     table_filter: Option<Arc<TableMatcher>>,
     /// The tables and rows that the client wants. The index uses this to skip parts of the log.
     selection: Option<Arc<Selection>>,
-    /// The ranges in which the client accepts missing binlogs (gaps). Sorted, with adjacent ranges merged.
+    /// The ranges in which the client accepts missing binlogs (gaps). Sorted, with adjacent ranges
+    /// merged.
     accepted_gaps: Vec<Range>,
-    /// Whether the stream skips the current transaction, because the client does not want its tables.
+    /// Whether the stream skips the current transaction, because the client does not want its
+    /// tables.
     skips_transaction: bool,
     reader: Option<RangeReader<HistoryScan>>,
     has_ended: bool,
@@ -66,14 +70,16 @@ impl ScanStream {
         }
         let selection = request.selection.as_ref().map(Selection::from_wire).transpose();
         let selection = selection.map_err(Status::invalid_argument)?;
-        let table_filter =
-            selection.as_ref().map(|selection| Arc::new(TableMatcher::new(selection.tables.clone())));
+        let table_filter = selection
+            .as_ref()
+            .map(|selection| Arc::new(TableMatcher::new(selection.tables.clone())));
         let batch_bytes = match usize::try_from(request.max_batch_bytes) {
             Ok(0) => DEFAULT_BATCH_BYTES,
             Ok(bytes) => bytes.min(MAX_BATCH_BYTES),
             Err(_) => MAX_BATCH_BYTES,
         };
-        let mut accepted_gaps = request.accepted_gaps.iter().map(|gap| Gap::from(gap).range).collect();
+        let mut accepted_gaps =
+            request.accepted_gaps.iter().map(|gap| Gap::from(gap).range).collect();
         Range::join(&mut accepted_gaps);
         Ok(ScanStream {
             accepted_gaps,
@@ -114,8 +120,8 @@ impl ScanStream {
         }
     }
 
-    /// Opens a reader. It ends at `through`, at the watermark or at the first gap that the client has not accepted, whichever comes first. False if there
-    /// is nothing to read.
+    /// Opens a reader. It ends at `through`, at the watermark or at the first gap that the client
+    /// has not accepted, whichever comes first. False if there is nothing to read.
     fn open_reader(&mut self) -> Result<bool, Status> {
         let watermark = *self.watermark.borrow_and_update();
         let through = self.through.map_or(watermark, |through| through.min(watermark));
@@ -129,7 +135,8 @@ impl ScanStream {
             None => through,
         };
         let range = Range { after: self.complete_through, through };
-        self.reader = Some(RangeReader::new(through, snapshot.scan(range, self.selection.clone(), true)));
+        self.reader =
+            Some(RangeReader::new(through, snapshot.scan(range, self.selection.clone(), true)));
         Ok(true)
     }
 
@@ -137,7 +144,9 @@ impl ScanStream {
     fn first_unaccepted_gap(&self, snapshot: &Snapshot, through: CommitTs) -> Option<Gap> {
         let is_accepted = |gap: &Gap| {
             let count = self.accepted_gaps.partition_point(|known| known.after <= gap.range.after);
-            self.accepted_gaps[..count].last().is_some_and(|known| known.through >= gap.range.through)
+            self.accepted_gaps[..count]
+                .last()
+                .is_some_and(|known| known.through >= gap.range.through)
         };
         snapshot.first_gap(Range { after: self.complete_through, through }, is_accepted)
     }
@@ -166,7 +175,8 @@ impl ScanStream {
             Ok::<_, Error>((batch, selected, skips_transaction))
         };
         let batch = reader.run(read).await.and_then(|batch| batch.map_err(ReadError::from));
-        let batch = batch.map_err(|error| error.unless_archived(&self.context, self.complete_through));
+        let batch =
+            batch.map_err(|error| error.unless_archived(&self.context, self.complete_through));
         let batch = batch.map_err(|e| reader::count_error(&self.context, e).into_status())?;
         let (batch, fragments, skips_transaction) = batch;
         if batch.is_last {
@@ -192,10 +202,15 @@ impl ScanStream {
     }
 
     fn response(&self, end: bool) -> wire::ScanResponse {
-        wire::ScanResponse { complete_through: self.complete_through.raw(), end, ..Default::default() }
+        wire::ScanResponse {
+            complete_through: self.complete_through.raw(),
+            end,
+            ..Default::default()
+        }
     }
 
-    /// Waits until the watermark advances. Fails if `remaining_wait` ends before the watermark has reached `through`.
+    /// Waits until the watermark advances. Fails if `remaining_wait` ends before the watermark has
+    /// reached `through`.
     async fn wait_for_watermark(&mut self) -> Result<(), Status> {
         let start = self.context.clock.monotonic();
         let follows = self.through.is_none();

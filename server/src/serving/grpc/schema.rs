@@ -34,7 +34,8 @@ pub(crate) async fn keep_outline(context: SharedContext) {
     }
 }
 
-/// Waits until the history contains the requested version and job, then reads the history batch by batch.
+/// Waits until the history contains the requested version and job, then reads the history batch by
+/// batch.
 pub(super) async fn read(
     context: &SharedContext,
     request: &wire::SchemaRequest,
@@ -49,12 +50,13 @@ pub(super) async fn read(
     // Read the version first, so that the objects include everything up to it.
     let complete = store.schema_version();
     let chosen = reader::run_blocking(move || {
-        let mut chosen = shared.schema_outline.choose(&shared.store, &Wanted { after, base, tables })?;
+        let mut chosen =
+            shared.schema_outline.choose(&shared.store, &Wanted { after, base, tables })?;
         if needed_job > 0 {
             let job = shared.store.schema_object(ObjectKind::Job as u8, needed_job)?;
-            chosen
-                .objects
-                .extend(job.iter().map(SchemaEntry::schema_id).filter(|id| id.schema_version <= after));
+            chosen.objects.extend(
+                job.iter().map(SchemaEntry::schema_id).filter(|id| id.schema_version <= after),
+            );
             chosen.objects.sort();
         }
         Ok::<_, binlog_storage::Error>(chosen)
@@ -63,7 +65,9 @@ pub(super) async fn read(
         chosen.await.map_err(|e| e.into_status())?.map_err(|e| status::from_store_error(&e))?;
     let entries = objects.into_iter().map(move |id| {
         let entry = store.schema_entry(id).map_err(|e| status::from_store_error(&e))?;
-        entry.ok_or_else(|| Status::unavailable("GC has changed the schema history meanwhile: ask again"))
+        entry.ok_or_else(|| {
+            Status::unavailable("GC has changed the schema history meanwhile: ask again")
+        })
     });
     // There is at least one response, because the client needs `complete_version`.
     let first = wire::SelectedSchemaResponse { schema: None, omitted_tables, omitted_jobs };
@@ -77,10 +81,12 @@ pub(super) async fn read(
     })))
 }
 
-/// Deletes obsolete schema versions. For each object, only the newest version at or before `ts` can still be needed.
+/// Deletes obsolete schema versions. For each object, only the newest version at or before `ts` can
+/// still be needed.
 pub(crate) fn gc_history(store: &Store, ts: CommitTs) -> Result<usize, binlog_storage::Error> {
     let relevance = |entry: &SchemaEntry| {
-        // If an entry cannot be decoded, keep it, so that a reader gets an error that names the entry.
+        // If an entry cannot be decoded, keep it, so that a reader gets an error that names the
+        // entry.
         let decoded = SchemaObject::decode(entry.value.clone()).ok();
         match decoded.filter(|object| precedes_start(object, SchemaVersion(0), ts)) {
             Some(object) if object.dropped => SchemaRelevance::NotNeeded,
@@ -91,7 +97,10 @@ pub(crate) fn gc_history(store: &Store, ts: CommitTs) -> Result<usize, binlog_st
     store.gc_schema(relevance, ObjectKind::Job as u8)
 }
 
-async fn wait_for_history(context: &SharedContext, request: &wire::SchemaRequest) -> Result<(), Status> {
+async fn wait_for_history(
+    context: &SharedContext,
+    request: &wire::SchemaRequest,
+) -> Result<(), Status> {
     let start = context.clock.monotonic();
     let timeout = Duration::from_millis(request.wait_millis);
     let mut versions = context.schema.subscribe();
@@ -138,10 +147,11 @@ async fn find_missing(
     if request.need_job > 0 {
         let store = store.clone();
         let job = request.need_job;
-        let job_entries = reader::run_blocking(move || store.schema_object(ObjectKind::Job as u8, job))
-            .await
-            .map_err(|e| e.into_status())?
-            .map_err(|e| status::from_store_error(&e))?;
+        let job_entries =
+            reader::run_blocking(move || store.schema_object(ObjectKind::Job as u8, job))
+                .await
+                .map_err(|e| e.into_status())?
+                .map_err(|e| status::from_store_error(&e))?;
         if job_entries.is_empty() {
             return Ok(Some(MissingHistory::Job(JobId(request.need_job))));
         }
@@ -182,7 +192,9 @@ fn decode_entry(entry: &SchemaEntry) -> Result<SchemaObject, Status> {
 pub(crate) fn encode_entry(object: &SchemaObject) -> Result<SchemaEntry, String> {
     if object.kind() == ObjectKind::Unspecified {
         let SchemaObject { id, schema_version, kind, .. } = object;
-        return Err(format!("schema object id {id} version {schema_version} has the unknown kind {kind}"));
+        return Err(format!(
+            "schema object id {id} version {schema_version} has the unknown kind {kind}"
+        ));
     }
     Ok(binlog_capture::schema_entry(object))
 }
@@ -218,8 +230,15 @@ mod tests {
             let json = if dropped { bytes::Bytes::new() } else { format!("{id}@{version}").into() };
             let kind = kind as i32;
             let finished_ts = made;
-            let object =
-                SchemaObject { kind, id, schema_version: version, finished_ts, json, dropped, parent_id: 1 };
+            let object = SchemaObject {
+                kind,
+                id,
+                schema_version: version,
+                finished_ts,
+                json,
+                dropped,
+                parent_id: 1,
+            };
             encode_entry(&object).unwrap()
         };
         let dir = tempfile::tempdir().unwrap();
@@ -252,9 +271,13 @@ mod tests {
         };
         assert_eq!(gc_history(&store, CommitTs::new(89)), Ok(0));
         assert_eq!(remaining(&store).len(), 14);
-        // The oldest record is above 250. It needs table 7 as of 200, and table 9, which is dropped only later.
+        // The oldest record is above 250. It needs table 7 as of 200, and table 9, which is dropped
+        // only later.
         assert_eq!(gc_history(&store, CommitTs::new(250)), Ok(6));
-        assert_eq!(remaining(&store), [(53, 0), (9, 1), (7, 2), (7, 2), (7, 3), (51, 3), (7, 3), (9, 4)]);
+        assert_eq!(
+            remaining(&store),
+            [(53, 0), (9, 1), (7, 2), (7, 2), (7, 3), (51, 3), (7, 3), (9, 4)]
+        );
         assert_eq!(gc_history(&store, CommitTs::new(250)), Ok(0));
         assert_eq!(gc_history(&store, CommitTs::new(400)), Ok(6));
         assert_eq!(remaining(&store), [(7, 3), (7, 3)], "the table, and its last step");

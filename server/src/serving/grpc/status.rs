@@ -1,7 +1,8 @@
 //! Converts errors into gRPC statuses.
 //!
-//! The pump of TiDB Binlog's Go version ("the original") answers every failed call with the code `Unknown` and a text, and TiDB looks for some of these
-//! texts. So `binlog.Pump` does the same. Our own service uses specific codes and typed details.
+//! The pump of TiDB Binlog's Go version ("the original") answers every failed call with the code
+//! `Unknown` and a text, and TiDB looks for some of these texts. So `binlog.Pump` does the same.
+//! Our own service uses specific codes and typed details.
 
 use axum::http::{HeaderValue, Response};
 use binlog_proto::store::error_detail::Kind;
@@ -29,16 +30,19 @@ pub(super) fn not_online(state: &'static str) -> Status {
 /// The prewrite has no primary key, so the pump cannot ask TiKV for the outcome.
 pub(super) fn without_key(start_ts: StartTs) -> Status {
     Status::unknown(format!(
-        "the prewrite binlog of transaction {start_ts} has no prewrite_key: without it, the pump cannot ask TiKV for the outcome"
+        "the prewrite binlog of transaction {start_ts} has no prewrite_key: without it, the pump \
+         cannot ask TiKV for the outcome"
     ))
 }
 
 /// The pump's store has changed since the client last read from it.
 pub(super) fn wrong_store(requested: &[u8], own_store: StoreUuid) -> Status {
     let text = format!(
-        "the pump has another store than before ({own_store}): its data directory was restored or replaced, so binlogs that were already read may be missing or different here"
+        "the pump has another store than before ({own_store}): its data directory was restored or \
+         replaced, so binlogs that were already read may be missing or different here"
     );
-    let detail = WrongStore { requested: requested.to_vec().into(), own: own_store.0.to_vec().into() };
+    let detail =
+        WrongStore { requested: requested.to_vec().into(), own: own_store.0.to_vec().into() };
     typed_status(Code::FailedPrecondition, text, Kind::WrongStore(detail))
 }
 
@@ -56,8 +60,14 @@ pub(super) fn not_yet(through: CommitTs, watermark: CommitTs) -> Status {
 
 /// The schema history does not contain the wanted version or job yet.
 pub(super) fn schema_not_yet(wanted: &str, known: SchemaVersion) -> Status {
-    let text = format!("the schema history is complete up to version {known}; {wanted} has not arrived yet");
-    typed_status(Code::Unavailable, text, Kind::SchemaNotYet(SchemaNotYet { known_version: known.0 }))
+    let text = format!(
+        "the schema history is complete up to version {known}; {wanted} has not arrived yet"
+    );
+    typed_status(
+        Code::Unavailable,
+        text,
+        Kind::SchemaNotYet(SchemaNotYet { known_version: known.0 }),
+    )
 }
 
 pub(super) fn stopping() -> Status {
@@ -87,8 +97,9 @@ pub(super) fn from_store_error(error: &Error) -> Status {
     Status::new(code, error.to_string())
 }
 
-/// Replaces tonic's error for an oversize message with that of grpc-go, which the original uses. TiDB looks for the code `ResourceExhausted` and the text
-/// `received message larger than max`. This is the only place that depends on tonic's texts.
+/// Replaces tonic's error for an oversize message with that of grpc-go, which the original uses.
+/// TiDB looks for the code `ResourceExhausted` and the text `received message larger than max`.
+/// This is the only place that depends on tonic's texts.
 pub(crate) fn use_original_oversize_error<B>(mut response: Response<B>) -> Response<B> {
     let headers = response.headers_mut();
     if headers.get("grpc-status").is_none_or(|code| code != "11" && code != "8") {

@@ -48,14 +48,19 @@ impl StoreService {
         let scan = request.get_ref();
         match request.metadata().get(CapturedTables::CHECKED) {
             _ if captured.is_everything() => Ok(()),
-            Some(incarnation) if *incarnation == self.context.store.incarnation().to_string() => Ok(()),
-            Some(_) => Err(Status::unavailable("the pump has restarted, and may capture other tables")),
+            Some(incarnation) if *incarnation == self.context.store.incarnation().to_string() => {
+                Ok(())
+            }
+            Some(_) => {
+                Err(Status::unavailable("the pump has restarted, and may capture other tables"))
+            }
             None => {
-                let wanted =
-                    table_filter(scan.selection.as_ref().and_then(|selection| selection.tables.clone()))?;
+                let wanted = table_filter(
+                    scan.selection.as_ref().and_then(|selection| selection.tables.clone()),
+                )?;
                 let through = if scan.follow { CommitTs::MAX } else { CommitTs::new(scan.through) };
-                let checked =
-                    captured.check(wanted.lists(), Range { after: CommitTs::new(scan.after), through });
+                let checked = captured
+                    .check(wanted.lists(), Range { after: CommitTs::new(scan.after), through });
                 checked.map_err(|why| {
                     Status::failed_precondition(format!(
                         "the pump {why}. A drainer must be as new as the pump"
@@ -70,7 +75,8 @@ impl StoreService {
             Ok(())
         } else {
             Err(Status::failed_precondition(
-                "only pumps without PD accept this call; in this cluster, timestamps and schema come from PD and TiKV",
+                "only pumps without PD accept this call; in this cluster, timestamps and schema \
+                 come from PD and TiKV",
             ))
         }
     }
@@ -120,7 +126,10 @@ impl Service for StoreService {
 
     type ScanStream = Responses<wire::ScanResponse>;
 
-    async fn scan(&self, request: Request<wire::ScanRequest>) -> Result<Response<Self::ScanStream>, Status> {
+    async fn scan(
+        &self,
+        request: Request<wire::ScanRequest>,
+    ) -> Result<Response<Self::ScanStream>, Status> {
         self.check_tables(&request)?;
         let request = request.into_inner();
         self.check_cluster(request.cluster_id)?;
@@ -159,7 +168,9 @@ impl Service for StoreService {
         let request = request.into_inner();
         self.check_cluster(request.cluster_id)?;
         let responses = schema::read(&self.context, &request, None).await?;
-        Ok(Response::new(Box::pin(responses.map_ok(|response| response.schema.unwrap_or_default()))))
+        Ok(Response::new(Box::pin(
+            responses.map_ok(|response| response.schema.unwrap_or_default()),
+        )))
     }
 
     async fn stats(
@@ -173,7 +184,8 @@ impl Service for StoreService {
             let store = history.store();
             let snapshot = history.snapshot();
             let unresolved = store.unresolved(MAX_LISTED_UNRESOLVED);
-            let mut pending_start_ts: Vec<u64> = unresolved.iter().map(|p| p.start_ts.raw()).collect();
+            let mut pending_start_ts: Vec<u64> =
+                unresolved.iter().map(|p| p.start_ts.raw()).collect();
             pending_start_ts.sort_unstable();
             wire::StatsResponse {
                 watermark: store.watermark().raw(),
@@ -216,7 +228,10 @@ impl Service for StoreService {
         Ok(Response::new(wire::PutSchemaResponse {}))
     }
 
-    async fn tso(&self, request: Request<wire::TsoRequest>) -> Result<Response<wire::TsoResponse>, Status> {
+    async fn tso(
+        &self,
+        request: Request<wire::TsoRequest>,
+    ) -> Result<Response<wire::TsoResponse>, Status> {
         let request = request.into_inner();
         self.check_cluster(request.cluster_id)?;
         self.check_embedded()?;
@@ -259,7 +274,10 @@ impl wire::tables_server::Tables for StoreService {
     }
 }
 
-fn table_filter(tables: Option<wire::TableSelection>) -> Result<binlog_catalog::TableFilter, Status> {
-    let selection = binlog_index::Selection::from_wire(&wire::Selection { tables, ..Default::default() });
+fn table_filter(
+    tables: Option<wire::TableSelection>,
+) -> Result<binlog_catalog::TableFilter, Status> {
+    let selection =
+        binlog_index::Selection::from_wire(&wire::Selection { tables, ..Default::default() });
     Ok(selection.map_err(Status::invalid_argument)?.tables)
 }

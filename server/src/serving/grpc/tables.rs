@@ -1,8 +1,9 @@
 //! Selects records by their tables, without decoding the rows.
 //!
-//! The first fragment of a record contains the ids of its tables. Their names come from the store's schema history. If
-//! a record's tables cannot be determined, the record is selected. This applies to tables with unknown names, DDLs, and
-//! transactions with several fragments. Clients filter again by name.
+//! The first fragment of a record contains the ids of its tables. Their names come from the store's
+//! schema history. If a record's tables cannot be determined, the record is selected. This applies
+//! to tables with unknown names, DDLs, and transactions with several fragments. Clients filter
+//! again by name.
 
 use std::collections::HashMap;
 
@@ -52,9 +53,14 @@ impl TableMatcher {
         if first_fragment.ddl || first_fragment.fake || !first_fragment.last {
             return Ok(true);
         }
-        // If a record cannot be decoded, select it, so that the client reports the error with the record's position.
-        let Ok(body) = PrewriteBody::decode(first_fragment.payload.clone()) else { return Ok(true) };
-        let Some(Ok(tables)) = body.prewrite_value.map(ChangedTables::decode) else { return Ok(true) };
+        // If a record cannot be decoded, select it, so that the client reports the error with the
+        // record's position.
+        let Ok(body) = PrewriteBody::decode(first_fragment.payload.clone()) else {
+            return Ok(true);
+        };
+        let Some(Ok(tables)) = body.prewrite_value.map(ChangedTables::decode) else {
+            return Ok(true);
+        };
         for table in tables.mutations {
             if self.wants_table(store, table.table_id, first_fragment.schema_version)? {
                 return Ok(true);
@@ -63,7 +69,8 @@ impl TableMatcher {
         Ok(false)
     }
 
-    /// Whether the table is wanted under one of its names. A client may know the table by the name from before or after a DDL that renames it.
+    /// Whether the table is wanted under one of its names. A client may know the table by the name
+    /// from before or after a DDL that renames it.
     fn wants_table(&self, store: &Store, id: i64, version: SchemaVersion) -> Result<bool, Error> {
         let known_version = store.schema_version();
         // The history has not reached `version` yet, and the missing versions may rename the table.
@@ -73,14 +80,16 @@ impl TableMatcher {
         {
             let mut results = self.results.lock();
             if results.schema_version != known_version {
-                *results = CachedResults { schema_version: known_version, is_wanted: HashMap::new() };
+                *results =
+                    CachedResults { schema_version: known_version, is_wanted: HashMap::new() };
             }
             if let Some(is_wanted) = results.is_wanted.get(&id) {
                 return Ok(*is_wanted);
             }
         }
         let names = table_names(store, id)?;
-        let is_wanted = names.is_empty() || names.iter().any(|(db, table)| self.filter.allows(db, table));
+        let is_wanted =
+            names.is_empty() || names.iter().any(|(db, table)| self.filter.allows(db, table));
         let mut results = self.results.lock();
         if results.schema_version == known_version {
             results.is_wanted.insert(id, is_wanted);
@@ -101,8 +110,8 @@ mod tests {
             inserted_rows: vec![vec![0_u8; 100].into()],
             ..Default::default()
         };
-        let value =
-            PrewriteValue { schema_version: 1, mutations: vec![mutation(7), mutation(9)] }.encode_to_vec();
+        let value = PrewriteValue { schema_version: 1, mutations: vec![mutation(7), mutation(9)] }
+            .encode_to_vec();
         let tables = ChangedTables::decode(value.as_slice()).unwrap();
         assert_eq!(tables.mutations.iter().map(|m| m.table_id).collect::<Vec<_>>(), [7, 9]);
     }

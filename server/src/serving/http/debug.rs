@@ -19,8 +19,12 @@ use crate::context::SharedContext;
 const ROWS_TOO_LARGE: &str =
     "\n\n PrewriteValue: \n<more than 4 MiB: `tools dump-range` shows it, once it has committed>";
 
-/// `GET /debug/binlog/{ts}`: shows the prewrite with this start_ts, or the commit with this commit_ts.
-pub(super) async fn binlog(State(context): State<SharedContext>, Path(ts): Path<String>) -> Response {
+/// `GET /debug/binlog/{ts}`: shows the prewrite with this start_ts, or the commit with this
+/// commit_ts.
+pub(super) async fn binlog(
+    State(context): State<SharedContext>,
+    Path(ts): Path<String>,
+) -> Response {
     let Ok(ts) = ts.parse::<i64>().map(|ts| ts as u64) else {
         return text(format!("invalid parameter ts: {ts}"));
     };
@@ -74,7 +78,8 @@ pub(super) async fn trigger_gc(State(context): State<SharedContext>) -> Response
     text(if context.gc.request() { "trigger gc success\n" } else { "gc is working\n" })
 }
 
-/// Reconstructs the message that TiDB sent. The returned flag is false if the rows were omitted because of their size.
+/// Reconstructs the message that TiDB sent. The returned flag is false if the rows were omitted
+/// because of their size.
 fn decode_record(record: LookupResult) -> Result<(Binlog, bool), String> {
     let add_body = |payload: Bytes, head: Binlog| {
         let body = PrewriteBody::decode(payload).map_err(|e| e.to_string())?;
@@ -93,7 +98,8 @@ fn decode_record(record: LookupResult) -> Result<(Binlog, bool), String> {
     match record {
         LookupResult::Prewrite { prewrite, payload_complete, .. } => {
             let prewrite_key = Some(prewrite.key);
-            let head = Binlog { start_ts: prewrite.start_ts.as_i64(), prewrite_key, ..Binlog::default() };
+            let head =
+                Binlog { start_ts: prewrite.start_ts.as_i64(), prewrite_key, ..Binlog::default() };
             if payload_complete { add_body(prewrite.payload, head) } else { Ok((head, false)) }
         }
         LookupResult::Commit(commit) => {
@@ -107,11 +113,13 @@ fn decode_record(record: LookupResult) -> Result<(Binlog, bool), String> {
             Ok((binlog, true))
         }
         LookupResult::Record(fragments) => {
-            let (Some(first_fragment), Some(last_fragment)) = (fragments.first(), fragments.last()) else {
+            let (Some(first_fragment), Some(last_fragment)) = (fragments.first(), fragments.last())
+            else {
                 return Err("a record without fragments".to_owned());
             };
             let head = Binlog {
-                tp: if first_fragment.fake { BinlogType::Rollback } else { BinlogType::Commit } as i32,
+                tp: if first_fragment.fake { BinlogType::Rollback } else { BinlogType::Commit }
+                    as i32,
                 start_ts: first_fragment.start_ts.as_i64(),
                 commit_ts: first_fragment.commit_ts.as_i64(),
                 prewrite_key: decode_key(&first_fragment.extra)?,
@@ -120,14 +128,16 @@ fn decode_record(record: LookupResult) -> Result<(Binlog, bool), String> {
             if !last_fragment.last {
                 return Ok((head, false));
             }
-            let payloads: Vec<&[u8]> = fragments.iter().map(|fragment| fragment.payload.as_ref()).collect();
+            let payloads: Vec<&[u8]> =
+                fragments.iter().map(|fragment| fragment.payload.as_ref()).collect();
             add_body(payloads.concat().into(), head)
         }
         other => Err(format!("{other}")),
     }
 }
 
-/// Formats the message like Go's compact text format: without zero values, and with a space after each field.
+/// Formats the message like Go's compact text format: without zero values, and with a space after
+/// each field.
 fn to_compact_text(binlog: &Binlog) -> String {
     let mut out = format!("tp:{} ", binlog.tp().as_str_name());
     push_field(&mut out, "start_ts", binlog.start_ts);
@@ -224,7 +234,8 @@ fn push_bytes(out: &mut String, name: &str, bytes: &[u8]) {
     }
 }
 
-/// Formats bytes as protobuf's text format does: printable ASCII as it is, everything else in octal.
+/// Formats bytes as protobuf's text format does: printable ASCII as it is, everything else in
+/// octal.
 fn push_quoted(out: &mut String, name: &str, bytes: Option<&[u8]>) {
     let Some(bytes) = bytes else { return };
     let _ = write!(out, "{name}:\"");
@@ -267,14 +278,20 @@ mod tests {
                 primary: "k".into(),
                 ..Default::default()
             }),
-            writes: vec![MvccWrite { r#type: 0, start_ts: 5, commit_ts: 7, short_value: "v".into() }],
+            writes: vec![MvccWrite {
+                r#type: 0,
+                start_ts: 5,
+                commit_ts: 7,
+                short_value: "v".into(),
+            }],
             ..Default::default()
         };
         let mut out = String::new();
         push_versions(&mut out, &info);
         assert_eq!(
             out,
-            "info:<lock:<type:Lock start_ts:9 primary:\"k\" > writes:<start_ts:5 commit_ts:7 short_value:\"v\" > > "
+            "info:<lock:<type:Lock start_ts:9 primary:\"k\" > writes:<start_ts:5 commit_ts:7 \
+             short_value:\"v\" > > "
         );
         assert_eq!(
             to_compact_text(&binlog),

@@ -18,14 +18,16 @@ pub(super) async fn metrics(State(context): State<SharedContext>) -> Response {
     let encoded = tokio::task::spawn_blocking(move || report::metrics_text(&context)).await;
     match encoded {
         Ok(Ok(body)) => {
-            ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], body).into_response()
+            ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], body)
+                .into_response()
         }
         Ok(Err(error)) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")).into_response(),
         Err(_) => StatusCode::SERVICE_UNAVAILABLE.into_response(),
     }
 }
 
-/// `GET /health`: 200 if the store accepts writes and a capture advances, otherwise 503 with the reason.
+/// `GET /health`: 200 if the store accepts writes and a capture advances, otherwise 503 with the
+/// reason.
 pub(super) async fn health(State(context): State<SharedContext>) -> Response {
     let reason = if let Some(reason) = context.store.poison_reason() {
         format!("the pump refuses writes until it is restarted: {reason}\n")

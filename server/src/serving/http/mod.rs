@@ -1,4 +1,5 @@
-//! The HTTP endpoints, on the same port as gRPC. Paths, texts and JSON are as in the Go version of TiDB Binlog ("the original").
+//! The HTTP endpoints, on the same port as gRPC. Paths, texts and JSON are as in the Go version of
+//! TiDB Binlog ("the original").
 
 mod debug;
 mod health;
@@ -37,14 +38,15 @@ pub(crate) fn router(context: SharedContext) -> Router {
         .with_state(context)
 }
 
-/// Handles unknown paths. A gRPC client gets `Unimplemented`, so that it can fall back to another protocol. Other
-/// clients get the original's 404 text.
+/// Handles unknown paths. A gRPC client gets `Unimplemented`, so that it can fall back to another
+/// protocol. Other clients get the original's 404 text.
 async fn not_found(headers: HeaderMap) -> Response {
     let is_grpc = headers
         .get(header::CONTENT_TYPE)
         .is_some_and(|value| value.as_bytes().starts_with(b"application/grpc"));
     if is_grpc {
-        return tonic::Status::unimplemented("unknown service or method").into_http::<axum::body::Body>();
+        return tonic::Status::unimplemented("unknown service or method")
+            .into_http::<axum::body::Body>();
     }
     let nosniff = [(header::CONTENT_TYPE, TEXT_TYPE), (header::X_CONTENT_TYPE_OPTIONS, "nosniff")];
     (StatusCode::NOT_FOUND, nosniff, "404 page not found\n").into_response()

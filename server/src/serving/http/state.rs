@@ -1,5 +1,5 @@
-//! `PUT /state/{node}/{action}`, with which binlogctl pauses or closes the pump. `…/close?force=true` does not wait for
-//! drainers. It also aborts a drain that is in progress.
+//! `PUT /state/{node}/{action}`, with which binlogctl pauses or closes the pump.
+//! `…/close?force=true` does not wait for drainers. It also aborts a drain that is in progress.
 
 use axum::Extension;
 use axum::extract::{Path, Query, State};
@@ -35,7 +35,8 @@ pub(super) async fn apply(
     caller: Option<Extension<Caller>>,
     headers: HeaderMap,
 ) -> Response {
-    // `force` always needs authorization. The Go version never sends it, so this breaks no existing client.
+    // `force` always needs authorization. The Go version never sends it, so this breaks no existing
+    // client.
     if query.force
         && let Err(refused) =
             context.settings.http_guard.check(caller.map(|Extension(caller)| caller), &headers)
@@ -51,15 +52,20 @@ pub(super) async fn apply(
     };
     let reply = Reply { message, code, data: None };
     match serde_json::to_string_pretty(&reply) {
-        Ok(json) => {
-            ([(header::CONTENT_TYPE, "application/json; charset=UTF-8")], json + "\n").into_response()
-        }
+        Ok(json) => ([(header::CONTENT_TYPE, "application/json; charset=UTF-8")], json + "\n")
+            .into_response(),
         Err(error) => super::text::text(format!("cannot encode the reply: {error}\n")),
     }
 }
 
-/// Changes the node's state. [`crate::Pump::run_until`] then stops the pump. The HTTP reply does not wait for the stop.
-fn change_state(context: &SharedContext, node: &str, action: &str, force: bool) -> Result<(), String> {
+/// Changes the node's state. [`crate::Pump::run_until`] then stops the pump. The HTTP reply does
+/// not wait for the stop.
+fn change_state(
+    context: &SharedContext,
+    node: &str,
+    action: &str,
+    force: bool,
+) -> Result<(), String> {
     let own_id = context.node.id();
     if node != own_id.as_str() {
         return Err(format!("invalide nodeID {node}, this pump's nodeID is {own_id}"));
@@ -77,7 +83,9 @@ fn change_state(context: &SharedContext, node: &str, action: &str, force: bool) 
     if state != NodeState::Online {
         return Err(wrong_state(state));
     }
-    let Some(request) = Action::parse(action) else { return Err(format!("invalide action {action}")) };
+    let Some(request) = Action::parse(action) else {
+        return Err(format!("invalide action {action}"));
+    };
     if skips_drain {
         context.drain.force();
     }

@@ -24,15 +24,22 @@ struct StatusReply {
 
 pub(super) async fn status(State(context): State<SharedContext>) -> Response {
     let reply = match read_pumps(&context).await {
-        Ok((nodes, commit_ts)) => {
-            StatusReply { status: Some(nodes), commit_ts, checkpoint: BTreeMap::new(), error: String::new() }
+        Ok((nodes, commit_ts)) => StatusReply {
+            status: Some(nodes),
+            commit_ts,
+            checkpoint: BTreeMap::new(),
+            error: String::new(),
+        },
+        Err(error) => {
+            StatusReply { status: None, commit_ts: 0, checkpoint: BTreeMap::new(), error }
         }
-        Err(error) => StatusReply { status: None, commit_ts: 0, checkpoint: BTreeMap::new(), error },
     };
     json_line(&reply)
 }
 
-async fn read_pumps(context: &SharedContext) -> Result<(BTreeMap<String, NodeStatus>, i64), String> {
+async fn read_pumps(
+    context: &SharedContext,
+) -> Result<(BTreeMap<String, NodeStatus>, i64), String> {
     let nodes = list_nodes(context, NodeKind::Pump).await.map_err(|e| e.to_string())?;
     let now = context.time.now().await.map_err(|e| e.to_string())?;
     Ok((nodes.into_iter().map(|node| (node.node_id.to_string(), node)).collect(), now.as_i64()))
@@ -49,7 +56,8 @@ pub(super) async fn drainers(State(context): State<SharedContext>) -> Response {
     json_line(&(!nodes.is_empty()).then_some(nodes))
 }
 
-/// Reads the registry. Removes the owner from each entry, because entries of the Go version have none.
+/// Reads the registry. Removes the owner from each entry, because entries of the Go version have
+/// none.
 async fn list_nodes(
     context: &SharedContext,
     kind: NodeKind,
@@ -75,8 +83,12 @@ mod tests {
 
     #[test]
     fn a_failed_status_is_the_originals() {
-        let reply =
-            StatusReply { status: None, commit_ts: 0, checkpoint: BTreeMap::new(), error: "e".to_owned() };
+        let reply = StatusReply {
+            status: None,
+            commit_ts: 0,
+            checkpoint: BTreeMap::new(),
+            error: "e".to_owned(),
+        };
         assert_eq!(
             serde_json::to_string(&reply).unwrap(),
             r#"{"status":null,"CommitTS":0,"Checkpoint":{},"ErrMsg":"e"}"#

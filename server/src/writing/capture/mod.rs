@@ -38,13 +38,15 @@ enum Failure {
 
 /// Captures until the pump stops. This blocks its thread.
 ///
-/// After a failure, the capture begins again at the watermark. The pump keeps serving the records that it has.
+/// After a failure, the capture begins again at the watermark. The pump keeps serving the records
+/// that it has.
 pub(crate) async fn run(context: SharedContext, pd: PdClient, settings: CaptureSettings) {
     let mut safe_point = SafePoint::new(pd.clone(), context.node.id(), settings.gc_ttl);
     let keep_capturing = async {
         loop {
             let Err(failure) = capture(&context, &pd, &mut safe_point).await;
-            tracing::error!(error = %failure, watermark = %context.store.watermark(), "the capture has failed; it begins again at the watermark");
+            tracing::error!(error = %failure, watermark = %context.store.watermark(), "the capture \
+                has failed; it begins again at the watermark");
             context.metrics.store_errors.with_label_values(&["capture"]).inc();
             *context.capture_problem.lock() = Some(failure.to_string());
             sleep(PAUSE_AFTER_FAILURE).await;
@@ -122,8 +124,12 @@ async fn capture(
     }
 }
 
-/// Returns the watermark if TiKV still has all later versions. Otherwise returns a later position, which leaves a gap.
-async fn start_position(context: &SharedContext, safe_point: &mut SafePoint) -> Result<CommitTs, Failure> {
+/// Returns the watermark if TiKV still has all later versions. Otherwise returns a later position,
+/// which leaves a gap.
+async fn start_position(
+    context: &SharedContext,
+    safe_point: &mut SafePoint,
+) -> Result<CommitTs, Failure> {
     let watermark = context.store.watermark();
     let oldest = safe_point.renew(context.store.stored_watermark(), watermark).await?;
     if oldest <= watermark {
@@ -132,7 +138,8 @@ async fn start_position(context: &SharedContext, safe_point: &mut SafePoint) -> 
     let gap = Range { after: watermark, through: safe_point.restart_position(oldest).await? };
     tracing::error!(
         %gap, from = utc(gap.after.ts()), to = utc(gap.through.ts()),
-        "TiKV has deleted changes before this pump captured them, so the pump records a gap. Unless another pump has them, drainers stop there, and need a new copy of the data"
+        "TiKV has deleted changes before this pump captured them, so the pump records a gap. \
+         Unless another pump has them, drainers stop there, and need a new copy of the data"
     );
     Ok(gap.through)
 }

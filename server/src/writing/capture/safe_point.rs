@@ -1,7 +1,8 @@
 //! Holds back TiKV's GC for the capture, with a service safe point at PD.
 //!
-//! TiKV does not report that it has deleted versions. A scan just lacks them. So the pump stores a batch only if the safe
-//! point is in force, or if PD confirms after the batch has arrived that GC has not passed the capture.
+//! TiKV does not report that it has deleted versions. A scan just lacks them. So the pump stores a
+//! batch only if the safe point is in force, or if PD confirms after the batch has arrived that GC
+//! has not passed the capture.
 
 use std::time::Duration;
 
@@ -36,13 +37,18 @@ impl SafePoint {
         Instant::now() >= self.renew_at
     }
 
-    /// Makes TiKV keep the versions above `wanted`, for a capture that is at `position`. Returns from when on TiKV has
-    /// all versions: `wanted`, or a later commit_ts if GC has passed it.
-    pub(super) async fn renew(&mut self, wanted: CommitTs, position: CommitTs) -> Result<CommitTs, Error> {
+    /// Makes TiKV keep the versions above `wanted`, for a capture that is at `position`. Returns
+    /// from when on TiKV has all versions: `wanted`, or a later commit_ts if GC has passed it.
+    pub(super) async fn renew(
+        &mut self,
+        wanted: CommitTs,
+        position: CommitTs,
+    ) -> Result<CommitTs, Error> {
         let started = Instant::now();
         self.renew_at = started + RENEW_INTERVAL;
-        let lag =
-            Duration::from_millis(self.pd.ts().await?.physical().saturating_sub(position.ts().physical()));
+        let lag = Duration::from_millis(
+            self.pd.ts().await?.physical().saturating_sub(position.ts().physical()),
+        );
         let ttl = self.max_lag.saturating_sub(lag);
         let oldest = self.pd.keep_versions_from(&self.service, ttl, wanted.ts()).await?;
         // Use only half of the time, because PD measures it with another clock.
@@ -50,8 +56,8 @@ impl SafePoint {
         Ok(oldest.into())
     }
 
-    /// Returns where to continue if TiKV only has the versions above `oldest`. The capture must be able to catch up
-    /// from there, so this is at most half of the allowed lag ago.
+    /// Returns where to continue if TiKV only has the versions above `oldest`. The capture must be
+    /// able to catch up from there, so this is at most half of the allowed lag ago.
     pub(super) async fn restart_position(&self, oldest: CommitTs) -> Result<CommitTs, Error> {
         let half_lag = u64::try_from(self.max_lag.as_millis() / 2).unwrap_or(u64::MAX);
         Ok(oldest.max(self.pd.ts().await?.minus_millis(half_lag).into()))

@@ -16,7 +16,8 @@ pub(crate) struct CaptureSettings {
 }
 
 impl CaptureSettings {
-    /// Checks the values of `capture`, `capture-after` and `capture-gc-ttl`. None: the pump does not capture.
+    /// Checks the values of `capture`, `capture-after` and `capture-gc-ttl`. None: the pump does
+    /// not capture.
     pub(crate) fn parse(
         captures: bool,
         after: &str,
@@ -30,7 +31,8 @@ impl CaptureSettings {
                 return Err("capture-after is set, but capture is not: add -capture".to_owned());
             }
             (true, _) if !has_pd => {
-                return Err("capture reads from TiKV, so it needs pd-urls instead of cluster-dir".to_owned());
+                return Err("capture reads from TiKV, so it needs pd-urls instead of cluster-dir"
+                    .to_owned());
             }
             (true, _) => {}
         }
@@ -50,7 +52,8 @@ mod tests {
     #[test]
     fn settings_that_cannot_work_are_refused() {
         assert_eq!(CaptureSettings::parse(false, "", "24h", false), Ok(None));
-        let settings = CaptureSettings::parse(true, "471203968188678145", "2h", true).unwrap().unwrap();
+        let settings =
+            CaptureSettings::parse(true, "471203968188678145", "2h", true).unwrap().unwrap();
         assert_eq!(
             (settings.after.unwrap().raw(), settings.gc_ttl.as_secs()),
             (471_203_968_188_678_145, 7200)

@@ -1,10 +1,12 @@
 //! Decides whether a pump may start with or without `-capture`, and where a new capture begins.
 //!
-//! **Invariant:** a cluster's pumps either all capture, or all receive binlogs. Otherwise every change would be stored
-//! twice.
+//! **Invariant:** a cluster's pumps either all capture, or all receive binlogs. Otherwise every
+//! change would be stored twice.
 
 use binlog_capture::{Capture, check_stores};
-use binlog_cluster::{BinlogStatus, NodeKind, NodeState, NodeStatus, PdClient, Registry, TidbServer};
+use binlog_cluster::{
+    BinlogStatus, NodeKind, NodeState, NodeStatus, PdClient, Registry, TidbServer,
+};
 use binlog_storage::Store;
 use binlog_types::{CommitTs, utc};
 
@@ -12,8 +14,13 @@ use super::safe_point::SafePoint;
 use super::settings::CaptureSettings;
 use crate::error::Error;
 
-/// Checks that the store, the other pumps and the TiDB servers all use the same way to get the changes.
-pub(crate) async fn check_source(captures: bool, store: &Store, registry: &Registry) -> Result<(), Error> {
+/// Checks that the store, the other pumps and the TiDB servers all use the same way to get the
+/// changes.
+pub(crate) async fn check_source(
+    captures: bool,
+    store: &Store,
+    registry: &Registry,
+) -> Result<(), Error> {
     let is_captured = store.captured_after().is_some();
     if is_captured && !captures {
         return Err(Error::MixedSources(
@@ -25,27 +32,35 @@ pub(crate) async fn check_source(captures: bool, store: &Store, registry: &Regis
             "the data directory has binlogs of TiDB: give -capture an empty one".to_owned(),
         ));
     }
-    let pumps =
-        registry.list_readable(NodeKind::Pump).await.map_err(Error::cluster("cannot list the pumps"))?;
-    let is_other_kind = |pump: &&NodeStatus| pump.state != NodeState::Offline && pump.captures() != captures;
+    let pumps = registry
+        .list_readable(NodeKind::Pump)
+        .await
+        .map_err(Error::cluster("cannot list the pumps"))?;
+    let is_other_kind =
+        |pump: &&NodeStatus| pump.state != NodeState::Offline && pump.captures() != captures;
     if let Some(NodeStatus { node_id, .. }) = pumps.iter().find(is_other_kind) {
         let take_offline = format!("binlogctl update-pump -node-id {node_id} -state offline");
         return Err(Error::MixedSources(if captures {
-            format!("pump {node_id} receives binlogs from TiDB: stop it, and then run: {take_offline}")
+            format!(
+                "pump {node_id} receives binlogs from TiDB: stop it, and then run: {take_offline}"
+            )
         } else {
             format!(
-                "pump {node_id} captures from TiKV, so the cluster no longer needs this pump. Move its data directory to a safe \
-                 place, and remove it from whatever starts it, such as TiUP's topology. Only if you want to return to binlogs, \
-                 stop that other pump, and run: {take_offline}"
+                "pump {node_id} captures from TiKV, so the cluster no longer needs this pump. Move \
+                 its data directory to a safe place, and remove it from whatever starts it, such \
+                 as TiUP's topology. Only if you want to return to binlogs, stop that other pump, \
+                 and run: {take_offline}"
             )
         }));
     }
     if captures {
-        let servers =
-            registry.tidb_servers().await.map_err(Error::cluster("cannot list the TiDB servers"))?;
+        let servers = registry
+            .tidb_servers()
+            .await
+            .map_err(Error::cluster("cannot list the TiDB servers"))?;
         if registry.has_keyspaces().await.map_err(Error::cluster("cannot list the TiDB servers"))? {
-            let text =
-                "TiDB servers of this cluster have a keyspace-name, and a pump cannot capture a keyspace";
+            let text = "TiDB servers of this cluster have a keyspace-name, and a pump cannot \
+                        capture a keyspace";
             if servers.is_empty() {
                 return Err(Error::Config(text.to_owned()));
             }
@@ -63,8 +78,8 @@ pub(crate) async fn check_source(captures: bool, store: &Store, registry: &Regis
     Ok(())
 }
 
-/// Returns the commit_ts after which a new store begins, and makes TiKV keep the later versions. Also checks that TiKV can
-/// be read, so that a wrong certificate stops the start.
+/// Returns the commit_ts after which a new store begins, and makes TiKV keep the later versions.
+/// Also checks that TiKV can be read, so that a wrong certificate stops the start.
 pub(crate) async fn first_position(
     settings: CaptureSettings,
     rollback_after: std::time::Duration,
@@ -78,7 +93,10 @@ pub(crate) async fn first_position(
     Capture::read_schema(pd, now, rollback_after).await.map_err(Error::Capture)?;
     let wanted = match settings.after {
         Some(after) if after > now => {
-            return Err(Error::Config(format!("capture-after is in the future: {}", utc(after.ts()))));
+            return Err(Error::Config(format!(
+                "capture-after is in the future: {}",
+                utc(after.ts())
+            )));
         }
         Some(after) => after,
         None => lowest_checkpoint(registry).await?.unwrap_or(now).min(now),
@@ -96,7 +114,8 @@ pub(crate) async fn first_position(
     if oldest > wanted {
         tracing::error!(
             checkpoint = %wanted, start = %oldest,
-            "TiKV has deleted changes that a drainer has not read, so the capture starts later. Unless another pump has them, that drainer needs a new copy of the data"
+            "TiKV has deleted changes that a drainer has not read, so the capture starts later. \
+             Unless another pump has them, that drainer needs a new copy of the data"
         );
     }
     Ok(oldest)
@@ -108,7 +127,8 @@ async fn lowest_checkpoint(registry: &Registry) -> Result<Option<CommitTs>, Erro
         .list_readable(NodeKind::Drainer)
         .await
         .map_err(Error::cluster("cannot list the drainers"))?;
-    let active =
-        drainers.iter().filter(|drainer| drainer.state != NodeState::Offline && drainer.max_commit_ts > 0);
+    let active = drainers
+        .iter()
+        .filter(|drainer| drainer.state != NodeState::Offline && drainer.max_commit_ts > 0);
     Ok(active.map(|drainer| CommitTs::new(drainer.max_commit_ts as u64)).min())
 }

@@ -1,19 +1,25 @@
-//! Finds the outcome of prewrites for which TiDB sent neither a commit nor a rollback, and confirms rollbacks that TiDB reports.
+//! Finds the outcome of prewrites for which TiDB sent neither a commit nor a rollback, and confirms
+//! rollbacks that TiDB reports.
 //!
-//! The resolver normally asks TiKV with `MvccGetByKey`, which changes nothing. It uses `CheckTxnStatus` in three cases:
+//! The resolver normally asks TiKV with `MvccGetByKey`, which changes nothing. It uses
+//! `CheckTxnStatus` in three cases:
 //!
-//! - The transaction is locked. TiKV rolls it back only if the lock has been expired for `rollback-after`.
-//! - TiDB reported a rollback. TiKV confirms it, or shows that the transaction is still locked or has committed.
+//! - The transaction is locked. TiKV rolls it back only if the lock has been expired for
+//!   `rollback-after`.
+//! - TiDB reported a rollback. TiKV confirms it, or shows that the transaction is still locked or
+//!   has committed.
 //! - The transaction is so old that it will never lock its primary key. TiKV rolls it back.
 //!
-//! While there are unresolved prewrites, a service safe point at PD keeps TiKV from deleting their outcome ([`service_safe_point`]). If GC deleted an
-//! outcome earlier, for example while this pump was down, nobody knows whether the transaction committed. The pump then stores a gap, never
-//! a rollback.
+//! While there are unresolved prewrites, a service safe point at PD keeps TiKV from deleting their
+//! outcome ([`service_safe_point`]). If GC deleted an outcome earlier, for example while this pump
+//! was down, nobody knows whether the transaction committed. The pump then stores a gap, never a
+//! rollback.
 //!
 //! Each query runs in its own task, so that a slow region delays only its own transactions.
 //!
-//! An embedded cluster has no TiKV, so no resolver runs. The program that writes the binlogs must send the missing commits and rollbacks
-//! itself. `Store/Stats` lists the oldest unresolved prewrites.
+//! An embedded cluster has no TiKV, so no resolver runs. The program that writes the binlogs must
+//! send the missing commits and rollbacks itself. `Store/Stats` lists the oldest unresolved
+//! prewrites.
 
 mod other_pumps;
 pub(crate) mod outcome_client;
@@ -35,12 +41,14 @@ use crate::context::SharedContext;
 use crate::writing::store_writer::StoreWriter;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// The maximum number of unresolved prewrites per check. The oldest come first, because they hold back the watermark.
+/// The maximum number of unresolved prewrites per check. The oldest come first, because they hold
+/// back the watermark.
 const MAX_UNRESOLVED: usize = 1000;
 /// How many queries to TiKV run at the same time.
 const MAX_QUERIES: usize = 64;
-/// How long [`Resolver::confirm_rollback`] waits before it asks again about a transaction that is still locked. TiDB
-/// usually removes the lock within milliseconds. The pause doubles with each retry.
+/// How long [`Resolver::confirm_rollback`] waits before it asks again about a transaction that is
+/// still locked. TiDB usually removes the lock within milliseconds. The pause doubles with each
+/// retry.
 const LOCK_PAUSE: Duration = Duration::from_millis(10);
 
 /// Finds outcomes and stores them. Cheap to clone.
@@ -80,7 +88,8 @@ impl Resolver {
                     if let Ok((start_ts, reply)) = finished {
                         schedule.record_reply(start_ts, reply, context.clock.monotonic());
                     }
-                    // After an outage there are many unresolved prewrites, so do not wait for the next tick.
+                    // After an outage there are many unresolved prewrites, so do not wait for the
+                    // next tick.
                     if !has_more || queries.len() > MAX_QUERIES / 2 {
                         continue;
                     }
@@ -88,26 +97,38 @@ impl Resolver {
             }
             let unresolved = context.store.unresolved(MAX_UNRESOLVED);
             let free_queries = MAX_QUERIES.saturating_sub(queries.len());
-            let oracle_time =
-                if schedule::needs_oracle_time(&unresolved) { context.time.now().await.ok() } else { None };
-            let due = schedule.take_due(&unresolved, context.clock.monotonic(), oracle_time, free_queries);
+            let oracle_time = if schedule::needs_oracle_time(&unresolved) {
+                context.time.now().await.ok()
+            } else {
+                None
+            };
+            let due = schedule.take_due(
+                &unresolved,
+                context.clock.monotonic(),
+                oracle_time,
+                free_queries,
+            );
             has_more = due.len() == free_queries;
             for (prewrite, query) in due {
                 let resolver = self.clone();
-                queries.spawn(async move { (prewrite.start_ts, resolver.resolve(&prewrite, query).await) });
+                queries.spawn(async move {
+                    (prewrite.start_ts, resolver.resolve(&prewrite, query).await)
+                });
             }
         }
     }
 
-    /// Asks TiKV to confirm a rollback that TiDB reports. TiDB also reports one when it does not know whether its commit succeeded.
+    /// Asks TiKV to confirm a rollback that TiDB reports. TiDB also reports one when it does not
+    /// know whether its commit succeeded.
     ///
-    /// Returns once the outcome is stored, or if TiKV cannot tell the outcome. In the second case, [`run`] retries
-    /// later.
+    /// Returns once the outcome is stored, or if TiKV cannot tell the outcome. In the second case,
+    /// [`run`] retries later.
     pub(crate) async fn confirm_rollback(&self, prewrite: &Unresolved) {
         let mut pause = LOCK_PAUSE;
         loop {
             let permit = self.outcomes.rollback_permits.acquire().await;
-            let reply = self.resolve(prewrite, OutcomeQuery::Status { rollback_if_not_exist: false }).await;
+            let reply =
+                self.resolve(prewrite, OutcomeQuery::Status { rollback_if_not_exist: false }).await;
             drop(permit);
             if !matches!(reply, OutcomeReply::Locked { .. }) {
                 return;
@@ -131,14 +152,16 @@ impl Resolver {
             OutcomeReply::NeverBegan => {
                 tracing::error!(
                     %start_ts,
-                    "deleted a prewrite whose start_ts lies in the future: PD has never given it out, so there is no such transaction"
+                    "deleted a prewrite whose start_ts lies in the future: PD has never given it \
+                     out, so there is no such transaction"
                 );
                 self.store_outcome(Write::Rollback(start_ts)).await;
             }
             OutcomeReply::Lost { through } => {
                 tracing::error!(
                     %start_ts, %through,
-                    "cannot find out whether a transaction committed, so a gap is recorded: TiKV has deleted the outcome, or the prewrite has no key"
+                    "cannot find out whether a transaction committed, so a gap is recorded: TiKV \
+                     has deleted the outcome, or the prewrite has no key"
                 );
                 self.store_outcome(Write::OutcomeLost { start_ts, through }).await;
             }
@@ -159,11 +182,14 @@ impl Resolver {
                 let Some(now) = self.fetch_timestamp().await else { return OutcomeReply::Unknown };
                 self.context.metrics.tikv_queries.inc();
                 let watermark = self.context.store.watermark();
-                self.outcomes.query_status(prewrite, &key, watermark, now, rollback_if_not_exist).await
+                self.outcomes
+                    .query_status(prewrite, &key, watermark, now, rollback_if_not_exist)
+                    .await
             }
         };
         let reply = reply.unwrap_or_else(|error| {
-            tracing::warn!(%start_ts, %error, "cannot ask TiKV whether a transaction committed; trying again. Drainers wait for it");
+            tracing::warn!(%start_ts, %error, "cannot ask TiKV whether a transaction committed; \
+                trying again. Drainers wait for it");
             OutcomeReply::Unknown
         });
         if reply == OutcomeReply::NotFound
@@ -174,38 +200,47 @@ impl Resolver {
         reply
     }
 
-    /// Reads the primary key of a prewrite. None if the transaction has an outcome by now, if the key cannot be read, or if the pump stops.
+    /// Reads the primary key of a prewrite. None if the transaction has an outcome by now, if the
+    /// key cannot be read, or if the pump stops.
     async fn primary_key(&self, start_ts: StartTs) -> Option<Bytes> {
         let store = self.context.store.clone();
         let read = tokio::task::spawn_blocking(move || store.primary_key(start_ts)).await.ok()?;
         read.unwrap_or_else(|error| {
-            tracing::error!(%start_ts, %error, "cannot read a prewrite from the store, so it stays unresolved, and drainers wait for it");
+            tracing::error!(%start_ts, %error, "cannot read a prewrite from the store, so it stays \
+                unresolved, and drainers wait for it");
             None
         })
     }
 
-    /// Handles a prewrite without a key. TiKV cannot be asked about it. Pumps refuse such prewrites today, but earlier versions stored them.
+    /// Handles a prewrite without a key. TiKV cannot be asked about it. Pumps refuse such prewrites
+    /// today, but earlier versions stored them.
     async fn reply_without_key(&self, query: OutcomeQuery) -> OutcomeReply {
         match query {
-            OutcomeQuery::Status { rollback_if_not_exist: true } => match self.fetch_timestamp().await {
-                Some(now) => OutcomeReply::Lost { through: CommitTs::from(now) },
-                None => OutcomeReply::Unknown,
-            },
+            OutcomeQuery::Status { rollback_if_not_exist: true } => {
+                match self.fetch_timestamp().await {
+                    Some(now) => OutcomeReply::Lost { through: CommitTs::from(now) },
+                    None => OutcomeReply::Unknown,
+                }
+            }
             _ => OutcomeReply::Unknown,
         }
     }
 
     async fn fetch_timestamp(&self) -> Option<Ts> {
         let now = self.context.time.now().await;
-        now.inspect_err(|error| tracing::warn!(%error, "cannot get a timestamp, without which TiKV cannot be asked whether a transaction committed; trying again")).ok()
+        now.inspect_err(|error| {
+            tracing::warn!(%error, "cannot get a timestamp, without which TiKV cannot be asked \
+                whether a transaction committed; trying again")
+        })
+        .ok()
     }
 
     /// Stores a commit that TiDB did not send to this pump.
     ///
-    /// If the watermark has already passed the commit_ts, the transaction committed through another pump: TiDB fetches
-    /// a commit_ts only after a pump has acknowledged the prewrite. So this pump asks the other pumps. It stores a gap
-    /// only if none of them has the transaction, or if some still do not answer once the prewrite is older than
-    /// [`HOPELESS_AFTER`].
+    /// If the watermark has already passed the commit_ts, the transaction committed through another
+    /// pump: TiDB fetches a commit_ts only after a pump has acknowledged the prewrite. So this pump
+    /// asks the other pumps. It stores a gap only if none of them has the transaction, or if some
+    /// still do not answer once the prewrite is older than [`HOPELESS_AFTER`].
     async fn store_commit(&self, prewrite: &Unresolved, commit_ts: CommitTs) {
         let start_ts = prewrite.start_ts;
         let commit = Commit { start_ts, commit_ts, extra: Bytes::new() };
@@ -217,7 +252,8 @@ impl Resolver {
         }
         let write = match other_pumps::find_transaction(&self.context, start_ts, commit_ts).await {
             Location::In(pump) => {
-                tracing::info!(%start_ts, %commit_ts, %pump, "deleted a late prewrite: another pump already has the transaction");
+                tracing::info!(%start_ts, %commit_ts, %pump, "deleted a late prewrite: another \
+                    pump already has the transaction");
                 Write::Rollback(start_ts)
             }
             Location::Unknown if prewrite.age < HOPELESS_AFTER => return,
@@ -237,8 +273,11 @@ impl Resolver {
 fn log_outcome(write: &Write, stored: binlog_storage::WriteResult) {
     match stored {
         Ok(()) => {
-            tracing::info!(outcome = ?write, "TiDB sent no outcome of a transaction; stored the one that TiKV knows")
+            tracing::info!(outcome = ?write, "TiDB sent no outcome of a transaction; stored the \
+                one that TiKV knows")
         }
-        Err(error) => tracing::error!(outcome = ?write, %error, "cannot store the outcome of a transaction"),
+        Err(error) => {
+            tracing::error!(outcome = ?write, %error, "cannot store the outcome of a transaction")
+        }
     }
 }

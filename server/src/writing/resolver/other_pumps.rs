@@ -1,8 +1,8 @@
 //! Finds out whether another pump has a transaction whose prewrite arrived at this pump too late.
 //!
-//! If a prewrite is delayed, TiDB sends it to another pump and commits there. The delayed prewrite may still arrive
-//! here after readers have passed the commit_ts. This pump can no longer serve the transaction, but readers merge all
-//! pumps and get it from the other pump.
+//! If a prewrite is delayed, TiDB sends it to another pump and commits there. The delayed prewrite
+//! may still arrive here after readers have passed the commit_ts. This pump can no longer serve the
+//! transaction, but readers merge all pumps and get it from the other pump.
 
 use std::time::Duration;
 
@@ -14,8 +14,8 @@ use tokio::time::timeout;
 
 use crate::context::SharedContext;
 
-/// How long another pump may take to answer. It answers once its watermark has reached the commit_ts, which takes an idle pump a few
-/// seconds.
+/// How long another pump may take to answer. It answers once its watermark has reached the
+/// commit_ts, which takes an idle pump a few seconds.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The memory budget for records from one pump.
 const RECORD_BUDGET_BYTES: usize = 1 << 20;
@@ -40,7 +40,8 @@ pub(super) async fn find_transaction(
     let pumps = match context.registry.list_readable(NodeKind::Pump).await {
         Ok(pumps) => pumps,
         Err(error) => {
-            tracing::warn!(%error, "cannot list the other pumps, to ask them for a transaction; trying again");
+            tracing::warn!(%error, "cannot list the other pumps, to ask them for a transaction; \
+                trying again");
             return Location::Unknown;
         }
     };
@@ -58,9 +59,11 @@ pub(super) async fn find_transaction(
         match result {
             Ok((pump, Ok(Ok(true)))) => return Location::In(pump),
             Ok((_, Ok(Ok(false)))) => {}
-            // The stream fails if the pump lacks the binlogs at this commit_ts. Treat that as "not found".
+            // The stream fails if the pump lacks the binlogs at this commit_ts. Treat that as "not
+            // found".
             Ok((pump, Ok(Err(error)))) => {
-                tracing::info!(%pump, %error, "cannot read the transaction from another pump, so it counts as missing there")
+                tracing::info!(%pump, %error, "cannot read the transaction from another pump, so \
+                    it counts as missing there")
             }
             Ok((_, Err(_))) | Err(_) => location = Location::Unknown,
         }

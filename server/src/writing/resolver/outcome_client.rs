@@ -13,8 +13,8 @@ use super::schedule::OutcomeReply;
 
 /// How many rollbacks TiKV is asked to confirm at the same time.
 const MAX_ROLLBACK_QUERIES: usize = 64;
-/// TiKV is certain to keep an outcome for this long after the transaction's start. This is half of TiDB's minimum GC
-/// lifetime of ten minutes.
+/// TiKV is certain to keep an outcome for this long after the transaction's start. This is half of
+/// TiDB's minimum GC lifetime of ten minutes.
 const MIN_OUTCOME_LIFETIME: Duration = Duration::from_secs(300);
 
 /// Asks TiKV and PD for outcomes. Cheap to clone.
@@ -39,14 +39,19 @@ impl OutcomeClient {
     }
 
     /// Reads the versions of the transaction's primary key. This changes nothing in TiKV.
-    pub(super) async fn query_versions(&self, start_ts: StartTs, key: &[u8]) -> Result<OutcomeReply, Error> {
+    pub(super) async fn query_versions(
+        &self,
+        start_ts: StartTs,
+        key: &[u8],
+    ) -> Result<OutcomeReply, Error> {
         let info = self.tikv.mvcc_get_by_key(key).await?;
         Ok(read_versions(&info, start_ts))
     }
 
-    /// Asks TiKV for the transaction's status. As a side effect, TiKV rolls back the transaction if its lock
-    /// expired `rollback_after` ago. With `rollback_if_not_exist`, TiKV also rolls back a transaction that has neither a lock nor an
-    /// outcome. `now` must have been fetched from PD after the prewrite arrived.
+    /// Asks TiKV for the transaction's status. As a side effect, TiKV rolls back the transaction if
+    /// its lock expired `rollback_after` ago. With `rollback_if_not_exist`, TiKV also rolls back a
+    /// transaction that has neither a lock nor an outcome. `now` must have been fetched from PD
+    /// after the prewrite arrived.
     pub(super) async fn query_status(
         &self,
         prewrite: &Unresolved,
@@ -56,13 +61,16 @@ impl OutcomeClient {
         rollback_if_not_exist: bool,
     ) -> Result<OutcomeReply, Error> {
         let start_ts = prewrite.start_ts;
-        // Never ask about a start_ts from the future. TiKV would store a rollback at that time, and nobody could write the key until then. Newer versions of
-        // TiKV even panic.
+        // Never ask about a start_ts from the future. TiKV would store a rollback at that time, and
+        // nobody could write the key until then. Newer versions of TiKV even panic.
         if start_ts.ts() > now {
             return Ok(OutcomeReply::NeverBegan);
         }
-        let lost_through =
-            if rollback_if_not_exist { self.lost_through(start_ts, watermark).await? } else { None };
+        let lost_through = if rollback_if_not_exist {
+            self.lost_through(start_ts, watermark).await?
+        } else {
+            None
+        };
         let query = CheckTxnStatus {
             force_sync_commit: false,
             primary: key.to_vec(),
@@ -80,14 +88,21 @@ impl OutcomeClient {
         let waits_ms = u64::try_from(self.rollback_after.as_millis()).unwrap_or(u64::MAX);
         let status = match status {
             // For the pump, the lock lasts that much longer.
-            TxnStatus::Locked { ttl_ms } => TxnStatus::Locked { ttl_ms: ttl_ms.saturating_add(waits_ms) },
+            TxnStatus::Locked { ttl_ms } => {
+                TxnStatus::Locked { ttl_ms: ttl_ms.saturating_add(waits_ms) }
+            }
             other => other,
         };
         Ok(read_status(status, prewrite, now, lost_through))
     }
 
-    /// If TiKV's GC may have deleted the outcome, returns the GC safe point, an upper bound for the lost commit_ts.
-    async fn lost_through(&self, start_ts: StartTs, watermark: CommitTs) -> Result<Option<CommitTs>, Error> {
+    /// If TiKV's GC may have deleted the outcome, returns the GC safe point, an upper bound for the
+    /// lost commit_ts.
+    async fn lost_through(
+        &self,
+        start_ts: StartTs,
+        watermark: CommitTs,
+    ) -> Result<Option<CommitTs>, Error> {
         let gc_safe_point = CommitTs::from(self.pd.gc_safe_point().await?);
         Ok(may_be_lost(start_ts, watermark, gc_safe_point).then_some(gc_safe_point))
     }
@@ -100,7 +115,8 @@ pub fn needs_gc_safe_point(status: TxnStatus, prewrite: &Unresolved, now: Ts) ->
         && age(prewrite.start_ts, now) >= MIN_OUTCOME_LIFETIME
 }
 
-/// Reads the answer to `CheckTxnStatus`. `lost_through` is TiKV's GC safe point, if GC may have deleted the outcome.
+/// Reads the answer to `CheckTxnStatus`. `lost_through` is TiKV's GC safe point, if GC may have
+/// deleted the outcome.
 pub fn read_status(
     status: TxnStatus,
     prewrite: &Unresolved,
@@ -115,14 +131,16 @@ pub fn read_status(
         TxnStatus::RolledBack | TxnStatus::RolledBackUnseen => OutcomeReply::RolledBack,
         TxnStatus::NotFound => match lost_through {
             Some(through) => OutcomeReply::Lost { through },
-            // TiDB commits only while it holds the lock. The lock is gone without a commit, so the transaction was rolled back.
+            // TiDB commits only while it holds the lock. The lock is gone without a commit, so the
+            // transaction was rolled back.
             None if prewrite.rolled_back => OutcomeReply::RolledBack,
             None => OutcomeReply::NotFound,
         },
     }
 }
 
-/// Whether TiKV's GC may have deleted the outcome. GC keeps outcomes above its safe point, and the commit_ts is above the start_ts and the watermark.
+/// Whether TiKV's GC may have deleted the outcome. GC keeps outcomes above its safe point, and the
+/// commit_ts is above the start_ts and the watermark.
 pub fn may_be_lost(start_ts: StartTs, watermark: CommitTs, gc_safe_point: CommitTs) -> bool {
     gc_safe_point.ts() > start_ts.ts() && gc_safe_point > watermark
 }
@@ -189,7 +207,11 @@ mod tests {
     #[test]
     fn an_outcome_that_cannot_have_been_collected_is_not_forgotten() {
         let gone = |start_ts, watermark, gc_safe_point| {
-            may_be_lost(StartTs::new(start_ts), CommitTs::new(watermark), CommitTs::new(gc_safe_point))
+            may_be_lost(
+                StartTs::new(start_ts),
+                CommitTs::new(watermark),
+                CommitTs::new(gc_safe_point),
+            )
         };
         assert!(gone(5, 3, 9));
         assert!(!gone(5, 3, 5));
@@ -230,8 +252,9 @@ mod tests {
         let outcomes = outcomes(&cluster).await;
         let waiting = prewrite(at(1_000));
         cluster.set_txn("k", waiting.start_ts, Outcome::Locked { ttl_ms: 3_000 });
-        let ask =
-            async |now| outcomes.query_status(&waiting, b"k", CommitTs::ZERO, now, false).await.unwrap();
+        let ask = async |now| {
+            outcomes.query_status(&waiting, b"k", CommitTs::ZERO, now, false).await.unwrap()
+        };
         assert_eq!(ask(at(1_202)).await, OutcomeReply::Locked { ends_in: Duration::from_secs(1) });
         assert_eq!(ask(at(1_203)).await, OutcomeReply::RolledBack);
     }
@@ -245,7 +268,10 @@ mod tests {
         let ask = async |key: &str, watermark: Ts| {
             let prewrite = prewrite(at(1_000));
             let watermark = CommitTs::from(watermark);
-            outcomes.query_status(&prewrite, key.as_bytes(), watermark, at(9_000), true).await.unwrap()
+            outcomes
+                .query_status(&prewrite, key.as_bytes(), watermark, at(9_000), true)
+                .await
+                .unwrap()
         };
         let through = CommitTs::from(at(5_000));
         cluster.set_gc_safe_point(through.ts());
@@ -267,11 +293,15 @@ mod tests {
         let outcomes = outcomes(&cluster).await;
         let future = prewrite(at(10_000));
         for rollback_if_not_exist in [false, true] {
-            let reply =
-                outcomes.query_status(&future, b"k", CommitTs::ZERO, at(9_999), rollback_if_not_exist).await;
+            let reply = outcomes
+                .query_status(&future, b"k", CommitTs::ZERO, at(9_999), rollback_if_not_exist)
+                .await;
             assert_eq!(reply.unwrap(), OutcomeReply::NeverBegan);
         }
-        assert_eq!((cluster.calls("KvCheckTxnStatus"), cluster.txn(b"k", future.start_ts)), (0, None));
+        assert_eq!(
+            (cluster.calls("KvCheckTxnStatus"), cluster.txn(b"k", future.start_ts)),
+            (0, None)
+        );
     }
 
     #[tokio::test]
@@ -280,7 +310,9 @@ mod tests {
         let outcomes = outcomes(&cluster).await;
         let reported = Unresolved { rolled_back: true, ..prewrite(at(1_000)) };
         let watermark = CommitTs::from(at(900));
-        let ask = async |now| outcomes.query_status(&reported, b"k", watermark, now, false).await.unwrap();
+        let ask = async |now| {
+            outcomes.query_status(&reported, b"k", watermark, now, false).await.unwrap()
+        };
         let through = CommitTs::from(at(1_100));
         cluster.set_gc_safe_point(through.ts());
         assert_eq!(ask(at(1_001)).await, OutcomeReply::RolledBack);

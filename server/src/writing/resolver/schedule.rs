@@ -8,19 +8,22 @@ use binlog_types::{Backoff, CommitTs, StartTs, Ts};
 
 /// The age at which the pump first asks about a prewrite. TiDB sends most outcomes earlier.
 const FIRST_QUERY_AGE: Duration = Duration::from_secs(2);
-/// The shortest pause between two queries about a prewrite. The pause doubles with each retry, up to `MAX_PAUSE`.
+/// The shortest pause between two queries about a prewrite. The pause doubles with each retry, up
+/// to `MAX_PAUSE`.
 const MIN_PAUSE: Duration = Duration::from_secs(1);
-/// The longest pause while TiKV has neither a lock nor an outcome. The pump has to find an outcome within five seconds.
-/// If a lock appears and expires during a pause, two more queries are needed: one finds the lock, and the next,
-/// [`MIN_PAUSE`] later, rolls it back.
+/// The longest pause while TiKV has neither a lock nor an outcome. The pump has to find an outcome
+/// within five seconds. If a lock appears and expires during a pause, two more queries are needed:
+/// one finds the lock, and the next, [`MIN_PAUSE`] later, rolls it back.
 const MAX_PAUSE: Duration = Duration::from_secs(2);
-/// The longest pause while the transaction is locked. It can exceed `MAX_PAUSE`, because a single query resolves a
-/// known lock.
+/// The longest pause while the transaction is locked. It can exceed `MAX_PAUSE`, because a single
+/// query resolves a known lock.
 const MAX_LOCKED_PAUSE: Duration = Duration::from_secs(3);
-/// If a transaction has not locked its primary key within this time after its prewrite binlog, it never will.
+/// If a transaction has not locked its primary key within this time after its prewrite binlog, it
+/// never will.
 pub const HOPELESS_AFTER: Duration = Duration::from_secs(600);
-/// A shorter limit for prewrites that were recovered from the store at startup. Their arrival time is unknown, so their
-/// start_ts must also be at least [`HOPELESS_AFTER`] old. TiDB does not try to lock a key for longer than this.
+/// A shorter limit for prewrites that were recovered from the store at startup. Their arrival time
+/// is unknown, so their start_ts must also be at least [`HOPELESS_AFTER`] old. TiDB does not try to
+/// lock a key for longer than this.
 const RECOVERED_HOPELESS_AFTER: Duration = Duration::from_secs(60);
 
 /// A request that asks TiKV for an outcome.
@@ -76,9 +79,10 @@ struct QueryState {
 }
 
 impl Schedule {
-    /// Selects up to `max_queries` prewrites to ask about at the monotonic time `now`. Report each reply with
-    /// [`Schedule::record_reply`]. `unresolved` must contain all unresolved prewrites, because the schedule drops the
-    /// state of any prewrite that is not in the list. `oracle_time` is None if it is not known.
+    /// Selects up to `max_queries` prewrites to ask about at the monotonic time `now`. Report each
+    /// reply with [`Schedule::record_reply`]. `unresolved` must contain all unresolved prewrites,
+    /// because the schedule drops the state of any prewrite that is not in the list. `oracle_time`
+    /// is None if it is not known.
     pub fn take_due(
         &mut self,
         unresolved: &[Unresolved],
@@ -87,7 +91,8 @@ impl Schedule {
         max_queries: usize,
     ) -> Vec<(Unresolved, OutcomeQuery)> {
         if self.queries.len() > unresolved.len() {
-            let unresolved: HashSet<StartTs> = unresolved.iter().map(|prewrite| prewrite.start_ts).collect();
+            let unresolved: HashSet<StartTs> =
+                unresolved.iter().map(|prewrite| prewrite.start_ts).collect();
             self.queries.retain(|start_ts, state| state.in_flight || unresolved.contains(start_ts));
         }
         let mut due = Vec::new();
@@ -117,8 +122,8 @@ impl Schedule {
         due
     }
 
-    /// Records a reply that came at `now`. Schedules a retry even after a final reply, in case storing the outcome
-    /// failed.
+    /// Records a reply that came at `now`. Schedules a retry even after a final reply, in case
+    /// storing the outcome failed.
     pub fn record_reply(&mut self, start_ts: StartTs, reply: OutcomeReply, now: Duration) {
         let Some(state) = self.queries.get_mut(&start_ts) else { return };
         state.in_flight = false;
@@ -137,8 +142,8 @@ pub(super) fn needs_oracle_time(unresolved: &[Unresolved]) -> bool {
     unresolved.iter().any(|prewrite| prewrite.recovered && ages.contains(&prewrite.age))
 }
 
-/// Whether the transaction will never lock its primary key. For a prewrite that arrived since startup, uses only the
-/// monotonic clock, because the oracle's time can jump.
+/// Whether the transaction will never lock its primary key. For a prewrite that arrived since
+/// startup, uses only the monotonic clock, because the oracle's time can jump.
 fn is_hopeless(prewrite: &Unresolved, oracle_time: Option<Ts>) -> bool {
     let started = prewrite.start_ts.ts().physical();
     let millis_since_start = oracle_time.map_or(0, |now| now.physical().saturating_sub(started));
@@ -158,7 +163,13 @@ mod tests {
     const MS: Duration = Duration::from_millis(1);
 
     fn prewrite(age: Duration) -> Unresolved {
-        Unresolved { start_ts: StartTs::new(5), has_key: true, age, recovered: false, rolled_back: false }
+        Unresolved {
+            start_ts: StartTs::new(5),
+            has_key: true,
+            age,
+            recovered: false,
+            rolled_back: false,
+        }
     }
 
     fn query(schedule: &mut Schedule, age: Duration) -> Option<OutcomeQuery> {
@@ -171,13 +182,23 @@ mod tests {
         assert_eq!(query(&mut schedule, S), None);
         assert_eq!(query(&mut schedule, S * 2), Some(OutcomeQuery::Versions));
         assert_eq!(query(&mut schedule, S * 20), None, "not while it is being asked about");
-        schedule.record_reply(StartTs::new(5), OutcomeReply::Locked { ends_in: Duration::ZERO }, S * 2);
+        schedule.record_reply(
+            StartTs::new(5),
+            OutcomeReply::Locked { ends_in: Duration::ZERO },
+            S * 2,
+        );
         assert_eq!(query(&mut schedule, S * 2), None);
-        assert_eq!(query(&mut schedule, S * 3), Some(OutcomeQuery::Status { rollback_if_not_exist: false }));
+        assert_eq!(
+            query(&mut schedule, S * 3),
+            Some(OutcomeQuery::Status { rollback_if_not_exist: false })
+        );
         schedule.record_reply(StartTs::new(5), OutcomeReply::Locked { ends_in: S * 60 }, S * 3);
         assert_eq!(query(&mut schedule, S * 5), None);
         // The transaction may commit long before its lock expires.
-        assert_eq!(query(&mut schedule, S * 6), Some(OutcomeQuery::Status { rollback_if_not_exist: false }));
+        assert_eq!(
+            query(&mut schedule, S * 6),
+            Some(OutcomeQuery::Status { rollback_if_not_exist: false })
+        );
     }
 
     #[test]
@@ -187,7 +208,10 @@ mod tests {
             assert_eq!(query(&mut schedule, S * age), Some(OutcomeQuery::Versions));
             schedule.record_reply(StartTs::new(5), OutcomeReply::NotFound, S * age);
         }
-        assert_eq!(query(&mut schedule, S * 620), Some(OutcomeQuery::Status { rollback_if_not_exist: true }));
+        assert_eq!(
+            query(&mut schedule, S * 620),
+            Some(OutcomeQuery::Status { rollback_if_not_exist: true })
+        );
     }
 
     #[test]
@@ -224,10 +248,14 @@ mod tests {
         for (age, needed) in [(S * 59, false), (S * 60, true), (S * 599, true), (S * 600, false)] {
             assert_eq!(needs_oracle_time(&[recovered_prewrite(age)]), needed);
         }
-        assert!(!is_hopeless(&Unresolved { recovered: false, ..recovered_prewrite(S * 599) }, later(3_600)));
+        assert!(!is_hopeless(
+            &Unresolved { recovered: false, ..recovered_prewrite(S * 599) },
+            later(3_600)
+        ));
     }
 
-    /// A transaction as TiKV sees it over time. Times count from the arrival of its prewrite binlog.
+    /// A transaction as TiKV sees it over time. Times count from the arrival of its prewrite
+    /// binlog.
     #[derive(Clone, Copy, Debug)]
     struct Fate {
         locked_from: Duration,
@@ -254,7 +282,8 @@ mod tests {
     }
 
     proptest! {
-        /// An outcome is found within 5 s after it exists and the prewrite has arrived. An expired lock is ended within 5 s, and a living lock is never rolled back.
+        /// An outcome is found within 5 s after it exists and the prewrite has arrived. An expired
+        /// lock is ended within 5 s, and a living lock is never rolled back.
         #[test]
         fn outcomes_are_known_in_time(
             locked_from in 0_u32..20_000,

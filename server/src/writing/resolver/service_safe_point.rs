@@ -1,4 +1,5 @@
-//! Sets a service safe point at PD, so that TiKV's GC does not delete outcomes that this pump still needs.
+//! Sets a service safe point at PD, so that TiKV's GC does not delete outcomes that this pump still
+//! needs.
 
 use std::time::Duration;
 
@@ -15,8 +16,8 @@ const MIN_PREWRITE_AGE: Duration = Duration::from_secs(10);
 /// How many unresolved prewrites each check looks at. The oldest ones come first.
 const MAX_UNRESOLVED: usize = 1000;
 
-/// Keeps the service safe point below the oldest unresolved prewrite, until the pump stops. After the pump stops, the
-/// safe point expires within five minutes.
+/// Keeps the service safe point below the oldest unresolved prewrite, until the pump stops. After
+/// the pump stops, the safe point expires within five minutes.
 pub(crate) async fn run(context: SharedContext, pd: PdClient) {
     let service = format!("tidb-binlog-{}", context.node.id());
     // When the safe point was last set. None: PD has none.
@@ -29,8 +30,9 @@ pub(crate) async fn run(context: SharedContext, pd: PdClient) {
         let unresolved = context.store.unresolved(MAX_UNRESOLVED);
         let now = context.clock.monotonic();
         // TiKV cannot be asked about a prewrite without a key.
-        let candidates =
-            unresolved.iter().filter(|prewrite| prewrite.age >= MIN_PREWRITE_AGE && prewrite.has_key);
+        let candidates = unresolved
+            .iter()
+            .filter(|prewrite| prewrite.age >= MIN_PREWRITE_AGE && prewrite.has_key);
         let oldest = candidates.map(|prewrite| prewrite.start_ts).min();
         let (ttl, safe_point) = match (oldest, set_at) {
             (None, None) => continue,
@@ -46,12 +48,14 @@ pub(crate) async fn run(context: SharedContext, pd: PdClient) {
             Ok(granted) => {
                 if !ttl.is_zero() && granted > safe_point {
                     // The resolver asks for each outcome, and records a gap if it is lost.
-                    tracing::warn!(wanted = %safe_point, %granted, "TiKV may already have deleted the outcome of unresolved transactions; those become gaps");
+                    tracing::warn!(wanted = %safe_point, %granted, "TiKV may already have deleted \
+                        the outcome of unresolved transactions; those become gaps");
                 }
                 set_at = oldest.map(|_| now);
             }
             Err(error) => {
-                tracing::warn!(%error, "cannot set the service safe point at PD; TiKV may delete outcomes that this pump still needs")
+                tracing::warn!(%error, "cannot set the service safe point at PD; TiKV may delete \
+                    outcomes that this pump still needs")
             }
         }
     }

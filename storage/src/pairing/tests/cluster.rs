@@ -121,7 +121,10 @@ fn run_events(events: Vec<Event>) -> Result<(), TestCaseError> {
                     let nth = at.index(cluster.committing.len());
                     let (&ts, &at) = cluster.committing.iter().nth(nth).expect("in range");
                     cluster.committing.remove(&ts);
-                    prop_assert_eq!(c(&mut state, ts, at), Ok(CommitAction::Store { replaces_lost: false }));
+                    prop_assert_eq!(
+                        c(&mut state, ts, at),
+                        Ok(CommitAction::Store { replaces_lost: false })
+                    );
                     cluster.resolved.insert(ts);
                     cluster.sent.push((ts, Some(at)));
                 }
@@ -138,11 +141,14 @@ fn run_events(events: Vec<Event>) -> Result<(), TestCaseError> {
             }
             Event::Repeat(at) => {
                 if !cluster.sent.is_empty() {
-                    // If the state has forgotten the transaction, the repeated prewrite stays until its
-                    // outcome is repeated, too.
+                    // If the state has forgotten the transaction, the repeated prewrite stays until
+                    // its outcome is repeated, too.
                     let (ts, outcome) = cluster.sent[at.index(cluster.sent.len())];
                     let outcome = outcome.or_else(|| {
-                        cluster.sent.iter().find_map(|(other, outcome)| outcome.filter(|_| *other == ts))
+                        cluster
+                            .sent
+                            .iter()
+                            .find_map(|(other, outcome)| outcome.filter(|_| *other == ts))
                     });
                     prop_assert!(p(&mut state, ts).is_ok());
                     if let Some(at) = outcome {
@@ -170,12 +176,17 @@ fn run_events(events: Vec<Event>) -> Result<(), TestCaseError> {
             Event::SendAhead => {
                 let ts = cluster.next_ts();
                 let at = (1 << 60) + ts;
-                prop_assert_eq!(c(&mut state, ts, at), Ok(CommitAction::Store { replaces_lost: false }));
+                prop_assert_eq!(
+                    c(&mut state, ts, at),
+                    Ok(CommitAction::Store { replaces_lost: false })
+                );
                 cluster.taken.insert((at, ts));
             }
             Event::SendFake(at) => {
                 if let Some(ts) = take(&mut cluster.fetched, &at) {
-                    if state.add_fake(commit(ts)) == Ok(CommitAction::Store { replaces_lost: false }) {
+                    if state.add_fake(commit(ts))
+                        == Ok(CommitAction::Store { replaces_lost: false })
+                    {
                         cluster.taken.insert((ts, ts));
                     } else {
                         prop_assert!(ts <= state.watermark().raw());
@@ -201,7 +212,11 @@ fn run_events(events: Vec<Event>) -> Result<(), TestCaseError> {
                         .find(|record| !cluster.emitted.contains(record));
                     prop_assert_eq!(missing, None);
                 }
-                prop_assert_eq!(last_w, cluster.watermark(), "not as high as it may be, or too high");
+                prop_assert_eq!(
+                    last_w,
+                    cluster.watermark(),
+                    "not as high as it may be, or too high"
+                );
             }
             Event::Rotate => state.forget_flushed(),
         }

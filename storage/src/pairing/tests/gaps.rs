@@ -42,7 +42,10 @@ fn adjacent_gaps_are_joined() {
         gaps.iter().map(|gap| (gap.range.after.raw(), gap.range.through.raw())).collect::<Vec<_>>()
     };
     assert_eq!((part(0, 99, 1), part(22, 99, 1)), (vec![(19, 22)], vec![(23, 24)]));
-    assert_eq!((part(20, 21, 9), part(22, 23, 9), part(24, 24, 9)), (vec![(20, 21)], vec![], vec![]));
+    assert_eq!(
+        (part(20, 21, 9), part(22, 23, 9), part(24, 24, 9)),
+        (vec![(20, 21)], vec![], vec![])
+    );
 }
 
 #[test]
@@ -55,7 +58,10 @@ fn commits_above_the_watermark_are_remembered_over_flushes() {
         state.forget_flushed();
         assert_eq!(p(&mut state, 10), Ok(PrewriteAction::AlreadyStored));
         assert_eq!(c(&mut state, 10, 20), Ok(CommitAction::AlreadyStored));
-        assert!(state.passed.is_empty() && state.passed_before_flush.is_empty(), "nothing is copied");
+        assert!(
+            state.passed.is_empty() && state.passed_before_flush.is_empty(),
+            "nothing is copied"
+        );
     }
     assert_eq!(state.oldest_unresolved(), Some(start(1)));
     state.add_rollback(start(1)).unwrap();
@@ -101,23 +107,31 @@ fn a_lost_outcome_is_a_gap_until_its_commit_arrives() {
     let before = state.payload_cache_bytes();
     for ts in [10, 11, 12, 13] {
         let range = Range { after: commit(ts), through: commit(30) };
-        assert_eq!(state.lose_outcome(start(ts), commit(30)), LostOutcomeAction::StoreMarker(range));
+        assert_eq!(
+            state.lose_outcome(start(ts), commit(30)),
+            LostOutcomeAction::StoreMarker(range)
+        );
     }
     assert!(state.payload_cache_bytes() < before);
     assert_eq!(state.lose_outcome(start(10), commit(30)), LostOutcomeAction::NoPrewrite);
     assert_eq!(gaps(&state), [gap(10, 30), gap(11, 30), gap(12, 30), gap(13, 30)]);
-    // A repeated prewrite changes nothing. A commit that arrives in time closes the gap. A rollback does not.
+    // A repeated prewrite changes nothing. A commit that arrives in time closes the gap. A rollback
+    // does not.
     assert_eq!(p(&mut state, 10), Ok(PrewriteAction::AlreadyStored));
     assert_eq!(state.add_rollback(start(11)), Ok(RollbackAction::KeepGap));
     assert_eq!(c(&mut state, 12, 20), Ok(CommitAction::Store { replaces_lost: true }));
-    assert_eq!(advance_fully(&mut state), (vec![20, 50], 50), "the watermark waits for none of them");
+    assert_eq!(
+        advance_fully(&mut state),
+        (vec![20, 50], 50),
+        "the watermark waits for none of them"
+    );
     assert_eq!(gaps(&state), [gap(10, 30), gap(11, 30), gap(13, 30)]);
     // A late commit narrows the gap to its commit_ts.
     assert_eq!(c(&mut state, 13, 25), Ok(CommitAction::LookIntoLog));
     assert_eq!(state.add_old_commit(start(13), commit(25), false), OldCommitAction::RefuseLate);
     assert_eq!(gaps(&state)[2].range, Range { after: commit(24), through: commit(25) });
-    let gone =
-        [start(13), start(10), start(11)].map(|start_ts| ForgottenGap { start_ts, location: LOCATION });
+    let gone = [start(13), start(10), start(11)]
+        .map(|start_ts| ForgottenGap { start_ts, location: LOCATION });
     assert_eq!(state.take_gaps_through(commit(30)), gone);
     assert!(gaps(&state).is_empty());
 }

@@ -5,7 +5,9 @@ mod gaps;
 
 use binlog_types::{Gap, GapReason, SchemaVersion};
 
-use super::actions::{CommitAction, LostOutcomeAction, OldCommitAction, PrewriteAction, RollbackAction};
+use super::actions::{
+    CommitAction, LostOutcomeAction, OldCommitAction, PrewriteAction, RollbackAction,
+};
 use super::*;
 use crate::{Error, ErrorKind};
 
@@ -137,7 +139,10 @@ fn after_a_restart_the_watermark_moves_up_to_the_oldest_unresolved_prewrite() {
             start_ts: start(commit_ts - 1),
             extra: Some(Bytes::new()),
             marker_location: MarkerLocation::OwnKey,
-            kind: RecordKind::Transaction(PrewriteInfo { cached_payload: None, ..info(commit_ts - 1) }),
+            kind: RecordKind::Transaction(PrewriteInfo {
+                cached_payload: None,
+                ..info(commit_ts - 1)
+            }),
         });
     }
     assert_eq!(advance_fully(&mut state), (vec![], 5));

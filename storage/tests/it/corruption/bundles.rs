@@ -37,8 +37,8 @@ fn a_corrupt_prewrite_affects_only_its_own_record() {
     assert!(found.corrupt_ranges[0].problem.contains("start_ts 200"), "{:?}", found.corrupt_ranges);
     assert_eq!(dead.unresolved_count(), 1);
 
-    // If the directory is corrupt too, any transaction may be missing. The store ends with the last record
-    // that is complete in files.
+    // If the directory is corrupt too, any transaction may be missing. The store ends with the last
+    // record that is complete in files.
     let nameless = crash_image(image.path());
     corrupt_bundle(nameless.path(), 150, 12);
     let dead = Store::open_read_only(nameless.path()).unwrap();
@@ -58,8 +58,8 @@ fn a_corrupt_bundle_reports_only_prewrites_that_are_needed() {
     drop(store);
     corrupt_bundle(image.path(), 110, -1);
     let dead = Store::open_read_only(image.path()).unwrap();
-    // Transaction 130 was rolled back, so nobody needs its prewrite. The commit of 120 can be read only once
-    // 110 has an outcome.
+    // Transaction 130 was rolled back, so nobody needs its prewrite. The commit of 120 can be read
+    // only once 110 has an outcome.
     let damage: Vec<_> =
         dead.verify().unwrap().corrupt_ranges.into_iter().map(|damage| damage.problem).collect();
     assert_eq!(damage.len(), 1, "{damage:?}");
@@ -82,7 +82,8 @@ fn corrupt_commits_stop_the_watermark_of_a_read_only_store() {
         Write::Commit(Commit { start_ts, commit_ts, extra: Bytes::from_static(extra) })
     };
     // One commit has an extra in the corrupt body. The other one is complete in the directory.
-    let commits_of_both = vec![prewrite(130), with_extra(110, 111, b""), with_extra(120, 121, b"extra")];
+    let commits_of_both =
+        vec![prewrite(130), with_extra(110, 111, b""), with_extra(120, 121, b"extra")];
     write_together(&store, commits_of_both).unwrap();
     store.write(rollback(130)).unwrap();
     store.write(prewrite(140)).unwrap();
@@ -115,7 +116,11 @@ fn a_corrupt_fragment_of_a_large_prewrite_is_reported() {
     store.write(prewrite_of(210, Bytes::from(vec![7; 3000]))).unwrap();
     let image = crash_image(dir.path());
     drop(store);
-    corrupt_value(image.path(), "pending", &[&210_u64.to_be_bytes()[..], &1_u32.to_be_bytes()].concat());
+    corrupt_value(
+        image.path(),
+        "pending",
+        &[&210_u64.to_be_bytes()[..], &1_u32.to_be_bytes()].concat(),
+    );
     let dead = Store::open_read_only(image.path()).unwrap();
     let found = dead.verify().unwrap();
     assert_eq!((found.records, found.range, found.corrupt_ranges.len()), (18, range(0, 191), 1));

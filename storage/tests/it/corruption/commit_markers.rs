@@ -17,7 +17,10 @@ fn a_store_with_a_corrupt_marker_or_stamp_does_not_open() {
         let copy = crash_image(dir.path());
         corrupt_value(copy.path(), cf, key);
         let error = Store::open(copy.path(), options()).unwrap_err();
-        assert!(matches!(&error, Error::Corrupt { position, .. } if position.contains(named)), "{error}");
+        assert!(
+            matches!(&error, Error::Corrupt { position, .. } if position.contains(named)),
+            "{error}"
+        );
     }
 }
 
@@ -40,8 +43,8 @@ fn a_corrupt_marker_stops_the_watermark_of_a_read_only_store() {
     assert_eq!(commits(&dead), all);
     let found = dead.verify().unwrap();
     assert_eq!((found.records, found.range), (13, range(0, 150)));
-    let what = "corrupt data at commit start_ts 150: the marker's checksum does not match; its commit_ts is unknown, so the \
-                store is readable only up to 150";
+    let what = "corrupt data at commit start_ts 150: the marker's checksum does not match; its \
+                commit_ts is unknown, so the store is readable only up to 150";
     assert_eq!(found.corrupt_ranges.len(), 1, "{:?}", found.corrupt_ranges);
     assert_eq!(
         (found.corrupt_ranges[0].problem.as_str(), found.corrupt_ranges[0].range.after.raw()),

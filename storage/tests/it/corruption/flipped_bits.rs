@@ -14,7 +14,8 @@ use super::{entry_offsets, newest};
 use crate::fixture;
 use crate::support::*;
 
-/// A store with records in files and in the write-ahead log, with gaps, a schema and an unresolved prewrite.
+/// A store with records in files and in the write-ahead log, with gaps, a schema and an unresolved
+/// prewrite.
 fn crashed_store() -> TempDir {
     copy_of(&fixture::crashed_store())
 }
@@ -33,12 +34,21 @@ fn files(dir: &Path) -> Vec<PathBuf> {
 
 /// Everything but the records.
 fn facts(store: &Store) -> Result<String, Error> {
-    let unresolved: Vec<_> = store.unresolved(9).into_iter().map(|prewrite| prewrite.start_ts).collect();
+    let unresolved: Vec<_> =
+        store.unresolved(9).into_iter().map(|prewrite| prewrite.start_ts).collect();
     let schema = store.schema(SchemaVersion(-1))?;
     let meta = store.get_meta("oracle")?;
     Ok(format!(
         "{:?}",
-        (store.uuid(), store.safe_point(), store.watermark(), store.gaps(), unresolved, schema, meta)
+        (
+            store.uuid(),
+            store.safe_point(),
+            store.watermark(),
+            store.gaps(),
+            unresolved,
+            schema,
+            meta
+        )
     ))
 }
 
@@ -53,13 +63,16 @@ fn outcome(opened: Result<Store, Error>, intact: &Store, place: &str) -> &'stati
     assert_eq!(store.safe_point(), intact.safe_point(), "{place}");
     let mut readable = 0;
     for row in rows(intact) {
-        let is_named = corrupt.iter().any(|corrupt| corrupt.range.contains(CommitTs::new(row.commit)));
+        let is_named =
+            corrupt.iter().any(|corrupt| corrupt.range.contains(CommitTs::new(row.commit)));
         match try_scan(&store, row.commit - 1, row.commit) {
             Ok(fragments) if row.commit <= store.watermark().raw() => {
                 assert_eq!(rows_of(&fragments), [row], "{place}");
                 readable += 1;
             }
-            other => assert!(is_named, "{place}: {} is outside of {corrupt:?}: {other:?}", row.commit),
+            other => {
+                assert!(is_named, "{place}: {} is outside of {corrupt:?}: {other:?}", row.commit)
+            }
         }
     }
     if readable > 0 { "partly readable" } else { "unreadable" }
@@ -79,16 +92,23 @@ fn a_flipped_bit_in_any_file_never_changes_a_result() {
             flip_bit(&dir.path().join(name), bit);
             let place = format!("bit {bit} of {name}");
             let reading = outcome(Store::open_read_only(dir.path()), &intact, &place);
-            assert_ne!(reading, "refused", "{place}: {:?}", Store::open_read_only(dir.path()).err());
+            assert_ne!(
+                reading,
+                "refused",
+                "{place}: {:?}",
+                Store::open_read_only(dir.path()).err()
+            );
             assert!(name.ends_with(".sst") || reading == "corrected", "{place}: {reading}");
-            let writing = outcome(Store::open(dir.path(), options()).inspect(barrier), &intact, &place);
+            let writing =
+                outcome(Store::open(dir.path(), options()).inspect(barrier), &intact, &place);
             *outcomes.entry((name.to_owned(), reading, writing)).or_insert(0) += 1;
         }
     }
     outcomes.iter().for_each(|outcome| println!("{outcome:?}"));
 }
 
-/// RocksDB alone takes a raised length for the end of the file, and never returns from some wrong types.
+/// RocksDB alone takes a raised length for the end of the file, and never returns from some wrong
+/// types.
 #[test]
 fn a_flipped_bit_in_the_header_of_an_entry_is_corrected() {
     let dir = crashed_store();
@@ -99,8 +119,12 @@ fn a_flipped_bit_in_the_header_of_an_entry_is_corrected() {
             for bit in (32..56).map(|bit| 8 * offset as u64 + bit) {
                 flip_bit(&file, bit);
                 let corrupt = Store::open_read_only(dir.path()).unwrap().corrupt_ranges();
-                let place =
-                    format!("bit {} of the byte at offset {} of {}", bit % 8, bit / 8, file.display());
+                let place = format!(
+                    "bit {} of the byte at offset {} of {}",
+                    bit % 8,
+                    bit / 8,
+                    file.display()
+                );
                 assert!(
                     matches!(&corrupt[..], [one] if one.range.is_empty() && one.problem.contains(&place)),
                     "{corrupt:?}"
@@ -115,7 +139,9 @@ fn a_flipped_bit_in_the_header_of_an_entry_is_corrected() {
 #[test]
 fn a_pump_corrects_a_flipped_bit_in_each_of_its_log_files() {
     let dir = crashed_store();
-    for file in [newest(dir.path(), "log"), files(dir.path()).pop().unwrap(), dir.path().join("CURRENT")] {
+    for file in
+        [newest(dir.path(), "log"), files(dir.path()).pop().unwrap(), dir.path().join("CURRENT")]
+    {
         flip_bit(&file, bits(&file) / 2);
     }
     assert_eq!(Store::open_read_only(dir.path()).unwrap().corrupt_ranges().len(), 3);
@@ -141,10 +167,15 @@ fn a_reader_needs_only_one_copy_of_meta() {
     let intact = Store::open_read_only(original.path()).unwrap();
     let families = rocksdb::DB::list_cf(&Default::default(), original.path()).unwrap();
     let db =
-        rocksdb::DB::open_cf_for_read_only(&Default::default(), original.path(), families, false).unwrap();
+        rocksdb::DB::open_cf_for_read_only(&Default::default(), original.path(), families, false)
+            .unwrap();
     for family in ["meta", "default"] {
-        let file =
-            db.live_files().unwrap().into_iter().find(|file| file.column_family_name == family).unwrap();
+        let file = db
+            .live_files()
+            .unwrap()
+            .into_iter()
+            .find(|file| file.column_family_name == family)
+            .unwrap();
         // In the entries, in the properties, and in the footer.
         for bit in [20, 8 * (file.size as u64 - 500), 8 * file.size as u64 - 2] {
             let dir = copy_of(&original);

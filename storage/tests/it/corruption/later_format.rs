@@ -23,7 +23,8 @@ fn a_later_format_is_refused_with_the_version_that_reads_it() {
         let later_version = || {
             let mut options = rocksdb::Options::default();
             options.create_missing_column_families(true);
-            rocksdb::DB::open_cf(&options, dir.path(), FAMILIES.into_iter().chain(new_family)).unwrap()
+            rocksdb::DB::open_cf(&options, dir.path(), FAMILIES.into_iter().chain(new_family))
+                .unwrap()
         };
         let db = later_version();
         let meta = db.cf_handle("meta").unwrap();
@@ -32,14 +33,18 @@ fn a_later_format_is_refused_with_the_version_that_reads_it() {
             db.get_cf(meta, "written-by").unwrap(),
             Some(meta_value(env!("CARGO_PKG_VERSION").as_bytes()))
         );
-        db.put_cf(meta, "stamp", meta_value(&[&99_u32.to_be_bytes(), &stamp[12..]].concat())).unwrap();
+        db.put_cf(meta, "stamp", meta_value(&[&99_u32.to_be_bytes(), &stamp[12..]].concat()))
+            .unwrap();
         db.put_cf(meta, "written-by", meta_value(b"7.1.0")).unwrap();
         drop(db);
 
         for opened in [Store::open_read_only(dir.path()), Store::open(dir.path(), options())] {
             let error = opened.unwrap_err();
             assert!(matches!(error, Error::NewerFormat { found: 99, .. }), "{error}");
-            assert!(error.to_string().contains("which version 7.1.0 has written, has format 99"), "{error}");
+            assert!(
+                error.to_string().contains("which version 7.1.0 has written, has format 99"),
+                "{error}"
+            );
         }
 
         // The records are unchanged.

@@ -18,8 +18,12 @@ use crate::support::*;
 /// Opens the directory with RocksDB itself, to change its entries.
 fn edit(dir: &Path, edit: impl FnOnce(&rocksdb::DB)) {
     let options = rocksdb::Options::default();
-    let db = rocksdb::DB::open_cf(&options, dir, ["bundle", "pending", "commit", "log", "schema", "meta"])
-        .unwrap();
+    let db = rocksdb::DB::open_cf(
+        &options,
+        dir,
+        ["bundle", "pending", "commit", "log", "schema", "meta"],
+    )
+    .unwrap();
     edit(&db);
     db.flush().unwrap();
 }
@@ -46,7 +50,8 @@ fn corrupt_file(path: &Path) {
 fn entry_offsets(path: &Path) -> Vec<usize> {
     let bytes = std::fs::read(path).unwrap();
     assert!(bytes.len() < 32 << 10);
-    let next = |at: &usize| Some(at + 7 + usize::from(u16::from_le_bytes([bytes[at + 4], bytes[at + 5]])));
+    let next =
+        |at: &usize| Some(at + 7 + usize::from(u16::from_le_bytes([bytes[at + 4], bytes[at + 5]])));
     std::iter::successors(Some(0), |at| next(at).filter(|next| *next < bytes.len())).collect()
 }
 
@@ -83,7 +88,8 @@ fn filled(dir: &Path) -> Store {
     store_with(dir, (10..50).step_by(2))
 }
 
-/// The commits 11, 21, …, 91 are in files, 111 … 191 only in the write-ahead log, and 200 is unresolved.
+/// The commits 11, 21, …, 91 are in files, 111 … 191 only in the write-ahead log, and 200 is
+/// unresolved.
 fn half_flushed(dir: &Path) -> Store {
     let store = store_with(dir, (10..100).step_by(10));
     store.flush().unwrap();
@@ -101,14 +107,16 @@ fn commits(store: &Store) -> Vec<u64> {
     rows(store).iter().map(|row| row.commit).collect()
 }
 
-/// Changes a byte of the bundle whose first prewrite is `start`. A negative position counts from the end.
+/// Changes a byte of the bundle whose first prewrite is `start`. A negative position counts from
+/// the end.
 fn corrupt_bundle(dir: &Path, start: u64, at: isize) {
     edit(dir, |db| {
         let family = db.cf_handle("bundle").unwrap();
         let mut all = db.iterator_cf(family, rocksdb::IteratorMode::Start).map(Result::unwrap);
         // After the header and two numbers comes the first start_ts: twice its value, as a varint.
         let first = [((2 * start) as u8) | 0x80, (start >> 6) as u8];
-        let (key, value) = all.find(|(_, value)| value[12] > 0 && value[14..].starts_with(&first)).unwrap();
+        let (key, value) =
+            all.find(|(_, value)| value[12] > 0 && value[14..].starts_with(&first)).unwrap();
         let mut value = value.into_vec();
         let at = if at < 0 { value.len() - at.unsigned_abs() } else { at.unsigned_abs() };
         value[at] ^= 1;

@@ -20,7 +20,11 @@ fn a_corrupt_record_is_named_and_earlier_ones_can_be_read() {
         && position.contains(".sst")),
         "{error}"
     );
-    assert_eq!(rows_of(&try_scan(&store, 19, 100).unwrap())[0].commit, 21, "what lies behind it can be read");
+    assert_eq!(
+        rows_of(&try_scan(&store, 19, 100).unwrap())[0].commit,
+        21,
+        "what lies behind it can be read"
+    );
 }
 
 #[test]

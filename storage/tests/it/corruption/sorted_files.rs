@@ -20,10 +20,14 @@ fn files_of_records(dir: &Path) -> Vec<(PathBuf, i32)> {
     let mut files = db.live_files().unwrap();
     files.retain(|file| file.column_family_name == "log");
     files.sort_by(|a, b| a.start_key.cmp(&b.start_key));
-    files.into_iter().map(|file| (dir.join(file.name.trim_start_matches('/')), file.level)).collect()
+    files
+        .into_iter()
+        .map(|file| (dir.join(file.name.trim_start_matches('/')), file.level))
+        .collect()
 }
 
-/// A store with three files outside of level 0. The one that is returned has the commits 111, 121, …, 191.
+/// A store with three files outside of level 0. The one that is returned has the commits 111, 121,
+/// …, 191.
 fn three_files() -> (TempDir, PathBuf) {
     let dir = quick_dir();
     for first in [10, 110, 210] {
@@ -41,7 +45,8 @@ fn three_files() -> (TempDir, PathBuf) {
     (dir, middle)
 }
 
-/// Makes the first entry of the properties claim a length of 4 GiB. RocksDB alone then reads outside of its buffer.
+/// Makes the first entry of the properties claim a length of 4 GiB. RocksDB alone then reads
+/// outside of its buffer.
 fn overwrite_properties(file: &Path) {
     let mut bytes = fs::read(file).unwrap();
     let first_key = bytes.windows(8).position(|key| key == b"rocksdb.").unwrap();

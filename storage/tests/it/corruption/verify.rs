@@ -50,11 +50,19 @@ fn verify_continues_after_a_corrupt_block() {
     // Everything outside of the range can be read.
     let mut outside = 0_u64;
     for at in (0..400).map(|n| 11 + 2 * n).filter(|at| !damaged.contains(CommitTs::new(*at))) {
-        assert_eq!(try_scan(&store, at - 1, at).unwrap().len(), 1, "commit {at} is outside of {damaged}");
+        assert_eq!(
+            try_scan(&store, at - 1, at).unwrap().len(),
+            1,
+            "commit {at} is outside of {damaged}"
+        );
         outside += 1;
     }
     // The range also has the last record before the block, because others may share its commit_ts.
-    assert!((outside..=outside + 1).contains(&found.records), "{} read outside of {damaged}", found.records);
+    assert!(
+        (outside..=outside + 1).contains(&found.records),
+        "{} read outside of {damaged}",
+        found.records
+    );
     let through = damaged.through.raw();
     let behind = rows_of(&try_scan(&store, through, 900).unwrap());
     assert!(behind.first().is_none_or(|row| row.commit == through + 1 + through % 2));
@@ -84,15 +92,18 @@ fn verify_ends_at_a_corrupt_block_above_the_watermark() {
 fn verify_checks_the_schema_and_the_metadata() {
     let dir = tempfile::tempdir().unwrap();
     let store = store_with(dir.path(), (10..100).step_by(10));
-    let object = |id| SchemaEntry { kind: 2, id, schema_version: SchemaVersion(5), value: "object".into() };
+    let object =
+        |id| SchemaEntry { kind: 2, id, schema_version: SchemaVersion(5), value: "object".into() };
     store.put_schema(vec![object(7), object(8)], SchemaVersion(5)).unwrap();
     store.put_meta("peers", b"some").unwrap();
     store.close().unwrap();
-    let object = [&[2][..], &(7_u64 ^ 1 << 63).to_be_bytes(), &(5_u64 ^ 1 << 63).to_be_bytes()].concat();
+    let object =
+        [&[2][..], &(7_u64 ^ 1 << 63).to_be_bytes(), &(5_u64 ^ 1 << 63).to_be_bytes()].concat();
     corrupt_value(dir.path(), "schema", &object);
     corrupt_value(dir.path(), "meta", b"user/peers");
     let found = Store::open_read_only(dir.path()).unwrap().verify().unwrap();
-    let what: Vec<&str> = found.corrupt_ranges.iter().map(|damage| damage.problem.as_str()).collect();
+    let what: Vec<&str> =
+        found.corrupt_ranges.iter().map(|damage| damage.problem.as_str()).collect();
     assert_eq!(
         what,
         [

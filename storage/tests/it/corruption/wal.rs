@@ -24,7 +24,12 @@ fn a_torn_tail_of_the_write_ahead_log_was_never_acknowledged() {
         std::fs::write(newest(torn.path(), "log"), &whole[..whole.len() - cut]).unwrap();
         let found = rows(&open(torn.path()));
         let all = rows(&store);
-        assert!(found.len() + 1 >= all.len() && all.starts_with(&found), "{} of {}", found.len(), all.len());
+        assert!(
+            found.len() + 1 >= all.len() && all.starts_with(&found),
+            "{} of {}",
+            found.len(),
+            all.len()
+        );
     }
 }
 
@@ -32,7 +37,8 @@ fn a_torn_tail_of_the_write_ahead_log_was_never_acknowledged() {
 fn a_sector_of_zeros_is_cut_off_only_if_it_was_never_synced() {
     let dir = tempfile::tempdir().unwrap();
     let store = filled(dir.path());
-    let noise = (0..400_u64).flat_map(|n| n.pow(3).wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes());
+    let noise =
+        (0..400_u64).flat_map(|n| n.pow(3).wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes());
     store.write(prewrite_of(100, noise.collect())).unwrap();
     let offsets = entry_offsets(&newest(dir.path(), "log"));
     let with_zeros_in_entry_at = |offset: usize| {
@@ -68,12 +74,14 @@ fn an_incomplete_entry_of_an_unknown_type_is_damage() {
     assert_eq!(readable_range(image.path(), &store), range(10, 49));
 }
 
-/// A flush writes two entries with one sync. A power failure may lose a sector of the first, and keep the second.
+/// A flush writes two entries with one sync. A power failure may lose a sector of the first, and
+/// keep the second.
 #[test]
 fn a_hole_in_the_last_change_of_the_manifest_is_a_torn_end() {
     let dir = quick_dir();
     fixture::copy(&fixture::fixtures().join("format-3"), dir.path());
-    let manifest = dir.path().join(std::fs::read_to_string(dir.path().join("CURRENT")).unwrap().trim());
+    let manifest =
+        dir.path().join(std::fs::read_to_string(dir.path().join("CURRENT")).unwrap().trim());
     let mut bytes = std::fs::read(&manifest).unwrap();
     let offsets = entry_offsets(&manifest);
     let last_entry = bytes[offsets[offsets.len() - 1]..].to_vec();
@@ -93,8 +101,8 @@ fn sizes(dir: &Path) -> BTreeMap<PathBuf, u64> {
     paths.map(|path| (path.clone(), path.metadata().unwrap().len())).collect()
 }
 
-/// Checks that a pump refuses the damaged copy of `intact`, and that a reader gets all records of the range that it
-/// returns.
+/// Checks that a pump refuses the damaged copy of `intact`, and that a reader gets all records of
+/// the range that it returns.
 fn readable_range(damaged: &Path, intact: &Store) -> Range {
     let before = sizes(damaged);
     let refused = Store::open(damaged, options()).unwrap_err();
@@ -103,7 +111,9 @@ fn readable_range(damaged: &Path, intact: &Store) -> Range {
     let store = Store::open_read_only(damaged).unwrap();
     let begin = store.gaps().last().map_or(store.safe_point(), |gap| gap.range.through);
     let readable = Range { after: begin, through: store.watermark() };
-    let [corrupt] = &store.verify().unwrap().corrupt_ranges[..] else { panic!("{:?}", store.verify()) };
+    let [corrupt] = &store.verify().unwrap().corrupt_ranges[..] else {
+        panic!("{:?}", store.verify())
+    };
     assert_eq!(
         (readable.through, corrupt.range),
         (readable_through, Range { after: readable_through, through: CommitTs::MAX })
@@ -156,8 +166,8 @@ fn no_lost_entry_hides_a_record_in_silence() {
     }
 }
 
-/// The store flushes one column family after the other. So the watermark in a file may cover commits that are only in the
-/// write-ahead log.
+/// The store flushes one column family after the other. So the watermark in a file may cover
+/// commits that are only in the write-ahead log.
 #[test]
 fn a_flushed_watermark_does_not_cover_lost_commits() {
     let dir = tempfile::tempdir().unwrap();
@@ -165,11 +175,15 @@ fn a_flushed_watermark_does_not_cover_lost_commits() {
     let store = store_with(dir.path(), (20..50).step_by(2));
     let image = crash_image(dir.path());
     let log = newest(image.path(), "log");
-    let options =
-        rocksdb::Options::default().get_options_from_string("avoid_flush_during_recovery=true").unwrap();
-    let db =
-        rocksdb::DB::open_cf(&options, image.path(), rocksdb::DB::list_cf(&options, image.path()).unwrap())
-            .unwrap();
+    let options = rocksdb::Options::default()
+        .get_options_from_string("avoid_flush_during_recovery=true")
+        .unwrap();
+    let db = rocksdb::DB::open_cf(
+        &options,
+        image.path(),
+        rocksdb::DB::list_cf(&options, image.path()).unwrap(),
+    )
+    .unwrap();
     db.flush_cf(db.cf_handle("meta").unwrap()).unwrap();
     drop(db);
     corrupt_file(&log);

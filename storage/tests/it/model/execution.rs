@@ -75,15 +75,20 @@ impl World {
                         self.store.write(p(*start)).unwrap();
                         return;
                     }
-                    let row = self.records.values().nth(at - self.unresolved.len()).unwrap().clone();
+                    let row =
+                        self.records.values().nth(at - self.unresolved.len()).unwrap().clone();
                     if row.fake {
                         self.store.write(Write::Fake(CommitTs::new(row.commit))).unwrap();
                     } else {
-                        // If the store has forgotten the transaction, the repeated prewrite is unresolved
-                        // until its commit is repeated, too.
+                        // If the store has forgotten the transaction, the repeated prewrite is
+                        // unresolved until its commit is repeated, too.
                         let known = self.late.contains(&(row.commit, row.start));
                         let again = self.store.write(p(row.start));
-                        assert_eq!(matches!(again, Err(Error::LateCommit { .. })), known, "{again:?}");
+                        assert_eq!(
+                            matches!(again, Err(Error::LateCommit { .. })),
+                            known,
+                            "{again:?}"
+                        );
                         self.commit_again(&row);
                     }
                 }
@@ -167,7 +172,10 @@ impl World {
                 let written = std::thread::scope(|threads| {
                     let writers: Vec<_> =
                         (0..4).map(|_| threads.spawn(|| write().collect::<Vec<_>>())).collect();
-                    writers.into_iter().flat_map(|writer| writer.join().unwrap()).collect::<Vec<_>>()
+                    writers
+                        .into_iter()
+                        .flat_map(|writer| writer.join().unwrap())
+                        .collect::<Vec<_>>()
                 });
                 self.tso = tso.into_inner();
                 written.into_iter().for_each(|row| self.add(row));
@@ -201,7 +209,9 @@ impl World {
                 let before = self.store.safe_point().raw();
                 let after = self.store.gc(CommitTs::new(target)).unwrap().raw();
                 assert!(
-                    after >= before && after <= before.max(target) && after <= self.store.watermark().raw()
+                    after >= before
+                        && after <= before.max(target)
+                        && after <= self.store.watermark().raw()
                 );
                 if after > before {
                     self.late.retain(|(at, _)| *at > after);
@@ -221,7 +231,8 @@ impl World {
                 self.store.close().unwrap();
                 self.store = Store::open(image.path(), options_with_oracle()).unwrap();
                 self.dir = image;
-                // The watermark may be lower after a crash. `check` verifies that the records are the same.
+                // The watermark may be lower after a crash. `check` verifies that the records are
+                // the same.
                 self.watermark = 0;
                 self.forget_late();
             }
@@ -241,8 +252,8 @@ impl World {
         }
     }
 
-    /// Repeats the commit of a record. If the record is purged and its prewrite was repeated, the commit is
-    /// late.
+    /// Repeats the commit of a record. If the record is purged and its prewrite was repeated, the
+    /// commit is late.
     fn commit_again(&mut self, row: &Row) {
         match self.store.write(commit(row.start, row.commit)) {
             Ok(()) => {}

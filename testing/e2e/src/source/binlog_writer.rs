@@ -65,14 +65,16 @@ impl BinlogWriter {
     async fn write(&self, pump: Channel, binlog: &Binlog) -> anyhow::Result<()> {
         let payload = Bytes::from(binlog.encode_to_vec());
         let mut client = PumpClient::new(pump).max_encoding_message_size(usize::MAX);
-        let answer =
-            client.write_binlog(WriteBinlogReq { cluster_id: self.cluster, payload }).await?.into_inner();
+        let answer = client
+            .write_binlog(WriteBinlogReq { cluster_id: self.cluster, payload })
+            .await?
+            .into_inner();
         ensure!(answer.errmsg.is_empty(), "{}", answer.errmsg);
         Ok(())
     }
 
-    /// Runs transactions in parallel. They commit in the given order, or all at the same commit_ts. Returns the
-    /// last commit_ts.
+    /// Runs transactions in parallel. They commit in the given order, or all at the same commit_ts.
+    /// Returns the last commit_ts.
     pub(super) async fn transactions(
         &mut self,
         values: Vec<Bytes>,
@@ -89,11 +91,12 @@ impl BinlogWriter {
             };
             binlogs.push((self.pump().context("no pump")?, binlog));
         }
-        try_join_all(binlogs.iter().rev().map(|(pump, binlog)| self.write(pump.clone(), binlog))).await?;
+        try_join_all(binlogs.iter().rev().map(|(pump, binlog)| self.write(pump.clone(), binlog)))
+            .await?;
         let mut last = None;
         for (_, binlog) in &mut binlogs {
-            // Fetch the commit_ts only now, after the pumps have acknowledged the prewrites. Their watermarks
-            // rely on this order.
+            // Fetch the commit_ts only now, after the pumps have acknowledged the prewrites. Their
+            // watermarks rely on this order.
             let commit_ts = match (last, commit_ts_choice) {
                 (Some(commit_ts), CommitTsChoice::Shared) => commit_ts,
                 _ => self.oracle.now().await?.raw(),
@@ -103,12 +106,17 @@ impl BinlogWriter {
             binlog.prewrite_value = None;
             last = Some(commit_ts);
         }
-        try_join_all(binlogs.iter().rev().map(|(pump, binlog)| self.write(pump.clone(), binlog))).await?;
+        try_join_all(binlogs.iter().rev().map(|(pump, binlog)| self.write(pump.clone(), binlog)))
+            .await?;
         Ok(last)
     }
 
     /// Sends schema objects to all pumps.
-    async fn schema(&self, objects: Vec<SchemaObject>, version: SchemaVersion) -> anyhow::Result<()> {
+    async fn schema(
+        &self,
+        objects: Vec<SchemaObject>,
+        version: SchemaVersion,
+    ) -> anyhow::Result<()> {
         for pump in &self.pumps {
             let request = PutSchemaRequest {
                 cluster_id: self.cluster,
@@ -123,7 +131,8 @@ impl BinlogWriter {
     /// Sends the schema of a step of a running index drop.
     pub(super) async fn index_drop_step(&self, database: i64, table: &Table) -> anyhow::Result<()> {
         let key = table_key(database, table.id);
-        let object = table_object(&key, database, &table.json, table.version)?.context("no table")?;
+        let object =
+            table_object(&key, database, &table.json, table.version)?.context("no table")?;
         self.schema(vec![enforced_indexes_object(&object)?], table.version).await
     }
 

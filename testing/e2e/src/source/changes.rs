@@ -28,7 +28,9 @@ pub(super) fn change(
 fn insert(live: &mut LiveTable, rng: &mut SmallRng, out: &mut Vec<Mutation>) -> anyhow::Result<()> {
     // Sometimes reuse an old key.
     let handle = match live.next_handle {
-        1.. if live.table.pk_is_handle && rng.random_bool(0.3) => rng.random_range(1..=live.next_handle),
+        1.. if live.table.pk_is_handle && rng.random_bool(0.3) => {
+            rng.random_range(1..=live.next_handle)
+        }
         last => last + 1,
     };
     let row = values::random_row(rng, &live.table, handle);
@@ -49,7 +51,10 @@ fn some_handle(live: &LiveTable, rng: &mut SmallRng) -> Option<i64> {
 /// Changes some values of a row, but never its integer key.
 fn changed_row(live: &LiveTable, rng: &mut SmallRng, handle: i64, row: &Row) -> Row {
     let fresh = values::random_row(rng, &live.table, handle);
-    row.iter().zip(fresh).map(|(old, new)| if rng.random_bool(0.4) { new } else { old.clone() }).collect()
+    row.iter()
+        .zip(fresh)
+        .map(|(old, new)| if rng.random_bool(0.4) { new } else { old.clone() })
+        .collect()
 }
 
 fn update(live: &mut LiveTable, rng: &mut SmallRng, out: &mut Vec<Mutation>) -> anyhow::Result<()> {
@@ -73,9 +78,16 @@ fn is_handle(table: &Table, at: usize) -> bool {
 }
 
 /// Exchanges the values of two rows, including those in unique keys. Only the integer keys stay.
-fn swap_values(live: &mut LiveTable, rng: &mut SmallRng, out: &mut Vec<Mutation>) -> anyhow::Result<()> {
-    let (Some(one), Some(two)) = (some_handle(live, rng), some_handle(live, rng)) else { return Ok(()) };
-    let (Some(first), Some(second)) = (live.rows.get(&one).cloned(), live.rows.get(&two).cloned()) else {
+fn swap_values(
+    live: &mut LiveTable,
+    rng: &mut SmallRng,
+    out: &mut Vec<Mutation>,
+) -> anyhow::Result<()> {
+    let (Some(one), Some(two)) = (some_handle(live, rng), some_handle(live, rng)) else {
+        return Ok(());
+    };
+    let (Some(first), Some(second)) = (live.rows.get(&one).cloned(), live.rows.get(&two).cloned())
+    else {
         return Ok(());
     };
     let key = |at: usize| is_handle(&live.table, at);
@@ -114,7 +126,11 @@ fn delete(live: &mut LiveTable, rng: &mut SmallRng, out: &mut Vec<Mutation>) -> 
 }
 
 /// Inserts copies of a row, if no unique key forbids it.
-fn insert_copies(live: &mut LiveTable, rng: &mut SmallRng, out: &mut Vec<Mutation>) -> anyhow::Result<()> {
+fn insert_copies(
+    live: &mut LiveTable,
+    rng: &mut SmallRng,
+    out: &mut Vec<Mutation>,
+) -> anyhow::Result<()> {
     let template = some_handle(live, rng).and_then(|handle| live.rows.get(&handle).cloned());
     let Some(row) = template else { return Ok(()) };
     for _ in 0..rng.random_range(2..6) {
@@ -142,7 +158,9 @@ pub(super) fn repeat_values(
         let table = live.table.clone();
         let like = |mut row: Row| {
             for part in index.columns.iter().filter(|part| !is_handle(&table, part.offset)) {
-                if let (Some(slot), Some(value)) = (row.get_mut(part.offset), template.get(part.offset)) {
+                if let (Some(slot), Some(value)) =
+                    (row.get_mut(part.offset), template.get(part.offset))
+                {
                     slot.clone_from(value);
                 }
             }
@@ -166,7 +184,11 @@ pub(super) fn repeat_values(
     Ok(())
 }
 
-fn insert_many(live: &mut LiveTable, rng: &mut SmallRng, out: &mut Vec<Mutation>) -> anyhow::Result<()> {
+fn insert_many(
+    live: &mut LiveTable,
+    rng: &mut SmallRng,
+    out: &mut Vec<Mutation>,
+) -> anyhow::Result<()> {
     for _ in 0..rng.random_range(20..200) {
         insert(live, rng, out)?;
     }
@@ -174,7 +196,11 @@ fn insert_many(live: &mut LiveTable, rng: &mut SmallRng, out: &mut Vec<Mutation>
 }
 
 /// Deletes or updates all rows, or every second one.
-fn change_many(live: &mut LiveTable, rng: &mut SmallRng, out: &mut Vec<Mutation>) -> anyhow::Result<()> {
+fn change_many(
+    live: &mut LiveTable,
+    rng: &mut SmallRng,
+    out: &mut Vec<Mutation>,
+) -> anyhow::Result<()> {
     let deleting = rng.random_bool(0.5);
     let step = rng.random_range(1..3);
     let handles: Vec<i64> = live.rows.keys().copied().step_by(step).collect();

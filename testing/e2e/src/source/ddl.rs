@@ -84,7 +84,8 @@ impl Source {
         let id = TableId(self.id());
         let name = self.name("t");
         let version = self.next_version();
-        let mut live = LiveTable::new(&database.name, random_table(&mut self.rng, id, &name, version));
+        let mut live =
+            LiveTable::new(&database.name, random_table(&mut self.rng, id, &name, version));
         let ids = [self.id(), self.id(), self.id()];
         if self.rng.random_bool(0.7) && !self.has_real_ddl_texts {
             live.add_partitions(ids);
@@ -128,7 +129,8 @@ impl Source {
         let Some(one) = self.tables.get(at) else { return Ok(()) };
         let database = one.database.clone();
         let first = one.table.name.clone();
-        let other = self.tables.iter().position(|t| t.database == database && t.table.name != first);
+        let other =
+            self.tables.iter().position(|t| t.database == database && t.table.name != first);
         let Some(other) = other else { return Ok(()) };
         let second = self.tables.get(other).map(|t| t.table.name.clone()).unwrap_or_default();
         let between = self.name("between");
@@ -156,13 +158,17 @@ impl Source {
 
     async fn drop_column(&mut self, at: usize) -> anyhow::Result<()> {
         let Some(live) = self.tables.get(at) else { return Ok(()) };
-        let unindexed =
-            |c: &&Column| !live.table.indexes.iter().any(|i| i.columns.iter().any(|p| p.offset == c.offset));
-        let places: Vec<usize> = live.table.columns.iter().filter(unindexed).map(|c| c.offset).collect();
+        let unindexed = |c: &&Column| {
+            !live.table.indexes.iter().any(|i| i.columns.iter().any(|p| p.offset == c.offset))
+        };
+        let places: Vec<usize> =
+            live.table.columns.iter().filter(unindexed).map(|c| c.offset).collect();
         if live.table.columns.len() < 3 || places.is_empty() {
             return Ok(());
         }
-        let Some(place) = places.get(self.rng.random_range(0..places.len())).copied() else { return Ok(()) };
+        let Some(place) = places.get(self.rng.random_range(0..places.len())).copied() else {
+            return Ok(());
+        };
         let version = self.next_version();
         self.alter(at, job_type::DROP_COLUMN, "ALTER TABLE … DROP COLUMN", |live| {
             let mut table = live.table.clone();
@@ -177,14 +183,18 @@ impl Source {
         let name = self.name("i");
         let unique = self.rng.random_bool(0.5);
         let Some(live) = self.tables.get(at) else { return Ok(()) };
-        let Some(index) = random_index(&mut self.rng, &live.table, &name, unique) else { return Ok(()) };
+        let Some(index) = random_index(&mut self.rng, &live.table, &name, unique) else {
+            return Ok(());
+        };
         // The model only knows how letters compare in a collation.
         let plain = |value: &Option<Value>| match value {
             Some(Value::Text(text)) => !text.is_empty() && text.iter().all(u8::is_ascii_alphabetic),
             _ => true,
         };
-        let known =
-            index.columns.iter().all(|p| live.rows.values().all(|row| row.get(p.offset).is_some_and(plain)));
+        let known = index
+            .columns
+            .iter()
+            .all(|p| live.rows.values().all(|row| row.get(p.offset).is_some_and(plain)));
         if live.table.indexes.len() > 4 || (unique && !(known && live.could_be_unique(&index))) {
             return Ok(());
         }
@@ -199,8 +209,12 @@ impl Source {
 
     async fn drop_index(&mut self, at: usize) -> anyhow::Result<()> {
         let Some(live) = self.tables.get(at) else { return Ok(()) };
-        let Some(place) = live.table.indexes.iter().position(|index| !index.primary) else { return Ok(()) };
-        if live.table.indexes.get(place).is_some_and(|index| index.unique) && self.rng.random_bool(0.8) {
+        let Some(place) = live.table.indexes.iter().position(|index| !index.primary) else {
+            return Ok(());
+        };
+        if live.table.indexes.get(place).is_some_and(|index| index.unique)
+            && self.rng.random_bool(0.8)
+        {
             return self.drop_index_in_steps(at, place).await;
         }
         let version = self.next_version();
@@ -212,8 +226,8 @@ impl Source {
         .await
     }
 
-    /// Drops a unique index in steps, as TiDB does. After the first step, rows may violate the index. The
-    /// DDL's binlog follows the last step.
+    /// Drops a unique index in steps, as TiDB does. After the first step, rows may violate the
+    /// index. The DDL's binlog follows the last step.
     async fn drop_index_in_steps(&mut self, at: usize, place: usize) -> anyhow::Result<()> {
         let Some(database) = self.database_of(at) else { return Ok(()) };
         let version = self.next_version();
@@ -235,14 +249,19 @@ impl Source {
         let Some(live) = self.tables.get_mut(at) else { return Ok(()) };
         live.set_definition(live.table.clone(), version);
         let table = live.table.clone();
-        let query = format!("ALTER TABLE `{}`.`{}` DROP INDEX `{}`;", database.name, table.name, index.name);
+        let query = format!(
+            "ALTER TABLE `{}`.`{}` DROP INDEX `{}`;",
+            database.name, table.name, index.name
+        );
         self.run_on(&database, job_type::DROP_INDEX, &table, table.id, query).await
     }
 
     async fn widen(&mut self, at: usize) -> anyhow::Result<()> {
         let Some(live) = self.tables.get(at) else { return Ok(()) };
         let narrow = |c: &&Column| matches!(c.ty.tp, tp::LONG | tp::VARCHAR);
-        let Some(place) = live.table.columns.iter().find(narrow).map(|c| c.offset) else { return Ok(()) };
+        let Some(place) = live.table.columns.iter().find(narrow).map(|c| c.offset) else {
+            return Ok(());
+        };
         let version = self.next_version();
         self.alter(at, job_type::MODIFY_COLUMN, "ALTER TABLE … MODIFY COLUMN", |live| {
             let mut table = live.table.clone();
@@ -259,17 +278,20 @@ impl Source {
         .await
     }
 
-    /// Changes the type of a column, in a session with a random time zone. The column gets a new id.
+    /// Changes the type of a column, in a session with a random time zone. The column gets a new
+    /// id.
     async fn change_type(&mut self, at: usize) -> anyhow::Result<()> {
         let Some(live) = self.tables.get_mut(at) else { return Ok(()) };
-        let unindexed =
-            |c: &&Column| !live.table.indexes.iter().any(|i| i.columns.iter().any(|p| p.offset == c.offset));
+        let unindexed = |c: &&Column| {
+            !live.table.indexes.iter().any(|i| i.columns.iter().any(|p| p.offset == c.offset))
+        };
         let fitting = live.table.columns.iter().filter(unindexed).find_map(|old| {
             let ty = another_type(&mut self.rng, &old.ty)?;
             Some((old.clone(), ty))
         });
         let Some((old, ty)) = fitting else { return Ok(()) };
-        // The new values depend on the session's time zone. Without it, a reader of texts rightly stops.
+        // The new values depend on the session's time zone. Without it, a reader of texts rightly
+        // stops.
         if self.has_real_ddl_texts && old.ty.tp == tp::TIMESTAMP {
             return Ok(());
         }
@@ -289,7 +311,9 @@ impl Source {
         self.alter_in(at, job_type::MODIFY_COLUMN, "ALTER TABLE … MODIFY COLUMN", offset, |live| {
             let mut table = live.table.clone();
             for (handle, value) in changed {
-                if let Some(slot) = live.rows.get_mut(&handle).and_then(|row| row.get_mut(old.offset)) {
+                if let Some(slot) =
+                    live.rows.get_mut(&handle).and_then(|row| row.get_mut(old.offset))
+                {
                     *slot = Some(value);
                 }
             }
@@ -307,24 +331,31 @@ impl Source {
         let renamed = self.name("renamed");
         let version = self.next_version();
         let Some(live) = self.tables.get_mut(at) else { return Ok(()) };
-        let unindexed =
-            |c: &&Column| !live.table.indexes.iter().any(|i| i.columns.iter().any(|p| p.offset == c.offset));
-        let places: Vec<usize> = live.table.columns.iter().filter(unindexed).map(|c| c.offset).collect();
+        let unindexed = |c: &&Column| {
+            !live.table.indexes.iter().any(|i| i.columns.iter().any(|p| p.offset == c.offset))
+        };
+        let places: Vec<usize> =
+            live.table.columns.iter().filter(unindexed).map(|c| c.offset).collect();
         live.last_column += 1;
         let (column, value) = added_column(&mut self.rng, live.last_column, &added);
-        self.alter(at, job_type::MULTI_SCHEMA_CHANGE, "ALTER TABLE … ADD, DROP, RENAME COLUMN", |live| {
-            let mut table = live.table.clone();
-            if let [gone, .., other] = places.as_slice() {
-                if let Some(column) = table.columns.get_mut(*other) {
-                    column.name = renamed;
+        self.alter(
+            at,
+            job_type::MULTI_SCHEMA_CHANGE,
+            "ALTER TABLE … ADD, DROP, RENAME COLUMN",
+            |live| {
+                let mut table = live.table.clone();
+                if let [gone, .., other] = places.as_slice() {
+                    if let Some(column) = table.columns.get_mut(*other) {
+                        column.name = renamed;
+                    }
+                    table.columns.remove(*gone);
+                    live.rows.values_mut().for_each(|row: &mut Row| drop(row.remove(*gone)));
                 }
-                table.columns.remove(*gone);
-                live.rows.values_mut().for_each(|row: &mut Row| drop(row.remove(*gone)));
-            }
-            table.columns.insert(1, column);
-            live.rows.values_mut().for_each(|row: &mut Row| row.insert(1, Some(value.clone())));
-            live.set_definition(table, version);
-        })
+                table.columns.insert(1, column);
+                live.rows.values_mut().for_each(|row: &mut Row| row.insert(1, Some(value.clone())));
+                live.set_definition(table, version);
+            },
+        )
         .await
     }
 
@@ -332,7 +363,8 @@ impl Source {
     async fn cancel_add_index(&mut self, at: usize) -> anyhow::Result<()> {
         let Some(database) = self.database_of(at) else { return Ok(()) };
         let Some(table) = self.tables.get(at).map(|live| live.table.clone()) else { return Ok(()) };
-        let query = format!("ALTER TABLE `{}`.`{}` ADD UNIQUE INDEX (…);", database.name, table.name);
+        let query =
+            format!("ALTER TABLE `{}`.`{}` ADD UNIQUE INDEX (…);", database.name, table.name);
         let kind = job_type::ADD_INDEX;
         let table_id = table.id;
         let job = Job {
@@ -432,7 +464,16 @@ impl Source {
         query: String,
     ) -> anyhow::Result<()> {
         let table = Some(table);
-        self.run(Job { kind, database, makes_database: false, table, table_id, query, done: true, offset: 0 })
-            .await
+        self.run(Job {
+            kind,
+            database,
+            makes_database: false,
+            table,
+            table_id,
+            query,
+            done: true,
+            offset: 0,
+        })
+        .await
     }
 }

@@ -27,7 +27,12 @@ pub(super) struct Job<'a> {
 
 impl Job<'_> {
     /// The job as TiDB keeps it in its history.
-    pub(super) fn json(&self, id: i64, version: SchemaVersion, start_ts: u64) -> anyhow::Result<Vec<u8>> {
+    pub(super) fn json(
+        &self,
+        id: i64,
+        version: SchemaVersion,
+        start_ts: u64,
+    ) -> anyhow::Result<Vec<u8>> {
         let json = job_json(&JobSpec {
             id,
             job_type: self.kind,
@@ -68,7 +73,8 @@ fn with_outcome(json: &[u8], job: &Job<'_>) -> anyhow::Result<Vec<u8>> {
         fields.insert("state".to_owned(), ROLLBACK_DONE.into());
     }
     // The table's own JSON has its partitions.
-    if let (Some(table), Some(result)) = (job.table, fields.get_mut("binlog").and_then(Value::as_object_mut))
+    if let (Some(table), Some(result)) =
+        (job.table, fields.get_mut("binlog").and_then(Value::as_object_mut))
     {
         result.insert("TableInfo".to_owned(), serde_json::from_slice(&table.json)?);
     }

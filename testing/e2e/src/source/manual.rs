@@ -35,8 +35,9 @@ impl Source {
         Ok(())
     }
 
-    /// Like [`Source::create`], in a new database that the source then forgets: random steps leave it alone, and
-    /// [`Source::contents`] omits it. Returns the name of the database, and the table.
+    /// Like [`Source::create`], in a new database that the source then forgets: random steps leave
+    /// it alone, and [`Source::contents`] omits it. Returns the name of the database, and the
+    /// table.
     ///
     /// # Errors
     /// When a pump refuses a binlog.
@@ -56,22 +57,30 @@ impl Source {
     ///
     /// # Errors
     /// When a pump refuses a binlog.
-    pub async fn commit_untracked(&mut self, table: &Table, changes: Vec<Mutation>) -> anyhow::Result<()> {
+    pub async fn commit_untracked(
+        &mut self,
+        table: &Table,
+        changes: Vec<Mutation>,
+    ) -> anyhow::Result<()> {
         self.commit_together(vec![prewrite_value(self.version, vec![(table.id, changes)])]).await
     }
 
-    /// Inserts, updates and deletes rows in one transaction, so that each handle then has the given row, or
-    /// none.
+    /// Inserts, updates and deletes rows in one transaction, so that each handle then has the given
+    /// row, or none.
     ///
     /// # Errors
     /// When the table does not exist, or a pump refuses a binlog.
-    pub async fn put(&mut self, table: &str, rows: BTreeMap<i64, Option<Row>>) -> anyhow::Result<()> {
+    pub async fn put(
+        &mut self,
+        table: &str,
+        rows: BTreeMap<i64, Option<Row>>,
+    ) -> anyhow::Result<()> {
         let value = self.change_rows(table, rows)?;
         self.commit_together(vec![value]).await
     }
 
-    /// Like [`Source::put`], with a transaction for each element of `transactions`. They run in parallel, and all
-    /// have the same commit_ts. They must not change the same rows.
+    /// Like [`Source::put`], with a transaction for each element of `transactions`. They run in
+    /// parallel, and all have the same commit_ts. They must not change the same rows.
     ///
     /// # Errors
     /// When a table does not exist, or a pump refuses a binlog.
@@ -85,7 +94,11 @@ impl Source {
     }
 
     /// Changes the rows that the source expects. Returns the prewrite_value of the transaction.
-    fn change_rows(&mut self, table: &str, rows: BTreeMap<i64, Option<Row>>) -> anyhow::Result<Bytes> {
+    fn change_rows(
+        &mut self,
+        table: &str,
+        rows: BTreeMap<i64, Option<Row>>,
+    ) -> anyhow::Result<Bytes> {
         let live = self.tables.iter_mut().find(|live| live.table.name == table);
         let live = live.ok_or_else(|| anyhow::anyhow!("no table {table}"))?;
         let mut mutations = Vec::new();

@@ -72,7 +72,8 @@ impl Source {
         Ok(Self::new(Writer::Embedded(BinlogWriter::connect(cluster).await?), seed))
     }
 
-    /// Writes through `tidb`, in a cluster with PD and TiKV. A step then waits until the pumps take its binlogs.
+    /// Writes through `tidb`, in a cluster with PD and TiKV. A step then waits until the pumps take
+    /// its binlogs.
     pub fn through(tidb: Tidb, seed: u64) -> Self {
         Self::new(Writer::Tidb(tidb), seed)
     }
@@ -93,8 +94,8 @@ impl Source {
         }
     }
 
-    /// Gives each DDL a text that a server can run. Leaves out what a text does not tell: the time zone of the session,
-    /// and the rows of partitions.
+    /// Gives each DDL a text that a server can run. Leaves out what a text does not tell: the time
+    /// zone of the session, and the rows of partitions.
     pub fn with_real_ddl_texts(self) -> Self {
         Source { has_real_ddl_texts: true, ..self }
     }
@@ -135,7 +136,9 @@ impl Source {
     pub fn contents(&self) -> DatabaseContents {
         let mut contents = DatabaseContents::default();
         for live in &self.tables {
-            contents.tables.insert((live.database.clone(), live.table.name.clone()), live.contents());
+            contents
+                .tables
+                .insert((live.database.clone(), live.table.name.clone()), live.contents());
         }
         contents
     }
@@ -150,8 +153,8 @@ impl Source {
         format!("{prefix}{}", self.next_name)
     }
 
-    /// Runs `count` transactions in parallel. Their prewrites and commits arrive in another order than they
-    /// started.
+    /// Runs `count` transactions in parallel. Their prewrites and commits arrive in another order
+    /// than they started.
     async fn transact(&mut self, count: usize) -> anyhow::Result<()> {
         let mut prewrites = Vec::with_capacity(count);
         for _ in 0..count {
@@ -171,8 +174,8 @@ impl Source {
                 .into_iter()
                 .filter_map(|(at, changes)| Some((self.tables.get(at)?.table.id, changes)))
                 .collect();
-            // TiDB servers load schema changes some time later. Transactions on other tables may still use an
-            // older version.
+            // TiDB servers load schema changes some time later. Transactions on other tables may
+            // still use an older version.
             let version = if self.rng.random_bool(0.3) { oldest } else { self.version };
             prewrites.push(prewrite_value(version, by_id));
         }
@@ -200,10 +203,24 @@ impl Source {
     }
 
     /// Runs a DDL job on a database.
-    async fn run_on_database(&mut self, database: &Database, kind: u8, query: String) -> anyhow::Result<()> {
+    async fn run_on_database(
+        &mut self,
+        database: &Database,
+        kind: u8,
+        query: String,
+    ) -> anyhow::Result<()> {
         let table = None;
         let table_id = TableId(0);
-        let job = Job { kind, database, makes_database: true, table, table_id, query, done: true, offset: 0 };
+        let job = Job {
+            kind,
+            database,
+            makes_database: true,
+            table,
+            table_id,
+            query,
+            done: true,
+            offset: 0,
+        };
         self.run(job).await
     }
 

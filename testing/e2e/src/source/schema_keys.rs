@@ -4,7 +4,9 @@ use std::collections::HashMap;
 
 use anyhow::Context as _;
 use binlog_catalog::Table;
-use binlog_catalog::meta::{database_json, database_key, diff_key, job_type, schema_version_key, table_key};
+use binlog_catalog::meta::{
+    database_json, database_key, diff_key, job_type, schema_version_key, table_key,
+};
 use binlog_types::{SchemaVersion, TableId};
 use bytes::Bytes;
 use serde_json::{Value, json};
@@ -14,7 +16,8 @@ use super::job::Job;
 /// The state of an index in which TiDB no longer checks it.
 const DELETE_ONLY: u8 = 1;
 
-/// Keys and their new values; `None` deletes. The schema version comes last, so that a reader who sees it sees the rest.
+/// Keys and their new values; `None` deletes. The schema version comes last, so that a reader who
+/// sees it sees the rest.
 pub(super) type Puts = Vec<(Bytes, Option<Vec<u8>>)>;
 
 #[derive(Debug, Default)]
@@ -51,18 +54,21 @@ impl SchemaKeys {
         with_version(puts, version, diff)
     }
 
-    /// The keys of a step of an index drop. `table` no longer has the index. In TiKV it stays until the job ends.
+    /// The keys of a step of an index drop. `table` no longer has the index. In TiKV it stays until
+    /// the job ends.
     pub(super) fn of_index_drop_step(&self, database: i64, table: &Table) -> anyhow::Result<Puts> {
         let after: Value = serde_json::from_slice(&table.json)?;
         let kept = after["index_info"].as_array().context("a table without a list of indexes")?;
-        let mut json: Value = serde_json::from_slice(self.tables.get(&table.id).context("no such table")?)?;
+        let mut json: Value =
+            serde_json::from_slice(self.tables.get(&table.id).context("no such table")?)?;
         for index in json["index_info"].as_array_mut().into_iter().flatten() {
             if kept.iter().all(|kept| kept["idx_name"] != index["idx_name"]) {
                 index["state"] = DELETE_ONLY.into();
             }
         }
         let puts = vec![(table_key(database, table.id), Some(json.to_string().into_bytes()))];
-        let diff = json!({ "type": job_type::DROP_INDEX, "schema_id": database, "table_id": table.id.0 });
+        let diff =
+            json!({ "type": job_type::DROP_INDEX, "schema_id": database, "table_id": table.id.0 });
         Ok(with_version(puts, table.version, diff))
     }
 }

@@ -18,22 +18,31 @@ pub(super) fn change_table(database: &str, before: &Table, after: &Table) -> Str
     }
     // A column with a new type has a new id.
     let is_same = |a: &Column, b: &Column| a.id == b.id || a.name == b.name;
-    let gone = before.columns.iter().filter(|old| !after.columns.iter().any(|new| is_same(old, new)));
+    let gone =
+        before.columns.iter().filter(|old| !after.columns.iter().any(|new| is_same(old, new)));
     let mut clauses: Vec<String> = gone.map(|old| format!("DROP COLUMN `{}`", old.name)).collect();
     for (at, new) in after.columns.iter().enumerate() {
         match before.columns.iter().find(|old| is_same(old, new)) {
             Some(old) if (&old.name, &old.ty) == (&new.name, &new.ty) => {}
             Some(old) => clauses.push(format!("CHANGE COLUMN `{}` {}", old.name, column(new))),
-            None => {
-                clauses.push(format!("ADD COLUMN {} AFTER `{}`", column(new), after.columns[at - 1].name))
-            }
+            None => clauses.push(format!(
+                "ADD COLUMN {} AFTER `{}`",
+                column(new),
+                after.columns[at - 1].name
+            )),
         }
     }
-    let lacks = |table: &Table, wanted: &Index| !table.indexes.iter().any(|index| index.name == wanted.name);
+    let lacks = |table: &Table, wanted: &Index| {
+        !table.indexes.iter().any(|index| index.name == wanted.name)
+    };
     let dropped = before.indexes.iter().filter(|old| lacks(after, old));
     clauses.extend(dropped.map(|old| format!("DROP INDEX `{}`", old.name)));
     clauses.extend(
-        after.indexes.iter().filter(|new| lacks(before, new)).map(|new| format!("ADD {}", index(new))),
+        after
+            .indexes
+            .iter()
+            .filter(|new| lacks(before, new))
+            .map(|new| format!("ADD {}", index(new))),
     );
     format!("ALTER TABLE {name} {};", clauses.join(", "))
 }
@@ -46,7 +55,9 @@ fn column(column: &Column) -> String {
         tp::VARCHAR => format!("({})", ty.flen),
         tp::NEW_DECIMAL => format!("({},{})", ty.flen, ty.decimal),
         tp::DATETIME | tp::TIMESTAMP => format!("({})", ty.fsp()),
-        tp::ENUM => format!("({})", ty.elems.iter().map(|name| quoted(name)).collect::<Vec<_>>().join(",")),
+        tp::ENUM => {
+            format!("({})", ty.elems.iter().map(|name| quoted(name)).collect::<Vec<_>>().join(","))
+        }
         _ if ty.is_unsigned() => " UNSIGNED".to_owned(),
         _ => String::new(),
     };
@@ -61,7 +72,8 @@ fn column(column: &Column) -> String {
 }
 
 fn index(index: &Index) -> String {
-    let columns: Vec<String> = index.columns.iter().map(|part| format!("`{}`", part.name)).collect();
+    let columns: Vec<String> =
+        index.columns.iter().map(|part| format!("`{}`", part.name)).collect();
     match (index.primary, index.unique) {
         (true, _) => format!("PRIMARY KEY({})", columns.join(", ")),
         (_, true) => format!("UNIQUE `{}`({})", index.name, columns.join(", ")),

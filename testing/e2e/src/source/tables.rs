@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use binlog_catalog::{Column, ColumnType, Index, IndexColumn, Row, Table, TableBuilder, Value, meta};
+use binlog_catalog::{
+    Column, ColumnType, Index, IndexColumn, Row, Table, TableBuilder, Value, meta,
+};
 use binlog_testkit::TableContents;
 use binlog_types::{SchemaVersion, TableId};
 use rand::Rng as _;
@@ -66,12 +68,16 @@ impl LiveTable {
 
     /// Adds three partitions to a new table, if its only key is an integer key.
     pub(super) fn add_partitions(&mut self, ids: [i64; 3]) {
-        let by_id = self.table.pk_is_handle && self.table.columns.first().is_some_and(|c| c.name == "id");
+        let by_id =
+            self.table.pk_is_handle && self.table.columns.first().is_some_and(|c| c.name == "id");
         // MySQL requires that all unique keys include the column of the partitions.
         if by_id && self.table.indexes.len() == 1 {
             let bounds = [Some(40), Some(120), None];
-            self.partitions =
-                ids.into_iter().zip(bounds).map(|(id, less_than)| Partition { id, less_than }).collect();
+            self.partitions = ids
+                .into_iter()
+                .zip(bounds)
+                .map(|(id, less_than)| Partition { id, less_than })
+                .collect();
             self.table.json = json(&self.table, &self.partitions).into();
         }
     }
@@ -81,11 +87,13 @@ impl LiveTable {
         let bound = |at: usize| self.partitions.get(at).and_then(|partition| partition.less_than);
         let from = at.checked_sub(1).and_then(bound);
         let to = bound(at);
-        let gone = |handle: i64| from.is_none_or(|from| handle >= from) && to.is_none_or(|to| handle < to);
+        let gone =
+            |handle: i64| from.is_none_or(|from| handle >= from) && to.is_none_or(|to| handle < to);
         self.rows.retain(|handle, _| !gone(*handle));
     }
 
-    /// The values of a row in the unique indexes. Equal texts mean that the index treats the values as equal.
+    /// The values of a row in the unique indexes. Equal texts mean that the index treats the values
+    /// as equal.
     fn uniques(table: &Table, row: &Row) -> Vec<String> {
         let unique = table.indexes.iter().filter(|index| index.unique);
         unique.filter_map(|index| unique_value(table, index, row)).collect()
@@ -189,7 +197,12 @@ fn ci(ty: ColumnType) -> ColumnType {
 }
 
 /// A random table. It has an integer key, a key of several columns, only unique keys, or no key.
-pub(super) fn random_table(rng: &mut SmallRng, id: TableId, name: &str, version: SchemaVersion) -> Table {
+pub(super) fn random_table(
+    rng: &mut SmallRng,
+    id: TableId,
+    name: &str,
+    version: SchemaVersion,
+) -> Table {
     let builder = TableBuilder::new(id, name, version);
     let kind = rng.random_range(0..6);
     let mut builder = match kind {
@@ -212,7 +225,11 @@ pub(super) fn random_table(rng: &mut SmallRng, id: TableId, name: &str, version:
     }
     let table = match kind {
         0 => builder.primary_key(&["id"]).build(),
-        1 => builder.primary_key(&["id"]).unique("by_word", &["word"]).unique("by_pair", &["a", "b"]).build(),
+        1 => builder
+            .primary_key(&["id"])
+            .unique("by_word", &["word"])
+            .unique("by_pair", &["a", "b"])
+            .build(),
         2 => builder.primary_key(&["a", "word"]).build(),
         3 => builder.unique("by_n", &["n"]).unique("by_word", &["word"]).build(),
         _ => builder.build(),
@@ -227,8 +244,8 @@ pub(super) fn random_table(rng: &mut SmallRng, id: TableId, name: &str, version:
 pub(super) fn added_column(rng: &mut SmallRng, id: i64, name: &str) -> (Column, Value) {
     let ty = values::random_type(rng);
     let column = Column { id, name: name.to_owned(), ty, public: true, ..Column::default() };
-    let with_default =
-        (column.ty.is_integer() && !column.ty.is_unsigned()) || column.ty.tp == binlog_catalog::tp::VARCHAR;
+    let with_default = (column.ty.is_integer() && !column.ty.is_unsigned())
+        || column.ty.tp == binlog_catalog::tp::VARCHAR;
     if !with_default || rng.random_bool(0.5) {
         let ty = ColumnType { flag: column.ty.flag & !binlog_catalog::flag::NOT_NULL, ..column.ty };
         return (Column { ty, ..column }, Value::Null);
@@ -243,7 +260,12 @@ pub(super) fn added_column(rng: &mut SmallRng, id: i64, name: &str) -> (Column, 
 }
 
 /// A random index on one column; `None` if no column can be indexed.
-pub(super) fn random_index(rng: &mut SmallRng, table: &Table, name: &str, unique: bool) -> Option<Index> {
+pub(super) fn random_index(
+    rng: &mut SmallRng,
+    table: &Table,
+    name: &str,
+    unique: bool,
+) -> Option<Index> {
     let usable: Vec<&Column> = table
         .columns
         .iter()

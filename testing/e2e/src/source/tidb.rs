@@ -1,9 +1,9 @@
 //! A TiDB server in front of the fake TiKV. It treats failing pumps as TiDB does:
 //!
-//! - A prewrite that a pump does not acknowledge in time goes to the next pump. The first one may have stored it, or may
-//!   get it much later.
-//! - A commit or a rollback goes only to the pump that has acknowledged the prewrite. The transaction does not wait
-//!   for it.
+//! - A prewrite that a pump does not acknowledge in time goes to the next pump. The first one may
+//!   have stored it, or may get it much later.
+//! - A commit or a rollback goes only to the pump that has acknowledged the prewrite. The
+//!   transaction does not wait for it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +26,8 @@ use super::binlog_writer::CommitTsChoice;
 use super::job::Job;
 use super::schema_keys::{Puts, SchemaKeys};
 
-/// TiDB's `write-timeout`. Its default is 15 seconds. With a short one, more prewrites reach two pumps.
+/// TiDB's `write-timeout`. Its default is 15 seconds. With a short one, more prewrites reach two
+/// pumps.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a pump that has failed gets no prewrites, if another one works.
 const AVOID_DURATION: Duration = Duration::from_secs(2);
@@ -106,8 +107,9 @@ impl Tidb {
         })
     }
 
-    /// Lets the server crash during its next transactions. They commit, but the pumps get no commit binlogs, nor those
-    /// that are still to be repeated. One more transaction leaves its prewrite and its lock behind.
+    /// Lets the server crash during its next transactions. They commit, but the pumps get no commit
+    /// binlogs, nor those that are still to be repeated. One more transaction leaves its prewrite
+    /// and its lock behind.
     pub fn crash(&self) {
         self.state.lock().crashes_next = true;
     }
@@ -117,8 +119,13 @@ impl Tidb {
         self.state.lock().committed.clone()
     }
 
-    pub(super) async fn transactions(&self, values: Vec<Bytes>, choice: CommitTsChoice) -> Option<u64> {
-        let binlog = |value: &Bytes| Binlog { prewrite_value: Some(value.clone()), ..Binlog::default() };
+    pub(super) async fn transactions(
+        &self,
+        values: Vec<Bytes>,
+        choice: CommitTsChoice,
+    ) -> Option<u64> {
+        let binlog =
+            |value: &Bytes| Binlog { prewrite_value: Some(value.clone()), ..Binlog::default() };
         let first = binlog(values.first()?);
         let (crashes, count) = {
             let mut state = self.state.lock();
@@ -145,7 +152,10 @@ impl Tidb {
         if crashes {
             self.state.lock().crashes += 1;
         } else {
-            prewrites.iter().rev().for_each(|prewritten| self.report(prewritten, BinlogType::Commit));
+            prewrites
+                .iter()
+                .rev()
+                .for_each(|prewritten| self.report(prewritten, BinlogType::Commit));
         }
         last.map(Ts::raw)
     }
@@ -156,7 +166,12 @@ impl Tidb {
         Ok(())
     }
 
-    pub(super) async fn ddl(&self, id: i64, version: SchemaVersion, job: &Job<'_>) -> anyhow::Result<u64> {
+    pub(super) async fn ddl(
+        &self,
+        id: i64,
+        version: SchemaVersion,
+        job: &Job<'_>,
+    ) -> anyhow::Result<u64> {
         let mut prewritten = self.prewrite(job.prewrite(id)).await;
         let json = job.json(id, version, prewritten.binlog.start_ts as u64)?;
         let commit_ts = self.timestamp().await;
@@ -192,7 +207,8 @@ impl Tidb {
         self.cluster.lock().set_txn(key, StartTs::new(binlog.start_ts as u64), outcome);
     }
 
-    /// Starts a transaction, locks its primary key, and sends its prewrite until a pump acknowledges it.
+    /// Starts a transaction, locks its primary key, and sends its prewrite until a pump
+    /// acknowledges it.
     async fn prewrite(&self, binlog: Binlog) -> Prewritten {
         let start_ts = self.timestamp().await.as_i64();
         let prewrite_key = Some(format!("t{start_ts}").into());
@@ -225,7 +241,8 @@ impl Tidb {
 
     /// Sends the outcome in the background, until the pump acknowledges it or this server crashes.
     fn report(&self, prewritten: &Prewritten, outcome: BinlogType) {
-        let binlog = Binlog { tp: outcome as i32, prewrite_value: None, ..prewritten.binlog.clone() };
+        let binlog =
+            Binlog { tp: outcome as i32, prewrite_value: None, ..prewritten.binlog.clone() };
         let tidb = self.clone();
         let pump = prewritten.pump;
         let crashes = self.state.lock().crashes;
@@ -238,7 +255,8 @@ impl Tidb {
 
     /// Whether the pump acknowledges the binlog in time.
     async fn send(&self, pump: usize, binlog: &Binlog) -> bool {
-        let request = WriteBinlogReq { cluster_id: self.cluster_id, payload: binlog.encode_to_vec().into() };
+        let request =
+            WriteBinlogReq { cluster_id: self.cluster_id, payload: binlog.encode_to_vec().into() };
         let mut client = PumpClient::new(self.pumps[pump].clone());
         let answer = timeout(WRITE_TIMEOUT, client.write_binlog(request)).await;
         matches!(answer, Ok(Ok(answer)) if answer.get_ref().errmsg.is_empty())

@@ -41,8 +41,12 @@ pub(super) fn random_type(rng: &mut SmallRng) -> ColumnType {
 pub(super) fn another_type(rng: &mut SmallRng, ty: &ColumnType) -> Option<ColumnType> {
     let choices = match ty.tp {
         tp::LONG => vec![ColumnType::decimal(14, 2), ColumnType::double(), ColumnType::varchar(40)],
-        tp::LONGLONG if ty.is_unsigned() => vec![ColumnType::decimal(24, 2), ColumnType::varchar(40)],
-        tp::NEW_DECIMAL if ty.decimal == 2 => vec![ColumnType::decimal(20, 4), ColumnType::varchar(40)],
+        tp::LONGLONG if ty.is_unsigned() => {
+            vec![ColumnType::decimal(24, 2), ColumnType::varchar(40)]
+        }
+        tp::NEW_DECIMAL if ty.decimal == 2 => {
+            vec![ColumnType::decimal(20, 4), ColumnType::varchar(40)]
+        }
         tp::DATETIME if ty.fsp() == 3 => vec![ColumnType::datetime(6), ColumnType::varchar(40)],
         tp::TIMESTAMP => vec![ColumnType::datetime(6)],
         tp::ENUM => vec![ColumnType::varchar(40)],
@@ -63,14 +67,16 @@ pub(super) fn random_row(rng: &mut SmallRng, table: &Table, handle: i64) -> Row 
     table.columns.iter().map(value).collect()
 }
 
-/// A random value for a column. Values in indexed columns have only ASCII letters, because their order does
-/// not depend on the collation.
+/// A random value for a column. Values in indexed columns have only ASCII letters, because their
+/// order does not depend on the collation.
 pub(super) fn random_value(rng: &mut SmallRng, table: &Table, column: &Column) -> Value {
     if !column.ty.is_not_null() && rng.random_bool(0.15) {
         return Value::Null;
     }
-    let in_index =
-        table.indexes.iter().any(|index| index.columns.iter().any(|part| part.offset == column.offset));
+    let in_index = table
+        .indexes
+        .iter()
+        .any(|index| index.columns.iter().any(|part| part.offset == column.offset));
     // Use small ranges, so that values repeat.
     match column.ty.tp {
         tp::LONG | tp::LONGLONG if column.ty.is_unsigned() => {
@@ -82,7 +88,8 @@ pub(super) fn random_value(rng: &mut SmallRng, table: &Table, column: &Column) -
             let sign = if cents < 0 { "-" } else { "" };
             let zeros = usize::try_from(column.ty.decimal).unwrap_or(2).saturating_sub(2);
             Value::Decimal(
-                format!("{sign}{}.{:02}{:0<zeros$}", cents.abs() / 100, cents.abs() % 100, "").into(),
+                format!("{sign}{}.{:02}{:0<zeros$}", cents.abs() / 100, cents.abs() % 100, "")
+                    .into(),
             )
         }
         tp::DOUBLE => Value::Double(f64::from(rng.random_range(-4000..4000)) / 8.0),
@@ -104,7 +111,8 @@ fn letter(rng: &mut SmallRng) -> char {
 
 fn time(rng: &mut SmallRng, kind: TimeKind, fsp: u8) -> Value {
     // These times include the hours at which clocks change.
-    let micros = if fsp == 6 { rng.random_range(0..1_000_000) } else { rng.random_range(0..1000) * 1000 };
+    let micros =
+        if fsp == 6 { rng.random_range(0..1_000_000) } else { rng.random_range(0..1000) * 1000 };
     let packed = PackedTime {
         year: rng.random_range(1975..2036),
         month: *[1, 3, 4, 10, 11].choose(rng).unwrap_or(&1),

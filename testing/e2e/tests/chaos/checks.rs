@@ -24,7 +24,8 @@ pub(crate) struct Truth {
     pub(crate) contents: DatabaseContents,
 }
 
-/// Waits until the drainer has caught up, and compares its destination. The source must not write meanwhile.
+/// Waits until the drainer has caught up, and compares its destination. The source must not write
+/// meanwhile.
 pub(crate) fn check_destination(cluster: &Cluster, truth: &Truth) -> anyhow::Result<()> {
     let position = || checkpoint(&cluster.databases[&Part::Replica].lock()).unwrap_or(0);
     wait_for(cluster, Part::Drainer, truth.commit_ts, position)?;
@@ -51,7 +52,8 @@ pub(crate) fn wait_for(
         } else if since.elapsed() > STALL_TIMEOUT {
             let output = last_lines(&cluster.nodes[&part].lock().output()?, 10);
             bail!(
-                "{part} has stood at {reached}, before {goal}, for {STALL_TIMEOUT:?} without a fault:\n{output}"
+                "{part} has stood at {reached}, before {goal}, for {STALL_TIMEOUT:?} without a \
+                 fault:\n{output}"
             );
         }
         sleep(POLL_INTERVAL * 5);
@@ -59,7 +61,11 @@ pub(crate) fn wait_for(
 }
 
 /// Restores up to `truth`, and compares the result. Runs the same command again after each error.
-pub(crate) fn check_restore(cluster: &Cluster, truth: &Truth, flags: &[&str]) -> anyhow::Result<()> {
+pub(crate) fn check_restore(
+    cluster: &Cluster,
+    truth: &Truth,
+    flags: &[&str],
+) -> anyhow::Result<()> {
     let reparo = &cluster.nodes[&Part::Reparo];
     let mut args = vec!["restore".to_owned(), format!("-from=pd://{}", Part::Pd.address())];
     args.push(format!("-into=mysql://{USER}@{}", Part::Restored.address()));
@@ -87,12 +93,15 @@ fn compare(cluster: &Cluster, part: Part, truth: &Truth) -> anyhow::Result<()> {
     let found = cluster.databases[&part].lock().dump_all()?;
     match Comparison::exact().difference(&truth.contents, &found) {
         None => Ok(()),
-        Some(difference) => bail!("{part} differs from the source at {}:\n{difference}", truth.commit_ts),
+        Some(difference) => {
+            bail!("{part} differs from the source at {}:\n{difference}", truth.commit_ts)
+        }
     }
 }
 
-/// Reads each pump from its beginning; a gap is an error. A pump must have every committed binlog that it has
-/// acknowledged, unchanged, and none that did not commit. Returns how many binlogs are in more than one pump.
+/// Reads each pump from its beginning; a gap is an error. A pump must have every committed binlog
+/// that it has acknowledged, unchanged, and none that did not commit. Returns how many binlogs are
+/// in more than one pump.
 pub(crate) fn check_pumps(cluster: &Cluster) -> anyhow::Result<usize> {
     let committed = cluster.tidb.committed();
     let last = committed.last().context("nothing has committed")?.binlog.commit_ts;
@@ -103,20 +112,26 @@ pub(crate) fn check_pumps(cluster: &Cluster) -> anyhow::Result<usize> {
     for (number, pump) in PUMPS.into_iter().enumerate() {
         let pulling = pull_all(pump.address().port(), cluster_id, last, STALL_TIMEOUT);
         let mut found = BTreeSet::new();
-        for payload in cluster.runtime.block_on(pulling).with_context(|| format!("cannot read {pump}"))? {
+        for payload in
+            cluster.runtime.block_on(pulling).with_context(|| format!("cannot read {pump}"))?
+        {
             let binlog = Binlog::decode(payload)?;
             let start_ts = binlog.start_ts;
             let sent = by_start
                 .get(&start_ts)
                 .with_context(|| format!("{pump} has {start_ts}, which did not commit"))?;
-            let content =
-                |b: &Binlog| (b.commit_ts, b.prewrite_value.clone(), b.ddl_query.clone(), b.ddl_job_id);
+            let content = |b: &Binlog| {
+                (b.commit_ts, b.prewrite_value.clone(), b.ddl_query.clone(), b.ddl_job_id)
+            };
             ensure!(content(sent) == content(&binlog), "{pump} has changed the binlog {start_ts}");
             found.insert(start_ts);
         }
         for one in committed.iter().filter(|one| one.pump == number) {
             let start_ts = one.binlog.start_ts;
-            ensure!(found.contains(&start_ts), "{pump} has acknowledged the binlog {start_ts}, and lost it");
+            ensure!(
+                found.contains(&start_ts),
+                "{pump} has acknowledged the binlog {start_ts}, and lost it"
+            );
         }
         stored += found.len();
     }

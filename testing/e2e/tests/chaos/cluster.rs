@@ -64,12 +64,14 @@ impl Cluster {
             let server = Mariadb::start_with(&["--default-time-zone=+05:45"])?;
             let account = format!("{USER}@'127.0.0.1'");
             server.sql(&format!(
-                "CREATE USER {account}; GRANT ALL ON *.* TO {account}; REVOKE SUPER, READ_ONLY ADMIN ON *.* FROM {account}"
+                "CREATE USER {account}; GRANT ALL ON *.* TO {account}; REVOKE SUPER, READ_ONLY \
+                 ADMIN ON *.* FROM {account}"
             ))?;
             relay.open(part, (Ipv4Addr::LOCALHOST, server.port()).into())?;
             databases.insert(part, Mutex::new(server));
         }
-        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+        let runtime =
+            tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
         let fake = Arc::new(Mutex::new(fake));
         let pumps = PUMPS.map(|pump| pump.address().to_string());
         let tidb = runtime.block_on(Tidb::connect(Arc::clone(&fake), &url(Part::Pd), &pumps))?;
@@ -77,7 +79,8 @@ impl Cluster {
         let nodes = nodes(folder, &disks, options.seed)?;
         let pd = Mutex::new(pd);
         let pd_clock = AtomicI64::new(0);
-        let cluster = Cluster { journal, relay, fake, pd, pd_clock, tidb, runtime, disks, nodes, databases };
+        let cluster =
+            Cluster { journal, relay, fake, pd, pd_clock, tidb, runtime, disks, nodes, databases };
         for pump in PUMPS {
             cluster.start_node(pump, &mut cluster.nodes[&pump].lock())?;
         }
@@ -105,7 +108,8 @@ impl Cluster {
         Ok(self.relay.open(part, own_address(part)?)?)
     }
 
-    /// Does what a service manager does: starts pumps and the drainer again if they have ended by themselves.
+    /// Does what a service manager does: starts pumps and the drainer again if they have ended by
+    /// themselves.
     pub(crate) fn restart_ended_nodes(&self) -> anyhow::Result<()> {
         for part in PUMPS.into_iter().chain([Part::Drainer]) {
             let Some(mut node) = self.nodes[&part].try_lock() else { continue };
@@ -130,14 +134,19 @@ impl Cluster {
     fn has_had_two_drainers(&self) -> bool {
         // The fault has the lock. The first drainer may notice only after the fault.
         let second = self.nodes[&Part::SecondDrainer].try_lock();
-        second.is_none_or(|node| node.started_at.is_some_and(|at| at.elapsed() < Duration::from_secs(90)))
+        second.is_none_or(|node| {
+            node.started_at.is_some_and(|at| at.elapsed() < Duration::from_secs(90))
+        })
     }
 
     /// Moves PD's timestamps to the time of its clock, plus `ahead_millis`. They never go back.
     pub(crate) fn advance_pd(&self, ahead_millis: i64) {
         let ahead = self.pd_clock.load(Ordering::Relaxed) + ahead_millis;
         let fake = self.fake.lock();
-        fake.set_tso_floor(Ts::compose(SystemClock::handle().unix_millis().saturating_add_signed(ahead), 0));
+        fake.set_tso_floor(Ts::compose(
+            SystemClock::handle().unix_millis().saturating_add_signed(ahead),
+            0,
+        ));
         // The fake keeps them until somebody asks.
         fake.take_etcd_requests();
     }
@@ -154,7 +163,8 @@ fn nodes(folder: &Path, disks: &Disks, seed: u64) -> anyhow::Result<BTreeMap<Par
     let config = folder.join("drainer.toml");
     let to = Part::Replica.address();
     let syncer = format!("db-type = \"mysql\"\nworker-count = {workers}\ntxn-batch = {batch}");
-    let to = format!("host = \"{}\"\nport = {}\nuser = \"{USER}\"\npassword = \"\"", to.ip(), to.port());
+    let to =
+        format!("host = \"{}\"\nport = {}\nuser = \"{USER}\"\npassword = \"\"", to.ip(), to.port());
     fs::write(&config, format!("[syncer]\n{syncer}\n[syncer.to]\n{to}\n"))?;
     let node = |part: Part, program, more: &[String]| {
         let mut args = vec![
@@ -168,14 +178,21 @@ fn nodes(folder: &Path, disks: &Disks, seed: u64) -> anyhow::Result<BTreeMap<Par
         node.env = disks.env(part);
         anyhow::Ok((part, Mutex::new(node)))
     };
-    let mut nodes = vec![(Part::Reparo, Mutex::new(Node::new(Part::Reparo, "reparo", Vec::new(), folder)))];
+    let mut nodes =
+        vec![(Part::Reparo, Mutex::new(Node::new(Part::Reparo, "reparo", Vec::new(), folder)))];
     for pump in PUMPS {
         // The last check reads all binlogs, however far PD's clock has jumped.
-        let more = [&format!("-node-id={pump}"), "-fake-binlog-interval=1", "-gc=3650", "-rollback-after=1s"];
+        let more = [
+            &format!("-node-id={pump}"),
+            "-fake-binlog-interval=1",
+            "-gc=3650",
+            "-rollback-after=1s",
+        ];
         nodes.push(node(pump, "pump", &more.map(str::to_owned))?);
     }
     for drainer in [Part::Drainer, Part::SecondDrainer] {
-        let more = ["-node-id=drainer", "-initial-commit-ts=0", &format!("-config={}", config.display())];
+        let more =
+            ["-node-id=drainer", "-initial-commit-ts=0", &format!("-config={}", config.display())];
         nodes.push(node(drainer, "drainer", &more.map(str::to_owned))?);
     }
     Ok(nodes.into_iter().collect())

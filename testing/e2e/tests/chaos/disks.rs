@@ -18,10 +18,12 @@ pub(crate) struct Disks {
 impl Disks {
     pub(crate) fn new(folder: &Path, options: &Options) -> Self {
         let has = |kind| options.kinds().contains(&kind);
-        let minutes = options.kills.map_or(options.minutes, |kills| kills / u64::from(options.rate));
+        let minutes =
+            options.kills.map_or(options.minutes, |kills| kills / u64::from(options.rate));
         // On a larger disk, RocksDB could reserve the whole write-ahead log.
         let small_bytes = (96 + 4 * minutes * u64::from(options.load)).min(640) << 20;
-        let needs_simulation = [Kind::PowerFailure, Kind::FailingDisk, Kind::SlowDisk].into_iter().any(has);
+        let needs_simulation =
+            [Kind::PowerFailure, Kind::FailingDisk, Kind::SlowDisk].into_iter().any(has);
         Disks {
             small: has(Kind::FullDisk).then(|| SmallDisk::mount(small_bytes)),
             simulated: needs_simulation.then(|| Disk::new_in(folder)),

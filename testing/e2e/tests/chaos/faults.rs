@@ -19,7 +19,8 @@ use crate::node::{End, Node};
 use crate::part::{DATABASES, Part};
 use crate::plan::{Fault, Kind};
 
-/// PD saves a limit this far above its timestamps in etcd. After a restart, it continues above the limit.
+/// PD saves a limit this far above its timestamps in etcd. After a restart, it continues above the
+/// limit.
 const PD_WINDOW_MILLIS: i64 = 3000;
 /// How long a program may take to end after SIGTERM. systemd's default.
 const STOP_TIMEOUT: Duration = Duration::from_secs(90);
@@ -86,9 +87,11 @@ pub(crate) fn inject(cluster: &Cluster, fault: &Fault) -> anyhow::Result<()> {
             last();
             Ok(())
         })?,
-        Kind::Delay => {
-            cluster.relay.delay(&fault.links, Duration::from_millis(fault.millis.unsigned_abs()), last)
-        }
+        Kind::Delay => cluster.relay.delay(
+            &fault.links,
+            Duration::from_millis(fault.millis.unsigned_abs()),
+            last,
+        ),
         Kind::Reset => {
             begin();
             cluster.relay.reset(part);
@@ -152,7 +155,10 @@ fn stop(cluster: &Cluster, part: Part, node: &mut Node) -> anyhow::Result<()> {
     if node.is_running() {
         node.signal(Signal::TERM)?;
     }
-    ensure!(wait_until(STOP_TIMEOUT, || !node.is_running()), "{part} runs {STOP_TIMEOUT:?} after SIGTERM");
+    ensure!(
+        wait_until(STOP_TIMEOUT, || !node.is_running()),
+        "{part} runs {STOP_TIMEOUT:?} after SIGTERM"
+    );
     cluster.relay.close(part);
     let status = node.take_status()?.context("no exit status")?;
     // A program that has only just started does not handle the signal yet.
@@ -164,8 +170,8 @@ fn stop(cluster: &Cluster, part: Part, node: &mut Node) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Does what an operator or Kubernetes may do when a drainer seems dead. The first drainer still reaches the pumps and
-/// the destination.
+/// Does what an operator or Kubernetes may do when a drainer seems dead. The first drainer still
+/// reaches the pumps and the destination.
 fn second_drainer(cluster: &Cluster, fault: &Fault) -> anyhow::Result<()> {
     let part = Part::SecondDrainer;
     let mut node = cluster.nodes[&part].lock();

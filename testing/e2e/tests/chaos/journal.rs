@@ -71,13 +71,20 @@ impl Journal {
     /// Prints the counts, and then `result`.
     pub(crate) fn summarize(&self, result: &str) {
         let seconds = self.begun.elapsed().as_secs();
-        let mut text =
-            format!("\nFaults in {} min {} s, {} of them kills:\n", seconds / 60, seconds % 60, self.kills());
+        let mut text = format!(
+            "\nFaults in {} min {} s, {} of them kills:\n",
+            seconds / 60,
+            seconds % 60,
+            self.kills()
+        );
         text.extend(self.faults.lock().iter().map(|(kind, count)| format!("{count:>7}  {kind}\n")));
         let ends = self.ends.lock();
         if !ends.is_empty() {
             text += "Programs that ended for a reason in docs/errors.md, and were started again:\n";
-            text.extend(ends.iter().map(|((part, reason), count)| format!("{count:>7}  {part}: {reason}\n")));
+            text.extend(
+                ends.iter()
+                    .map(|((part, reason), count)| format!("{count:>7}  {part}: {reason}\n")),
+            );
         }
         text += result;
         println!("{text}");

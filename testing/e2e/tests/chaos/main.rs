@@ -1,5 +1,5 @@
-//! `./dev chaos`: runs a cluster under load, and breaks its parts and its network at random. docs/design/chaos.md
-//! describes it.
+//! `./dev chaos`: runs a cluster under load, and breaks its parts and its network at random.
+//! docs/design/chaos.md describes it.
 //!
 //! ```text
 //! run            rounds of faults; the source and the restores go on meanwhile
@@ -14,7 +14,11 @@
 //!   └─ journal   progress and report
 //! ```
 
-#![expect(clippy::print_stdout, clippy::print_stderr, reason = "a program that shows progress and a report")]
+#![expect(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "a program that shows progress and a report"
+)]
 
 mod checks;
 mod cluster;
@@ -66,7 +70,8 @@ fn main() -> ExitCode {
 }
 
 fn as_test() -> Result<(), Failed> {
-    let length = if env::var_os("BINLOG_TEST_LONG").is_some() { "--kills=1000" } else { "--minutes=1" };
+    let length =
+        if env::var_os("BINLOG_TEST_LONG").is_some() { "--kills=1000" } else { "--minutes=1" };
     match nothing_is_lost_whatever_fails(&Options::parse_from(["run", length])) {
         Ok(true) => Ok(()),
         Ok(false) => Err("see the report above".into()),
@@ -74,30 +79,48 @@ fn as_test() -> Result<(), Failed> {
     }
 }
 
-/// Starts this program again in new namespaces. When it ends, however it ends, Linux removes all its processes, mounts
-/// and network devices.
+/// Starts this program again in new namespaces. When it ends, however it ends, Linux removes all
+/// its processes, mounts and network devices.
 fn nothing_is_lost_whatever_fails(options: &Options) -> anyhow::Result<bool> {
     reasons::check_documentation()?;
     let in_namespaces = |program: &Path| {
         let mut command = Command::new("setpriv");
-        command.args(["--pdeathsig=KILL", "unshare", "--net", "--pid", "--mount-proc", "--kill-child"]);
-        command.args((!rustix::process::geteuid().is_root()).then_some("--map-root-user")).arg(program);
+        command.args([
+            "--pdeathsig=KILL",
+            "unshare",
+            "--net",
+            "--pid",
+            "--mount-proc",
+            "--kill-child",
+        ]);
+        command
+            .args((!rustix::process::geteuid().is_root()).then_some("--map-root-user"))
+            .arg(program);
         command
     };
-    let probe = in_namespaces(Path::new("true")).output().context("start setpriv, of util-linux")?;
+    let probe =
+        in_namespaces(Path::new("true")).output().context("start setpriv, of util-linux")?;
     ensure!(
         probe.status.success(),
-        "this machine allows no namespaces ({}). Run as root, or allow unprivileged user namespaces",
+        "this machine allows no namespaces ({}). Run as root, or allow unprivileged user \
+         namespaces",
         String::from_utf8_lossy(&probe.stderr).trim()
     );
     let folder = tempfile::Builder::new().prefix("binlog-chaos-").tempdir()?;
     let mut command = in_namespaces(&env::current_exe()?);
-    command.arg("run").args(options.flags()).env(FOLDER_VARIABLE, folder.path()).env("TMPDIR", folder.path());
+    command
+        .arg("run")
+        .args(options.flags())
+        .env(FOLDER_VARIABLE, folder.path())
+        .env("TMPDIR", folder.path());
     // `ip` may be there.
     command.env("PATH", format!("{}:/usr/sbin:/sbin", env::var("PATH").unwrap_or_default()));
     let passed = command.status()?.success();
     if !passed {
-        eprintln!("The report, the logs and the data directories are in {}", folder.keep().display());
+        eprintln!(
+            "The report, the logs and the data directories are in {}",
+            folder.keep().display()
+        );
     }
     Ok(passed)
 }

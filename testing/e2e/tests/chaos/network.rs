@@ -1,7 +1,8 @@
 //! A network namespace for each node, and partitions between the parts.
 //!
-//! Each namespace has a veth pair to the namespace of this program, where the relay listens on the addresses of all
-//! parts. A partition is a routing rule that drops packets without an answer, on both sides of the relay.
+//! Each namespace has a veth pair to the namespace of this program, where the relay listens on the
+//! addresses of all parts. A partition is a routing rule that drops packets without an answer, on
+//! both sides of the relay.
 
 use std::fs;
 use std::io::Write as _;
@@ -12,7 +13,8 @@ use anyhow::{Context as _, ensure};
 
 use crate::part::{NODES, Part};
 
-/// The priority of the rule that delivers packets to this namespace. Partitions have lower numbers, and so come first.
+/// The priority of the rule that delivers packets to this namespace. Partitions have lower numbers,
+/// and so come first.
 const LOCAL_PRIORITY: u32 = 30_000;
 
 pub(crate) fn create() -> anyhow::Result<()> {
@@ -65,7 +67,10 @@ pub(crate) fn enter(part: Part) -> Command {
 }
 
 /// Drops all packets from each sender to its receiver, while `during` runs.
-pub(crate) fn cut(links: &[(Part, Part)], during: impl FnOnce() -> anyhow::Result<()>) -> anyhow::Result<()> {
+pub(crate) fn cut(
+    links: &[(Part, Part)],
+    during: impl FnOnce() -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
     static PARTITIONS: AtomicU32 = AtomicU32::new(0);
     // Partitions that overlap need rules of their own.
     let priority = 1 + PARTITIONS.fetch_add(1, Ordering::Relaxed) % (LOCAL_PRIORITY - 1);
@@ -75,8 +80,9 @@ pub(crate) fn cut(links: &[(Part, Part)], during: impl FnOnce() -> anyhow::Resul
         ways.extend(to.own_ip().map(|own| (*from.address().ip(), own)));
     }
     let rules = |verb: &str| -> String {
-        let rule =
-            |(from, to): &_| format!("rule {verb} priority {priority} from {from} to {to} blackhole\n");
+        let rule = |(from, to): &_| {
+            format!("rule {verb} priority {priority} from {from} to {to} blackhole\n")
+        };
         ways.iter().map(rule).collect()
     };
     ip(&[], &rules("add"))?;
@@ -90,7 +96,8 @@ fn ip(flags: &[&str], commands: &str) -> anyhow::Result<()> {
 
 fn run(command: &mut Command, input: &str) -> anyhow::Result<()> {
     let started = command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn();
-    let mut child = started.with_context(|| format!("start {command:?}; ./dev setup test installs it"))?;
+    let mut child =
+        started.with_context(|| format!("start {command:?}; ./dev setup test installs it"))?;
     child.stdin.take().context("no standard input")?.write_all(input.as_bytes())?;
     let output = child.wait_with_output()?;
     ensure!(

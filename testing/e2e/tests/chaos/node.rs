@@ -52,7 +52,8 @@ impl Node {
         self.started_at = Some(Instant::now());
         let mut command = network::enter(self.part);
         command.arg(program(self.program)).args(&self.args).env("TZ", "UTC").envs(self.env.clone());
-        self.child = Some(command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn()?);
+        self.child =
+            Some(command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn()?);
         Ok(())
     }
 
@@ -90,20 +91,30 @@ impl Node {
         if status.success() {
             return Ok(End::Success);
         }
-        match reasons::find(self.program, &last_lines(&output, 1)).filter(|_| status.code().is_some()) {
+        match reasons::find(self.program, &last_lines(&output, 1))
+            .filter(|_| status.code().is_some())
+        {
             Some(reason) => Ok(End::Documented(reason)),
-            None => bail!("{} has ended by itself ({status}):\n{}", self.part, last_lines(&output, 10)),
+            None => {
+                bail!("{} has ended by itself ({status}):\n{}", self.part, last_lines(&output, 10))
+            }
         }
     }
 
-    /// The output of the last run. Fails if a thread has panicked, because the program may survive that.
+    /// The output of the last run. Fails if a thread has panicked, because the program may survive
+    /// that.
     pub(crate) fn output(&self) -> anyhow::Result<String> {
         let mut log = File::open(&self.log)?;
         let mut bytes = Vec::new();
         log.seek(SeekFrom::Start(self.log_offset))?;
         log.read_to_end(&mut bytes)?;
         let output = String::from_utf8_lossy(&bytes).into_owned();
-        ensure!(!output.contains("panicked at"), "{} has panicked; see {}", self.part, self.log.display());
+        ensure!(
+            !output.contains("panicked at"),
+            "{} has panicked; see {}",
+            self.part,
+            self.log.display()
+        );
         Ok(output)
     }
 }

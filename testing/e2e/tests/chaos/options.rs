@@ -4,8 +4,8 @@ use clap::{Parser, ValueEnum as _, value_parser};
 
 use crate::plan::Kind;
 
-/// Runs pumps, a drainer and reparo under load, and breaks them and their network at random. Then checks that nothing
-/// is lost. See docs/design/chaos.md.
+/// Runs pumps, a drainer and reparo under load, and breaks them and their network at random. Then
+/// checks that nothing is lost. See docs/design/chaos.md.
 #[derive(Clone, Debug, Parser)]
 #[command(bin_name = "./dev chaos")]
 pub(crate) struct Options {
@@ -30,7 +30,10 @@ pub(crate) struct Options {
 }
 
 fn default_seed() -> u64 {
-    std::env::var("BINLOG_SEED").ok().and_then(|text| text.parse().ok()).unwrap_or_else(rand::random)
+    std::env::var("BINLOG_SEED")
+        .ok()
+        .and_then(|text| text.parse().ok())
+        .unwrap_or_else(rand::random)
 }
 
 impl Options {
@@ -41,8 +44,9 @@ impl Options {
 
     /// The flags that repeat this run.
     pub(crate) fn flags(&self) -> Vec<String> {
-        let length =
-            self.kills.map_or(format!("--minutes={}", self.minutes), |kills| format!("--kills={kills}"));
+        let length = self
+            .kills
+            .map_or(format!("--minutes={}", self.minutes), |kills| format!("--kills={kills}"));
         let mut flags = vec![length, format!("--seed={}", self.seed)];
         flags.extend([format!("--rate={}", self.rate), format!("--load={}", self.load)]);
         if !self.faults.is_empty() {

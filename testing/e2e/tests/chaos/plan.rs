@@ -116,7 +116,8 @@ pub(crate) struct Fault {
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:<15}", self.kind)?;
-        let links: Vec<String> = self.links.iter().map(|(from, to)| format!("{from}>{to}")).collect();
+        let links: Vec<String> =
+            self.links.iter().map(|(from, to)| format!("{from}>{to}")).collect();
         f.write_str(&if links.is_empty() { self.part.to_string() } else { links.join(" ") })?;
         if self.millis != 0 {
             write!(f, " by {} ms", self.millis)?;
@@ -171,12 +172,16 @@ impl Plan {
         };
         let links = match kind {
             Kind::Partition | Kind::OneWay | Kind::Delay => {
-                let peers =
-                    if rng.random_bool(0.3) { part.peers() } else { vec![one_of(&part.peers(), rng)] };
+                let peers = if rng.random_bool(0.3) {
+                    part.peers()
+                } else {
+                    vec![one_of(&part.peers(), rng)]
+                };
                 let both = kind == Kind::Partition;
                 let outgoing = rng.random_bool(0.5);
                 let from = peers.iter().filter(|_| both || outgoing).map(|peer| (part, *peer));
-                from.chain(peers.iter().filter(|_| both || !outgoing).map(|peer| (*peer, part))).collect()
+                from.chain(peers.iter().filter(|_| both || !outgoing).map(|peer| (*peer, part)))
+                    .collect()
             }
             Kind::SecondDrainer => vec![(Drainer, Pd), (Pd, Drainer)],
             _ => Vec::new(),

@@ -1,4 +1,5 @@
-//! The errors with which a program may end while another part fails. A new start must then go on without an operator.
+//! The errors with which a program may end while another part fails. A new start must then go on
+//! without an operator.
 
 use anyhow::ensure;
 
@@ -27,7 +28,8 @@ const OF_REPARO: [&str; 7] = [
     "another reparo is changing this destination",
     DESTINATION_FAILED,
 ];
-/// This counts only together with [`CONNECTION_LOST`]. A statement that the destination refuses is a defect.
+/// This counts only together with [`CONNECTION_LOST`]. A statement that the destination refuses is
+/// a defect.
 const DESTINATION_FAILED: &str = "the destination failed at position …";
 const CONNECTION_LOST: &str = "error communicating with database";
 

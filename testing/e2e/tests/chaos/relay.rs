@@ -36,16 +36,19 @@ struct Links {
 
 impl Relay {
     pub(crate) fn new() -> io::Result<Self> {
-        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
-        let links = Arc::new(Links { delays: Mutex::default(), resets: broadcast::Sender::new(64) });
+        let runtime =
+            tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+        let links =
+            Arc::new(Links { delays: Mutex::default(), resets: broadcast::Sender::new(64) });
         Ok(Relay { runtime, listeners: Mutex::default(), links })
     }
 
     /// Accepts connections on the port of `part`, and passes them on to `target`.
     pub(crate) fn open(&self, part: Part, target: SocketAddr) -> io::Result<()> {
         self.close(part);
-        let bind =
-            || self.runtime.block_on(TcpListener::bind((Ipv4Addr::UNSPECIFIED, part.address().port())));
+        let bind = || {
+            self.runtime.block_on(TcpListener::bind((Ipv4Addr::UNSPECIFIED, part.address().port())))
+        };
         // A child that another thread is starting may still have a copy of the last listener.
         let mut bound = Err(io::ErrorKind::AddrInUse.into());
         wait_until(Duration::from_secs(60), || {
@@ -90,7 +93,13 @@ impl Relay {
 }
 
 impl Links {
-    async fn carry(self: Arc<Self>, mut client: TcpStream, from: Part, to: Part, target: SocketAddr) {
+    async fn carry(
+        self: Arc<Self>,
+        mut client: TcpStream,
+        from: Part,
+        to: Part,
+        target: SocketAddr,
+    ) {
         let mut resets = self.resets.subscribe();
         let Ok(mut server) = connect(from, target).await else { return reset_on_close(&client) };
         let _ = (client.set_nodelay(true), server.set_nodelay(true));
@@ -102,7 +111,8 @@ impl Links {
                 self.pass(from_server, to_client, (to, from))
             )
         };
-        let reset = async { while !resets.recv().await.is_ok_and(|part| part == from || part == to) {} };
+        let reset =
+            async { while !resets.recv().await.is_ok_and(|part| part == from || part == to) {} };
         let is_broken = tokio::select! {
             passed = passing => passed.is_err(),
             () = reset => true,
@@ -126,7 +136,8 @@ impl Links {
             loop {
                 let read = from.read(&mut buffer).await.map(|length| buffer[..length].to_vec());
                 let is_last = !read.as_ref().is_ok_and(|bytes| !bytes.is_empty());
-                let due = Instant::now() + self.delays.lock().get(&link).copied().unwrap_or_default();
+                let due =
+                    Instant::now() + self.delays.lock().get(&link).copied().unwrap_or_default();
                 if sender.send((due, read)).await.is_err() || is_last {
                     return Ok(());
                 }
@@ -145,7 +156,8 @@ impl Links {
     }
 }
 
-/// Connects to a node from the address of `from`, so that a partition also cuts this half of the connection.
+/// Connects to a node from the address of `from`, so that a partition also cuts this half of the
+/// connection.
 async fn connect(from: Part, target: SocketAddr) -> io::Result<TcpStream> {
     let socket = TcpSocket::new_v4()?;
     if !target.ip().is_loopback() {

@@ -1,6 +1,8 @@
-//! A run: rounds of faults, each followed by a check. The source and the restores have threads of their own.
+//! A run: rounds of faults, each followed by a check. The source and the restores have threads of
+//! their own.
 //!
-//! The source also drops and empties tables. So one check at the end would miss most wrong rows of a long run.
+//! The source also drops and empties tables. So one check at the end would miss most wrong rows of
+//! a long run.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
@@ -45,7 +47,8 @@ pub(crate) fn run(options: Options, folder: &Path) -> anyhow::Result<bool> {
     let cluster = Cluster::start(folder, &options)?;
     let source = Mutex::new(Source::through(cluster.tidb.clone(), options.seed));
     let (is_writing, restored, restores) = Default::default();
-    // Never dropped: the servers would delete their directories, and threads may hang after a failure.
+    // Never dropped: the servers would delete their directories, and threads may hang after a
+    // failure.
     let run: &'static Run =
         Box::leak(Box::new(Run { options, cluster, source, is_writing, restored, restores }));
     run.spawn(|| run.supervise());
@@ -59,10 +62,15 @@ pub(crate) fn run(options: Options, folder: &Path) -> anyhow::Result<bool> {
 
 impl Run {
     /// Starts a thread. Its error or panic fails the run.
-    fn spawn(&'static self, work: impl FnOnce() -> anyhow::Result<()> + Send + 'static) -> JoinHandle<()> {
+    fn spawn(
+        &'static self,
+        work: impl FnOnce() -> anyhow::Result<()> + Send + 'static,
+    ) -> JoinHandle<()> {
         thread::spawn(|| {
             let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(work));
-            if let Err(error) = result.unwrap_or_else(|_| Err(anyhow!("a thread of the test has panicked"))) {
+            if let Err(error) =
+                result.unwrap_or_else(|_| Err(anyhow!("a thread of the test has panicked")))
+            {
                 self.cluster.journal.fail(&error);
             }
         })
@@ -75,7 +83,8 @@ impl Run {
         let mut rounds = 0;
         let mut kills = 0;
         let has_all_kills = |kills| options.kills.is_some_and(|wanted| kills >= wanted);
-        // Only later restores have `-continue`. Without it, one that is killed just after its end would run again.
+        // Only later restores have `-continue`. Without it, one that is killed just after its end
+        // would run again.
         self.is_writing.store(true, SeqCst);
         checks::wait_for(cluster, Part::Reparo, 1, || self.restored.load(SeqCst))?;
         loop {
@@ -87,21 +96,28 @@ impl Run {
                 let fault = plan.next_fault();
                 let pause = fault.pause;
                 kills += u64::from(fault.kind.is_kill());
-                lasting.push(
-                    self.spawn(move || faults::inject(cluster, &fault).with_context(|| fault.to_string())),
-                );
+                lasting.push(self.spawn(move || {
+                    faults::inject(cluster, &fault).with_context(|| fault.to_string())
+                }));
                 sleep(pause.min(ROUND.saturating_sub(begun.elapsed())));
             }
             self.wait_for_faults(&mut lasting, 0)?;
             self.is_writing.store(false, SeqCst);
             let healed = Instant::now();
-            let truth =
-                truth(&*self.source.try_lock_for(STALL_TIMEOUT).context("no pump takes TiDB's binlogs")?);
+            let truth = truth(
+                &*self
+                    .source
+                    .try_lock_for(STALL_TIMEOUT)
+                    .context("no pump takes TiDB's binlogs")?,
+            );
             checks::check_destination(cluster, &truth)?;
-            checks::wait_for(cluster, Part::Reparo, truth.commit_ts, || self.restored.load(SeqCst))?;
+            checks::wait_for(cluster, Part::Reparo, truth.commit_ts, || {
+                self.restored.load(SeqCst)
+            })?;
             rounds += 1;
             cluster.journal.note(&format!(
-                "== round {rounds}: both destinations equal the source, {:.0?} after the last fault. So far {kills} kills, {} transactions, {} restores",
+                "== round {rounds}: both destinations equal the source, {:.0?} after the last \
+                 fault. So far {kills} kills, {} transactions, {} restores",
                 healed.elapsed(),
                 self.source.lock().counts().0,
                 self.restores.load(SeqCst)
@@ -117,14 +133,20 @@ impl Run {
         cluster.journal.check()?;
         let (transactions, ddls) = self.source.lock().counts();
         Ok(format!(
-            "PASSED: the pumps have all {transactions} transactions and {ddls} DDLs, without a gap; {twice} reached a second pump.\n\
-             Equal to the source: the drainer's destination after each round ({rounds}), and reparo's after each restore ({}).",
+            "PASSED: the pumps have all {transactions} transactions and {ddls} DDLs, without a \
+             gap; {twice} reached a second pump.\n\
+             Equal to the source: the drainer's destination after each round ({rounds}), and \
+             reparo's after each restore ({}).",
             self.restores.load(SeqCst)
         ))
     }
 
     /// Waits until no more than `limit` faults last.
-    fn wait_for_faults(&self, lasting: &mut Vec<JoinHandle<()>>, limit: usize) -> anyhow::Result<()> {
+    fn wait_for_faults(
+        &self,
+        lasting: &mut Vec<JoinHandle<()>>,
+        limit: usize,
+    ) -> anyhow::Result<()> {
         let begun = Instant::now();
         loop {
             lasting.retain(|thread| !thread.is_finished());
@@ -132,7 +154,10 @@ impl Run {
             if lasting.len() <= limit {
                 return Ok(());
             }
-            ensure!(begun.elapsed() < STALL_TIMEOUT, "a fault does not end, or finds no process to hit");
+            ensure!(
+                begun.elapsed() < STALL_TIMEOUT,
+                "a fault does not end, or finds no process to hit"
+            );
             sleep(POLL_INTERVAL);
         }
     }

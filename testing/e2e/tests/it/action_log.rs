@@ -41,7 +41,8 @@ async fn a_database_knows_who_changed_it() {
     for into in [&server_url, &file] {
         let restore = ["restore", "-from", &from, "-stop", &stop, "-into", into];
         reparo(&restore).unwrap();
-        // Neither a dry run nor a refused command changes anything. Whether the dry run finds an obstacle does not matter.
+        // Neither a dry run nor a refused command changes anything. Whether the dry run finds an
+        // obstacle does not matter.
         let _ = reparo(&[&restore[..], &["-overwrite-live", "-dry-run"]].concat());
         reparo(&["restore", "-from", &from, "-into", into]).unwrap_err();
         let (shown, _) = reparo(&["actions", "-into", into, "-format=json"]).unwrap();
@@ -50,14 +51,28 @@ async fn a_database_knows_who_changed_it() {
         let action = &actions[0];
         assert_eq!(action["result"], "done", "{shown}");
         assert_eq!(action["through"], stop.as_str(), "{shown}");
-        assert!(action["rows"].as_u64().unwrap() > 0 && !action["user"].as_str().unwrap().is_empty());
+        assert!(
+            action["rows"].as_u64().unwrap() > 0 && !action["user"].as_str().unwrap().is_empty()
+        );
         let command = action["command"].as_str().unwrap();
         assert_eq!(command, format!("reparo {}", restore.join(" ")));
     }
-    let undo =
-        ["undo", "-from", &from, "-start", &start, "-stop", &stop, "-seen-tso", &stop, "-into", &server_url];
+    let undo = [
+        "undo",
+        "-from",
+        &from,
+        "-start",
+        &start,
+        "-stop",
+        &stop,
+        "-seen-tso",
+        &stop,
+        "-into",
+        &server_url,
+    ];
     reparo(&undo).unwrap();
-    // The same undo is refused at once. With -restart, it begins, but all rows are back, so it cannot insert them again.
+    // The same undo is refused at once. With -restart, it begins, but all rows are back, so it
+    // cannot insert them again.
     reparo(&undo).unwrap_err();
     reparo(&[&undo[..], &["-restart"]].concat()).unwrap_err();
     let (shown, _) = reparo(&["actions", "-into", &server_url, "-time-zone=+08:00"]).unwrap();
@@ -86,8 +101,10 @@ async fn a_database_knows_who_changed_it() {
     // A copy of a table and a drill change a database, too.
     let scratch = Mariadb::start().unwrap();
     let scratch_url = scratch.url();
-    reparo(&["drill", "-from", &from, "-start", &start, "-stop", &stop, "-into", &scratch_url]).unwrap();
-    let copy = ["restore", "-live", &server_url, "-before=latest", "-table", TABLE, "-into", &scratch_url];
+    reparo(&["drill", "-from", &from, "-start", &start, "-stop", &stop, "-into", &scratch_url])
+        .unwrap();
+    let copy =
+        ["restore", "-live", &server_url, "-before=latest", "-table", TABLE, "-into", &scratch_url];
     reparo(&[&copy[..], &["-dry-run"]].concat()).unwrap();
     reparo(&copy).unwrap();
     // The copy exists already.
@@ -120,10 +137,12 @@ async fn masked_columns_are_shown_nowhere() {
             );
         }
         // Such SQL would write asterisks into a database.
-        let refused = reparo(&[&[command][..], &table, &mask, &["-format=sql"]].concat()).unwrap_err();
+        let refused =
+            reparo(&[&[command][..], &table, &mask, &["-format=sql"]].concat()).unwrap_err();
         assert!(refused.contains("-mask cannot hide columns in SQL"), "{refused}");
     }
-    let refused = reparo(&[&["undo", "-txn=405367742791680000"][..], &table, &mask].concat()).unwrap_err();
+    let refused =
+        reparo(&[&["undo", "-txn=405367742791680000"][..], &table, &mask].concat()).unwrap_err();
     assert!(refused.contains("-mask cannot hide columns in SQL"), "{refused}");
 
     let server = Mariadb::start().unwrap();
@@ -131,14 +150,16 @@ async fn masked_columns_are_shown_nowhere() {
     let points = fixtures::points("seed").unwrap();
     let start = points["before_delete"].tso.to_string();
     let stop = points["before_drop"].tso.to_string();
-    reparo(&["restore", "-from", &from, "-stop", &stop, "-into", &server_url, "-mask=*.*.name"]).unwrap();
+    reparo(&["restore", "-from", &from, "-stop", &stop, "-into", &server_url, "-mask=*.*.name"])
+        .unwrap();
     let range = ["-start", &start, "-stop", &stop, "-seen-tso", &stop, "-into", &server_url];
     let undo = [&["undo"][..], &range, &table].concat();
     reparo(&[&undo[..], &mask].concat()).unwrap();
     let names = server.sql(&format!("SELECT name FROM {TABLE}")).unwrap();
     assert!(names.contains(name), "a database gets all values: {names}");
 
-    // A repeated undo fails, because the rows that it should delete are gone. The error has the statement.
+    // A repeated undo fails, because the rows that it should delete are gone. The error has the
+    // statement.
     let backup = points["full_backup"].tso.to_string();
     let range = ["-start", &backup, "-stop", &start, "-seen-tso", &start, "-into", &server_url];
     let undo = [&["undo"][..], &range, &table].concat();

@@ -28,7 +28,11 @@ fn load(directory: &Path, server: &SqlServer) {
         let bytes = fs::read(&path).unwrap();
         let bytes = if name.ends_with(".zst") { unzstd(&bytes).unwrap() } else { bytes };
         let database = name.split(['.', '-']).next().unwrap();
-        let choice = if name.ends_with("-create.sql") { String::new() } else { format!("USE {database};\n") };
+        let choice = if name.ends_with("-create.sql") {
+            String::new()
+        } else {
+            format!("USE {database};\n")
+        };
         server.sql(&(choice + &String::from_utf8(bytes).unwrap())).unwrap();
     }
 }
@@ -39,7 +43,8 @@ async fn a_backup_and_the_binlogs_after_it_restore_any_moment() {
     let taken_at = point("txn", "t006");
     // Clients go on writing while the backup runs.
     let later = point("txn", "t012");
-    let [then, live] = [taken_at, later].map(|at| live_server(&system, at, &[TidbSnapshots::VERSION]));
+    let [then, live] =
+        [taken_at, later].map(|at| live_server(&system, at, &[TidbSnapshots::VERSION]));
     let moments = &[(taken_at, &then), (later, &live)];
     let port = TidbSnapshots { moments, present: taken_at, safe_point: Ts::ZERO }.serve().unwrap();
     let folder = tempfile::tempdir().unwrap();
@@ -63,10 +68,12 @@ async fn a_backup_and_the_binlogs_after_it_restore_any_moment() {
     let checksums: serde_json::Value =
         serde_json::from_slice(&fs::read(directory.join("checksums.json")).unwrap()).unwrap();
     for table in checksums["tables"].as_array().unwrap() {
-        let name = (table["db"].as_str().unwrap().to_owned(), table["table"].as_str().unwrap().to_owned());
+        let name =
+            (table["db"].as_str().unwrap().to_owned(), table["table"].as_str().unwrap().to_owned());
         assert_eq!(table["rows"], expected("t006").tables[&name].rows.len());
         for file in table["files"].as_array().unwrap() {
-            let length = fs::metadata(directory.join(file["name"].as_str().unwrap())).unwrap().len();
+            let length =
+                fs::metadata(directory.join(file["name"].as_str().unwrap())).unwrap().len();
             assert_eq!(file["bytes"], length);
         }
     }
@@ -84,10 +91,18 @@ async fn a_backup_and_the_binlogs_after_it_restore_any_moment() {
     let store = S3Server::start();
     let selection = "-db=bank,churn";
     store.set_fault(S3Fault::FailEvery(7));
-    let reparo =
-        |args: &[&str]| output_of(Command::new(program("reparo")).args(args).output().unwrap()).unwrap();
+    let reparo = |args: &[&str]| {
+        output_of(Command::new(program("reparo")).args(args).output().unwrap()).unwrap()
+    };
     let url = store.url("backups/monday");
-    reparo(&["backup", "-live", &format!("mysql://reader@127.0.0.1:{port}"), "-out", &url, selection]);
+    reparo(&[
+        "backup",
+        "-live",
+        &format!("mysql://reader@127.0.0.1:{port}"),
+        "-out",
+        &url,
+        selection,
+    ]);
     let (window, _) = reparo(&["window", "-from", &source, "-full-backup", &store.url("backups")]);
     assert!(window.contains(&url), "{window}");
     clear(&server, &["bank", "churn", "tidb_binlog_reparo"].map(String::from));
@@ -95,7 +110,8 @@ async fn a_backup_and_the_binlogs_after_it_restore_any_moment() {
     assert_same(&expected("t012"), &server.dump(&databases).unwrap(), &Comparison::exact());
 }
 
-/// A database whose tables, columns and values need quotes, with views, an empty table and tables without a key.
+/// A database whose tables, columns and values need quotes, with views, an empty table and tables
+/// without a key.
 const ODD_TABLES: &str = include_str!("odd_tables.sql");
 const ODD_DATABASE: &str = "o'd\"d`ü 表";
 
@@ -113,13 +129,16 @@ async fn a_backup_has_everything_and_damage_is_noticed_before_it_is_loaded() {
     let taken_at = point("seed", "full_backup");
     let live = live_server(&system, taken_at, &[TidbSnapshots::VERSION]);
     live.sql(ODD_TABLES).unwrap();
-    let port = TidbSnapshots { moments: &[(taken_at, &live)], present: taken_at, safe_point: Ts::ZERO }
-        .serve()
-        .unwrap();
+    let port =
+        TidbSnapshots { moments: &[(taken_at, &live)], present: taken_at, safe_point: Ts::ZERO }
+            .serve()
+            .unwrap();
     let folder = tempfile::tempdir().unwrap();
     let directory = folder.path().join("monday");
     let mut backup = Command::new(program("reparo"));
-    backup.args(["backup", "-live", &format!("mysql://root@127.0.0.1:{port}"), "-out"]).arg(&directory);
+    backup
+        .args(["backup", "-live", &format!("mysql://root@127.0.0.1:{port}"), "-out"])
+        .arg(&directory);
     output_of(backup.output().unwrap()).unwrap();
 
     let server = Mariadb::start().unwrap();
@@ -127,7 +146,15 @@ async fn a_backup_has_everything_and_damage_is_noticed_before_it_is_loaded() {
     let before = format!("-before={}", point("seed", "before_delete").next());
     let restore = || {
         let mut command = Command::new(program("reparo"));
-        command.args(["restore", "-from", &source, &before, "-into", &server.url(), "-full-backup"]);
+        command.args([
+            "restore",
+            "-from",
+            &source,
+            &before,
+            "-into",
+            &server.url(),
+            "-full-backup",
+        ]);
         output_of(command.arg(&directory).output().unwrap())
     };
     let files = fs::read_dir(&directory).unwrap().map(|entry| entry.unwrap().path());
@@ -137,7 +164,10 @@ async fn a_backup_has_everything_and_damage_is_noticed_before_it_is_loaded() {
         let good = fs::read(file).unwrap();
         damage(file);
         let refused = restore().unwrap_err();
-        assert!(refused.contains(".keyless") && refused.contains("changed or damaged"), "{refused}");
+        assert!(
+            refused.contains(".keyless") && refused.contains("changed or damaged"),
+            "{refused}"
+        );
         fs::write(file, good).unwrap();
     }
     restore().unwrap();
@@ -148,7 +178,8 @@ async fn a_backup_has_everything_and_damage_is_noticed_before_it_is_loaded() {
     let odd = |server: &SqlServer| server.dump(&[ODD_DATABASE]).unwrap();
     assert_same(&odd(&live), &odd(&server), &Comparison::exact());
     // One of the views uses the other one.
-    let views = "SELECT COUNT(*) FROM information_schema.views WHERE table_name IN ('a_view', 'z_view')";
+    let views =
+        "SELECT COUNT(*) FROM information_schema.views WHERE table_name IN ('a_view', 'z_view')";
     assert_eq!(server.sql(views).unwrap().trim(), "2");
     assert!(server.sql("SHOW DATABASES").unwrap().contains("empty"));
 }

@@ -58,7 +58,8 @@ fn files_restore_every_column_type() {
     let expected = fixtures::contents("types", "end").unwrap().only(&["types", "types_v1"]);
     let actual = server.dump(&["types", "types_v1"]).unwrap();
     // MariaDB prints some doubles without an exponent.
-    let comparison =
-        Comparison::with_mariadb().numeric("types", "floats", "d").numeric("types_v1", "floats", "d");
+    let comparison = Comparison::with_mariadb()
+        .numeric("types", "floats", "d")
+        .numeric("types_v1", "floats", "d");
     assert_same(&expected, &actual, &comparison);
 }

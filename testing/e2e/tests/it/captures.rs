@@ -1,11 +1,13 @@
-//! Replays captured traffic of a real TiDB. The destination must have TiDB's contents, at the end and at
-//! every capture point.
+//! Replays captured traffic of a real TiDB. The destination must have TiDB's contents, at the end
+//! and at every capture point.
 
 use std::process::Command;
 use std::time::Duration;
 
 use binlog_e2e::{System, program, pull_all};
-use binlog_testkit::{Comparison, DatabaseContents, Mariadb, Replayer, SqlServer, assert_same, fixtures};
+use binlog_testkit::{
+    Comparison, DatabaseContents, Mariadb, Replayer, SqlServer, assert_same, fixtures,
+};
 
 use crate::sqlite;
 use crate::support::{clear, dump, file_checkpoint, last_commit_ts, output_of, schemas};
@@ -76,7 +78,9 @@ fn assert_undone(system: &System, server: &SqlServer, fixture: &str, from: &str,
     let expected = fixtures::contents(fixture, to).unwrap();
     let mut actual = dump(server, &schemas(fixture));
     // `undo` does not undo DDL: newer tables stay, but are empty.
-    actual.tables.retain(|name, table| expected.tables.contains_key(name) || !table.rows.is_empty());
+    actual
+        .tables
+        .retain(|name, table| expected.tables.contains_key(name) || !table.rows.is_empty());
     assert_same(&expected, &actual, &Comparison::with_mariadb());
 }
 
@@ -93,7 +97,8 @@ async fn txn_of_three_pumps_is_restored_to_the_middle() {
 fn assert_all_stores_are_needed(mut system: System) {
     (0..3).for_each(|pump| system.kill_pump(pump));
     let plan = |stores: &[usize], more: &[&str]| {
-        let dirs = stores.iter().map(|pump| format!("-from-store={}", system.pump_dir(*pump).display()));
+        let dirs =
+            stores.iter().map(|pump| format!("-from-store={}", system.pump_dir(*pump).display()));
         // The pumps were killed one after the other, so their stores end at different times.
         let stop = format!("-stop-tso={}", last_commit_ts("txn"));
         let mut command = Command::new(program("reparo"));
@@ -108,8 +113,8 @@ fn assert_all_stores_are_needed(mut system: System) {
     assert!(whole.contains("no gaps"), "{whole}");
 }
 
-/// Tables that no destination can have correctly, and why. [`sqlite::comparison`] lists columns that SQLite
-/// prints in another way.
+/// Tables that no destination can have correctly, and why. [`sqlite::comparison`] lists columns
+/// that SQLite prints in another way.
 const LEFT_OUT: [(&str, &str, &str); 1] = [(
     "types_tidb",
     "ttlt",

@@ -1,5 +1,5 @@
-//! Plays recorded change feeds of a real TiKV to pumps that capture. The destination must have TiDB's contents at every
-//! point of the recording.
+//! Plays recorded change feeds of a real TiKV to pumps that capture. The destination must have
+//! TiDB's contents at every point of the recording.
 
 use std::time::Duration;
 
@@ -31,10 +31,15 @@ pub(crate) async fn assert_restored(system: &System, name: &str, to: &str) {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("restored.db");
     system.restore_file(&file, point(name, to).raw()).unwrap();
-    assert_same(&contents(name, to), &compared(sqlite::contents(&file).await), &sqlite::comparison());
+    assert_same(
+        &contents(name, to),
+        &compared(sqlite::contents(&file).await),
+        &sqlite::comparison(),
+    );
 }
 
-/// Waits for the running drainer, and expects the contents at the end of the recording in its SQLite file.
+/// Waits for the running drainer, and expects the contents at the end of the recording in its
+/// SQLite file.
 async fn assert_drained(system: &mut System, name: &str, file: &std::path::Path) {
     system.wait_until(point(name, "end").raw(), LIMIT, || file_checkpoint(file)).unwrap();
     system.kill_drainer();
@@ -88,7 +93,8 @@ async fn every_ddl_is_captured() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn transactions_across_regions_are_captured_and_the_original_protocol_joins_those_with_one_commit_ts() {
+async fn transactions_across_regions_are_captured_and_the_original_protocol_joins_those_with_one_commit_ts()
+ {
     let system = check_everywhere("txn").await;
     let port = system.ports()[0];
     let end = point("txn", "end").raw() as i64;
@@ -117,9 +123,11 @@ async fn a_drainer_continues_while_replicas_are_killed_in_turns() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("drained.db");
     system.start_file_drainer(&file).unwrap();
-    // A drainer without a checkpoint needs all replicas, because any of them may have the oldest records.
+    // A drainer without a checkpoint needs all replicas, because any of them may have the oldest
+    // records.
     system.wait_until(1, LIMIT, || file_checkpoint(&file)).unwrap();
-    for (round, to) in ["writing", "large", "store", "killed_after_commit"].into_iter().enumerate() {
+    for (round, to) in ["writing", "large", "store", "killed_after_commit"].into_iter().enumerate()
+    {
         let at = point("regions", to);
         system.cluster.play_until(at.minus_millis(2000));
         system.kill_pump(round % 2);

@@ -1,4 +1,5 @@
-//! What a pump that captures does about TiKV's GC and about wrong use, and how reparo reads TiKV without a pump.
+//! What a pump that captures does about TiKV's GC and about wrong use, and how reparo reads TiKV
+//! without a pump.
 
 use std::path::Path;
 use std::process::Command;
@@ -32,8 +33,8 @@ async fn a_pump_that_gc_has_passed_names_its_gap_and_a_replica_fills_it() {
 
     system.kill_pump(1);
     let stop = format!("-stop-tso={before_drop}");
-    let refused =
-        output_of(system.reparo(None, &[stop, "-dest-type=print".to_owned()]).unwrap()).unwrap_err();
+    let refused = output_of(system.reparo(None, &[stop, "-dest-type=print".to_owned()]).unwrap())
+        .unwrap_err();
     assert!(refused.contains(&backup.to_string()), "{refused}");
 }
 
@@ -46,7 +47,13 @@ async fn a_pump_that_goes_offline_lets_gc_continue() {
 
     system.kill_pump(1);
     let mut binlogctl = Command::new(program("binlogctl"));
-    binlogctl.args(["update-pump", "-node-id=pump1", "-state=offline", "-pd-urls", &system.cluster.url()]);
+    binlogctl.args([
+        "update-pump",
+        "-node-id=pump1",
+        "-state=offline",
+        "-pd-urls",
+        &system.cluster.url(),
+    ]);
     output_of(binlogctl.output().unwrap()).unwrap();
     assert!(system.cluster.service_safe_points().is_empty());
 }
@@ -55,7 +62,8 @@ async fn a_pump_that_goes_offline_lets_gc_continue() {
 async fn the_original_drainer_cannot_skip_the_time_before_the_capture() {
     let system = capturing("seed", 1);
     let mut client = PumpClient::connect(format!("http://{}", system.hosts()[0])).await.unwrap();
-    let start_from = Some(Pos { suffix: 0, offset: system.cluster.now().minus_millis(1000).raw() as i64 });
+    let start_from =
+        Some(Pos { suffix: 0, offset: system.cluster.now().minus_millis(1000).raw() as i64 });
     let request = PullBinlogReq { cluster_id: system.cluster.cluster_id().0, start_from };
     let refusal = client.pull_binlogs(request).await.unwrap_err();
     assert!(refusal.message().contains("capture"), "{refusal}");
@@ -106,15 +114,22 @@ async fn a_pump_refuses_to_capture_beside_binlogs() {
 fn refusal(cluster: &FakeCluster, data_dir: &Path, flag: &str) -> String {
     let pd = format!("-pd-urls={}", cluster.url());
     let data_dir = format!("-data-dir={}", data_dir.display());
-    let mut pump = Process::start(program("pump"), ["-addr=127.0.0.1:0", &pd, &data_dir, flag]).unwrap();
+    let mut pump =
+        Process::start(program("pump"), ["-addr=127.0.0.1:0", &pd, &data_dir, flag]).unwrap();
     assert!(!pump.wait(Duration::from_secs(30)).unwrap().success());
     pump.output()
 }
 
 /// Runs a reparo command on TiKV's old versions.
-fn from_tikv(cluster: &FakeCluster, word: &str, args: &[String]) -> Result<(String, String), String> {
+fn from_tikv(
+    cluster: &FakeCluster,
+    word: &str,
+    args: &[String],
+) -> Result<(String, String), String> {
     let source = cluster.url().replace("http://", "tikv://");
-    output_of(Command::new(program("reparo")).args([word, "-from", &source]).args(args).output().unwrap())
+    output_of(
+        Command::new(program("reparo")).args([word, "-from", &source]).args(args).output().unwrap(),
+    )
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -132,7 +147,11 @@ async fn a_delete_is_undone_without_a_pump() {
     let (looked, _) = from_tikv(&system.cluster, "look", &[table]).unwrap();
     assert!(looked.contains("DELETE") && !looked.contains("recover_2"), "{looked}");
 
-    let range = [format!("-after-tso={before}"), format!("-stop-tso={after}"), format!("-seen-tso={after}")];
+    let range = [
+        format!("-after-tso={before}"),
+        format!("-stop-tso={after}"),
+        format!("-seen-tso={after}"),
+    ];
     let (sql, _) = from_tikv(&system.cluster, "undo", &range).unwrap();
     server.sql(&sql).unwrap();
     let undone = dump(&server, &schemas("change-feed/seed"));

@@ -25,7 +25,8 @@ pub(crate) fn capturing_with(name: &str, flags: &[&str]) -> System {
 /// The changes up to `stop`, or the error.
 pub(crate) fn look(from: &str, stop: Ts, flags: &[&str]) -> Result<String, String> {
     if !flags.is_empty() {
-        // Reparo checks names before it waits for the range. The pump may not have seen their CREATE yet.
+        // Reparo checks names before it waits for the range. The pump may not have seen their
+        // CREATE yet.
         look(from, stop, &[])?;
     }
     let mut command = Command::new(program("reparo"));
@@ -53,7 +54,8 @@ fn selected_tables_have_the_same_changes_as_in_a_full_capture() {
                     std::thread::sleep(std::time::Duration::from_millis(20));
                 }
             };
-            // At first, the pump meets the DDLs one by one. After the restart, it meets many at once.
+            // At first, the pump meets the DDLs one by one. After the restart, it meets many at
+            // once.
             play_slowly(&system, point(name, if name == "ddl" { "s080" } else { "large" }));
             system.pause_pump(0).unwrap();
             system.start_pump(0).unwrap();
@@ -78,22 +80,28 @@ async fn every_reader_that_asks_for_other_tables_gets_an_error() {
     let url = bucket.url("pumps");
     let ours = format!("-db={FIRST}");
     let other = format!("-db={SECOND}");
-    let mut system = capturing_with("seed", &[&ours, &format!("-archive={url}"), "-archive-interval=1s"]);
+    let mut system =
+        capturing_with("seed", &[&ours, &format!("-archive={url}"), "-archive-interval=1s"]);
     let stop = point("seed", "before_delete");
     let file = folder.path().join("replica.db");
     system.cluster.play_until(Ts::MAX);
-    let refuses = |error: String| assert!(error.contains(&format!("has captured only {FIRST}.*")), "{error}");
+    let refuses =
+        |error: String| assert!(error.contains(&format!("has captured only {FIRST}.*")), "{error}");
     let changes = look(&pumps(&system), stop, &[&ours]).unwrap();
     refuses(look(&pumps(&system), stop, &[&other]).unwrap_err());
-    refuses(system.restore_file(&folder.path().join("all.db"), stop.raw()).unwrap_err().to_string());
-    let pulled = pull_all(system.ports()[0], system.cluster.cluster_id().0, stop.raw() as i64, LIMIT).await;
+    refuses(
+        system.restore_file(&folder.path().join("all.db"), stop.raw()).unwrap_err().to_string(),
+    );
+    let pulled =
+        pull_all(system.ports()[0], system.cluster.cluster_id().0, stop.raw() as i64, LIMIT).await;
     refuses(format!("{:?}", pulled.unwrap_err()));
     // A released reader knows nothing of the selection.
     let client = binlog_pull::PumpClient::connect(&system.hosts()[0]).await.unwrap();
     refuses(client.scan(stop.into(), None, None, 0, LIMIT, &[]).await.unwrap_err().to_string());
 
     let end = point("seed", "end").raw();
-    let drained = system.start_file_drainer(&file).and_then(|()| system.wait_until(end, LIMIT, || None));
+    let drained =
+        system.start_file_drainer(&file).and_then(|()| system.wait_until(end, LIMIT, || None));
     refuses(format!("{:#}", drained.unwrap_err()));
     system.syncer = format!("replicate-do-db = ['{FIRST}']");
     system.start_file_drainer(&file).unwrap();
@@ -113,7 +121,10 @@ async fn every_reader_that_asks_for_other_tables_gets_an_error() {
 
     system.pause_pump(0).unwrap();
     for from in [system.pump_dir(0).display().to_string(), url] {
-        assert!(wait_until(LIMIT, || look(&from, stop, &[&ours]).as_ref() == Ok(&changes)), "{from}");
+        assert!(
+            wait_until(LIMIT, || look(&from, stop, &[&ours]).as_ref() == Ok(&changes)),
+            "{from}"
+        );
         refuses(look(&from, stop, &[&other]).unwrap_err());
     }
 }

@@ -1,5 +1,6 @@
-//! Writes random rows and DDL, while the drainer and the database are killed again and again. In the end, the
-//! destination must have the same rows as the source. This covers what `./dev chaos` lacks: MySQL, SQLite, and the bank.
+//! Writes random rows and DDL, while the drainer and the database are killed again and again. In
+//! the end, the destination must have the same rows as the source. This covers what `./dev chaos`
+//! lacks: MySQL, SQLite, and the bank.
 //!
 //! `BINLOG_SEED` repeats a run. `BINLOG_CHAOS_SECONDS` sets how long it takes.
 
@@ -12,7 +13,9 @@ use std::time::{Duration, Instant};
 
 use binlog_cluster::EmbeddedCluster;
 use binlog_e2e::{Source, checkpoint, program};
-use binlog_testkit::{Comparison, DatabaseContents, Process, ServerKind, SqlServer, assert_same, wait_until};
+use binlog_testkit::{
+    Comparison, DatabaseContents, Process, ServerKind, SqlServer, assert_same, wait_until,
+};
 use binlog_workload::{Limit, Options, RowHasher, TableDigest, Workload};
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
@@ -60,13 +63,15 @@ struct Replication {
 }
 
 pub(crate) fn seed() -> u64 {
-    let seed = std::env::var("BINLOG_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or_else(rand::random);
+    let seed =
+        std::env::var("BINLOG_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or_else(rand::random);
     println!("to replay: BINLOG_SEED={seed}");
     seed
 }
 
 pub(crate) fn duration() -> Duration {
-    let seconds = std::env::var("BINLOG_CHAOS_SECONDS").ok().and_then(|s| s.parse().ok()).unwrap_or(10);
+    let seconds =
+        std::env::var("BINLOG_CHAOS_SECONDS").ok().and_then(|s| s.parse().ok()).unwrap_or(10);
     Duration::from_secs(seconds)
 }
 
@@ -95,7 +100,10 @@ impl Replication {
         let (kind, to) = match &destination {
             Destination::Server(server) => (
                 "mysql",
-                format!("host = \"127.0.0.1\"\nport = {}\nuser = \"root\"\npassword = \"\"", server.port()),
+                format!(
+                    "host = \"127.0.0.1\"\nport = {}\nuser = \"root\"\npassword = \"\"",
+                    server.port()
+                ),
             ),
             Destination::File(file) => ("sqlite", format!("path = \"{}\"", file.display())),
         };
@@ -114,7 +122,11 @@ impl Replication {
     fn kill_until(mut self, done: &AtomicBool) -> Self {
         while !done.load(Ordering::SeqCst) {
             thread::sleep(Duration::from_millis(self.rng.random_range(50..1500)));
-            assert!(self.drainer.is_running(), "the drainer ended by itself:\n{}", self.drainer.output());
+            assert!(
+                self.drainer.is_running(),
+                "the drainer ended by itself:\n{}",
+                self.drainer.output()
+            );
             let (drainer, server) = match self.rng.random_range(0..10) {
                 0..6 => (true, false),
                 6..8 => (false, true),
@@ -142,8 +154,16 @@ impl Replication {
             last = self.destination.checkpoint().unwrap_or(last);
             last >= commit_ts || !self.drainer.is_running()
         });
-        assert!(self.drainer.is_running(), "the drainer ended by itself:\n{}", self.drainer.output());
-        assert!(reached, "the checkpoint stopped at {last}, before {commit_ts}:\n{}", self.drainer.output());
+        assert!(
+            self.drainer.is_running(),
+            "the drainer ended by itself:\n{}",
+            self.drainer.output()
+        );
+        assert!(
+            reached,
+            "the checkpoint stopped at {last}, before {commit_ts}:\n{}",
+            self.drainer.output()
+        );
         println!("{} kills; the rest took {:?}", self.kills, begun.elapsed());
     }
 }
@@ -189,7 +209,11 @@ async fn check_replication(replication: Replication, seed: u64) {
     let (transactions, ddls) = source.counts();
     println!("{transactions} transactions, {ddls} DDLs");
     replication.wait_for(source.last_commit());
-    assert_same(&source.contents(), &replication.destination.contents().await, &Comparison::exact());
+    assert_same(
+        &source.contents(),
+        &replication.destination.contents().await,
+        &Comparison::exact(),
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

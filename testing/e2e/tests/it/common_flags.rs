@@ -1,4 +1,5 @@
-//! The common flags of reparo, and `reparo diff`: applied to the database at the start of a range, its SQL leads to the state at the end.
+//! The common flags of reparo, and `reparo diff`: applied to the database at the start of a range,
+//! its SQL leads to the state at the end.
 
 use std::process::Command;
 
@@ -55,12 +56,17 @@ fn a_directory_is_found_out_by_its_content() {
     std::fs::create_dir(&files).unwrap();
     fixtures::unpack_drainer_files("seed", &files).unwrap();
     let (shown, _) =
-        reparo(&["activity", "-from", files.to_str().unwrap(), "-time-zone", "Europe/Berlin"]).unwrap();
+        reparo(&["activity", "-from", files.to_str().unwrap(), "-time-zone", "Europe/Berlin"])
+            .unwrap();
     assert!(shown.contains("DROP and TRUNCATE statements:") && shown.contains("+01:00"), "{shown}");
-    assert!(shown.contains(&format!("reparo restore -from {} -before", files.display())), "{shown}");
+    assert!(
+        shown.contains(&format!("reparo restore -from {} -before", files.display())),
+        "{shown}"
+    );
     let error = reparo(&["activity", "-from", folder.path().to_str().unwrap()]).unwrap_err();
     assert!(error.contains("has no binlogs") && error.contains(files.to_str().unwrap()), "{error}");
     let error =
-        reparo(&["activity", "-from", files.to_str().unwrap(), "-table", "*.no_such_table"]).unwrap_err();
+        reparo(&["activity", "-from", files.to_str().unwrap(), "-table", "*.no_such_table"])
+            .unwrap_err();
     assert!(error.contains("-table=*.no_such_table"), "{error}");
 }

@@ -11,12 +11,14 @@ use rand::{Rng as _, SeedableRng as _};
 
 use crate::support::{dump, last_commit_ts, schemas};
 
-/// The keyless table `churn.hist` has duplicate rows. A row that is applied twice or not at all changes its
-/// contents.
+/// The keyless table `churn.hist` has duplicate rows. A row that is applied twice or not at all
+/// changes its contents.
 #[tokio::test(flavor = "multi_thread")]
 async fn txn_survives_killed_pumps_and_drainers() {
-    let seed =
-        std::env::var("BINLOG_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or_else(rand::random::<u64>);
+    let seed = std::env::var("BINLOG_SEED")
+        .ok()
+        .and_then(|s| s.parse().ok())
+        .unwrap_or_else(rand::random::<u64>);
     println!("to replay: BINLOG_SEED={seed}");
     let mut rng = SmallRng::seed_from_u64(seed);
 
@@ -35,7 +37,8 @@ async fn txn_survives_killed_pumps_and_drainers() {
             system.start_pump(pump).unwrap();
         }
         if rng.random_bool(0.7) {
-            // Kill the drainer at any point: while it connects, decodes, applies or saves its checkpoint.
+            // Kill the drainer at any point: while it connects, decodes, applies or saves its
+            // checkpoint.
             tokio::time::sleep(Duration::from_millis(rng.random_range(0..500))).await;
             system.kill_drainer();
             system.start_drainer(&server).unwrap();
@@ -46,8 +49,9 @@ async fn txn_survives_killed_pumps_and_drainers() {
     assert_same(&end, &dump(&server, &schemas("txn")), &Comparison::with_mariadb());
 }
 
-/// On a loaded machine, the restarts of the test above take seconds. Meanwhile the pumps ask about their unresolved
-/// prewrites. If the fake PD is still below such a start_ts, they delete the prewrite.
+/// On a loaded machine, the restarts of the test above take seconds. Meanwhile the pumps ask about
+/// their unresolved prewrites. If the fake PD is still below such a start_ts, they delete the
+/// prewrite.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replay_may_pause_after_a_prewrite() {
     let mut system = System::start("txn", 1).unwrap();
@@ -59,7 +63,8 @@ async fn a_replay_may_pause_after_a_prewrite() {
     let commit = binlog(11);
     assert_eq!((prewrite.tp(), commit.tp()), (BinlogType::Prewrite, BinlogType::Commit));
     replayer.run(0..11, Some(&system.cluster)).await.unwrap();
-    // The second question shows that the pump has dealt with the first answer, and still has the prewrite.
+    // The second question shows that the pump has dealt with the first answer, and still has the
+    // prewrite.
     assert!(wait_until(Duration::from_secs(60), || system.cluster.calls("MvccGetByKey") >= 2));
     replayer.run(11..20, Some(&system.cluster)).await.unwrap();
     system.wait_for_checkpoint(&server, commit.commit_ts as u64, Duration::from_secs(120)).unwrap();

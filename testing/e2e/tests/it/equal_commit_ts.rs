@@ -1,5 +1,5 @@
-//! Replicates and restores transactions that all have the same commit_ts, from two pumps. Only their start_ts
-//! tells them apart.
+//! Replicates and restores transactions that all have the same commit_ts, from two pumps. Only
+//! their start_ts tells them apart.
 
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -13,8 +13,8 @@ use sqlx::{AssertSqlSafe, Connection as _, MySqlConnection};
 use crate::sqlite;
 use crate::support::{output_of, start_drainer, start_pumps, wait_for_checkpoint};
 
-// Together 13 MB. Pumps send at most 4 MiB at once, and reparo and the drainer merge at most 4 MiB at once. So
-// every reader gets the transactions in several parts.
+// Together 13 MB. Pumps send at most 4 MiB at once, and reparo and the drainer merge at most 4 MiB
+// at once. So every reader gets the transactions in several parts.
 const TRANSACTIONS: i64 = 64;
 const ROWS_PER_TRANSACTION: i64 = 100;
 const TEXT_BYTES: usize = 2000;
@@ -34,7 +34,8 @@ async fn create_tables(source: &mut Source) {
     }
 }
 
-/// The rows of one transaction. The pumps take turns, so each of them gets transactions of both tables.
+/// The rows of one transaction. The pumps take turns, so each of them gets transactions of both
+/// tables.
 fn transaction(number: i64) -> (&'static str, BTreeMap<i64, Option<Row>>) {
     let text = Value::Text(vec![b'x'; TEXT_BYTES].into());
     let row = |id: i64| Some(vec![Some(Value::Int(id)), Some(text.clone())]);
@@ -68,7 +69,8 @@ async fn transactions_with_equal_commit_ts_are_applied_once() {
     sqlx::raw_sql(AssertSqlSafe(insert)).execute(&mut lock).await.unwrap();
     source.put_at_same_commit_ts((0..TRANSACTIONS).map(transaction).collect()).await.unwrap();
     let count = format!(
-        "SELECT (SELECT COUNT(*) FROM `{database}`.keyed) + (SELECT COUNT(*) FROM `{database}`.keyless)"
+        "SELECT (SELECT COUNT(*) FROM `{database}`.keyed) + (SELECT COUNT(*) FROM \
+         `{database}`.keyless)"
     );
     let applied_rows = || server.sql(&count).unwrap().trim().parse::<i64>().unwrap();
     let has_begun = wait_until(Duration::from_secs(60), || applied_rows() > 0);

@@ -1,5 +1,5 @@
-//! Flags that mean the same must give the same result: pump addresses and the registry, times and TSOs,
-//! `plan` and `-dry-run`.
+//! Flags that mean the same must give the same result: pump addresses and the registry, times and
+//! TSOs, `plan` and `-dry-run`.
 
 use std::process::Command;
 use std::time::Duration;
@@ -32,7 +32,8 @@ async fn addresses_and_datetimes_give_the_same_range() {
 
     let shown = |ts: Ts, zone: &str, form: &str| {
         let seconds = format!("@{}.{:03}", ts.physical() / 1000, ts.physical() % 1000);
-        let output = Command::new("date").env("TZ", zone).args(["-d", &seconds, form]).output().unwrap();
+        let output =
+            Command::new("date").env("TZ", zone).args(["-d", &seconds, form]).output().unwrap();
         output_of(output).unwrap().0.trim().to_owned()
     };
     let tokyo = |ts: Ts| shown(ts, "JST-9", "+%F %T.%3N +09:00");
@@ -45,7 +46,8 @@ async fn addresses_and_datetimes_give_the_same_range() {
     ] {
         let times = [format!("-start-datetime={from}"), format!("-stop-datetime={to}")];
         let args =
-            [&[addresses.as_str(), "-dest-type=json"], &times.each_ref().map(String::as_str)[..]].concat();
+            [&[addresses.as_str(), "-dest-type=json"], &times.each_ref().map(String::as_str)[..]]
+                .concat();
         let (found, output) = reparo(None, &args).unwrap();
         assert!(found == expected, "{from} to {to}: {output}");
         assert!(output.contains(&format!("TSO {stop}")), "the range is echoed: {output}");
@@ -104,10 +106,14 @@ fn a_range_from_before_the_pumps_is_refused() {
     assert!(down.contains("cannot read from pump"), "{down}");
     // Commands that only read show the available binlogs, and print a warning.
     let (shown, warned) = reparo(Some("activity"), &["-from-pump", &cluster]).unwrap();
-    assert!(shown.contains("GAP: ") && warned.contains("the output is incomplete"), "{shown}{warned}");
+    assert!(
+        shown.contains("GAP: ") && warned.contains("the output is incomplete"),
+        "{shown}{warned}"
+    );
     let mut stat = Command::new(program("tools"));
     let (shown, _) =
-        output_of(stat.args(["stat", "--cluster-dir", &path("cluster")]).output().unwrap()).unwrap();
+        output_of(stat.args(["stat", "--cluster-dir", &path("cluster")]).output().unwrap())
+            .unwrap();
     assert!(shown.contains("pump pump1 at") && shown.contains("NO ANSWER"), "{shown}");
     let refused = plan(&[long_ago]).unwrap_err();
     assert!(refused.matches("A RESTORE WOULD BE REFUSED").count() >= 2, "{refused}");

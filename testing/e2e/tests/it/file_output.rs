@@ -18,8 +18,9 @@ use crate::support::{Reparo, dump, last_commit_ts};
 const WITH_VIRTUAL_COLUMNS: [&str; 2] = ["gens", "jgen"];
 
 fn parts(dir: &Path) -> Vec<Part> {
-    let mut records =
-        Archive::open(dir).unwrap().records(Range { after: CommitTs::ZERO, through: CommitTs::MAX });
+    let mut records = Archive::open(dir)
+        .unwrap()
+        .records(Range { after: CommitTs::ZERO, through: CommitTs::MAX });
     std::iter::from_fn(|| records.next().unwrap()).collect()
 }
 
@@ -31,11 +32,15 @@ fn records(dir: &Path) -> Vec<Binlog> {
         if let Some(data) = &mut binlog.dml_data {
             data.events.retain(|event| !WITH_VIRTUAL_COLUMNS.contains(&event.table_name()));
         }
-        for column in
-            binlog.dml_data.iter_mut().flat_map(|data| &mut data.events).flat_map(|event| &mut event.row)
+        for column in binlog
+            .dml_data
+            .iter_mut()
+            .flat_map(|data| &mut data.events)
+            .flat_map(|event| &mut event.row)
         {
-            *column =
-                Column { flags: None, ..Column::decode(column.clone()).unwrap() }.encode_to_vec().into();
+            *column = Column { flags: None, ..Column::decode(column.clone()).unwrap() }
+                .encode_to_vec()
+                .into();
         }
         found.push(binlog);
     }
@@ -45,13 +50,18 @@ fn records(dir: &Path) -> Vec<Binlog> {
 }
 
 pub(crate) fn assert_each_event_once(dir: &Path) {
-    let identities: Vec<_> = parts(dir).iter().map(|part| (part.commit_ts(), part.start_ts)).collect();
+    let identities: Vec<_> =
+        parts(dir).iter().map(|part| (part.commit_ts(), part.start_ts)).collect();
     assert!(identities.is_sorted_by(|a, b| a < b), "{identities:?}");
 }
 
 async fn assert_written_as_by_the_original(fixture: &str, pumps: usize) {
     let mut system = System::start(fixture, pumps).unwrap();
-    Replayer::fixture(fixture, &system.hosts()).unwrap().run_all(Some(&system.cluster)).await.unwrap();
+    Replayer::fixture(fixture, &system.hosts())
+        .unwrap()
+        .run_all(Some(&system.cluster))
+        .await
+        .unwrap();
     let ours = tempfile::tempdir().unwrap();
     system.start_drainer_to_files(ours.path()).unwrap();
     system.wait_for_savepoint(last_commit_ts(fixture), LIMIT).unwrap();
@@ -104,9 +114,11 @@ async fn files_of_a_drainer_that_is_killed_again_and_again_restore_the_source() 
     let data_dir = tempfile::tempdir().unwrap();
     let directories = [("-data-dir", data_dir.path()), ("-dest-dir", files.path())];
     let args = directories.map(|(flag, dir)| format!("{flag}={}", dir.display()));
-    let mut second =
-        Process::start(program("drainer"), args.iter().map(String::as_str).chain(["-dest-db-type=file"]))
-            .unwrap();
+    let mut second = Process::start(
+        program("drainer"),
+        args.iter().map(String::as_str).chain(["-dest-db-type=file"]),
+    )
+    .unwrap();
     assert!(!second.wait(LIMIT).unwrap().success());
     assert!(second.output().contains("already locked"), "{}", second.output());
 }

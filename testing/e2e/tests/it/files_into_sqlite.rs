@@ -6,8 +6,8 @@ use std::process::Command;
 use std::sync::Arc;
 
 use binlog_catalog::{
-    ChangeKind, Chunk, ColumnType, Ddl, Event, RowChange, SchemaChange, TableBuilder, TableRef, Transaction,
-    Value,
+    ChangeKind, Chunk, ColumnType, Ddl, Event, RowChange, SchemaChange, TableBuilder, TableRef,
+    Transaction, Value,
 };
 use binlog_e2e::{System, program};
 use binlog_formats::files::{Writer, WriterOptions};
@@ -38,18 +38,28 @@ fn arguments(command: &str, dir: &Path) -> [String; 4] {
 }
 
 fn reparo(command: &str, dir: &Path, more: &[&str]) -> Result<(String, String), String> {
-    output_of(Command::new(program("reparo")).args(arguments(command, dir)).args(more).output().unwrap())
+    output_of(
+        Command::new(program("reparo")).args(arguments(command, dir)).args(more).output().unwrap(),
+    )
 }
 
-/// Restores to one capture point after the other. So all runs but the first start after the CREATE TABLE statements.
+/// Restores to one capture point after the other. So all runs but the first start after the CREATE
+/// TABLE statements.
 async fn assert_restored(dir: &Path, fixture: &str, points: &[&str]) {
     for (number, point) in points.iter().enumerate() {
-        let stop = fixtures::points(fixture).unwrap().get(*point).map(|at| format!("-stop-tso={}", at.tso));
+        let stop = fixtures::points(fixture)
+            .unwrap()
+            .get(*point)
+            .map(|at| format!("-stop-tso={}", at.tso));
         let flags: Vec<&str> =
             stop.as_deref().into_iter().chain((number > 0).then_some("-continue")).collect();
         reparo("restore", dir, &flags).unwrap();
         let expected = compared(fixtures::contents(fixture, point).unwrap());
-        assert_same(&expected, &compared(sqlite::contents(&dir.join("a.db")).await), &sqlite::comparison());
+        assert_same(
+            &expected,
+            &compared(sqlite::contents(&dir.join("a.db")).await),
+            &sqlite::comparison(),
+        );
     }
 }
 
@@ -73,7 +83,10 @@ async fn what_the_files_of_the_original_do_not_tell_is_an_error() {
     let dir = files_of_the_original("ddl");
     assert_restored(dir.path(), "ddl", &["s040"]).await;
     let refused = reparo("restore", dir.path(), &["-continue"]).unwrap_err();
-    assert!(refused.contains("FLASHBACK TABLE `trunc_me` TO `trunc_old` (it brings back rows"), "{refused}");
+    assert!(
+        refused.contains("FLASHBACK TABLE `trunc_me` TO `trunc_old` (it brings back rows"),
+        "{refused}"
+    );
     reparo("restore", files_of_the_original("ddl").path(), &["-table=d1.a"]).unwrap();
 }
 
@@ -82,7 +95,11 @@ async fn what_the_files_of_the_original_do_not_tell_is_an_error() {
 async fn our_files_restore_every_ddl() {
     let mut system = System::start("ddl", 1).unwrap();
     let dir = tempfile::tempdir().unwrap();
-    Replayer::fixture("ddl", &system.hosts()).unwrap().run_all(Some(&system.cluster)).await.unwrap();
+    Replayer::fixture("ddl", &system.hosts())
+        .unwrap()
+        .run_all(Some(&system.cluster))
+        .await
+        .unwrap();
     system.start_drainer_to_files(dir.path()).unwrap();
     system.wait_for_savepoint(last_commit_ts("ddl"), LIMIT).unwrap();
     assert_restored(dir.path(), "ddl", &["s040", "end"]).await;
@@ -101,11 +118,15 @@ async fn our_files_restore_every_ddl() {
 fn write_large_transaction(dir: &Path, rows: i64) {
     let zone = jiff::tz::TimeZone::UTC;
     let clock = SystemClock::handle();
-    let mut writer =
-        Writer::open(WriterOptions { dir: dir.into(), max_file_bytes: u64::MAX, zone, clock }, None).unwrap();
+    let mut writer = Writer::open(
+        WriterOptions { dir: dir.into(), max_file_bytes: u64::MAX, zone, clock },
+        None,
+    )
+    .unwrap();
     let start_ts = StartTs::new(1);
     let schema_version = SchemaVersion(1);
-    let table = TableBuilder::new(TableId(1), "t", schema_version).column("id", ColumnType::bigint());
+    let table =
+        TableBuilder::new(TableId(1), "t", schema_version).column("id", ColumnType::bigint());
     let table = TableRef {
         schema: "d".into(),
         table: Arc::new(table.column("v", ColumnType::blob()).primary_key(&["id"]).build()),
@@ -133,7 +154,13 @@ fn write_large_transaction(dir: &Path, rows: i64) {
     let chunk = Chunk::WHOLE;
     let changes = (0..rows).map(insert).collect();
     writer
-        .append(&Event::Transaction(Transaction { start_ts, commit_ts, schema_version, chunk, changes }))
+        .append(&Event::Transaction(Transaction {
+            start_ts,
+            commit_ts,
+            schema_version,
+            chunk,
+            changes,
+        }))
         .unwrap();
     writer.sync(CommitTs::MAX).unwrap();
 }
@@ -156,8 +183,10 @@ async fn a_record_may_be_larger_than_the_memory() {
     assert!(restore.wait(LIMIT).unwrap().success(), "{}", restore.output());
     println!("{mebibytes} MiB took {} MiB of memory", peak_kib >> 10);
     assert!((1..200 << 10).contains(&peak_kib), "{peak_kib} KiB");
-    let mut file =
-        SqliteConnection::connect(&format!("sqlite://{}/a.db", dir.path().display())).await.unwrap();
-    let count = sqlx::query_scalar::<_, i64>("SELECT COUNT(*) FROM \"d.t\"").fetch_one(&mut file).await;
+    let mut file = SqliteConnection::connect(&format!("sqlite://{}/a.db", dir.path().display()))
+        .await
+        .unwrap();
+    let count =
+        sqlx::query_scalar::<_, i64>("SELECT COUNT(*) FROM \"d.t\"").fetch_one(&mut file).await;
     assert_eq!(rows, count.unwrap());
 }

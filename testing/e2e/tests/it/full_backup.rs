@@ -1,4 +1,5 @@
-//! Loads full backups, and restores the binlogs after them. Also `reparo window` and `reparo drill`.
+//! Loads full backups, and restores the binlogs after them. Also `reparo window` and
+//! `reparo drill`.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -8,8 +9,8 @@ use std::time::Duration;
 
 use binlog_e2e::{System, checkpoint, program};
 use binlog_testkit::{
-    Comparison, FakeCluster, Mariadb, Process, Replayer, SqlServer, assert_same, fixtures, free_port,
-    wait_until,
+    Comparison, FakeCluster, Mariadb, Process, Replayer, SqlServer, assert_same, fixtures,
+    free_port, wait_until,
 };
 use binlog_types::Ts;
 use rand::rngs::SmallRng;
@@ -17,7 +18,8 @@ use rand::{Rng as _, SeedableRng as _};
 
 use crate::support::{clear, dump, output_of, schemas};
 
-const DATABASES: [&str; 3] = ["full_backup_point_recover_1", "full_backup_point_recover_2", "test234"];
+const DATABASES: [&str; 3] =
+    ["full_backup_point_recover_1", "full_backup_point_recover_2", "test234"];
 
 pub(crate) async fn replayed() -> System {
     let cluster = FakeCluster::for_fixture("seed").unwrap();
@@ -35,20 +37,29 @@ pub(crate) fn tso(point: &str) -> u64 {
 
 fn mariadb_dump(server: &SqlServer, args: &[&str]) -> String {
     let mut command = Command::new("mariadb-dump");
-    command.args(["--no-defaults", "--host=127.0.0.1", "--protocol=tcp", "--user=root", "--hex-blob"]);
+    command.args([
+        "--no-defaults",
+        "--host=127.0.0.1",
+        "--protocol=tcp",
+        "--user=root",
+        "--hex-blob",
+    ]);
     command.arg(format!("--port={}", server.port())).args(args);
     output_of(command.output().unwrap()).unwrap().0
 }
 
 /// Writes the present content of the server into a directory, in the layout of Dumpling.
 fn write_backup(server: &SqlServer, dir: &Path) {
-    let metadata = format!("SHOW MASTER STATUS:\n\tLog: tidb-binlog\n\tPos: {}\n", tso("full_backup"));
+    let metadata =
+        format!("SHOW MASTER STATUS:\n\tLog: tidb-binlog\n\tPos: {}\n", tso("full_backup"));
     fs::write(dir.join("metadata"), metadata).unwrap();
     for database in DATABASES {
-        let create = format!("CREATE DATABASE `{database}` /*!40100 DEFAULT CHARACTER SET utf8mb4 */;\n");
+        let create =
+            format!("CREATE DATABASE `{database}` /*!40100 DEFAULT CHARACTER SET utf8mb4 */;\n");
         fs::write(dir.join(format!("{database}-schema-create.sql")), create).unwrap();
-        let sql =
-            format!("SELECT table_name FROM information_schema.tables WHERE table_schema = '{database}'");
+        let sql = format!(
+            "SELECT table_name FROM information_schema.tables WHERE table_schema = '{database}'"
+        );
         for table in server.sql(&sql).unwrap().lines() {
             let schema = mariadb_dump(server, &["--no-data", "--compact", database, table]);
             fs::write(dir.join(format!("{database}.{table}-schema.sql")), schema).unwrap();
@@ -114,7 +125,10 @@ async fn a_backup_is_loaded_once_and_never_over_other_tables() {
     // The tables are dropped, and the same command loads them again.
     clear(&server, &all);
     let restored = restore.run("restore", &[]).unwrap();
-    assert!(restored.contains("loaded and counted") && !restored.contains("duplicated"), "{restored}");
+    assert!(
+        restored.contains("loaded and counted") && !restored.contains("duplicated"),
+        "{restored}"
+    );
     holds();
 
     // The user has loaded the backup.
@@ -128,12 +142,16 @@ async fn a_backup_is_loaded_once_and_never_over_other_tables() {
     // One of the tables is there already.
     clear_all();
     let table = "full_backup_point_recover_1.jan_test_1";
-    server.sql(&format!("CREATE DATABASE {}; CREATE TABLE {table} (id INT)", DATABASES[0])).unwrap();
+    server
+        .sql(&format!("CREATE DATABASE {}; CREATE TABLE {table} (id INT)", DATABASES[0]))
+        .unwrap();
     let refused = restore.run("restore", &[]).unwrap_err();
     assert!(refused.contains(&format!("already has {table}, but not")), "{refused}");
-    let tables = server.sql("SELECT COUNT(*) FROM information_schema.tables WHERE table_schema LIKE 'full%'");
+    let tables = server
+        .sql("SELECT COUNT(*) FROM information_schema.tables WHERE table_schema LIKE 'full%'");
     assert_eq!(tables.unwrap().trim(), "1");
-    let renamed = format!("-rename={}", DATABASES.map(|name| format!("{name}:new_{name}")).join(","));
+    let renamed =
+        format!("-rename={}", DATABASES.map(|name| format!("{name}:new_{name}")).join(","));
     restore.run("restore", &[&renamed]).unwrap();
     let rows = server.sql(&format!("SELECT COUNT(*) FROM new_{table}")).unwrap();
     assert_ne!(rows.trim(), "0");
@@ -141,7 +159,8 @@ async fn a_backup_is_loaded_once_and_never_over_other_tables() {
 
 /// Adds a table without a key to a backup, so that a row that is loaded twice is noticed.
 fn add_large_table(dir: &Path, rows: usize) {
-    fs::write(dir.join("test234.large-schema.sql"), "CREATE TABLE `large` (`n` INT, `t` TEXT);").unwrap();
+    fs::write(dir.join("test234.large-schema.sql"), "CREATE TABLE `large` (`n` INT, `t` TEXT);")
+        .unwrap();
     let part = rows / 4;
     let text = "x".repeat(1000);
     for number in 0..4 {
@@ -156,8 +175,10 @@ fn add_large_table(dir: &Path, rows: usize) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_load_resumes_without_missing_or_repeated_rows() {
-    let seed =
-        std::env::var("BINLOG_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or_else(rand::random::<u64>);
+    let seed = std::env::var("BINLOG_SEED")
+        .ok()
+        .and_then(|s| s.parse().ok())
+        .unwrap_or_else(rand::random::<u64>);
     println!("to replay: BINLOG_SEED={seed}");
     let mut rng = SmallRng::seed_from_u64(seed);
     let system = replayed().await;
@@ -168,24 +189,35 @@ async fn a_killed_load_resumes_without_missing_or_repeated_rows() {
     add_large_table(backup.path(), 40_000);
     clear(&server, &[&schemas("seed")[..], &["tidb_binlog_reparo".to_owned()]].concat());
     let restore = Restore::new(&system, &server, backup.path());
-    let rows =
-        || server.sql("SELECT COUNT(*) FROM test234.large").map_or(0, |n| n.trim().parse::<u32>().unwrap());
+    let rows = || {
+        server
+            .sql("SELECT COUNT(*) FROM test234.large")
+            .map_or(0, |n| n.trim().parse::<u32>().unwrap())
+    };
     let is_partly_loaded = || (1..40_000).contains(&rows());
     let mut kills = 0;
     let mut has_refused = false;
     let mut is_finished = false;
     while rows() < 40_000 && kills < 15 && !is_finished {
-        let mut running =
-            restore.command("restore", &[]).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+        let mut running = restore
+            .command("restore", &[])
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap();
         std::thread::sleep(Duration::from_millis(rng.random_range(300..1500)));
         let _ = running.kill();
         is_finished = running.wait().unwrap().success();
         kills += 1;
         if is_partly_loaded() && !has_refused {
             let other = restore.run("restore", &["-db=test234"]).unwrap_err();
-            assert!(other.contains("loading a backup into this destination was interrupted"), "{other}");
+            assert!(
+                other.contains("loading a backup into this destination was interrupted"),
+                "{other}"
+            );
             has_refused = true;
-            // Somebody wants to start anew, and drops what is loaded. The progress must not count any more.
+            // Somebody wants to start anew, and drops what is loaded. The progress must not count
+            // any more.
             clear(&server, &schemas("seed"));
         }
     }
@@ -193,7 +225,9 @@ async fn a_killed_load_resumes_without_missing_or_repeated_rows() {
     if !is_finished {
         restore.run("restore", &[]).unwrap();
     }
-    let found = server.sql("SELECT COUNT(*), COUNT(DISTINCT n), SUM(LENGTH(t)) FROM test234.large").unwrap();
+    let found = server
+        .sql("SELECT COUNT(*), COUNT(DISTINCT n), SUM(LENGTH(t)) FROM test234.large")
+        .unwrap();
     assert_eq!(found.trim(), "40000\t40000\t40000000");
 }
 
@@ -218,11 +252,13 @@ async fn a_load_can_be_interrupted_while_it_counts_rows() {
     let client = ["--no-defaults", "--host=127.0.0.1", &port, "--user=root", "-e", lock];
     let _client = Process::start("mariadb", client).unwrap();
     let has_statement = |like: &str| {
-        let sql = format!("SELECT COUNT(*) FROM information_schema.processlist WHERE info LIKE '{like}'");
+        let sql =
+            format!("SELECT COUNT(*) FROM information_schema.processlist WHERE info LIKE '{like}'");
         server.sql(&sql).unwrap().trim() == "1"
     };
     assert!(wait_until(Duration::from_secs(10), || has_statement("SELECT SLEEP%")));
-    let mut running = Process::start(program("reparo"), restore.command("restore", &[]).get_args()).unwrap();
+    let mut running =
+        Process::start(program("reparo"), restore.command("restore", &[]).get_args()).unwrap();
     let is_counting = |_: &Process| has_statement("SELECT COUNT(*) FROM `d`.`empty`");
     running.wait_for(Duration::from_secs(30), "COUNT", is_counting).unwrap();
     running.stop(Duration::from_secs(10)).unwrap();
@@ -233,14 +269,21 @@ async fn a_load_can_be_interrupted_while_it_counts_rows() {
 async fn a_window_names_the_backups_that_can_be_used() {
     let system = replayed().await;
     let backups = tempfile::tempdir().unwrap();
-    for (name, position) in [("good", tso("full_backup")), ("too-old", tso("full_backup") - (1 << 40))] {
+    for (name, position) in
+        [("good", tso("full_backup")), ("too-old", tso("full_backup") - (1 << 40))]
+    {
         fs::create_dir(backups.path().join(name)).unwrap();
-        fs::write(backups.path().join(name).join("metadata"), format!("Pos: {position}\n")).unwrap();
+        fs::write(backups.path().join(name).join("metadata"), format!("Pos: {position}\n"))
+            .unwrap();
     }
     let from = system.cluster.url().replace("http://", "pd://");
     let window = |more: &[&str]| {
         output_of(
-            Command::new(program("reparo")).args(["window", "-from", &from]).args(more).output().unwrap(),
+            Command::new(program("reparo"))
+                .args(["window", "-from", &from])
+                .args(more)
+                .output()
+                .unwrap(),
         )
     };
     let all = backups.path().display().to_string();
@@ -248,7 +291,8 @@ async fn a_window_names_the_backups_that_can_be_used() {
     let json: serde_json::Value = serde_json::from_str(&json).unwrap();
     let restorable = |name: &str| {
         let backups = json["backups"].as_array().unwrap();
-        let backup = backups.iter().find(|backup| backup["path"].as_str().unwrap().ends_with(name)).unwrap();
+        let backup =
+            backups.iter().find(|backup| backup["path"].as_str().unwrap().ends_with(name)).unwrap();
         !backup["restorable"].is_null()
     };
     assert_eq!((restorable("good"), restorable("too-old")), (true, false), "{json}");
@@ -276,7 +320,9 @@ async fn a_drill_leaves_only_its_metrics() {
     let temp_dir = temporary.display().to_string();
     let drill = |more: &[&str]| {
         let mut command = Command::new(program("reparo"));
-        command.args(["drill", "-from", &from, "-metrics", &metrics, "-temp-dir", &temp_dir]).args(more);
+        command
+            .args(["drill", "-from", &from, "-metrics", &metrics, "-temp-dir", &temp_dir])
+            .args(more);
         output_of(command.output().unwrap())
     };
     let start = tso("full_backup").to_string();

@@ -1,4 +1,5 @@
-//! Checks the commands of the manual as far as that is possible without a TiDB. `tests/live/guides.rs` runs the others.
+//! Checks the commands of the manual as far as that is possible without a TiDB.
+//! `tests/live/guides.rs` runs the others.
 
 use std::process::Command;
 
@@ -33,7 +34,11 @@ fn each_command_of_the_manual_is_understood() {
     assert!(manual.commands.len() > 80, "{manual:?}");
     for (page, command) in &manual.commands {
         let output = run(command);
-        assert!(output.status.success(), "{page}: {command}: {}", String::from_utf8_lossy(&output.stderr));
+        assert!(
+            output.status.success(),
+            "{page}: {command}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
     }
 }
 
@@ -52,8 +57,11 @@ fn the_commands_that_read_from_tikv_find_the_deleted_row() -> anyhow::Result<()>
         system.cluster.play_until(end);
         if has_selection {
             let activity = manual.run("README", "reparo activity", " -txn ")?;
-            let txn =
-                activity.split(" -txn ").nth(1).and_then(|rest| rest.split_whitespace().next()).unwrap();
+            let txn = activity
+                .split(" -txn ")
+                .nth(1)
+                .and_then(|rest| rest.split_whitespace().next())
+                .unwrap();
             manual.replace("COMMIT_TS", txn);
             manual.replace("2026-11-22 12:29 Europe/Berlin", txn);
             for page in ["README", "capture"] {
@@ -65,6 +73,9 @@ fn the_commands_that_read_from_tikv_find_the_deleted_row() -> anyhow::Result<()>
         assert!(pump.stop(LIMIT)?.success());
         std::fs::remove_dir_all(manual.path("data"))?;
     }
-    assert!(manual.commands.iter().all(|(page, _)| page != "README" && page != "capture"), "{manual:?}");
+    assert!(
+        manual.commands.iter().all(|(page, _)| page != "README" && page != "capture"),
+        "{manual:?}"
+    );
     Ok(())
 }

@@ -29,7 +29,8 @@ async fn readers_learn_of_an_import_by_lightning_after_its_end() {
     let late = system.reparo(Some("restore"), &[format!("-stop={stop}")]).unwrap();
     let summary = String::from_utf8_lossy(&late.stderr);
     assert!(late.status.code() == Some(1) && summary.contains("IN DOUBT: *.*"), "{summary}");
-    let allowed = system.reparo(Some("restore"), &[format!("-stop={stop}"), "-allow-doubts".to_owned()]);
+    let allowed =
+        system.reparo(Some("restore"), &[format!("-stop={stop}"), "-allow-doubts".to_owned()]);
     assert!(allowed.unwrap().status.success());
 
     let folder = tempfile::tempdir().unwrap();

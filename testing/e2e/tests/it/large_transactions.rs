@@ -1,4 +1,5 @@
-//! Replicates, restores and prints transactions that are too large for memory, each followed by a small one.
+//! Replicates, restores and prints transactions that are too large for memory, each followed by a
+//! small one.
 
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -18,7 +19,10 @@ fn row(id: i64, text: impl Into<bytes::Bytes>) -> Option<Row> {
     Some(vec![Some(Value::Int(id)), Some(Value::Text(text.into()))])
 }
 
-fn rows(ids: impl IntoIterator<Item = i64>, row: impl Fn(i64) -> Option<Row>) -> BTreeMap<i64, Option<Row>> {
+fn rows(
+    ids: impl IntoIterator<Item = i64>,
+    row: impl Fn(i64) -> Option<Row>,
+) -> BTreeMap<i64, Option<Row>> {
     ids.into_iter().map(|id| (id, row(id))).collect()
 }
 
@@ -32,8 +36,9 @@ async fn write(source: &mut Source) -> i64 {
     ] {
         source
             .create(|id, version| {
-                let table =
-                    TableBuilder::new(id, name, version).column("id", ColumnType::bigint()).column("d", ty);
+                let table = TableBuilder::new(id, name, version)
+                    .column("id", ColumnType::bigint())
+                    .column("d", ty);
                 if keyed { table.primary_key(&["id"]).build() } else { table.build() }
             })
             .await
@@ -47,8 +52,17 @@ async fn write(source: &mut Source) -> i64 {
         // Write each row three times.
         ("keyless", rows(1..=KEYLESS_ROWS, |id| row(id / 3, "the same"))),
         ("long", rows([1], |id| row(id, vec![b'y'; LONG_TEXT_BYTES]))),
-        ("many", rows(1..=MANY_ROWS, |id| if id % 2 == 0 { None } else { row(id, format!("changed {id}")) })),
-        ("keyless", rows(1..=KEYLESS_ROWS, |id| if id % 2 == 0 { None } else { row(id / 3, "changed") })),
+        (
+            "many",
+            rows(
+                1..=MANY_ROWS,
+                |id| if id % 2 == 0 { None } else { row(id, format!("changed {id}")) },
+            ),
+        ),
+        (
+            "keyless",
+            rows(1..=KEYLESS_ROWS, |id| if id % 2 == 0 { None } else { row(id / 3, "changed") }),
+        ),
         ("long", rows([1], |_| None)),
     ];
     for (table, rows) in steps {
@@ -62,7 +76,8 @@ async fn write(source: &mut Source) -> i64 {
 
 /// Number of row changes in the output of `dump-range`.
 fn count_dumped_changes(args: &[String]) -> i64 {
-    let output = Command::new(program("tools")).arg("dump-range").args(args).arg("--json").output().unwrap();
+    let output =
+        Command::new(program("tools")).arg("dump-range").args(args).arg("--json").output().unwrap();
     let (lines, _) = output_of(output).unwrap();
     lines.lines().filter(|line| !line.contains(r#""type":"ddl""#)).count() as i64
 }
@@ -81,7 +96,8 @@ async fn large_transactions_are_replicated_restored_and_printed() {
     let file = folder.path().join("copy.db");
     let to = format!("host = \"127.0.0.1\"\nport = {}\nuser = \"root\"", server.port());
     let mut to_server = start_drainer(folder.path(), "mysql", &to, &[]);
-    let mut to_file = start_drainer(folder.path(), "sqlite", &format!("path = \"{}\"", file.display()), &[]);
+    let mut to_file =
+        start_drainer(folder.path(), "sqlite", &format!("path = \"{}\"", file.display()), &[]);
     wait_for_checkpoint(&mut to_server, last, || checkpoint(&server));
     wait_for_checkpoint(&mut to_file, last, || file_checkpoint(&file));
     assert_same(&expected, &server.dump_all().unwrap(), &Comparison::exact());
@@ -99,14 +115,16 @@ async fn large_transactions_are_replicated_restored_and_printed() {
 
     let stop = format!("--stop={last}");
     assert_eq!(count_dumped_changes(&[of_cluster("--cluster-dir"), stop.clone()]), changes);
-    // Read the stores directly. Some records are only in the write-ahead log, because the pumps were killed.
+    // Read the stores directly. Some records are only in the write-ahead log, because the pumps
+    // were killed.
     pumps.iter_mut().for_each(Process::kill9);
-    let stores =
-        (0..2).map(|number| format!("--store={}", folder.path().join(format!("pump{number}")).display()));
+    let stores = (0..2)
+        .map(|number| format!("--store={}", folder.path().join(format!("pump{number}")).display()));
     assert_eq!(count_dumped_changes(&stores.chain([stop]).collect::<Vec<_>>()), changes);
 }
 
-/// With TiDB, the drainer wants a checkpoint at its last event right after the start, and then once a minute.
+/// With TiDB, the drainer wants a checkpoint at its last event right after the start, and then once
+/// a minute.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_tidb_destination_does_not_stall_in_a_large_transaction() {
     let folder = tempfile::tempdir().unwrap();

@@ -1,5 +1,5 @@
-//! Checks that mistakes on the command line do not destroy data: restores into a database that is in use, and
-//! wrong names and times.
+//! Checks that mistakes on the command line do not destroy data: restores into a database that is
+//! in use, and wrong names and times.
 
 use std::process::Command;
 
@@ -25,7 +25,8 @@ fn stop_at(point: &str) -> String {
 
 /// The contents with renamed databases.
 fn renamed(expected: &DatabaseContents) -> DatabaseContents {
-    let names = RENAME.trim_start_matches("-rename=").split(',').map(|pair| pair.split_once(':').unwrap());
+    let names =
+        RENAME.trim_start_matches("-rename=").split(',').map(|pair| pair.split_once(':').unwrap());
     let names: Vec<(&str, &str)> = names.collect();
     let mut renamed = expected.clone();
     renamed.tables = expected
@@ -53,7 +54,10 @@ async fn a_restore_does_not_overwrite_newer_rows() {
     let endless = reparo.run(Some("restore"), &source).unwrap_err();
     assert!(endless.contains("needs a stop") && endless.contains("-before latest"), "{endless}");
     let planned = reparo.run(Some("plan"), &source).unwrap_err();
-    assert!(planned.contains("A RESTORE WOULD BE REFUSED") && planned.contains("needs a stop"), "{planned}");
+    assert!(
+        planned.contains("A RESTORE WOULD BE REFUSED") && planned.contains("needs a stop"),
+        "{planned}"
+    );
 
     // Change a row after the restore.
     reparo.run(None, &with(&[])).unwrap();
@@ -73,7 +77,10 @@ async fn a_restore_does_not_overwrite_newer_rows() {
     assert_same(&renamed(&expected), &dump(&server, &restored), &Comparison::with_mariadb());
     assert_eq!(dump(&server, &schemas("seed")), live);
     let (proof, _) = reparo.run(Some("prove"), &with(&[RENAME])).unwrap();
-    assert!(proof.contains("restored_1.jan_test_1") && proof.contains("as it should be"), "{proof}");
+    assert!(
+        proof.contains("restored_1.jan_test_1") && proof.contains("as it should be"),
+        "{proof}"
+    );
 
     reparo.run(None, &with(&["-overwrite-live"])).unwrap();
     let name = server.sql(&format!("SELECT name FROM {TABLE} WHERE id = 1")).unwrap();
@@ -95,19 +102,24 @@ async fn of_two_restores_at_once_only_one_writes() {
         let destination = ["-dest-type=sqlite", &format!("-dest-path={}", file.display())];
         output_of(Command::new(program("reparo")).args(range).args(destination).output().unwrap())
     };
-    let restores: [&(dyn Fn() -> Result<(String, String), String> + Sync); 2] = [&into_server, &into_file];
+    let restores: [&(dyn Fn() -> Result<(String, String), String> + Sync); 2] =
+        [&into_server, &into_file];
     for restore in restores {
         let results = std::thread::scope(|scope| {
             let running = [scope.spawn(restore), scope.spawn(restore)];
             running.map(|restore| restore.join().unwrap())
         });
-        // The table has no key: a second restore would double its rows. It gives up waiting for the first one, or finds its result.
+        // The table has no key: a second restore would double its rows. It gives up waiting for the
+        // first one, or finds its result.
         let writes_nothing = |result: &&Result<(String, String), String>| match result {
             Ok((out, err)) => format!("{out}{err}").contains("nothing was written"),
             Err(refused) => refused.contains("another reparo is "),
         };
         assert_eq!(results.iter().filter(writes_nothing).count(), 1, "{results:?}");
-        assert!(results.iter().any(|result| result.is_ok() && !writes_nothing(&result)), "{results:?}");
+        assert!(
+            results.iter().any(|result| result.is_ok() && !writes_nothing(&result)),
+            "{results:?}"
+        );
     }
     let expected = fixtures::contents("seed", "before_delete").unwrap();
     assert_same(&expected, &dump(&server, &schemas("seed")), &Comparison::with_mariadb());
@@ -138,9 +150,11 @@ async fn a_restore_into_the_source_cluster_is_refused() {
     let system = replayed().await;
     let server = Mariadb::start_with(&["--version=8.0.11-TiDB-v8.5.3"]).unwrap();
     let cluster = system.cluster.cluster_id();
-    let tell =
-        "CREATE TABLE mysql.tidb (VARIABLE_NAME VARCHAR(64) PRIMARY KEY, VARIABLE_VALUE VARCHAR(1024))";
-    server.sql(&format!("{tell}; INSERT INTO mysql.tidb VALUES ('cluster_id', '{cluster}')")).unwrap();
+    let tell = "CREATE TABLE mysql.tidb (VARIABLE_NAME VARCHAR(64) PRIMARY KEY, VARIABLE_VALUE \
+                VARCHAR(1024))";
+    server
+        .sql(&format!("{tell}; INSERT INTO mysql.tidb VALUES ('cluster_id', '{cluster}')"))
+        .unwrap();
     let reparo = Reparo::into(&server);
     let pd = format!("-pd-urls={}", system.cluster.url());
     let stop = stop_at("before_delete");
@@ -153,7 +167,10 @@ async fn a_restore_into_the_source_cluster_is_refused() {
         "nothing is written there"
     );
     let partly = run(&["-rename=test234:restored_3"]).unwrap_err();
-    assert!(partly.contains("full_backup_point_recover_1, full_backup_point_recover_2"), "{partly}");
+    assert!(
+        partly.contains("full_backup_point_recover_1, full_backup_point_recover_2"),
+        "{partly}"
+    );
 
     // With new names, the restore is allowed. It runs TiDB's own statements.
     run(&[RENAME]).unwrap();
@@ -175,7 +192,8 @@ async fn wrong_names_and_incomplete_undos_are_reported() {
     fixtures::unpack_drainer_files("seed", &files).unwrap();
     let pd = format!("-pd-urls={}", system.cluster.url());
     let files = format!("-data-dir={}", files.display());
-    let run = |args: &[&str]| output_of(Command::new(program("reparo")).args(args).output().unwrap());
+    let run =
+        |args: &[&str]| output_of(Command::new(program("reparo")).args(args).output().unwrap());
 
     // The table name has a typo.
     let mistyped = "-table=full_backup_point_recover_1.jan_tset_1";
@@ -186,8 +204,8 @@ async fn wrong_names_and_incomplete_undos_are_reported() {
     let refused = run(&["look", &files, mistyped]).unwrap_err();
     assert!(refused.contains(&format!("Did you mean {TABLE}")), "{refused}");
 
-    // `activity` first lists the statements that deleted rows, with the commands that restore them. These
-    // commands must work as printed.
+    // `activity` first lists the statements that deleted rows, with the commands that restore them.
+    // These commands must work as printed.
     for source in [&["-from-pump", pd.as_str()][..], &[files.as_str()]] {
         let (activity, _) = run(&[&["activity"], source].concat()).unwrap();
         let at = |text: &str| activity.find(text).unwrap_or_else(|| panic!("{text}: {activity}"));
@@ -197,19 +215,26 @@ async fn wrong_names_and_incomplete_undos_are_reported() {
     }
     let (activity, _) = run(&["activity", "-from-pump", &pd]).unwrap();
     let (_, commands) = activity.split_once("were deleted (").unwrap();
-    let command = commands.lines().find(|line| line.trim_start().starts_with("reparo restore ")).unwrap();
+    let command =
+        commands.lines().find(|line| line.trim_start().starts_with("reparo restore ")).unwrap();
     let programs = program("reparo").parent().unwrap().display().to_string();
     let path = format!("{programs}:{}", std::env::var("PATH").unwrap_or_default());
     let mut shell = Command::new("bash");
-    output_of(shell.args(["-c", command]).current_dir(folder.path()).env("PATH", path).output().unwrap())
-        .unwrap();
+    output_of(
+        shell.args(["-c", command]).current_dir(folder.path()).env("PATH", path).output().unwrap(),
+    )
+    .unwrap();
     let file = command.split_whitespace().last().unwrap().strip_prefix("sqlite:").unwrap();
     let mut expected = fixtures::contents("seed", "before_delete").unwrap();
     expected.tables.retain(|(schema, _), _| schema != "test");
-    assert_same(&expected, &sqlite::contents(&folder.path().join(file)).await, &sqlite::comparison());
+    assert_same(
+        &expected,
+        &sqlite::contents(&folder.path().join(file)).await,
+        &sqlite::comparison(),
+    );
 
-    // If `undo` cannot undo everything, it fails, also with `-dry-run`. It then suggests a restore to the
-    // time before the changes.
+    // If `undo` cannot undo everything, it fails, also with `-dry-run`. It then suggests a restore
+    // to the time before the changes.
     let start = fixtures::points("seed").unwrap()["before_delete"].tso;
     let from = format!("-after-tso={start}");
     let undo = ["undo", "-from-pump", &pd, &from, "-table", TABLE];

@@ -1,8 +1,9 @@
-//! Runs a pump, a drainer and reparo under a mixed load for an hour, and prints their memory for each round.
+//! Runs a pump, a drainer and reparo under a mixed load for an hour, and prints their memory for
+//! each round.
 //!
-//! A round takes 100 s. It has small transactions, DDL, two large transactions, and a run of GC. Only
-//! `./dev test --long` runs it. `BINLOG_SOAK_MINUTES` sets the length, `BINLOG_SOAK_MB` the size of the largest
-//! transaction.
+//! A round takes 100 s. It has small transactions, DDL, two large transactions, and a run of GC.
+//! Only `./dev test --long` runs it. `BINLOG_SOAK_MINUTES` sets the length, `BINLOG_SOAK_MB` the
+//! size of the largest transaction.
 
 use std::fs;
 use std::ops::Range;
@@ -79,12 +80,17 @@ impl Curve {
         }
         let third = self.peaks.len() / 3 / CYCLE.len() * CYCLE.len();
         for (what, values) in [("peak", &self.peaks), ("idle", &self.idle)] {
-            let mut means = values.rchunks(third).map(|part| part.iter().sum::<u64>() / third as u64);
+            let mut means =
+                values.rchunks(third).map(|part| part.iter().sum::<u64>() / third as u64);
             let late = means.next().unwrap();
             let early = means.next().unwrap();
-            println!("{name}: mean {what} memory {early} MB earlier, {late} MB in the last {third} rounds");
+            println!(
+                "{name}: mean {what} memory {early} MB earlier, {late} MB in the last {third} \
+                 rounds"
+            );
             if late > early + early / 10 + 10 {
-                problems.push(format!("the {what} memory of {name} grew from {early} to {late} MB"));
+                problems
+                    .push(format!("the {what} memory of {name} grew from {early} to {late} MB"));
             }
         }
         problems
@@ -98,7 +104,8 @@ fn row(id: u64) -> Row {
     vec![Some(Value::Int(id as i64)), Some(Value::Bytes(bytes.into()))]
 }
 
-/// Keeps the rows of a table in a range of ids that moves up, so that the destination does not grow.
+/// Keeps the rows of a table in a range of ids that moves up, so that the destination does not
+/// grow.
 struct Bulk {
     table: Table,
     ids: Range<u64>,
@@ -143,7 +150,10 @@ fn run_reparo(folder: &Path, after: u64, through: u64) -> u64 {
 fn wait_for(drainer: &mut Process, server: &SqlServer, commit_ts: u64) {
     let begun = Instant::now();
     while checkpoint(server).is_none_or(|reached| reached < commit_ts) {
-        assert!(drainer.is_running() && begun.elapsed() < 20 * ROUND, "the drainer does not get there");
+        assert!(
+            drainer.is_running() && begun.elapsed() < 20 * ROUND,
+            "the drainer does not get there"
+        );
         std::thread::sleep(Duration::from_secs(1));
     }
 }
@@ -196,7 +206,8 @@ async fn memory_stays_flat_and_below_512_mb_under_a_mixed_load() {
         }
         wait_for(&mut drainer, &server, source.last_commit());
         let url = format!("http://127.0.0.1:{port}/debug/gc/trigger");
-        output_of(Command::new("curl").args(["-fsS", "-X", "POST", &url]).output().unwrap()).unwrap();
+        output_of(Command::new("curl").args(["-fsS", "-X", "POST", &url]).output().unwrap())
+            .unwrap();
         tokio::time::sleep(ROUND.saturating_sub(round_begun.elapsed()).max(ROUND / 4)).await;
         let second = begun.elapsed().as_secs();
         let large = rows * ROW_BYTES / 1_000_000;
@@ -207,7 +218,9 @@ async fn memory_stays_flat_and_below_512_mb_under_a_mixed_load() {
 
     let (transactions, ddls) = source.counts();
     let purges = pump.output().matches("GC has purged").count();
-    println!("{transactions} transactions, {ddls} DDLs, {purges} purges; reparo: at most {of_reparo} MB");
+    println!(
+        "{transactions} transactions, {ddls} DDLs, {purges} purges; reparo: at most {of_reparo} MB"
+    );
     let mut problems = [of_pump.problems("the pump"), of_drainer.problems("the drainer")].concat();
     if of_reparo > LIMIT_MB {
         problems.push(format!("reparo took {of_reparo} MB"));

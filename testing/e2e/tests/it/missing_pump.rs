@@ -1,4 +1,5 @@
-//! The directory of one pump has only a part of the binlogs, also in the last minutes before the pump stopped.
+//! The directory of one pump has only a part of the binlogs, also in the last minutes before the
+//! pump stopped.
 
 use std::process::Command;
 

@@ -25,7 +25,8 @@ fn shipped(name: &str) -> PathBuf {
 
 /// Returns the standard output of a command that must succeed.
 fn succeed(command: &mut Command) -> String {
-    let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}; run ./dev test"));
+    let output =
+        command.output().unwrap_or_else(|error| panic!("{command:?}: {error}; run ./dev test"));
     let [out, err] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
     assert!(output.status.success(), "{command:?}:\n{out}{err}");
     out
@@ -33,7 +34,11 @@ fn succeed(command: &mut Command) -> String {
 
 #[test]
 fn each_alert_fires_and_stays_quiet_as_its_cases_say() {
-    succeed(Command::new("promtool").args(["check", "rules", "--lint-fatal"]).arg(shipped("alerts.yml")));
+    succeed(
+        Command::new("promtool")
+            .args(["check", "rules", "--lint-fatal"])
+            .arg(shipped("alerts.yml")),
+    );
     let cases = ["cases-minutes.yml", "cases-days.yml"].map(shipped);
     succeed(Command::new("promtool").args(["test", "rules"]).args(cases));
 }
@@ -49,7 +54,8 @@ impl Prometheus {
         let rules = fs::read_to_string(shipped("alerts.yml")).unwrap();
         assert!(rules.contains("binlog:lag_seconds > 600"));
         let rules = rules.replace("binlog:lag_seconds > 600", "binlog:lag_seconds > 5");
-        let rules: Vec<&str> = rules.lines().filter(|line| !line.trim().starts_with("for:")).collect();
+        let rules: Vec<&str> =
+            rules.lines().filter(|line| !line.trim().starts_with("for:")).collect();
         fs::write(folder.join("alerts.yml"), rules.join("\n")).unwrap();
         let config = json!({
             "global": { "scrape_interval": "1s", "evaluation_interval": "1s" },
@@ -71,7 +77,8 @@ impl Prometheus {
     fn ask(&self, path: &str, parameter: &str) -> Value {
         let url = format!("http://127.0.0.1:{}/api/v1/{path}", self.port);
         let args = ["-sS", "--noproxy", "*", "--get", "--data-urlencode", parameter, &url];
-        let mut reply: Value = serde_json::from_str(&succeed(Command::new("curl").args(args))).unwrap();
+        let mut reply: Value =
+            serde_json::from_str(&succeed(Command::new("curl").args(args))).unwrap();
         assert_eq!(reply["status"], "success", "{parameter}: {reply}");
         reply["data"].take()
     }
@@ -89,7 +96,9 @@ impl Prometheus {
             let alerts = self.ask("alerts", "")["alerts"].take();
             let is_it = |alert: &Value| {
                 let text = alert["annotations"]["summary"].as_str().unwrap();
-                alert["labels"]["alertname"] == name && alert["state"] == "firing" && text.contains(summary)
+                alert["labels"]["alertname"] == name
+                    && alert["state"] == "firing"
+                    && text.contains(summary)
             };
             alerts.as_array().unwrap().iter().any(is_it)
         });
@@ -104,15 +113,19 @@ fn wait_for(what: &str, is_found: impl Fn() -> bool) {
     }
 }
 
-/// Serves a file with metrics, as the textfile collector of the node exporter does. Returns the address.
+/// Serves a file with metrics, as the textfile collector of the node exporter does. Returns the
+/// address.
 fn serve_file(path: PathBuf) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
     std::thread::spawn(move || {
         for mut stream in listener.incoming().flatten() {
             BufReader::new(&stream).lines().map_while(Result::ok).find(String::is_empty);
-            let _ =
-                write!(stream, "HTTP/1.0 200 OK\r\n\r\n{}", fs::read_to_string(&path).unwrap_or_default());
+            let _ = write!(
+                stream,
+                "HTTP/1.0 200 OK\r\n\r\n{}",
+                fs::read_to_string(&path).unwrap_or_default()
+            );
         }
     });
     address
@@ -120,7 +133,8 @@ fn serve_file(path: PathBuf) -> String {
 
 /// The queries of the dashboard, with values for Grafana's variables.
 fn dashboard_queries() -> Vec<String> {
-    let dashboard: Value = serde_json::from_slice(&fs::read(shipped("dashboard.json")).unwrap()).unwrap();
+    let dashboard: Value =
+        serde_json::from_slice(&fs::read(shipped("dashboard.json")).unwrap()).unwrap();
     let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
     let targets = list(&dashboard["panels"]).into_iter().flat_map(|panel| list(&panel["targets"]));
     let mut queries: Vec<String> =
@@ -132,8 +146,11 @@ fn dashboard_queries() -> Vec<String> {
         let (series, label) = arguments.trim_end_matches(')').rsplit_once(", ").unwrap();
         queries.push(format!("{},{label}!=\"\"}}", series.trim_end_matches('}')));
     }
-    let values = [("$cluster", ".+"), ("$pump", ".+"), ("$drainer", ".+"), ("$__rate_interval", "1m")];
-    let fill = |query: String| values.iter().fold(query, |query, (name, value)| query.replace(name, value));
+    let values =
+        [("$cluster", ".+"), ("$pump", ".+"), ("$drainer", ".+"), ("$__rate_interval", "1m")];
+    let fill = |query: String| {
+        values.iter().fold(query, |query, (name, value)| query.replace(name, value))
+    };
     queries.into_iter().map(fill).collect()
 }
 
@@ -142,7 +159,9 @@ fn make_accident(cluster: &Path) {
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let options = Options { database: "branch".to_owned(), ..Options::default() };
         let mut workload =
-            Workload::connect(&EmbeddedCluster::open_or_create(cluster).unwrap(), options).await.unwrap();
+            Workload::connect(&EmbeddedCluster::open_or_create(cluster).unwrap(), options)
+                .await
+                .unwrap();
         workload.create_schema().await.unwrap();
         workload.delete_all("accounts").await.unwrap();
         workload.drop_database().await.unwrap();
@@ -154,8 +173,12 @@ fn make_gap(pump: &str) {
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let mut client = Client::connect(pump).await;
         let commit_ts = client.hello.watermark as i64 - 1;
-        let late =
-            Binlog { tp: BinlogType::Commit as i32, start_ts: commit_ts - 1, commit_ts, ..Binlog::default() };
+        let late = Binlog {
+            tp: BinlogType::Commit as i32,
+            start_ts: commit_ts - 1,
+            commit_ts,
+            ..Binlog::default()
+        };
         client.send(&late).await.unwrap_err();
     });
 }
@@ -166,8 +189,10 @@ fn alerts_fire_when_a_cluster_breaks_and_the_dashboard_has_data() {
     let (folder, cluster) = (folder.path(), folder.path().join("cluster"));
     let [pump_addr, drainer_addr] = [(); 2].map(|()| format!("127.0.0.1:{}", free_port()));
     let drill_file = folder.join("drill.prom");
-    let prometheus =
-        Prometheus::start(folder, &[pump_addr.clone(), drainer_addr.clone(), serve_file(drill_file.clone())]);
+    let prometheus = Prometheus::start(
+        folder,
+        &[pump_addr.clone(), drainer_addr.clone(), serve_file(drill_file.clone())],
+    );
     fs::write(folder.join("pump.toml"), "[storage]\nstop-write-at-available-space = 0\n").unwrap();
     let config = format!("-config={}", folder.join("pump.toml").display());
     let mut pumps = start_pumps_with(folder, 1, &[&format!("-addr={pump_addr}"), &config]);
@@ -185,28 +210,33 @@ fn alerts_fire_when_a_cluster_breaks_and_the_dashboard_has_data() {
     };
     succeed(&mut drill());
 
-    prometheus
-        .wait_for_result("binlog:pump_known and on () binlog_pump_gaps == 0 and on () reparo_drill_success");
+    prometheus.wait_for_result(
+        "binlog:pump_known and on () binlog_pump_gaps == 0 and on () reparo_drill_success",
+    );
     // On a busy machine, the lag can be above five seconds, and the disk can fill.
     prometheus.wait_for_result("absent(ALERTS{alertname!~\"BinlogLagGrows|BinlogDiskEnds\"})");
 
     make_accident(&cluster);
     prometheus.wait_for_alert("BinlogAccident", "An unusual delete has hit branch.accounts");
     prometheus.wait_for_alert("BinlogAccident", "An unusual drop has hit branch.*");
-    prometheus.wait_for_result("ALERTS{accident=\"delete\", command=~\"reparo undo -from /.* -txn .*\"}");
+    prometheus
+        .wait_for_result("ALERTS{accident=\"delete\", command=~\"reparo undo -from /.* -txn .*\"}");
 
     let queries = dashboard_queries();
     assert!(queries.len() > 20, "{queries:?}");
-    let (of_alerts, others): (Vec<_>, Vec<_>) = queries.iter().partition(|query| query.contains("ALERTS"));
+    let (of_alerts, others): (Vec<_>, Vec<_>) =
+        queries.iter().partition(|query| query.contains("ALERTS"));
     others.into_iter().for_each(|query| prometheus.wait_for_result(query));
     let text = fs::read_to_string(shipped("alerts.yml")).unwrap() + &queries.join(" ");
     let exported = prometheus.ask("label/__name__/values", "");
     // The drainer of this cluster has no source to compare with.
-    let compared = tokio::runtime::Runtime::new().unwrap().block_on(metrics_after_a_comparison()).unwrap();
+    let compared =
+        tokio::runtime::Runtime::new().unwrap().block_on(metrics_after_a_comparison()).unwrap();
     for word in text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_') {
-        let is_metric = ["binlog_", "reparo_", "process_"].iter().any(|prefix| word.starts_with(prefix));
-        let is_exported =
-            exported.as_array().unwrap().contains(&json!(word)) || compared.contains(&format!("\n{word}{{"));
+        let is_metric =
+            ["binlog_", "reparo_", "process_"].iter().any(|prefix| word.starts_with(prefix));
+        let is_exported = exported.as_array().unwrap().contains(&json!(word))
+            || compared.contains(&format!("\n{word}{{"));
         assert!(!is_metric || is_exported, "no program exports {word}");
     }
 
@@ -223,7 +253,9 @@ fn alerts_fire_when_a_cluster_breaks_and_the_dashboard_has_data() {
     prometheus.wait_for_alert("BinlogNoPumpTakesWrites", "No pump of cluster");
 
     let groups = prometheus.ask("rules", "")["groups"].take();
-    for rule in groups.as_array().unwrap().iter().flat_map(|group| group["rules"].as_array().unwrap()) {
+    for rule in
+        groups.as_array().unwrap().iter().flat_map(|group| group["rules"].as_array().unwrap())
+    {
         assert_eq!(rule["health"], "ok", "{rule}");
     }
 }

@@ -1,4 +1,5 @@
-//! MySQL and its programs read the binlog of captured traffic. The live tests have snapshots under writes.
+//! MySQL and its programs read the binlog of captured traffic. The live tests have snapshots under
+//! writes.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
@@ -34,7 +35,8 @@ fn expect_error(result: Result<impl std::fmt::Debug>, part: &str) {
     assert!(error.contains(part), "no {part:?} in {error}");
 }
 
-/// The first drainer and the replica are killed. Then the replica moves to a second drainer, which has other files.
+/// The first drainer and the replica are killed. Then the replica moves to a second drainer, which
+/// has other files.
 async fn follow(fixture: &str, pumps: usize) -> Result<()> {
     const PARTS: usize = 6;
     let system = System::start(fixture, pumps)?;
@@ -46,7 +48,10 @@ async fn follow(fixture: &str, pumps: usize) -> Result<()> {
     for part in 0..PARTS {
         first.start(&[FROM_ZERO, "-mysql-file-size=16KiB"])?;
         replayer
-            .run(replayer.len() * part / PARTS..replayer.len() * (part + 1) / PARTS, Some(&system.cluster))
+            .run(
+                replayer.len() * part / PARTS..replayer.len() * (part + 1) / PARTS,
+                Some(&system.cluster),
+            )
             .await?;
         tokio::time::sleep(std::time::Duration::from_millis(rand::random_range(0..1500))).await;
         if part == 2 {
@@ -99,9 +104,15 @@ async fn mysqlbinlog_reads_the_files_and_finds_their_places() -> Result<()> {
         .filter_map(|line| Some(server.dir().join(line.split('\t').next()?).display().to_string()))
         .collect();
     let read = |flags: &[&str]| {
-        server.run("mysqlbinlog", &[flags, &Vec::from_iter(files.iter().map(String::as_str))].concat())
+        server.run(
+            "mysqlbinlog",
+            &[flags, &Vec::from_iter(files.iter().map(String::as_str))].concat(),
+        )
     };
-    ensure!(read(&["--verify-binlog-checksum", "--print-table-metadata"])?.contains("# Primary Key(id)"));
+    ensure!(
+        read(&["--verify-binlog-checksum", "--print-table-metadata"])?
+            .contains("# Primary Key(id)")
+    );
 
     let middle = fixtures::points("types")?["mid"].tso;
     let found = server.drainer.ctl(&format!("locate -at {middle}"), 0)?;
@@ -123,7 +134,10 @@ async fn mysqlbinlog_reads_the_files_and_finds_their_places() -> Result<()> {
 
     expect_error(server.run("mysqlbinlog", &["-R", "--start-position=5", file]), "no intact event");
     std::fs::remove_file(&files[0])?;
-    expect_error(server.run("mysqlbinlog", &["-R", "tidb-bin.000001"]), "Could not find first log file");
+    expect_error(
+        server.run("mysqlbinlog", &["-R", "tidb-bin.000001"]),
+        "Could not find first log file",
+    );
     mysql.sql("RESET BINARY LOGS AND GTIDS")?;
     server.lead(&mysql)?;
     expect_error(server.wait_for(&mysql, middle), "error 1236");
@@ -140,8 +154,9 @@ async fn only_the_account_gets_in_and_it_only_reads() -> Result<()> {
     server.drainer.expect_refusal(&["-mysql-addr=127.0.0.1:0"], "set user and password")?;
     server.drainer.syncer.clone_from(&syncer);
     server.start(&[])?;
-    let _silent =
-        (0..250).map(|_| TcpStream::connect(("127.0.0.1", server.port))).collect::<Result<Vec<_>, _>>()?;
+    let _silent = (0..250)
+        .map(|_| TcpStream::connect(("127.0.0.1", server.port)))
+        .collect::<Result<Vec<_>, _>>()?;
     for flag in ["-pwrong", "-uroot", "--password="] {
         expect_error(server.run("mysql", &[flag, "-e", "SELECT 1"]), "ERROR 1045");
     }
@@ -154,8 +169,10 @@ async fn only_the_account_gets_in_and_it_only_reads() -> Result<()> {
             "-NBe",
             "SELECT @@binlog_format",
         ];
-        let output =
-            Command::new("mariadb").args(flags).args([password, &format!("-P{}", server.port)]).output()?;
+        let output = Command::new("mariadb")
+            .args(flags)
+            .args([password, &format!("-P{}", server.port)])
+            .output()?;
         assert_eq!(output.stdout, rows.as_bytes(), "{output:?}");
     }
     for (sql, why) in [
@@ -178,7 +195,12 @@ async fn only_the_account_gets_in_and_it_only_reads() -> Result<()> {
     );
     let status = server.run(
         "mysql",
-        &["--ssl-mode=VERIFY_CA", &format!("--ssl-ca={}", ca.display()), "-e", "SHOW BINARY LOG STATUS"],
+        &[
+            "--ssl-mode=VERIFY_CA",
+            &format!("--ssl-ca={}", ca.display()),
+            "-e",
+            "SHOW BINARY LOG STATUS",
+        ],
     )?;
     ensure!(status.contains("tidb-bin.000001"), "{status}");
     Ok(())
@@ -200,14 +222,16 @@ async fn other_transactions_have_another_uuid() -> Result<()> {
     for (syncer, start) in [(filter, FROM_ZERO), ("", "-initial-commit-ts=2")] {
         ensure!(!started(syncer, start)?.1.contains(uuid));
     }
-    let delete =
-        whole.drainer.ctl(&format!("locate -at {}", fixtures::points("seed")?["before_drop"].tso), 0)?;
+    let delete = whole
+        .drainer
+        .ctl(&format!("locate -at {}", fixtures::points("seed")?["before_drop"].tso), 0)?;
     let (skipping, gtids) = started(
         &format!("ignore-txn-commit-ts = [{}]", delete.split_whitespace().nth(1).unwrap()),
         FROM_ZERO,
     )?;
     ensure!(gtids.starts_with(uuid) && gtids.split(',').count() == 2, "{gtids}");
-    let flags = ["--read-from-remote-source=BINLOG-DUMP-GTIDS", "--exclude-gtids", &all, "tidb-bin.000001"];
+    let flags =
+        ["--read-from-remote-source=BINLOG-DUMP-GTIDS", "--exclude-gtids", &all, "tidb-bin.000001"];
     expect_error(skipping.run("mysqlbinlog", &flags), "has left out changes");
     whole.drainer.syncer += filter;
     whole.drainer.expect_refusal(&[], "Give it new directories")
@@ -215,7 +239,8 @@ async fn other_transactions_have_another_uuid() -> Result<()> {
 
 /// Serves three tables of `types`, as the database `shop`.
 fn server_of(source: &Source) -> Result<BinlogServer> {
-    let mut server = BinlogServer::new(&program("drainer"), &source.system.cluster.url(), &source.url)?;
+    let mut server =
+        BinlogServer::new(&program("drainer"), &source.system.cluster.url(), &source.url)?;
     server.drainer.syncer += "route = [{ source.schema = 'types', target.schema = 'shop' }]
         replicate-do-table = [{ db-name = 'types', tbl-name = '~^(ints|bits|fixed)$' }]";
     server.start(&[FROM_ZERO])?;
@@ -227,15 +252,16 @@ async fn a_dump_has_the_selected_tables_and_their_gtids() -> Result<()> {
     let source = Source::start().await?;
     let mysql = BinlogServer::mysql()?;
     let server = server_of(&source)?;
-    mysql.run_script(
-        &server.run(
-            "mysqldump",
-            &["--single-transaction", "--source-data=2", "--hex-blob", "--all-databases"],
-        )?,
-    )?;
+    mysql.run_script(&server.run(
+        "mysqldump",
+        &["--single-transaction", "--source-data=2", "--hex-blob", "--all-databases"],
+    )?)?;
     assert_eq!(mysql.sql("SELECT @@gtid_executed")?.trim(), server.sql("SELECT @@gtid_executed")?);
     assert_eq!(mysql.sql("SHOW TABLES FROM shop")?, "bits\nfixed\nints\n");
-    assert_eq!(mysql.sql("SELECT * FROM shop.fixed")?, source.tidb.sql("SELECT * FROM types.fixed")?);
+    assert_eq!(
+        mysql.sql("SELECT * FROM shop.fixed")?,
+        source.tidb.sql("SELECT * FROM types.fixed")?
+    );
     let mut session = binlog_testkit::mysql_client("mysql", server.port);
     let mut session = session.arg("-NBn").stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
     writeln!(

@@ -39,7 +39,9 @@ async fn objects_of_a_drainer_that_is_killed_again_and_again_restore_the_source(
     for (step, fault) in (0..).zip([slow, S3Fault::LoseEvery(4), S3Fault::FailEvery(3), slow]) {
         store.set_fault(fault);
         system.start_drainer_to_bucket(&url, SMALL_OBJECTS).unwrap();
-        system.cluster.play_until(Ts::new(loaded.raw() + (end.raw() - loaded.raw()) / 5 * (step + 1)));
+        system
+            .cluster
+            .play_until(Ts::new(loaded.raw() + (end.raw() - loaded.raw()) / 5 * (step + 1)));
         system.drainer().wait_for_output("replicating", LIMIT).unwrap();
         std::thread::sleep(Duration::from_millis(300 + 400 * step));
         system.kill_drainer();
@@ -70,7 +72,11 @@ async fn the_checkpoint_waits_for_the_upload_and_a_stop_does_not() {
     system.start_drainer_to_bucket(&url, "object-size = 1").unwrap();
     system.drainer().wait_for_output("drainer starts", LIMIT).unwrap();
     store.set_fault(S3Fault::Down);
-    Replayer::fixture("seed", &system.hosts()).unwrap().run_all(Some(&system.cluster)).await.unwrap();
+    Replayer::fixture("seed", &system.hosts())
+        .unwrap()
+        .run_all(Some(&system.cluster))
+        .await
+        .unwrap();
     system.drainer().wait_for_output("cannot upload a binlog file", LIMIT).unwrap();
     assert!(system.drainer().stop(Duration::from_secs(25)).unwrap().success());
     assert!(system.savepoint().unwrap_or(0) < end);

@@ -7,8 +7,8 @@ use binlog_cluster::{NodeKind, NodeState, NodeStatus, Registry};
 use binlog_e2e::{System, program};
 use binlog_proto::binlog::{Binlog, BinlogType};
 use binlog_testkit::{
-    Comparison, FakeCluster, Mariadb, OriginalPump, Replayer, assert_same, fixtures, leave_value_log,
-    wait_until,
+    Comparison, FakeCluster, Mariadb, OriginalPump, Replayer, assert_same, fixtures,
+    leave_value_log, wait_until,
 };
 use binlog_types::{NodeId, TlsConfig, Ts};
 
@@ -23,11 +23,15 @@ async fn restores_work_with_pumps_of_the_original() {
     let last = last_commit_ts("txn");
     let mut hosts = Vec::new();
     for number in 0..3 {
-        let pump =
-            OriginalPump::captured("txn", number).unwrap().with_fake_binlogs(i64::try_from(last).unwrap());
+        let pump = OriginalPump::captured("txn", number)
+            .unwrap()
+            .with_fake_binlogs(i64::try_from(last).unwrap());
         let host = pump.serve().await.unwrap();
         let id = NodeId::new(&format!("original-{number}")).unwrap();
-        registry.put(NodeKind::Pump, &NodeStatus::new(id, host.clone(), NodeState::Online)).await.unwrap();
+        registry
+            .put(NodeKind::Pump, &NodeStatus::new(id, host.clone(), NodeState::Online))
+            .await
+            .unwrap();
         hosts.push(host);
     }
     let server = Mariadb::start().unwrap();
@@ -38,16 +42,20 @@ async fn restores_work_with_pumps_of_the_original() {
     let named = format!("-from-pump={}", hosts.join(","));
     for source in ["-from-pump", &named] {
         clear(&server, &all);
-        let (_, output) = Reparo::into(&server).run(None, &[source, &pd, &stop, "-restart"]).unwrap();
-        assert!(output.contains("pump original-1 is an original pump, which does not tell"), "{output}");
+        let (_, output) =
+            Reparo::into(&server).run(None, &[source, &pd, &stop, "-restart"]).unwrap();
+        assert!(
+            output.contains("pump original-1 is an original pump, which does not tell"),
+            "{output}"
+        );
         assert_same(&expected, &dump(&server, &all), &Comparison::with_mariadb());
     }
-    let alone =
-        output_of(Command::new(program("reparo")).args([&named, &stop]).output().unwrap()).unwrap_err();
+    let alone = output_of(Command::new(program("reparo")).args([&named, &stop]).output().unwrap())
+        .unwrap_err();
     assert!(alone.contains("is an original pump: add -pd-urls"), "{alone}");
 
-    // A pump that went offline within the range is missing. One that went offline before the range is not
-    // needed.
+    // A pump that went offline within the range is missing. One that went offline before the range
+    // is not needed.
     let mut gone =
         NodeStatus::new(NodeId::new("gone").unwrap(), "127.0.0.1:1".to_owned(), NodeState::Offline);
     gone.update_ts = i64::try_from(last).unwrap() - 5;
@@ -57,7 +65,10 @@ async fn restores_work_with_pumps_of_the_original() {
         output_of(Command::new(program("reparo")).args(args).output().unwrap())
     };
     let refused = plan("-dest-type=print").unwrap_err();
-    assert!(refused.contains("pump gone may have binlogs of the range, but is not read"), "{refused}");
+    assert!(
+        refused.contains("pump gone may have binlogs of the range, but is not read"),
+        "{refused}"
+    );
     let (output, _) = plan("-allow-gaps").unwrap();
     assert!(output.contains("GAP: ") && output.contains("pump gone is not read"), "{output}");
     let (output, _) = plan(&format!("-after-tso={}", last - 5)).unwrap();

@@ -54,8 +54,9 @@ async fn the_sql_output_gives_the_same_rows_as_a_restore() {
             if fixture == "types" {
                 expected = expected.only(&["types", "types_v1"]);
             }
-            let comparison =
-                Comparison::with_mariadb().numeric("types", "floats", "d").numeric("types_v1", "floats", "d");
+            let comparison = Comparison::with_mariadb()
+                .numeric("types", "floats", "d")
+                .numeric("types_v1", "floats", "d");
             assert_same(&expected, &dump(&server, &all), &comparison);
             let refused = reparo(&["-from-pump", &pd, "-dest-type=sql", &to]).unwrap_err();
             assert!(refused.contains("cannot write to"), "an existing file stays: {refused}");
@@ -100,9 +101,11 @@ async fn all_output_formats_have_the_same_changes() {
     assert_eq!(heart(&plan), heart(&rehearsal));
     assert_eq!(heart(&plan), heart(&of_host));
 
-    let (memory, output) = reparo(&[&registry[..], &stop, &["-dest-type=memory"]].concat()).unwrap();
+    let (memory, output) =
+        reparo(&[&registry[..], &stop, &["-dest-type=memory"]].concat()).unwrap();
     assert!(memory.is_empty() && output.contains("restored all changes from "), "{output}");
-    let rows = output.split(" transactions with ").nth(1).and_then(|rest| rest.split(" rows").next());
+    let rows =
+        output.split(" transactions with ").nth(1).and_then(|rest| rest.split(" rows").next());
     let rows: usize = rows.unwrap().parse().unwrap();
 
     let (json, _) = reparo(&[&registry[..], &stop, &["-dest-type=json"]].concat()).unwrap();
@@ -110,25 +113,36 @@ async fn all_output_formats_have_the_same_changes() {
     let changes: Vec<&Value> = lines.iter().filter(|line| line["type"] != "ddl").collect();
     assert_eq!(changes.len(), rows);
     let deleted = changes.iter().find(|change| change["type"] == "delete").expect("the DELETE");
-    assert_eq!((&deleted["table"], &deleted["old"]["id"]), (&Value::from("jan_test_1"), &Value::from(1)));
+    assert_eq!(
+        (&deleted["table"], &deleted["old"]["id"]),
+        (&Value::from("jan_test_1"), &Value::from(1))
+    );
 
     let (csv, _) = reparo(&[&registry[..], &stop, &["-dest-type=csv"]].concat()).unwrap();
     let columns: usize = changes
         .iter()
-        .map(|change| change["old"].as_object().or(change["new"].as_object()).map_or(0, |row| row.len()))
+        .map(|change| {
+            change["old"].as_object().or(change["new"].as_object()).map_or(0, |row| row.len())
+        })
         .sum();
     // CSV has a line for each column, plus the header and the DDLs.
-    assert_eq!(csv.lines().skip(1).filter(|line| !line.contains(",ddl,")).count(), columns, "{csv}");
+    assert_eq!(
+        csv.lines().skip(1).filter(|line| !line.contains(",ddl,")).count(),
+        columns,
+        "{csv}"
+    );
 
     // Select only the changes of a few seconds.
-    let between = ["-start-datetime", "2026-11-22T12:57:49Z", "-stop-datetime", "2026-11-22T12:57:52Z"];
+    let between =
+        ["-start-datetime", "2026-11-22T12:57:49Z", "-stop-datetime", "2026-11-22T12:57:52Z"];
     let (json, _) = reparo(&[&registry[..], &between, &["-dest-type=json"]].concat()).unwrap();
     assert_eq!((json.lines().count(), json.contains(r#""type":"delete""#)), (1, true), "{json}");
 
     // TiDB gets its own statements. Other databases get statements that they support.
     let created = |dialect: &str| {
         let (sql, _) =
-            reparo(&[&registry[..], &stop, &["-dest-type=sql", "-sql-dialect", dialect]].concat()).unwrap();
+            reparo(&[&registry[..], &stop, &["-dest-type=sql", "-sql-dialect", dialect]].concat())
+                .unwrap();
         sql
     };
     assert!(created("tidb").contains("/*T! , allow_auto_random_explicit_insert = 1 */"));
@@ -145,11 +159,16 @@ async fn look_finds_a_row_by_its_key() {
     let look = |more: &[&str]| reparo(&[&["look", "-from-pump", &pd, table], more].concat());
     let (history, output) = look(&["-key=1"]).unwrap();
     let kind = |line: &str| {
-        ["INSERT", "UPDATE", "DELETE"].into_iter().find(|kind| line.contains(&format!("  {kind}  ")))
+        ["INSERT", "UPDATE", "DELETE"]
+            .into_iter()
+            .find(|kind| line.contains(&format!("  {kind}  ")))
     };
     let kinds: Vec<&str> = history.lines().filter_map(kind).collect();
     assert_eq!(kinds, ["INSERT", "DELETE"], "{history}");
-    assert!(history.contains("INSERT  full_backup_point_recover_1.jan_test_1 (id = 1)"), "{history}");
+    assert!(
+        history.contains("INSERT  full_backup_point_recover_1.jan_test_1 (id = 1)"),
+        "{history}"
+    );
     assert!(output.contains("2 of "), "{output}");
     assert_eq!(look(&["-key=id=1"]).unwrap().0, history);
     let refused = look(&["-key=1,2"]).unwrap_err();
@@ -160,7 +179,8 @@ async fn look_finds_a_row_by_its_key() {
     let files = format!("-data-dir={}", folder.path().display());
     let refused = reparo(&["look", &files, table, "-key=1"]).unwrap_err();
     assert!(refused.contains("do not tell which columns are a table's key"), "{refused}");
-    let (of_files, _) = reparo(&["look", &files, "-archive-timezone=UTC", table, "-key=id=1"]).unwrap();
+    let (of_files, _) =
+        reparo(&["look", &files, "-archive-timezone=UTC", table, "-key=id=1"]).unwrap();
     assert_eq!(of_files.lines().filter_map(kind).collect::<Vec<_>>(), kinds, "{of_files}");
 }
 
@@ -195,7 +215,9 @@ async fn undo_reverts_the_rows_that_match_a_condition() {
 
     // The row to delete does not exist: the script stops, and says why.
     let (sql, _) = undo("undo", "new.name = 'after_backup_1'").unwrap();
-    server.sql("DELETE FROM full_backup_point_recover_1.jan_test_1 WHERE name = 'after_backup_1'").unwrap();
+    server
+        .sql("DELETE FROM full_backup_point_recover_1.jan_test_1 WHERE name = 'after_backup_1'")
+        .unwrap();
     let stopped = server.sql(&sql).unwrap_err().to_string();
     let row = "full_backup_point_recover_1.jan_test_1 (id = ";
     assert!(stopped.contains(&format!("Nothing was changed: {row}")), "{stopped}");

@@ -13,7 +13,8 @@ use crate::support::output_of;
 
 pub(crate) const DATABASE: &str = "full_backup_point_recover_1";
 
-/// Returns the operation, the commit_ts and the old and new values of the table `jan_test_1`, as sorted lines.
+/// Returns the operation, the commit_ts and the old and new values of the table `jan_test_1`, as
+/// sorted lines.
 pub(crate) fn parquet_rows(out: &Path) -> Vec<String> {
     let mut lines = Vec::new();
     for file in fs::read_dir(out.join(DATABASE).join("jan_test_1/day=2026-11-22")).unwrap() {
@@ -36,7 +37,8 @@ pub(crate) fn json_rows(json: &str) -> Vec<String> {
         let row: Value = serde_json::from_str(line).unwrap();
         let old = &row["old"];
         let new = &row["new"];
-        let values = [&row["type"], &row["commit_ts"], &old["id"], &new["id"], &old["name"], &new["name"]];
+        let values =
+            [&row["type"], &row["commit_ts"], &old["id"], &new["id"], &old["name"], &new["name"]];
         values.map(Value::to_string).join(" ").replace('"', "")
     };
     let mut lines: Vec<String> = json.lines().map(line).collect();
@@ -47,7 +49,11 @@ pub(crate) fn json_rows(json: &str) -> Vec<String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn parquet_files_have_the_rows_of_the_json_output() {
     let system = System::start("seed", 1).unwrap();
-    Replayer::fixture("seed", &system.hosts()).unwrap().run_all(Some(&system.cluster)).await.unwrap();
+    Replayer::fixture("seed", &system.hosts())
+        .unwrap()
+        .run_all(Some(&system.cluster))
+        .await
+        .unwrap();
     let pd = format!("-pd-urls={}", system.cluster.url());
     let table = format!("-table={DATABASE}.jan_test_1");
     let reparo = |args: &[&str], more: &[&str]| {
@@ -73,7 +79,8 @@ async fn parquet_files_have_the_rows_of_the_json_output() {
     ];
     for (number, command) in commands.into_iter().enumerate() {
         let out = folder.path().join(number.to_string());
-        let (_, messages) = reparo(command, &["-format=parquet", "-out", out.to_str().unwrap()]).unwrap();
+        let (_, messages) =
+            reparo(command, &["-format=parquet", "-out", out.to_str().unwrap()]).unwrap();
         let expected = json_rows(&reparo(command, &["-format=json"]).unwrap().0);
         assert_eq!(parquet_rows(&out), expected, "{command:?}");
         assert!(

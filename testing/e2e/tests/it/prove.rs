@@ -31,14 +31,17 @@ async fn prove_confirms_restores_into_mariadb_and_sqlite() {
         let source = ["-from-pump", &pd, &end];
         reparo.run(None, &source).unwrap();
         // Keep only a few rows in memory.
-        let (proof, _) = reparo.run(Some("prove"), &[&source[..], &["-memory=1MiB"]].concat()).unwrap();
+        let (proof, _) =
+            reparo.run(Some("prove"), &[&source[..], &["-memory=1MiB"]].concat()).unwrap();
         println!("{proof}");
         assert!(holds(&proof), "{proof}");
 
         let file = folder.path().join(fixture);
         let to = ["-dest-type=sqlite", &format!("-dest-path={}", file.display())];
         let run = |word: &[&str]| {
-            output_of(Command::new(program("reparo")).args(word).args(source).args(to).output().unwrap())
+            output_of(
+                Command::new(program("reparo")).args(word).args(source).args(to).output().unwrap(),
+            )
         };
         let missing = run(&["prove"]).unwrap_err();
         assert!(missing.contains("there is no such file"), "{missing}");
@@ -47,11 +50,14 @@ async fn prove_confirms_restores_into_mariadb_and_sqlite() {
         println!("{proof}");
         assert!(holds(&proof), "{proof}");
         if fixture == "types" {
-            let mut open = SqliteConnection::connect(&format!("sqlite://{}", file.display())).await.unwrap();
-            sqlx::raw_sql("DELETE FROM \"types.ints\" WHERE rowid = (SELECT MAX(rowid) FROM \"types.ints\")")
-                .execute(&mut open)
-                .await
-                .unwrap();
+            let mut open =
+                SqliteConnection::connect(&format!("sqlite://{}", file.display())).await.unwrap();
+            sqlx::raw_sql(
+                "DELETE FROM \"types.ints\" WHERE rowid = (SELECT MAX(rowid) FROM \"types.ints\")",
+            )
+            .execute(&mut open)
+            .await
+            .unwrap();
             open.close().await.unwrap();
             let refuted = run(&["prove"]).unwrap_err();
             assert!(refuted.contains("DIFFERENT: types.ints"), "{refuted}");
@@ -66,7 +72,8 @@ fn prove_takes_missing_keys_from_the_destination() {
     for (fixture, only) in [("types", "-db=types,types_v1"), ("txn", "-db=bank,churn")] {
         let files = tempfile::tempdir().unwrap();
         fixtures::unpack_drainer_files(fixture, files.path()).unwrap();
-        let source = [&format!("-data-dir={}", files.path().display()), "-archive-timezone=UTC", only];
+        let source =
+            [&format!("-data-dir={}", files.path().display()), "-archive-timezone=UTC", only];
         // An empty server must not pass.
         let empty = reparo.run(Some("prove"), &source).unwrap_err();
         assert!(empty.contains("is not there, but should be"), "{empty}");
@@ -78,9 +85,9 @@ fn prove_takes_missing_keys_from_the_destination() {
     }
 }
 
-/// Binlog files have less information than pumps. A RENAME from another database lacks that database's name,
-/// and rows of swapped tables have the wrong database. The restore must stop where the information is
-/// missing: here, at a FLASHBACK TABLE, whose rows are in no binlog.
+/// Binlog files have less information than pumps. A RENAME from another database lacks that
+/// database's name, and rows of swapped tables have the wrong database. The restore must stop where
+/// the information is missing: here, at a FLASHBACK TABLE, whose rows are in no binlog.
 #[test]
 fn files_are_restored_up_to_the_first_missing_information() {
     let server = Mariadb::start().unwrap();
@@ -105,7 +112,8 @@ fn prove_fails_if_it_compared_nothing() {
     let reparo = Reparo::into(&server);
     let files = tempfile::tempdir().unwrap();
     fixtures::unpack_drainer_files("seed", files.path()).unwrap();
-    let source = [&format!("-data-dir={}", files.path().display()), "-archive-timezone=UTC", "-db=test234"];
+    let source =
+        [&format!("-data-dir={}", files.path().display()), "-archive-timezone=UTC", "-db=test234"];
     let stop = format!("-stop-tso={}", fixtures::points("seed").unwrap()["before_drop"].tso);
     reparo.run(None, &[&source[..], &[&stop]].concat()).unwrap();
     // For a keyless table, only rows that were inserted within the range are known.

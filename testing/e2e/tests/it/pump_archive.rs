@@ -1,4 +1,5 @@
-//! Restores from the archives of pumps: through running pumps, after the loss of one, and with no pump left.
+//! Restores from the archives of pumps: through running pumps, after the loss of one, and with no
+//! pump left.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -22,16 +23,21 @@ struct Cluster {
 
 impl Cluster {
     async fn start(pumps: usize) -> Self {
-        let seed =
-            std::env::var("BINLOG_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or_else(rand::random);
+        let seed = std::env::var("BINLOG_SEED")
+            .ok()
+            .and_then(|s| s.parse().ok())
+            .unwrap_or_else(rand::random);
         println!("to repeat: BINLOG_SEED={seed}");
         let server = S3Server::start();
         let folder = tempfile::tempdir().unwrap();
         let key = folder.path().join("key");
         std::fs::write(&key, "5a".repeat(32)).unwrap();
         let url = format!("{}&key-file={}", server.url("pumps"), key.display());
-        let pumps =
-            start_pumps_with(folder.path(), pumps, &[&format!("-archive={url}"), "-archive-interval=1s"]);
+        let pumps = start_pumps_with(
+            folder.path(),
+            pumps,
+            &[&format!("-archive={url}"), "-archive-interval=1s"],
+        );
         let source = Source::connect(&folder.path().join("cluster"), seed).await.unwrap();
         Cluster { pumps, source, server, url, folder }
     }
@@ -49,15 +55,21 @@ impl Cluster {
     /// Waits until each of the first `count` pumps has archived the last commit.
     fn wait_for_archives(&self, count: usize) {
         let has_all = |folder: &Path| {
-            let names =
-                folder.read_dir().unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
-            let ends =
-                names.filter_map(|name| name.strip_suffix(".json")?.split_once('-')?.1.parse::<u64>().ok());
+            let names = folder
+                .read_dir()
+                .unwrap()
+                .map(|entry| entry.unwrap().file_name().into_string().unwrap());
+            let ends = names.filter_map(|name| {
+                name.strip_suffix(".json")?.split_once('-')?.1.parse::<u64>().ok()
+            });
             ends.max() >= Some(self.source.last_commit())
         };
-        let folders =
-            || self.server.dir().join("pumps").read_dir().unwrap().map(|entry| entry.unwrap().path());
-        assert!(wait_until(PATIENCE, || folders().filter(|folder| has_all(folder)).count() >= count));
+        let folders = || {
+            self.server.dir().join("pumps").read_dir().unwrap().map(|entry| entry.unwrap().path())
+        };
+        assert!(
+            wait_until(PATIENCE, || folders().filter(|folder| has_all(folder)).count() >= count)
+        );
     }
 
     /// Restores into a new SQLite file, and compares it with the source.
@@ -73,8 +85,9 @@ impl Cluster {
             command.arg("-before=latest");
         }
         let downloads = tempfile::tempdir().unwrap();
-        let (_, talk) =
-            output_of(command.args(flags).arg("-temp-dir").arg(downloads.path()).output().unwrap())?;
+        let (_, talk) = output_of(
+            command.args(flags).arg("-temp-dir").arg(downloads.path()).output().unwrap(),
+        )?;
         assert_same(&self.source.contents(), &sqlite::contents(&file).await, &Comparison::exact());
         assert_eq!(downloads.path().read_dir().unwrap().count(), 0);
         Ok(talk)
@@ -101,14 +114,17 @@ async fn the_archives_are_enough_when_the_disks_are_lost() {
     cluster.pumps[0].kill9();
     std::fs::remove_dir_all(cluster.path("pump0")).unwrap();
     cluster.restore(&[]).await.unwrap();
-    let verify = Command::new(program("tools")).args(["verify", "-store", &cluster.url]).output().unwrap();
+    let verify =
+        Command::new(program("tools")).args(["verify", "-store", &cluster.url]).output().unwrap();
     assert_eq!(output_of(verify).unwrap().0.matches(" records, ").count(), 2);
 
     // One archive alone does not pass for the whole cluster.
-    let folder = cluster.server.dir().join("pumps").read_dir().unwrap().map(|entry| entry.unwrap().path());
+    let folder =
+        cluster.server.dir().join("pumps").read_dir().unwrap().map(|entry| entry.unwrap().path());
     let of_first_pump = |folder: &PathBuf| {
-        let url =
-            cluster.url.replace("/pumps?", &format!("/pumps/{}?", folder.file_name().unwrap().display()));
+        let url = cluster
+            .url
+            .replace("/pumps?", &format!("/pumps/{}?", folder.file_name().unwrap().display()));
         let stat = Command::new(program("tools")).args(["stat", "-from", &url]).output().unwrap();
         output_of(stat).unwrap().0.starts_with("pump pump0")
     };
@@ -122,7 +138,8 @@ async fn the_archive_of_an_offline_pump_does_not_end_the_range() {
     let mut cluster = Cluster::start(2).await;
     cluster.write().await;
     let mut ctl = Command::new(program("binlogctl"));
-    ctl.args(["-cmd", "offline-pump", "-node-id", "pump1", "-cluster-dir"]).arg(cluster.path("cluster"));
+    ctl.args(["-cmd", "offline-pump", "-node-id", "pump1", "-cluster-dir"])
+        .arg(cluster.path("cluster"));
     output_of(ctl.output().unwrap()).unwrap();
     assert!(cluster.pumps[1].wait(PATIENCE).unwrap().success());
     std::fs::remove_dir_all(cluster.path("pump1")).unwrap();

@@ -1,5 +1,5 @@
-//! Restores random rows and DDLs in several parts, and kills the restores again and again. After each part, the
-//! destination must have the same rows as the source.
+//! Restores random rows and DDLs in several parts, and kills the restores again and again. After
+//! each part, the destination must have the same rows as the source.
 //!
 //! `BINLOG_SEED` repeats a run.
 
@@ -37,12 +37,18 @@ async fn restore_with_kills(
     let command = |rng: &mut SmallRng| {
         let memory = *["4KiB", "100KiB", "512MiB"].choose(rng).unwrap();
         let mut command = Command::new(program("reparo"));
-        command.arg("restore").arg("-from").arg(cluster).args(&args).arg(format!("-memory={memory}"));
+        command
+            .arg("restore")
+            .arg("-from")
+            .arg(cluster)
+            .args(&args)
+            .arg(format!("-memory={memory}"));
         command
     };
     for _ in 0..rng.random_range(0..=MAX_KILLS) {
         let log = tempfile::NamedTempFile::new().unwrap();
-        let mut child = command(rng).stdout(Stdio::null()).stderr(log.reopen().unwrap()).spawn().unwrap();
+        let mut child =
+            command(rng).stdout(Stdio::null()).stderr(log.reopen().unwrap()).spawn().unwrap();
         std::thread::sleep(Duration::from_millis(rng.random_range(20..1500)));
         if let Some(status) = child.try_wait().unwrap() {
             let log = std::fs::read_to_string(log).unwrap();
@@ -64,7 +70,8 @@ async fn check_restores(
     is_complete: impl AsyncFn() -> bool,
     contents: impl AsyncFn() -> DatabaseContents,
 ) {
-    let seed = std::env::var("BINLOG_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or_else(rand::random);
+    let seed =
+        std::env::var("BINLOG_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or_else(rand::random);
     println!("to repeat: BINLOG_SEED={seed}");
     let mut rng = SmallRng::seed_from_u64(seed);
     let folder = tempfile::tempdir().unwrap();
@@ -75,7 +82,8 @@ async fn check_restores(
         for _ in 0..rng.random_range(1..80) {
             source.step().await.unwrap();
         }
-        restore_with_kills(&cluster, into, source.last_commit(), part > 0, &is_complete, &mut rng).await;
+        restore_with_kills(&cluster, into, source.last_commit(), part > 0, &is_complete, &mut rng)
+            .await;
         assert_same(&source.contents(), &contents().await, &Comparison::exact());
     }
     // A kill can come after the end of the work.
@@ -96,7 +104,12 @@ async fn killed_restores_into_a_file_end_with_the_rows_of_the_source() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("restored.db");
     let into = format!("sqlite:{}", file.display());
-    check_restores(&into, async || is_restored(&file).await, async || sqlite::contents(&file).await).await;
+    check_restores(
+        &into,
+        async || is_restored(&file).await,
+        async || sqlite::contents(&file).await,
+    )
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -113,14 +126,19 @@ async fn rows_that_are_longer_than_the_memory_are_restored() {
     };
     source.create(build).await.unwrap();
     for (ids, letter) in [(1..5, b'a'), (3..8, b'b'), (1..2, b'c')] {
-        let row = |id| vec![Some(Value::Int(id)), Some(Value::Text(vec![letter; TEXT_BYTES].into()))];
+        let row =
+            |id| vec![Some(Value::Int(id)), Some(Value::Text(vec![letter; TEXT_BYTES].into()))];
         source.put("long", ids.map(|id| (id, Some(row(id)))).collect()).await.unwrap();
     }
     source.put("long", BTreeMap::from([(4, None)])).await.unwrap();
 
     let server = Mariadb::start().unwrap();
     let mut restore = Command::new(program("reparo"));
-    restore.arg("restore").arg("-from").arg(&cluster).arg(format!("-stop={}", source.last_commit()));
+    restore
+        .arg("restore")
+        .arg("-from")
+        .arg(&cluster)
+        .arg(format!("-stop={}", source.last_commit()));
     restore.arg(format!("-into=mysql://root@127.0.0.1:{}", server.port())).arg("-memory=1MiB");
     output_of(restore.output().unwrap()).unwrap();
     assert_same(&source.contents(), &server.dump_all().unwrap(), &Comparison::exact());

@@ -17,7 +17,8 @@ fn dump(name: &str) -> TempDir {
     for file in fs::read_dir(testdata_dir().join("dumps").join(name)).unwrap().map(Result::unwrap) {
         fs::copy(file.path(), copy.path().join(file.file_name())).unwrap();
     }
-    let metadata = format!("SHOW MASTER STATUS:\n\tLog: tidb-binlog\n\tPos: {}\n", tso("full_backup"));
+    let metadata =
+        format!("SHOW MASTER STATUS:\n\tLog: tidb-binlog\n\tPos: {}\n", tso("full_backup"));
     fs::write(copy.path().join("metadata"), metadata).unwrap();
     copy
 }
@@ -27,8 +28,11 @@ async fn each_form_of_a_dump_gives_the_same_rows() {
     let system = replayed().await;
     for server in SqlServer::both().unwrap() {
         let restore = |dump: &TempDir, flags: &[&str]| {
-            server.sql("DROP DATABASE IF EXISTS shop; DROP DATABASE IF EXISTS tidb_binlog_reparo").unwrap();
-            Restore::new(&system, &server, dump.path()).run("restore", &[&["-db=~^shop$"], flags].concat())
+            server
+                .sql("DROP DATABASE IF EXISTS shop; DROP DATABASE IF EXISTS tidb_binlog_reparo")
+                .unwrap();
+            Restore::new(&system, &server, dump.path())
+                .run("restore", &[&["-db=~^shop$"], flags].concat())
         };
         for name in ["csv", "csv-no-escapes", "sql-no-escapes"] {
             restore(&dump(name), &[]).unwrap();

@@ -1,5 +1,5 @@
-//! Runs the point-in-time recovery of TiDB's documentation: a full backup, a DELETE and two DROP DATABASE
-//! statements by mistake, and the recovery.
+//! Runs the point-in-time recovery of TiDB's documentation: a full backup, a DELETE and two DROP
+//! DATABASE statements by mistake, and the recovery.
 
 use std::fs;
 use std::path::Path;
@@ -41,7 +41,10 @@ impl Script {
     fn run(&self, step: &str) -> String {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("recovery.sh");
         let mut command = Command::new("bash");
-        command.arg(path).arg(step).envs(self.environment.iter().map(|(name, value)| (*name, value)));
+        command
+            .arg(path)
+            .arg(step)
+            .envs(self.environment.iter().map(|(name, value)| (*name, value)));
         let (out, err) = output_of(command.output().unwrap()).unwrap();
         println!("{err}{out}");
         format!("{err}{out}")
@@ -65,7 +68,11 @@ async fn point_in_time_recovery_as_in_the_documentation() {
         assert_same(&expected, &dump(&server, &all), &Comparison::with_mariadb());
     };
     let proved = |output: &str, times: usize| {
-        assert_eq!(output.matches("the destination is as it should be\n").count(), times, "{output}");
+        assert_eq!(
+            output.matches("the destination is as it should be\n").count(),
+            times,
+            "{output}"
+        );
     };
     script.run("backup");
     holds("full_backup");
@@ -74,7 +81,10 @@ async fn point_in_time_recovery_as_in_the_documentation() {
     let changes = fs::read_to_string(script.folder.path().join("changes.csv")).unwrap();
     assert!(changes.starts_with("commit_ts,"), "{changes}");
     let output = script.run("before_drop");
-    assert!(output.contains("dump by mysqldump") && output.contains("plan: all changes from "), "{output}");
+    assert!(
+        output.contains("dump by mysqldump") && output.contains("plan: all changes from "),
+        "{output}"
+    );
     proved(&output, 1);
     holds("before_drop");
     proved(&script.run("before_delete"), 1);
@@ -96,7 +106,12 @@ async fn point_in_time_recovery_as_in_the_documentation() {
     proved(&script.run("past_the_drops"), 2);
     holds("end");
     // Create a table that was dropped within the range. `prove` must detect it.
-    server.sql("CREATE DATABASE full_backup_point_recover_2; CREATE TABLE full_backup_point_recover_2.jan_test_2 (id INT)").unwrap();
+    server
+        .sql(
+            "CREATE DATABASE full_backup_point_recover_2; CREATE TABLE \
+             full_backup_point_recover_2.jan_test_2 (id INT)",
+        )
+        .unwrap();
     for source in [vec!["-from-pump", &pd], vec![&files, "-archive-timezone=UTC"]] {
         let refuted = reparo.run(Some("prove"), &source).unwrap_err();
         assert!(refuted.contains("jan_test_2 is there, but was dropped"), "{refuted}");
@@ -120,16 +135,19 @@ async fn undo_reverts_a_delete_in_the_live_database() {
     let pd = format!("-pd-urls={}", system.cluster.url());
     let range = ["-after-tso", "-stop-tso", "-seen-tso"].into_iter().zip([before, after, after]);
     let range: Vec<String> = range.map(|(flag, ts)| format!("{flag}={ts}")).collect();
-    let args: Vec<&str> = ["-from-pump", &pd].into_iter().chain(range.iter().map(String::as_str)).collect();
+    let args: Vec<&str> =
+        ["-from-pump", &pd].into_iter().chain(range.iter().map(String::as_str)).collect();
 
     // Undo the DELETE. A second undo must change nothing.
     let all = schemas("seed");
     let expected = fixtures::contents("seed", "before_delete").unwrap();
-    let ((schema, table), rows) = expected.tables.iter().max_by_key(|(_, table)| table.rows.len()).unwrap();
+    let ((schema, table), rows) =
+        expected.tables.iter().max_by_key(|(_, table)| table.rows.len()).unwrap();
     assert!(!rows.rows.is_empty());
     // No pump can have binlogs of the future, so reparo does not wait for them.
     let started_at = Instant::now();
-    let future = reparo.run(Some("undo"), &["-from-pump", &pd, &range[0], "-before=2100-01-01 12:00:00Z"]);
+    let future =
+        reparo.run(Some("undo"), &["-from-pump", &pd, &range[0], "-before=2100-01-01 12:00:00Z"]);
     let refused = future.unwrap_err();
     assert!(refused.contains("the range ends at 2100-01-01T11:59:59.999"), "{refused}");
     assert!(started_at.elapsed() < Duration::from_secs(20), "{refused}");
@@ -140,7 +158,9 @@ async fn undo_reverts_a_delete_in_the_live_database() {
     let (_, report) = reparo.run(Some("undo"), &args).unwrap();
     assert!(report.contains("inserted again") && !report.contains("to insert"), "{report}");
     let mut actual = dump(&server, &all);
-    actual.tables.retain(|name, table| expected.tables.contains_key(name) || !table.rows.is_empty());
+    actual
+        .tables
+        .retain(|name, table| expected.tables.contains_key(name) || !table.rows.is_empty());
     assert_same(&expected, &actual, &Comparison::with_mariadb());
 
     for args in [&args, &rehearsal] {

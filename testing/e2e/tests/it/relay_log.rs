@@ -1,4 +1,5 @@
-//! Kills the drainer and the source while transactions are half applied. The relay log must repair the destination.
+//! Kills the drainer and the source while transactions are half applied. The relay log must repair
+//! the destination.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -8,15 +9,17 @@ use std::time::{Duration, Instant};
 use binlog_catalog::{ColumnType, Row, TableBuilder, Value};
 use binlog_e2e::{Source, System, checkpoint, program};
 use binlog_testkit::{
-    Comparison, DatabaseContents, Mariadb, Process, Replayer, SqlServer, assert_same, fixtures, free_port,
-    wait_until,
+    Comparison, DatabaseContents, Mariadb, Process, Replayer, SqlServer, assert_same, fixtures,
+    free_port, wait_until,
 };
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 use sqlx::{AssertSqlSafe, Connection as _, MySqlConnection};
 
 use crate::change_feed::LIMIT;
-use crate::support::{Reparo, clear, dump, schemas, start_drainer, start_pumps, wait_for_checkpoint};
+use crate::support::{
+    Reparo, clear, dump, schemas, start_drainer, start_pumps, wait_for_checkpoint,
+};
 
 /// Enough for a transaction that arrives in chunks.
 const LARGE_ROWS: i64 = 12_000;
@@ -29,15 +32,21 @@ fn to(server: &SqlServer) -> String {
 }
 
 fn is_consistent(server: &SqlServer) -> bool {
-    server.sql("SELECT checkPoint FROM tidb_binlog.checkpoint").unwrap().contains(r#""consistent":true"#)
+    server
+        .sql("SELECT checkPoint FROM tidb_binlog.checkpoint")
+        .unwrap()
+        .contains(r#""consistent":true"#)
 }
 
 /// Starts a drainer whose PD is gone. Returns the point that it names.
 fn recover(server: &SqlServer, relay_dir: &Path, pd_url: &str) -> u64 {
     let folder = tempfile::tempdir().unwrap();
     let config = folder.path().join("drainer.toml");
-    let text =
-        format!("[syncer.relay]\nlog-dir = \"{}\"\n[syncer.to]\n{}\n", relay_dir.display(), to(server));
+    let text = format!(
+        "[syncer.relay]\nlog-dir = \"{}\"\n[syncer.to]\n{}\n",
+        relay_dir.display(),
+        to(server)
+    );
     fs::write(&config, text).unwrap();
     let args = [
         "-addr=127.0.0.1:0".to_owned(),
@@ -54,7 +63,8 @@ fn recover(server: &SqlServer, relay_dir: &Path, pd_url: &str) -> u64 {
     let point = checkpoint(server).unwrap();
     let output = drainer.output();
     assert!(
-        is_consistent(server) && output.contains(&format!("equals the source at commit_ts {point} (")),
+        is_consistent(server)
+            && output.contains(&format!("equals the source at commit_ts {point} (")),
         "{output}"
     );
     point
@@ -80,12 +90,15 @@ async fn small_transactions_and_ddl_are_completed() {
     let mut system = System::start("txn", 2).unwrap();
     let relay_dir = tempfile::tempdir().unwrap();
     let server = Mariadb::start().unwrap();
-    system.syncer =
-        format!("relay = {{ log-dir = \"{}\", max-file-size = 16384 }}", relay_dir.path().display());
+    system.syncer = format!(
+        "relay = {{ log-dir = \"{}\", max-file-size = 16384 }}",
+        relay_dir.path().display()
+    );
     system.start_drainer(&server).unwrap();
     let replayer = Replayer::fixture("txn", &system.hosts()).unwrap();
     replayer.run(0..380, Some(&system.cluster)).await.unwrap();
-    let has_transfers = || server.sql("SELECT 1 FROM bank.transfers").is_ok_and(|rows| !rows.is_empty());
+    let has_transfers =
+        || server.sql("SELECT 1 FROM bank.transfers").is_ok_and(|rows| !rows.is_empty());
     assert!(wait_until(LIMIT, has_transfers));
     // The drainer can apply only some tables of the next transactions. Three DDLs are among them.
     let lock = lock(&server, "LOCK TABLES bank.transfers WRITE".to_owned()).await;
@@ -109,7 +122,8 @@ async fn small_transactions_and_ddl_are_completed() {
     let recovered = dump(&server, &schemas("txn"));
     // The disks of the pumps tell what the source had at that point.
     clear(&server, &schemas("txn"));
-    let [first, second] = [0, 1].map(|pump| format!("-from-store={}", system.pump_dir(pump).display()));
+    let [first, second] =
+        [0, 1].map(|pump| format!("-from-store={}", system.pump_dir(pump).display()));
     Reparo::into(&server).run(None, &[&first, &second, &format!("-stop-tso={point}")]).unwrap();
     assert_same(&dump(&server, &schemas("txn")), &recovered, &Comparison::exact());
 }
@@ -128,7 +142,8 @@ async fn a_large_transaction_is_completed_or_not_begun() {
     let mut source = Source::connect(&folder.path().join("cluster"), 1).await.unwrap();
     source
         .create(|id, version| {
-            let table = TableBuilder::new(id, "keyless", version).column("id", ColumnType::bigint());
+            let table =
+                TableBuilder::new(id, "keyless", version).column("id", ColumnType::bigint());
             table.column("d", ColumnType::text()).unique("u", &["id"]).build()
         })
         .await
@@ -139,8 +154,10 @@ async fn a_large_transaction_is_completed_or_not_begun() {
     let mut drainer = start();
     wait_for_checkpoint(&mut drainer, source.last_commit(), || checkpoint(&server));
 
-    // The drainer is killed when it has applied the first rows, and waits for the lock on the last one.
-    let lock = lock(&server, format!("BEGIN; INSERT INTO {table} VALUES ({}, '')", HUGE_ROWS - 1)).await;
+    // The drainer is killed when it has applied the first rows, and waits for the lock on the last
+    // one.
+    let lock =
+        lock(&server, format!("BEGIN; INSERT INTO {table} VALUES ({}, '')", HUGE_ROWS - 1)).await;
     source.put("keyless", rows(0..HUGE_ROWS)).await.unwrap();
     wait_for_rows(&server, &format!("SELECT id FROM {table} LIMIT 1"));
     drainer.kill9();
@@ -152,7 +169,8 @@ async fn a_large_transaction_is_completed_or_not_begun() {
     // The drainer is killed when the relay log has the first rows.
     let mut drainer = start();
     assert!(wait_until(LIMIT, || !is_consistent(&server)), "{}", drainer.output());
-    let last_file = binlog_formats::files::framing::list_files(&relay_dir).unwrap().pop().unwrap().path;
+    let last_file =
+        binlog_formats::files::framing::list_files(&relay_dir).unwrap().pop().unwrap().path;
     let size = || fs::metadata(&last_file).map_or(u64::MAX, |metadata| metadata.len());
     let old_size = size();
     source.put("keyless", rows(HUGE_ROWS..HUGE_ROWS + LARGE_ROWS)).await.unwrap();
@@ -195,7 +213,11 @@ async fn random_rows_and_ddl_are_completed_after_each_kill() {
         Reparo::into(&restored)
             .run(None, &["-from-pump", &cluster, mode, &format!("-stop-tso={point}")])
             .unwrap();
-        assert_same(&restored.dump_all().unwrap(), &server.dump_all().unwrap(), &Comparison::exact());
+        assert_same(
+            &restored.dump_all().unwrap(),
+            &server.dump_all().unwrap(),
+            &Comparison::exact(),
+        );
     }
     wait_for_checkpoint(&mut start(), source.last_commit(), || checkpoint(&server));
     assert_same(&source.contents(), &server.dump_all().unwrap(), &Comparison::exact());
@@ -209,8 +231,12 @@ fn load(server: &SqlServer, contents: &DatabaseContents) {
     };
     let mut sql = contents.schema_sql.replace("CREATE DATABASE", "CREATE DATABASE IF NOT EXISTS");
     for ((schema, name), table) in &contents.tables {
-        let rows = table.rows.iter().map(|row| row.iter().map(literal).collect::<Vec<_>>().join(","));
-        sql += &format!("INSERT INTO {schema}.{name} VALUES ({});", rows.collect::<Vec<_>>().join("),("));
+        let rows =
+            table.rows.iter().map(|row| row.iter().map(literal).collect::<Vec<_>>().join(","));
+        sql += &format!(
+            "INSERT INTO {schema}.{name} VALUES ({});",
+            rows.collect::<Vec<_>>().join("),(")
+        );
     }
     server.sql(&sql).unwrap();
 }
@@ -231,5 +257,9 @@ fn the_relay_log_of_the_original_gives_the_point_that_the_original_reached() {
         .unwrap();
     assert_eq!(recover(&server, relay_dir.path(), &no_pd()), 471_204_021_452_668_935);
     let expected = fixtures::contents("relay/killed", "recovered").unwrap();
-    assert_same(&expected, &dump(&server, &["bank".into(), "churn".into()]), &Comparison::with_mariadb());
+    assert_same(
+        &expected,
+        &dump(&server, &["bank".into(), "churn".into()]),
+        &Comparison::with_mariadb(),
+    );
 }

@@ -23,16 +23,22 @@ async fn the_log_of_a_running_drainer_restores_each_point() {
     let server = Mariadb::start().unwrap();
     let dir = relay_dir.path().display();
     // The retention counts from the commit_ts, and the capture is old.
-    system.syncer = format!("relay = {{ log-dir = '{dir}', max-file-size = 500, retention = '800000h' }}");
+    system.syncer =
+        format!("relay = {{ log-dir = '{dir}', max-file-size = 500, retention = '800000h' }}");
     system.start_drainer(&replica).unwrap();
-    Replayer::fixture("seed", &system.hosts()).unwrap().run_all(Some(&system.cluster)).await.unwrap();
+    Replayer::fixture("seed", &system.hosts())
+        .unwrap()
+        .run_all(Some(&system.cluster))
+        .await
+        .unwrap();
     system.wait_for_checkpoint(&replica, last_commit_ts("seed"), LIMIT).unwrap();
     let reparo = Reparo::into(&server);
     let from = format!("-data-dir={dir}");
     let points = fixtures::points("seed").unwrap();
     for point in ["before_delete", "before_drop"] {
         clear(&server, &schemas("seed"));
-        let (out, err) = reparo.run(None, &[&from, &format!("-stop-tso={}", points[point].tso)]).unwrap();
+        let (out, err) =
+            reparo.run(None, &[&from, &format!("-stop-tso={}", points[point].tso)]).unwrap();
         let summary = format!("{out}{err}");
         assert!(
             summary.contains("restored what this drainer applied") && !summary.contains("no gaps"),
@@ -42,7 +48,10 @@ async fn the_log_of_a_running_drainer_restores_each_point() {
         assert_same(&expected, &dump(&server, &schemas("seed")), &Comparison::with_mariadb());
     }
     let refused = reparo.run(None, &[&from, "-stop=2100-01-01 00:00:00"]).unwrap_err();
-    assert!(refused.contains("does not cover the range") && refused.contains("-from pd://"), "{refused}");
+    assert!(
+        refused.contains("does not cover the range") && refused.contains("-from pd://"),
+        "{refused}"
+    );
 }
 
 #[test]
@@ -57,7 +66,8 @@ fn the_log_of_the_original_is_read_and_stays_as_it_is() {
         let refused = reparo.run(None, &[&from, too_early]).unwrap_err();
         assert!(refused.contains("does not cover the range"), "{refused}");
     }
-    // This run of the workload has other timestamps than the capture. It ends with two DROP DATABASE.
+    // This run of the workload has other timestamps than the capture. It ends with two DROP
+    // DATABASE.
     reparo.run(None, &[&from]).unwrap();
     let expected = fixtures::contents("seed", "end").unwrap();
     assert_same(&expected, &dump(&server, &schemas("seed")), &Comparison::with_mariadb());
@@ -72,6 +82,10 @@ fn the_log_of_the_original_needs_a_new_name_for_each_database_in_a_tidb() {
     let relay_dir = tempfile::tempdir().unwrap();
     fixtures::unpack_drainer_files("relay/seed", relay_dir.path()).unwrap();
     let from = format!("-data-dir={}", relay_dir.path().display());
-    let refused = Reparo::into(&server).run(None, &[&from, "-rename=test234:restored"]).unwrap_err();
-    assert!(refused.contains("would replace live rows with old ones in full_backup_point"), "{refused}");
+    let refused =
+        Reparo::into(&server).run(None, &[&from, "-rename=test234:restored"]).unwrap_err();
+    assert!(
+        refused.contains("would replace live rows with old ones in full_backup_point"),
+        "{refused}"
+    );
 }

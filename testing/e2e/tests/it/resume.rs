@@ -14,8 +14,10 @@ const LIMIT: Duration = Duration::from_secs(120);
 
 /// The position that the restore has saved; 0 if there is none.
 fn saved_position(server: &SqlServer) -> u64 {
-    let text = server.sql("SELECT checkPoint FROM tidb_binlog_reparo.checkpoint").unwrap_or_default();
-    let digits = text.split_once("\"commitTS\":").map(|(_, rest)| rest.to_owned()).unwrap_or_default();
+    let text =
+        server.sql("SELECT checkPoint FROM tidb_binlog_reparo.checkpoint").unwrap_or_default();
+    let digits =
+        text.split_once("\"commitTS\":").map(|(_, rest)| rest.to_owned()).unwrap_or_default();
     digits.split(|c: char| !c.is_ascii_digit()).next().and_then(|d| d.parse().ok()).unwrap_or(0)
 }
 
@@ -34,7 +36,13 @@ fn finished(server: &SqlServer) -> bool {
 }
 
 /// Kills a restore several times and resumes it. Meanwhile, another restore must be refused.
-fn check_killed_restores(fixture: &str, server: &SqlServer, args: &[&str], kills: usize, rng: &mut SmallRng) {
+fn check_killed_restores(
+    fixture: &str,
+    server: &SqlServer,
+    args: &[&str],
+    kills: usize,
+    rng: &mut SmallRng,
+) {
     let all = schemas(fixture);
     clear(server, &all);
     let reparo = Reparo::into(server);
@@ -60,8 +68,10 @@ fn check_killed_restores(fixture: &str, server: &SqlServer, args: &[&str], kills
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_restore_resumes() {
-    let seed =
-        std::env::var("BINLOG_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or_else(rand::random::<u64>);
+    let seed = std::env::var("BINLOG_SEED")
+        .ok()
+        .and_then(|s| s.parse().ok())
+        .unwrap_or_else(rand::random::<u64>);
     println!("to replay: BINLOG_SEED={seed}");
     let mut rng = SmallRng::seed_from_u64(seed);
     let server = Mariadb::start().unwrap();
@@ -82,7 +92,13 @@ async fn a_killed_restore_resumes() {
     replayer.run_all(Some(&system.cluster)).await.unwrap();
     let pd = format!("-pd-urls={}", system.cluster.url());
     let stop = format!("-stop-tso={}", last_commit_ts("txn"));
-    check_killed_restores("txn", &server, &["-from-pump", &pd, &stop, "-c=2", "-txn-batch=5"], 2, &mut rng);
+    check_killed_restores(
+        "txn",
+        &server,
+        &["-from-pump", &pd, &stop, "-c=2", "-txn-batch=5"],
+        2,
+        &mut rng,
+    );
 }
 
 #[test]
@@ -104,7 +120,9 @@ fn continue_restores_from_one_capture_point_to_the_next() {
         points.iter().map(|(name, point)| (point.tso.raw(), name.as_str())).collect();
     stops.sort_unstable();
     for (tso, name) in stops {
-        reparo.run(None, &[&dir, "-archive-timezone=UTC", "-continue", &format!("-stop-tso={tso}")]).unwrap();
+        reparo
+            .run(None, &[&dir, "-archive-timezone=UTC", "-continue", &format!("-stop-tso={tso}")])
+            .unwrap();
         let expected = fixtures::contents("seed", name).unwrap();
         assert_same(&expected, &dump(&server, &all), &Comparison::with_mariadb());
     }

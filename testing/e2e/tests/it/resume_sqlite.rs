@@ -1,5 +1,5 @@
-//! Kills a restore into a SQLite file. The same command must resume it, and no row may be lost or applied
-//! twice.
+//! Kills a restore into a SQLite file. The same command must resume it, and no row may be lost or
+//! applied twice.
 
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -37,8 +37,8 @@ async fn a_killed_restore_into_a_file_resumes() {
         std::thread::sleep(Duration::from_millis(pause));
         child.kill().unwrap();
         child.wait().unwrap();
-        // Do not run the command again after it has finished: it would start a new restore, and insert the
-        // rows of keyless tables again.
+        // Do not run the command again after it has finished: it would start a new restore, and
+        // insert the rows of keyless tables again.
         if is_restored(&file).await {
             ended = true;
             break;

@@ -10,11 +10,15 @@ use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 
 use crate::sqlite;
-use crate::support::{Reparo, clear, dump, is_restored, last_commit_ts, last_restore, output_of, schemas};
+use crate::support::{
+    Reparo, clear, dump, is_restored, last_commit_ts, last_restore, output_of, schemas,
+};
 
 fn seeded() -> SmallRng {
-    let seed =
-        std::env::var("BINLOG_SEED").ok().and_then(|s| s.parse().ok()).unwrap_or_else(rand::random::<u64>);
+    let seed = std::env::var("BINLOG_SEED")
+        .ok()
+        .and_then(|s| s.parse().ok())
+        .unwrap_or_else(rand::random::<u64>);
     println!("to replay: BINLOG_SEED={seed}");
     SmallRng::seed_from_u64(seed)
 }
@@ -33,9 +37,15 @@ fn next_ddl(output: &str) -> Option<String> {
     line.split_whitespace().nth(4).map(str::to_owned)
 }
 
-/// Restores in steps, from DDL to DDL, and kills each step `kills` times. Returns the DDLs before which the
-/// steps stopped.
-fn steps(server: &SqlServer, reparo: &Reparo, source: &str, kills: usize, rng: &mut SmallRng) -> Vec<String> {
+/// Restores in steps, from DDL to DDL, and kills each step `kills` times. Returns the DDLs before
+/// which the steps stopped.
+fn steps(
+    server: &SqlServer,
+    reparo: &Reparo,
+    source: &str,
+    kills: usize,
+    rng: &mut SmallRng,
+) -> Vec<String> {
     let first = [source, "-archive-timezone=UTC", "-until-next-ddl"];
     let next = [source, "-archive-timezone=UTC", "-until-next-ddl", "-continue"];
     let mut args: &[&str] = &first;
@@ -43,11 +53,14 @@ fn steps(server: &SqlServer, reparo: &Reparo, source: &str, kills: usize, rng: &
     loop {
         let before = last_restore(server, "finished, after_ts, through_ts");
         for _ in 0..kills {
-            killed_after(reparo.command(None, args), Duration::from_millis(rng.random_range(5..90)));
+            killed_after(
+                reparo.command(None, args),
+                Duration::from_millis(rng.random_range(5..90)),
+            );
             let now = last_restore(server, "finished, after_ts, through_ts");
             if now != before && now.starts_with('1') {
-                // The step finished before it was killed, but its output is lost. So its last DDL is unknown,
-                // and it may have been the last step.
+                // The step finished before it was killed, but its output is lost. So its last DDL
+                // is unknown, and it may have been the last step.
                 stops.push(String::new());
                 args = &next;
                 break;
@@ -88,7 +101,10 @@ fn killed_steps_stop_before_the_same_ddls() {
     );
     assert_same(&contents, &dump(&server, &all), &Comparison::with_mariadb());
     // The last step may have finished without output.
-    assert!(stops.len() >= expected.len() && stops.len() <= expected.len() + 1, "{stops:?} {expected:?}");
+    assert!(
+        stops.len() >= expected.len() && stops.len() <= expected.len() + 1,
+        "{stops:?} {expected:?}"
+    );
     for (stop, expected) in stops.iter().zip(&expected) {
         assert!(stop.is_empty() || stop == expected, "{stops:?} {expected:?}");
     }
@@ -112,11 +128,15 @@ fn a_killed_continue_resumes() {
     let go_on = [&base[..], &["-continue"]].concat();
     let finished = || {
         let text = last_restore(&server, "finished, after_ts");
-        text.split_whitespace().map(str::to_owned).collect::<Vec<_>>() == ["1".to_owned(), first.to_string()]
+        text.split_whitespace().map(str::to_owned).collect::<Vec<_>>()
+            == ["1".to_owned(), first.to_string()]
     };
     let mut cut = 0;
     for _ in 0..4 {
-        killed_after(reparo.command(None, &go_on), Duration::from_millis(rng.random_range(100..900)));
+        killed_after(
+            reparo.command(None, &go_on),
+            Duration::from_millis(rng.random_range(100..900)),
+        );
         if finished() {
             break;
         }
@@ -139,7 +159,12 @@ async fn check_killed_restores(system: &System, file: &Path, rng: &mut SmallRng)
     let restore = || {
         let mut command = Command::new(program("reparo"));
         command
-            .args(["-from-pump", &format!("-pd-urls={}", system.cluster.url()), &stop, "-txn-batch=5"])
+            .args([
+                "-from-pump",
+                &format!("-pd-urls={}", system.cluster.url()),
+                &stop,
+                "-txn-batch=5",
+            ])
             .args(["-dest-type=sqlite", &format!("-dest-path={}", file.display())]);
         command
     };

@@ -15,7 +15,8 @@ const TRANSACTIONS: i64 = 64;
 const ROWS_PER_TRANSACTION: i64 = 100;
 const TEXT_BYTES: usize = 16_000;
 
-/// Rows of keyless tables stay in memory until they are written. The restore must notice when they are.
+/// Rows of keyless tables stay in memory until they are written. The restore must notice when they
+/// are.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_goes_on_when_the_destination_does() {
     let folder = tempfile::tempdir().unwrap();

@@ -15,8 +15,10 @@ use tempfile::TempDir;
 
 /// The last commit_ts of a capture.
 pub(crate) fn last_commit_ts(fixture: &str) -> u64 {
-    let commits =
-        fixtures::writes(fixture).unwrap().into_iter().map(|frame| Binlog::decode(frame.payload).unwrap());
+    let commits = fixtures::writes(fixture)
+        .unwrap()
+        .into_iter()
+        .map(|frame| Binlog::decode(frame.payload).unwrap());
     commits.map(|binlog| binlog.commit_ts as u64).max().unwrap()
 }
 
@@ -24,7 +26,13 @@ pub(crate) fn last_commit_ts(fixture: &str) -> u64 {
 pub(crate) fn schemas(fixture: &str) -> Vec<String> {
     let mut all: Vec<String> = Vec::new();
     for point in fixtures::points(fixture).unwrap().keys() {
-        all.extend(fixtures::contents(fixture, point).unwrap().tables.into_keys().map(|(schema, _)| schema));
+        all.extend(
+            fixtures::contents(fixture, point)
+                .unwrap()
+                .tables
+                .into_keys()
+                .map(|(schema, _)| schema),
+        );
     }
     all.sort();
     all.dedup();
@@ -62,8 +70,8 @@ pub(crate) fn start_pumps_with(folder: &Path, count: usize, flags: &[&str]) -> V
     (0..count).map(start).collect()
 }
 
-/// Starts a drainer of the embedded cluster in `folder`. `kind` is its `db-type`, `to` the content of
-/// `[syncer.to]`.
+/// Starts a drainer of the embedded cluster in `folder`. `kind` is its `db-type`, `to` the content
+/// of `[syncer.to]`.
 pub(crate) fn start_drainer(folder: &Path, kind: &str, to: &str, flags: &[&str]) -> Process {
     let config = folder.join(format!("{kind}.toml"));
     fs::write(&config, format!("[syncer]\ndb-type = \"{kind}\"\n[syncer.to]\n{to}\n")).unwrap();
@@ -98,8 +106,8 @@ pub(crate) fn clear(server: &SqlServer, schemas: &[String]) {
     }
 }
 
-/// The drainer's checkpoint in a SQLite file; `None` if there is none yet. Needs a runtime with several
-/// threads.
+/// The drainer's checkpoint in a SQLite file; `None` if there is none yet. Needs a runtime with
+/// several threads.
 pub(crate) fn file_checkpoint(file: &Path) -> Option<u64> {
     let url = format!("sqlite://{}?mode=ro", file.display());
     let read = async {
@@ -125,7 +133,8 @@ impl Reparo {
     pub(crate) fn into(server: &SqlServer) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("reparo.toml");
-        let text = format!("[dest-db]\nhost = \"127.0.0.1\"\nport = {}\nuser = \"root\"\n", server.port());
+        let text =
+            format!("[dest-db]\nhost = \"127.0.0.1\"\nport = {}\nuser = \"root\"\n", server.port());
         fs::write(&path, text).unwrap();
         Reparo { _folder: folder, config: format!("-config={}", path.display()) }
     }
@@ -138,7 +147,11 @@ impl Reparo {
     }
 
     /// Runs a command. Returns its standard output and standard error.
-    pub(crate) fn run(&self, word: Option<&str>, args: &[&str]) -> Result<(String, String), String> {
+    pub(crate) fn run(
+        &self,
+        word: Option<&str>,
+        args: &[&str],
+    ) -> Result<(String, String), String> {
         output_of(self.command(word, args).output().unwrap())
     }
 }
@@ -148,19 +161,28 @@ pub(crate) fn output_of(output: Output) -> Result<(String, String), String> {
     let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
     let out = text(output.stdout);
     let err = text(output.stderr);
-    if output.status.success() { Ok((out, err)) } else { Err(format!("{}\n{out}{err}", output.status)) }
+    if output.status.success() {
+        Ok((out, err))
+    } else {
+        Err(format!("{}\n{out}{err}", output.status))
+    }
 }
 
-/// These columns of the last restore into `server`; empty if there was none. Waits for the last statement of a killed restore.
+/// These columns of the last restore into `server`; empty if there was none. Waits for the last
+/// statement of a killed restore.
 pub(crate) fn last_restore(server: &SqlServer, columns: &str) -> String {
-    let sql =
-        format!("DO GET_LOCK('tidb_binlog_reparo', 60); SELECT {columns} FROM tidb_binlog_reparo.restore");
+    let sql = format!(
+        "DO GET_LOCK('tidb_binlog_reparo', 60); SELECT {columns} FROM tidb_binlog_reparo.restore"
+    );
     server.sql(&sql).unwrap_or_default().trim().to_owned()
 }
 
-/// Whether the last restore into a SQLite file is complete. A kill can come after the end of the work.
+/// Whether the last restore into a SQLite file is complete. A kill can come after the end of the
+/// work.
 pub(crate) async fn is_restored(file: &Path) -> bool {
-    let Ok(mut connection) = SqliteConnection::connect(&format!("sqlite://{}", file.display())).await else {
+    let Ok(mut connection) =
+        SqliteConnection::connect(&format!("sqlite://{}", file.display())).await
+    else {
         return false;
     };
     let sql = "SELECT 1 FROM \"tidb_binlog_reparo.restore\" WHERE finished = 1";

@@ -6,8 +6,8 @@ use std::process::Command;
 use binlog_catalog::{ColumnType, TableBuilder, Value};
 use binlog_e2e::{Source, System, program};
 use binlog_testkit::{
-    Comparison, DatabaseContents, Mariadb, Replayer, SqlServer, TableContents, TidbSnapshots, assert_same,
-    fixtures,
+    Comparison, DatabaseContents, Mariadb, Replayer, SqlServer, TableContents, TidbSnapshots,
+    assert_same, fixtures,
 };
 use binlog_types::Ts;
 
@@ -31,7 +31,9 @@ pub(crate) fn live_server(system: &System, through: Ts, options: &[&str]) -> Sql
     system.restore(&server, through.raw()).unwrap();
     // The restore needs the real version.
     let server = if options.is_empty() { server } else { with_options(&server, options) };
-    server.sql("CREATE USER reader@'127.0.0.1'; GRANT SELECT ON *.* TO reader@'127.0.0.1'").unwrap();
+    server
+        .sql("CREATE USER reader@'127.0.0.1'; GRANT SELECT ON *.* TO reader@'127.0.0.1'")
+        .unwrap();
     server
 }
 
@@ -40,7 +42,8 @@ fn with_options(server: &SqlServer, options: &[&str]) -> SqlServer {
     let copy = Mariadb::start_with(options).unwrap();
     let port = format!("--port={}", server.port());
     let databases = "SELECT schema_name FROM information_schema.schemata WHERE schema_name NOT IN \
-                     ('mysql', 'sys', 'information_schema', 'performance_schema', 'tidb_binlog_reparo')";
+                     ('mysql', 'sys', 'information_schema', 'performance_schema', \
+                     'tidb_binlog_reparo')";
     let databases = server.sql(databases).unwrap();
     let dump = Command::new("mariadb-dump")
         .args(["--no-defaults", "--host=127.0.0.1", "--protocol=tcp", "--user=root", &port])
@@ -62,7 +65,11 @@ impl LiveRestore<'_> {
     /// Restores the state after `moment`.
     fn run(&self, moment: Ts, args: &[&str]) -> Result<String, String> {
         let mut command = Command::new(program("reparo"));
-        command.args(["restore", "-live", &format!("mysql://{}@127.0.0.1:{}", self.account, self.live_port)]);
+        command.args([
+            "restore",
+            "-live",
+            &format!("mysql://{}@127.0.0.1:{}", self.account, self.live_port),
+        ]);
         command.args(["-before", &moment.next().to_string()]).args(args);
         if let Some(system) = self.system {
             command.args(["-from", &system.cluster.url().replace("http://", "pd://")]);
@@ -76,13 +83,18 @@ pub(crate) fn selected(mut contents: DatabaseContents, schemas: &[&str]) -> Data
     contents
 }
 
-/// The contents with only the columns that the tables had earlier. A copy also has those that DDL added since.
+/// The contents with only the columns that the tables had earlier. A copy also has those that DDL
+/// added since.
 fn with_columns_of(expected: &DatabaseContents, mut actual: DatabaseContents) -> DatabaseContents {
     for (name, table) in &mut actual.tables {
         let Some(earlier) = expected.tables.get(name) else { continue };
-        let offset = |column: &String| table.columns.iter().position(|c| c == column).expect("the column");
+        let offset =
+            |column: &String| table.columns.iter().position(|c| c == column).expect("the column");
         let offsets: Vec<usize> = earlier.columns.iter().map(offset).collect();
-        let rows = table.rows.iter().map(|row| offsets.iter().map(|offset| row[*offset].clone()).collect());
+        let rows = table
+            .rows
+            .iter()
+            .map(|row| offsets.iter().map(|offset| row[*offset].clone()).collect());
         *table = TableContents::new(earlier.columns.clone(), rows.collect());
     }
     actual
@@ -115,10 +127,14 @@ async fn tables_are_copied_as_they_were() {
     let incomplete = format!("{}._reparo_incomplete_{}", name.0, name.1);
     other.sql(&format!("CREATE DATABASE {}; CREATE TABLE {incomplete} (x INT)", name.0)).unwrap();
     let report = restore.run(point("txn", "t006"), &[tables, "-into", &into]).unwrap();
-    assert!(report.contains("later row changes") && report.contains("imports leave no binlogs"), "{report}");
+    assert!(
+        report.contains("later row changes") && report.contains("imports leave no binlogs"),
+        "{report}"
+    );
     let copied = with_columns_of(&expected, other.dump(&databases).unwrap());
     assert_same(&expected, &copied, &Comparison::exact());
-    let keyless = restore.run(point("txn", "t006"), &["-table=churn.hist", "-into", &into, "-dry-run"]);
+    let keyless =
+        restore.run(point("txn", "t006"), &["-table=churn.hist", "-into", &into, "-dry-run"]);
     assert!(keyless.unwrap_err().contains("churn.hist has no key"));
     let again = restore.run(point("txn", "t006"), &[tables, "-into", &into]).unwrap_err();
     assert!(again.contains("already has the table"), "{again}");
@@ -137,7 +153,8 @@ async fn tables_are_copied_as_they_were() {
         &["-db=bank", "-into", &format!("mysql://root@127.0.0.1:{}", live.port())],
     );
     assert!(refused.unwrap_err().contains("already has the table bank."));
-    same.run(point("txn", "t012"), &["-table=bank.accounts", "-rename=bank:bank_restored"]).unwrap();
+    same.run(point("txn", "t012"), &["-table=bank.accounts", "-rename=bank:bank_restored"])
+        .unwrap();
     let accounts = |contents: &DatabaseContents, schema: &str| {
         contents.tables[&(schema.to_owned(), "accounts".to_owned())].clone()
     };
@@ -145,7 +162,9 @@ async fn tables_are_copied_as_they_were() {
     let earlier = fixtures::contents("txn", "t012").unwrap();
     assert_eq!(accounts(&restored, "bank_restored").to_tsv(), accounts(&earlier, "bank").to_tsv());
     let mut after = live.dump_all().unwrap();
-    after.tables.retain(|(schema, _), _| !["bank_restored", "tidb_binlog_reparo"].contains(&schema.as_str()));
+    after.tables.retain(|(schema, _), _| {
+        !["bank_restored", "tidb_binlog_reparo"].contains(&schema.as_str())
+    });
     let mut before = before;
     before.tables.retain(|(schema, _), _| schema != "tidb_binlog_reparo");
     assert_same(&before, &after, &Comparison::exact());
@@ -153,9 +172,13 @@ async fn tables_are_copied_as_they_were() {
     // Somebody changes a row without a binlog.
     live.sql("UPDATE bank.accounts SET owner = 'import' WHERE id = 1").unwrap();
     let file = folder.path().join("changed.db");
-    let refused = restore.run(point("txn", "loaded"), &["-table=bank.accounts", "-into", &into_file(&file)]);
+    let refused =
+        restore.run(point("txn", "loaded"), &["-table=bank.accounts", "-into", &into_file(&file)]);
     let refused = refused.unwrap_err();
-    assert!(refused.contains("bank.accounts (id = 1)") && refused.contains("without binlogs"), "{refused}");
+    assert!(
+        refused.contains("bank.accounts (id = 1)") && refused.contains("without binlogs"),
+        "{refused}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -166,11 +189,13 @@ async fn a_dropped_table_needs_another_way() {
     let table = "-table=full_backup_point_recover_1.jan_test_1";
     let folder = tempfile::tempdir().unwrap();
     let file = into_file(&folder.path().join("copy.db"));
-    let refused = restore.run(point("seed", "before_delete"), &[table, "-into", &file]).unwrap_err();
+    let refused =
+        restore.run(point("seed", "before_delete"), &[table, "-into", &file]).unwrap_err();
     assert!(refused.contains("was dropped with its database at"), "{refused}");
     assert!(refused.contains("FLASHBACK DATABASE"), "{refused}");
     system.cluster.set_gc_safe_point(Ts::new(last_commit_ts("seed")).next());
-    let refused = restore.run(point("seed", "before_delete"), &[table, "-into", &file]).unwrap_err();
+    let refused =
+        restore.run(point("seed", "before_delete"), &[table, "-into", &file]).unwrap_err();
     assert!(refused.contains("reparo restore -full-backup"), "{refused}");
 }
 
@@ -180,7 +205,8 @@ async fn tidb_reads_the_moment_itself_while_it_can() {
     // The live tables are older than the last binlogs, as if those were written meanwhile.
     let moment = point("txn", "t006");
     let present = point("txn", "t012");
-    let [then, live] = [moment, present].map(|at| live_server(&system, at, &[TidbSnapshots::VERSION]));
+    let [then, live] =
+        [moment, present].map(|at| live_server(&system, at, &[TidbSnapshots::VERSION]));
     let moments = &[(moment, &then), (present, &live)];
     let folder = tempfile::tempdir().unwrap();
     let copied = async |port, system, name: &str| {
@@ -200,7 +226,10 @@ async fn tidb_reads_the_moment_itself_while_it_can() {
     // GC has deleted the rows of the moment.
     let port = TidbSnapshots { moments, present, safe_point: moment.next() }.serve().unwrap();
     let refused = copied(port, None, "refused.db").await.unwrap_err();
-    assert!(refused.contains("no longer has its rows") && refused.contains("-from pd://"), "{refused}");
+    assert!(
+        refused.contains("no longer has its rows") && refused.contains("-from pd://"),
+        "{refused}"
+    );
     let (report, contents) = copied(port, Some(&system), "back.db").await.unwrap();
     assert!(report.contains("later row changes"), "{report}");
     assert_same(&expected("t006"), &contents, &sqlite::comparison());
@@ -251,7 +280,11 @@ async fn long_rows_are_copied_and_gaps_are_reported() {
     let long = format!("-table={schema}.long");
     let file = folder.path().join("copy.db");
     restore(moment, &["-live", &into, &long, "-into", &into_file(&file)]).unwrap();
-    assert_same(&earlier, &selected(sqlite::contents(&file).await, &[&schema]), &Comparison::exact());
+    assert_same(
+        &earlier,
+        &selected(sqlite::contents(&file).await, &[&schema]),
+        &Comparison::exact(),
+    );
 
     // The pump does not have all binlogs since this moment.
     live.sql("CREATE DATABASE early; CREATE TABLE early.t (id INT PRIMARY KEY)").unwrap();
@@ -273,7 +306,9 @@ async fn the_pd_of_from_keeps_the_old_versions() {
     let system = replayed("seed").await;
     let present = point("seed", "before_drop");
     let live = live_server(&system, present, &[TidbSnapshots::VERSION]);
-    let port = TidbSnapshots { moments: &[(present, &live)], present, safe_point: Ts::ZERO }.serve().unwrap();
+    let port = TidbSnapshots { moments: &[(present, &live)], present, safe_point: Ts::ZERO }
+        .serve()
+        .unwrap();
     let folder = tempfile::tempdir().unwrap();
     let flags = [
         format!("-live=mysql://reader@127.0.0.1:{port}"),

@@ -1,5 +1,5 @@
-//! Copies, comparisons and repairs from a source that nobody writes: a MariaDB with the rows of the capture `types`. The
-//! live tests do them under writes, from a real TiDB.
+//! Copies, comparisons and repairs from a source that nobody writes: a MariaDB with the rows of the
+//! capture `types`. The live tests do them under writes, from a real TiDB.
 
 use std::io::Write as _;
 use std::process::{Command, Stdio};
@@ -33,18 +33,25 @@ impl Source {
              CREATE TABLE mysql.tidb SELECT 'cluster_id' VARIABLE_NAME, '{}' VARIABLE_VALUE",
             system.cluster.cluster_id()
         ))?;
-        let port = TidbSnapshots { moments: &[(Ts::MAX, &tidb)], present, safe_point: Ts::ZERO }.serve()?;
+        let port = TidbSnapshots { moments: &[(Ts::MAX, &tidb)], present, safe_point: Ts::ZERO }
+            .serve()?;
         Ok(Source { system, tidb, url: format!("mysql://reader@127.0.0.1:{port}") })
     }
 
     pub(crate) fn replica(&self, server: Option<SqlClient>, tables: &str) -> Result<Replica> {
-        let mut replica = Replica::new(&program("drainer"), &self.system.cluster.url(), &self.url, server)?;
-        replica.syncer += &format!("replicate-do-table = [{{ db-name = 'types', tbl-name = '{tables}' }}]\n");
+        let mut replica =
+            Replica::new(&program("drainer"), &self.system.cluster.url(), &self.url, server)?;
+        replica.syncer +=
+            &format!("replicate-do-table = [{{ db-name = 'types', tbl-name = '{tables}' }}]\n");
         Ok(replica)
     }
 
     pub(crate) fn holds_gc(&self) -> bool {
-        self.system.cluster.service_safe_points().keys().any(|service| service.starts_with("drainer-"))
+        self.system
+            .cluster
+            .service_safe_points()
+            .keys()
+            .any(|service| service.starts_with("drainer-"))
     }
 }
 
@@ -70,26 +77,42 @@ async fn a_table_that_differs_is_found_and_copied_with_all_that_belongs_to_it() 
     for server in SqlServer::both()? {
         let mut replica = source.replica(Some(*server), TWO_TABLES)?;
         replica.start(&["-copy"])?;
-        expect_all(&replica.ctl("compare", 0)?, &["types.ints: equal as of", "types.nopk: equal as of"])?;
+        expect_all(
+            &replica.ctl("compare", 0)?,
+            &["types.ints: equal as of", "types.nopk: equal as of"],
+        )?;
         expect_all(&replica.http("GET", "/")?, &["types.ints", "equal as of"])?;
-        expect_all(&replica.http("GET", "/metrics")?, &["binlog_drainer_table_equal_timestamp_seconds{"])?;
+        expect_all(
+            &replica.http("GET", "/metrics")?,
+            &["binlog_drainer_table_equal_timestamp_seconds{"],
+        )?;
         let rows = server.dump(&["types"])?;
         server.sql(
-            "USE types; UPDATE ints SET id = -4711 ORDER BY id LIMIT 1; INSERT INTO nopk SELECT * FROM nopk LIMIT 1;
-             CREATE DATABASE own; CREATE TABLE own.parent (id BIGINT PRIMARY KEY); SET foreign_key_checks = 0;
-             CREATE TABLE own.child (id BIGINT PRIMARY KEY, FOREIGN KEY (id) REFERENCES types.ints (id) ON DELETE CASCADE);
-             ALTER TABLE ints ADD KEY own_index (id), ADD FOREIGN KEY (id) REFERENCES own.parent (id);
-             CREATE TRIGGER noted AFTER INSERT ON ints FOR EACH ROW INSERT INTO own.parent VALUES (NEW.id);
+            "USE types; UPDATE ints SET id = -4711 ORDER BY id LIMIT 1; INSERT INTO nopk SELECT * \
+             FROM nopk LIMIT 1;
+             CREATE DATABASE own; CREATE TABLE own.parent (id BIGINT PRIMARY KEY); SET \
+             foreign_key_checks = 0;
+             CREATE TABLE own.child (id BIGINT PRIMARY KEY, FOREIGN KEY (id) REFERENCES types.ints \
+             (id) ON DELETE CASCADE);
+             ALTER TABLE ints ADD KEY own_index (id), ADD FOREIGN KEY (id) REFERENCES own.parent \
+             (id);
+             CREATE TRIGGER noted AFTER INSERT ON ints FOR EACH ROW INSERT INTO own.parent VALUES \
+             (NEW.id);
              CREATE USER analyst; GRANT SELECT ON ints TO analyst",
         )?;
-        let belongings = "SHOW CREATE TABLE types.ints; SHOW CREATE TABLE own.child; SHOW GRANTS FOR analyst; SELECT * FROM own.parent;
-                          SELECT event_object_table, sql_mode FROM information_schema.triggers WHERE trigger_name = 'noted'";
+        let belongings = "SHOW CREATE TABLE types.ints; SHOW CREATE TABLE own.child; SHOW GRANTS \
+            FOR analyst; SELECT * FROM own.parent;
+                          SELECT event_object_table, sql_mode FROM information_schema.triggers \
+                          WHERE trigger_name = 'noted'";
         let before = server.sql(belongings)?;
         expect_all(
             &replica.ctl("compare", 3)?,
             &["missing: id = ", "extra: id = -4711", "types.nopk: differs"],
         )?;
-        ensure!(!replica.http("GET", "/status")?.contains("id = -4711"), "the open status has a key");
+        ensure!(
+            !replica.http("GET", "/status")?.contains("id = -4711"),
+            "the open status has a key"
+        );
 
         let mut reader = Command::new("mariadb");
         reader.args(["--no-defaults", "-h127.0.0.1", "-uroot", &format!("-P{}", server.port())]);
@@ -98,12 +121,20 @@ async fn a_table_that_differs_is_found_and_copied_with_all_that_belongs_to_it() 
             reader.stdin.as_ref().unwrap(),
             "BEGIN; SELECT * FROM types.ints; SELECT GET_LOCK('reads', 0);"
         )?;
-        ensure!(wait_until(PATIENCE, || server.sql("SELECT IS_FREE_LOCK('reads')").unwrap() == "0\n"));
+        ensure!(
+            wait_until(PATIENCE, || server.sql("SELECT IS_FREE_LOCK('reads')").unwrap() == "0\n")
+        );
         replica.http("PUT", "/copy/types.ints")?;
         expect_all(&replica.ctl("copy-table -table TYPES.ints", 1)?, &["is being copied already"])?;
-        let renames = "SELECT COUNT(*) FROM information_schema.processlist WHERE info LIKE 'RENAME%'";
-        ensure!(wait_until(PATIENCE, || server.sql(renames).unwrap() == "1\n"), "{}", replica.log());
-        // The server may still do the RENAME. The keys and the trigger are then left to the next run.
+        let renames =
+            "SELECT COUNT(*) FROM information_schema.processlist WHERE info LIKE 'RENAME%'";
+        ensure!(
+            wait_until(PATIENCE, || server.sql(renames).unwrap() == "1\n"),
+            "{}",
+            replica.log()
+        );
+        // The server may still do the RENAME. The keys and the trigger are then left to the next
+        // run.
         replica.kill9();
         reader.wait()?;
         replica.start(&["-copy", "-repair"])?;
@@ -122,7 +153,8 @@ async fn a_wider_filter_and_a_new_route_bring_their_tables() -> Result<()> {
     replica.start(&["-copy", "-compare-every=24h"])?;
     replica.wait_for_status(|status| status["Tables"][6]["equal_as_of"].is_u64())?;
     replica.syncer = replica.syncer.replace("bits|", "bits|nopk|")
-        + "route = [{ source = { schema = 'types', table = 'bits' }, target = { schema = 'other', table = 'flags' } }]";
+        + "route = [{ source = { schema = 'types', table = 'bits' }, target = { schema = 'other', \
+           table = 'flags' } }]";
     replica.start(&["-copy"])?;
     replica.wait_for_repairs(Ts::ZERO)?;
     expect_all(
@@ -154,7 +186,8 @@ async fn a_first_copy_refuses_what_is_wrong_and_outlasts_a_full_destination_and_
 
     server.sql(
         "USE types; TRUNCATE ints; TRUNCATE nopk;
-         CREATE TRIGGER no_room BEFORE INSERT ON ints FOR EACH ROW SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = 1114",
+         CREATE TRIGGER no_room BEFORE INSERT ON ints FOR EACH ROW SIGNAL SQLSTATE 'HY000' SET \
+         MYSQL_ERRNO = 1114",
     )?;
     replica.launch(&["-copy"])?;
     replica.wait_for("the first copy waits")?;
@@ -178,12 +211,19 @@ async fn after_a_restore_only_an_order_copies_what_differs_on_purpose() -> Resul
     replica.start(&["-initial-commit-ts=-1"])?;
     expect_all(&replica.log(), &["starting at the present"])?;
     replica = source.replica(Some(*server), TWO_TABLES)?;
-    server.sql("DROP DATABASE tidb_binlog; USE types; DELETE FROM ints; DELETE FROM nopk; ALTER TABLE ints ADD own INT")?;
+    server.sql(
+        "DROP DATABASE tidb_binlog; USE types; DELETE FROM ints; DELETE FROM nopk; ALTER TABLE \
+         ints ADD own INT",
+    )?;
     replica.syncer += "binlog-filter-rule.keep.ignore-event = ['delete']
-        table-migrate-rule = [{ source = { schema = 'types', table = 'nopk' }, binlog-filter-rule = ['keep'] }]";
+        table-migrate-rule = [{ source = { schema = 'types', table = 'nopk' }, binlog-filter-rule \
+        = ['keep'] }]";
     replica.start(&["-repair"])?;
     expect_all(&replica.log(), &["starting where the restore into the destination has ended"])?;
-    expect_all(&replica.ctl("compare -table types.nopk,types.ints", 3)?, &["on purpose: an event rule"])?;
+    expect_all(
+        &replica.ctl("compare -table types.nopk,types.ints", 3)?,
+        &["on purpose: an event rule"],
+    )?;
     replica.wait_for("a copy would lose the destination's column own")?;
     assert_eq!(server.sql("SELECT own FROM types.ints; SELECT 1 FROM types.nopk")?, "");
     replica.ctl("copy-table -table types.nopk,types.ints", 0)?;

@@ -1,5 +1,5 @@
-//! Brings rows back after a mistaken DELETE and two DROP DATABASE statements, only with commands of docs/recovery.md. The test types them as a
-//! reader does: with other addresses, names and times.
+//! Brings rows back after a mistaken DELETE and two DROP DATABASE statements, only with commands of
+//! docs/recovery.md. The test types them as a reader does: with other addresses, names and times.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -17,7 +17,8 @@ use crate::support::{clear, dump, output_of, schemas};
 
 const TABLE: &str = "full_backup_point_recover_1.jan_test_1";
 
-/// The names and times of the page, and those of the capture. The DELETE ran at 13:57:49.984 in Berlin.
+/// The names and times of the page, and those of the capture. The DELETE ran at 13:57:49.984 in
+/// Berlin.
 const REPLACEMENTS: [(&str, &str); 8] = [
     ("shop.orders", TABLE),
     ("-db shop", "-db full_backup_point_recover_1"),
@@ -49,8 +50,11 @@ impl Reader {
         ];
         // The servers of this test have no passwords.
         let client = directory.path().join("mysql");
-        fs::write(&client, "#!/bin/bash\nexec mariadb --no-defaults --protocol=tcp \"${@/#-p/--quick}\"\n")
-            .unwrap();
+        fs::write(
+            &client,
+            "#!/bin/bash\nexec mariadb --no-defaults --protocol=tcp \"${@/#-p/--quick}\"\n",
+        )
+        .unwrap();
         fs::set_permissions(&client, fs::Permissions::from_mode(0o755)).unwrap();
         let mut reader = Reader { page: fs::read_to_string(path).unwrap(), directory };
         for (old, new) in addresses {
@@ -70,13 +74,19 @@ impl Reader {
     /// Runs the commands of a section, one block after the other. Returns what they print.
     fn follow(&self, heading: &str) -> String {
         let mut sections = self.page.split("\n##");
+        let section = sections
+            .find(|section| section.lines().next().is_some_and(|line| line.ends_with(heading)));
         let section =
-            sections.find(|section| section.lines().next().is_some_and(|line| line.ends_with(heading)));
-        let section = section.unwrap_or_else(|| panic!("docs/recovery.md has no section {heading:?}"));
-        let blocks =
-            section.split("```sh\n").skip(1).map(|rest| rest.split("```").next().unwrap_or_default());
+            section.unwrap_or_else(|| panic!("docs/recovery.md has no section {heading:?}"));
+        let blocks = section
+            .split("```sh\n")
+            .skip(1)
+            .map(|rest| rest.split("```").next().unwrap_or_default());
         let printed: String = blocks.map(|block| self.run(block)).collect();
-        assert!(!printed.is_empty(), "the section {heading:?} has no commands that print something");
+        assert!(
+            !printed.is_empty(),
+            "the section {heading:?} has no commands that print something"
+        );
         printed
     }
 
@@ -89,25 +99,31 @@ impl Reader {
     fn run(&self, commands: &str) -> String {
         let programs = program("reparo").parent().unwrap().display().to_string();
         let directory = self.directory.path();
-        let path =
-            format!("{}:{programs}:{}", directory.display(), std::env::var("PATH").unwrap_or_default());
+        let path = format!(
+            "{}:{programs}:{}",
+            directory.display(),
+            std::env::var("PATH").unwrap_or_default()
+        );
         let mut shell = Command::new("bash");
         shell.args(["-euo", "pipefail", "-c", commands]).current_dir(directory).env("PATH", &path);
-        let (out, err) =
-            output_of(shell.output().unwrap()).unwrap_or_else(|error| panic!("{commands}\n{error}"));
+        let (out, err) = output_of(shell.output().unwrap())
+            .unwrap_or_else(|error| panic!("{commands}\n{error}"));
         println!("{commands}\n{err}{out}");
         format!("{err}{out}")
     }
 }
 
-/// Starts a server with the same rows that answers `reparo backup` as a TiDB does. Returns its port, too.
+/// Starts a server with the same rows that answers `reparo backup` as a TiDB does. Returns its
+/// port, too.
 fn tidb_with_rows_of(server: &SqlServer, present: Ts) -> (SqlServer, u16) {
     let mut dump = Command::new("mariadb-dump");
     dump.args(["--no-defaults", "--host=127.0.0.1", "--protocol=tcp", "--user=root", "--hex-blob"]);
     dump.arg(format!("--port={}", server.port())).arg("--databases").args(schemas("seed"));
     let copy = Mariadb::start_with(&[TidbSnapshots::VERSION]).unwrap();
     copy.sql(&output_of(dump.output().unwrap()).unwrap().0).unwrap();
-    let port = TidbSnapshots { moments: &[(present, &copy)], present, safe_point: Ts::ZERO }.serve().unwrap();
+    let port = TidbSnapshots { moments: &[(present, &copy)], present, safe_point: Ts::ZERO }
+        .serve()
+        .unwrap();
     (copy, port)
 }
 
@@ -156,11 +172,15 @@ async fn rows_come_back_with_the_commands_of_the_recovery_page() {
     // Somebody who knows nothing yet only has to follow the advice in the output.
     let activity = reader.follow_advice(&held, "reparo activity");
     reader.follow_advice(&activity, "reparo undo");
-    let transaction = activity.split(" -txn ").nth(1).and_then(|rest| rest.split_whitespace().next());
+    let transaction =
+        activity.split(" -txn ").nth(1).and_then(|rest| rest.split_whitespace().next());
     reader.replace("470641433747128323", transaction.expect("`activity` names the transaction"));
 
     let found = reader.follow("Find the moment");
-    assert!(found.contains("1 rows of full_backup_point_recover_1.jan_test_1 were deleted"), "{found}");
+    assert!(
+        found.contains("1 rows of full_backup_point_recover_1.jan_test_1 were deleted"),
+        "{found}"
+    );
     reader.follow("Undo the mistake, and keep everything else");
     assert!(!has_lost_rows(&live));
     live.sql(&format!("DELETE FROM {TABLE} WHERE name = 'jan_test_1'")).unwrap();

@@ -31,7 +31,9 @@ async fn a_new_file_is_restored_and_continued_with_a_warning() {
     let stop = format!("-stop-tso={}", point("seed", "full_backup"));
     assert!(!restore("steps.db", &[&stop]).unwrap().contains(WARNING));
     assert!(restore("steps.db", &["restore", "-continue"]).unwrap_err().contains("needs a stop"));
-    assert!(restore("steps.db", &["-continue", "-db=test234"]).unwrap_err().contains("needs a stop"));
+    assert!(
+        restore("steps.db", &["-continue", "-db=test234"]).unwrap_err().contains("needs a stop")
+    );
     assert!(restore("steps.db", &["-continue"]).unwrap().contains(WARNING));
     for file in ["new.db", "steps.db"] {
         let restored = sqlite::contents(&folder.path().join(file)).await;

@@ -1,4 +1,5 @@
-//! Reads snapshots of the source while its clients write. Each result must be that of exactly the right moment.
+//! Reads snapshots of the source while its clients write. Each result must be that of exactly the
+//! right moment.
 
 use std::path::Path;
 
@@ -26,7 +27,8 @@ pub(crate) fn table_as_it_was(site: &mut Site) -> anyhow::Result<()> {
             "-into",
             &into,
         ])?;
-        expect_contents(&site.client(target), &site.truth(moment)?).with_context(|| format!("{target:?}"))?;
+        expect_contents(&site.client(target), &site.truth(moment)?)
+            .with_context(|| format!("{target:?}"))?;
     }
     bank.close().map(drop)
 }
@@ -43,16 +45,28 @@ pub(crate) fn table_before_a_drop(site: &mut Site) -> anyhow::Result<()> {
     ] {
         [&source, &into].into_iter().try_for_each(crate::site::drop_databases)?;
         source.sql(
-            "CREATE DATABASE gone; CREATE TABLE gone.t (id INT PRIMARY KEY, note TEXT) PARTITION BY RANGE (id)
-             (PARTITION p0 VALUES LESS THAN (10), PARTITION p1 VALUES LESS THAN MAXVALUE); INSERT INTO gone.t VALUES (1, 'a'), (11, 'b')",
+            "CREATE DATABASE gone; CREATE TABLE gone.t (id INT PRIMARY KEY, note TEXT) PARTITION \
+             BY RANGE (id)
+             (PARTITION p0 VALUES LESS THAN (10), PARTITION p1 VALUES LESS THAN MAXVALUE); INSERT \
+             INTO gone.t VALUES (1, 'a'), (11, 'b')",
         )?;
         let before = site.source.now()?;
         source.sql(accident)?;
         let range = [format!("-after-tso={before}"), format!("-stop={}", site.source.now()?)];
         let events = site.reparo("restore", &[&range[0], &range[1], "-format=json"])?;
-        let ddl: serde_json::Value = serde_json::from_str(events.lines().last().context("no DDL")?)?;
+        let ddl: serde_json::Value =
+            serde_json::from_str(events.lines().last().context("no DDL")?)?;
         let commit_ts = ddl["commit_ts"].as_str().context("no commit_ts")?;
-        reparo(&["restore", "-live", &source.url(), "-db=gone", "-before", commit_ts, "-into", &into.url()])?;
+        reparo(&[
+            "restore",
+            "-live",
+            &source.url(),
+            "-db=gone",
+            "-before",
+            commit_ts,
+            "-into",
+            &into.url(),
+        ])?;
         expect_contents(&into, &site.truth(before)?).context(accident)?;
     }
     Ok(())
@@ -61,7 +75,12 @@ pub(crate) fn table_before_a_drop(site: &mut Site) -> anyhow::Result<()> {
 pub(crate) fn by_reparo(site: &mut Site) -> anyhow::Result<()> {
     let live = site.source.client().url();
     let back_up = |dir: &Path| reparo(&["backup", "-live", &live, "-out", &dir.to_string_lossy()]);
-    restore_after_backup(site, back_up, |site, _, flags| site.reparo("restore", flags), Target::Mysql)
+    restore_after_backup(
+        site,
+        back_up,
+        |site, _, flags| site.reparo("restore", flags),
+        Target::Mysql,
+    )
 }
 
 pub(crate) fn by_dumpling(site: &mut Site) -> anyhow::Result<()> {
@@ -98,8 +117,11 @@ pub(crate) fn by_br(site: &mut Site) -> anyhow::Result<()> {
         TidbCluster::run_tool(&br, &flags)
     };
     let restore = |site: &Site, dir: &Path, flags: &[String]| {
-        let advice =
-            site.reparo("restore", flags).err().context("reparo cannot load BR's files")?.to_string();
+        let advice = site
+            .reparo("restore", flags)
+            .err()
+            .context("reparo cannot load BR's files")?
+            .to_string();
         let pd = format!("--pd {}", site.second_cluster().pd_address());
         ensure!(advice.contains("br restore full") && advice.contains(&pd), "{advice}");
         run("restore", site.second_cluster(), dir)?;
@@ -108,7 +130,8 @@ pub(crate) fn by_br(site: &mut Site) -> anyhow::Result<()> {
     restore_after_backup(site, |dir| run("backup", &site.source, dir), restore, Target::Tidb)
 }
 
-/// If the backup is of another moment than it says, the keyless table has too many rows in the end, or too few.
+/// If the backup is of another moment than it says, the keyless table has too many rows in the end,
+/// or too few.
 fn restore_after_backup(
     site: &Site,
     back_up: impl FnOnce(&Path) -> anyhow::Result<String>,

@@ -22,7 +22,8 @@ const CLIENTS: u64 = 4;
 
 /// `transfers` has no key, so a transaction that is applied twice shows there.
 const TABLES: &str = "CREATE DATABASE bank;
-    CREATE TABLE bank.accounts (id INT PRIMARY KEY, balance BIGINT NOT NULL, changed TIMESTAMP(6) NULL);
+    CREATE TABLE bank.accounts (id INT PRIMARY KEY, balance BIGINT NOT NULL, changed TIMESTAMP(6) \
+    NULL);
     CREATE TABLE bank.transfers (payer INT, payee INT, amount INT);";
 
 /// The clients of a bank. They write until [`Bank::close`], and connect again after an error.
@@ -40,8 +41,10 @@ struct State {
 
 impl Bank {
     pub(crate) fn open(source: SqlClient) -> anyhow::Result<Self> {
-        let accounts: Vec<String> = (0..ACCOUNTS).map(|id| format!("({id}, {BALANCE}, NULL)")).collect();
-        source.sql(&format!("{TABLES} INSERT INTO bank.accounts VALUES {}", accounts.join(", ")))?;
+        let accounts: Vec<String> =
+            (0..ACCOUNTS).map(|id| format!("({id}, {BALANCE}, NULL)")).collect();
+        source
+            .sql(&format!("{TABLES} INSERT INTO bank.accounts VALUES {}", accounts.join(", ")))?;
         let seed = std::env::var("BINLOG_SEED").ok().and_then(|seed| seed.parse().ok());
         let seed: u32 = seed.unwrap_or_else(rand::random);
         eprintln!("to repeat the transfers: BINLOG_SEED={seed}");
@@ -86,15 +89,18 @@ async fn transfer_money(source: SqlClient, state: Arc<State>, mut random: SmallR
         let statements = [
             format!("BEGIN {}", if random.random() { "OPTIMISTIC" } else { "PESSIMISTIC" }),
             format!(
-                "UPDATE bank.accounts SET balance = balance - {amount}, changed = NOW(6) WHERE id = {payer}"
+                "UPDATE bank.accounts SET balance = balance - {amount}, changed = NOW(6) WHERE id \
+                 = {payer}"
             ),
             format!(
-                "UPDATE bank.accounts SET balance = balance + {amount}, changed = NOW(6) WHERE id = {payee}"
+                "UPDATE bank.accounts SET balance = balance + {amount}, changed = NOW(6) WHERE id \
+                 = {payee}"
             ),
             format!("INSERT INTO bank.transfers VALUES ({payer}, {payee}, {amount})"),
             (if commits { "COMMIT" } else { "ROLLBACK" }).to_owned(),
         ];
-        // TiDB runs no statement after one that fails, and the end of the session rolls the transaction back.
+        // TiDB runs no statement after one that fails, and the end of the session rolls the
+        // transaction back.
         match sqlx::raw_sql(AssertSqlSafe(statements.join(";"))).execute(connection).await {
             Ok(_) => _ = state.commits.fetch_add(u64::from(commits), Ordering::Relaxed),
             Err(_) => session = None,
@@ -131,7 +137,8 @@ pub(crate) fn survives_kills(site: &mut Site) -> anyhow::Result<()> {
     let commits = bank.close()?;
     site.expect_replicas()?;
     let totals = format!(
-        "SELECT SUM(balance) = {} AND (SELECT COUNT(*) FROM bank.transfers) >= {commits} FROM bank.accounts",
+        "SELECT SUM(balance) = {} AND (SELECT COUNT(*) FROM bank.transfers) >= {commits} FROM \
+         bank.accounts",
         ACCOUNTS * BALANCE
     );
     ensure!(site.client(Target::Mysql).sql(&totals)?.trim() == "1", "this is false: {totals}");

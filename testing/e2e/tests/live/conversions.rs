@@ -1,4 +1,5 @@
-//! Converts each column type into each other one. Each table must end equal or in doubt, and no drainer may stop.
+//! Converts each column type into each other one. Each table must end equal or in doubt, and no
+//! drainer may stop.
 
 use anyhow::{Result, ensure};
 use binlog_testkit::SqlClient;
@@ -12,15 +13,17 @@ use crate::site::Site;
 /// `BINLOG_TYPES=year,json` names the types that are converted.
 pub(crate) fn of_all_pairs(site: &mut Site) -> Result<()> {
     let chosen = std::env::var("BINLOG_TYPES").ok();
-    let is_chosen =
-        |ty: &&Type| chosen.as_ref().is_none_or(|names| names.split(',').any(|name| name == ty.name));
+    let is_chosen = |ty: &&Type| {
+        chosen.as_ref().is_none_or(|names| names.split(',').any(|name| name == ty.name))
+    };
     let oracle = Oracle::start(site)?;
     let mut total = Verdict::default();
     for old in TYPES.iter().filter(is_chosen) {
         let fitting = fitting_values(site.source.client(), old)?;
         let targets = TYPES.iter().zip(&fitting).filter(|(new, _)| new.name != old.name);
-        let scenarios =
-            targets.map(|(new, fitting)| scenario(old, new, fitting)).collect::<Result<Vec<_>>>()?;
+        let scenarios = targets
+            .map(|(new, fitting)| scenario(old, new, fitting))
+            .collect::<Result<Vec<_>>>()?;
         let verdict = oracle.judge(site, &scenarios)?;
         eprintln!(
             "from {}: {verdict}\n  in doubt, but equal: {}",
@@ -38,7 +41,8 @@ pub(crate) fn of_all_pairs(site: &mut Site) -> Result<()> {
 fn equal_in_doubt(old: &Type, verdict: &Verdict) -> Vec<&'static str> {
     let is_equal = |new: &&Type| {
         let database = database_of(old, new);
-        let mut own = verdict.doubted.iter().filter(|(name, _)| name.contains(&database)).peekable();
+        let mut own =
+            verdict.doubted.iter().filter(|(name, _)| name.contains(&database)).peekable();
         own.peek().is_some()
             && own.all(|(_, differs)| !differs)
             && !verdict.faults.iter().any(|fault| fault.contains(&database))
@@ -50,14 +54,17 @@ fn database_of(old: &Type, new: &Type) -> String {
     format!("from_{}_to_{}_", old.name, new.name)
 }
 
-/// For each of [`TYPES`], the values of `old` that TiDB can store in it. One that it cannot would fail the whole ALTER.
+/// For each of [`TYPES`], the values of `old` that TiDB can store in it. One that it cannot would
+/// fail the whole ALTER.
 #[tokio::main(flavor = "current_thread")]
 async fn fitting_values(source: SqlClient, old: &Type) -> Result<Vec<Vec<&'static str>>> {
-    let columns: Vec<String> = TYPES.iter().map(|ty| format!("`{}` {} NULL", ty.name, ty.sql)).collect();
+    let columns: Vec<String> =
+        TYPES.iter().map(|ty| format!("`{}` {} NULL", ty.name, ty.sql)).collect();
     let rows: Vec<String> =
         old.values.iter().enumerate().map(|(id, value)| format!("({id}, {value})")).collect();
     source.sql(&format!(
-        "CREATE DATABASE probe; CREATE TABLE probe.old (id INT PRIMARY KEY, v {} NULL); CREATE TABLE probe.new ({});
+        "CREATE DATABASE probe; CREATE TABLE probe.old (id INT PRIMARY KEY, v {} NULL); CREATE \
+         TABLE probe.new ({});
          INSERT INTO probe.old VALUES {}",
         old.sql,
         columns.join(", "),
@@ -69,8 +76,10 @@ async fn fitting_values(source: SqlClient, old: &Type) -> Result<Vec<Vec<&'stati
     for new in &TYPES {
         let mut values = Vec::new();
         for (id, value) in old.values.iter().enumerate() {
-            let insert =
-                format!("INSERT INTO probe.new (`{}`) SELECT v FROM probe.old WHERE id = {id}", new.name);
+            let insert = format!(
+                "INSERT INTO probe.new (`{}`) SELECT v FROM probe.old WHERE id = {id}",
+                new.name
+            );
             values.extend(sessions.run(0, &insert).await?.is_ok().then_some(*value));
         }
         fitting.push(values);
@@ -82,26 +91,36 @@ async fn fitting_values(source: SqlClient, old: &Type) -> Result<Vec<Vec<&'stati
 
 /// Keyless tables, in which the column `a` keeps its NULL, and `b` becomes NOT NULL.
 ///
-/// The table `fitting` has the values that fit. The table `every` has all, and is converted without the strict mode.
+/// The table `fitting` has the values that fit. The table `every` has all, and is converted without
+/// the strict mode.
 fn scenario(old: &Type, new: &Type, fitting: &[&str]) -> Result<Scenario> {
     let database = database_of(old, new);
-    let mut lines =
-        vec!["-- into: mysql".to_owned(), format!("CREATE DATABASE {database}"), format!("USE {database}")];
+    let mut lines = vec![
+        "-- into: mysql".to_owned(),
+        format!("CREATE DATABASE {database}"),
+        format!("USE {database}"),
+    ];
     let mut tables = vec![("fitting", fitting, "DEFAULT")];
     if fitting.len() < old.values.len() {
         tables.push(("every", old.values, "''"));
     }
     for (table, values, sql_mode) in tables {
         let Some(first) = values.first() else { continue };
-        let rows: Vec<String> =
-            values.iter().enumerate().map(|(id, value)| format!("({id}, {value}, {value})")).collect();
+        let rows: Vec<String> = values
+            .iter()
+            .enumerate()
+            .map(|(id, value)| format!("({id}, {value}, {value})"))
+            .collect();
         lines.extend([
             format!("-- may-doubt: {database}.{table}"),
             format!("CREATE TABLE {table} (n INT, a {0} NULL, b {0} NULL)", old.sql),
             "SET sql_mode = ''".to_owned(),
             format!("INSERT INTO {table} VALUES (-1, NULL, {first}), {}", rows.join(", ")),
             format!("SET sql_mode = {sql_mode}"),
-            format!("-- try: ALTER TABLE {table} MODIFY a {0} NULL, MODIFY b {0} NOT NULL", new.sql),
+            format!(
+                "-- try: ALTER TABLE {table} MODIFY a {0} NULL, MODIFY b {0} NOT NULL",
+                new.sql
+            ),
             "SET sql_mode = ''".to_owned(),
             // The destination must find each row by its converted values.
             format!("UPDATE {table} SET n = n + 100"),

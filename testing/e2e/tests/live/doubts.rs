@@ -1,4 +1,5 @@
-//! Changes of the source that no binlog carries, and recipes of the recovery guide that could harm it.
+//! Changes of the source that no binlog carries, and recipes of the recovery guide that could harm
+//! it.
 
 use anyhow::{Context as _, ensure};
 use binlog_testkit::TidbCluster;
@@ -13,12 +14,14 @@ pub(crate) fn br_into_the_source(site: &mut Site) -> anyhow::Result<()> {
     let pd = site.source.pd_address();
     let run = |command: &str| {
         let storage = format!("--storage=local://{}", folder.path().display());
-        let flags = [command, "db", "--db=filled", "--check-requirements=false", "--log-file=br.log"];
+        let flags =
+            [command, "db", "--db=filled", "--check-requirements=false", "--log-file=br.log"];
         let flags = flags.map(str::to_owned).into_iter().chain([format!("--pd={pd}"), storage]);
         TidbCluster::run_tool(&br, &flags.collect::<Vec<_>>())
     };
     source.sql(
-        "CREATE DATABASE filled; CREATE TABLE filled.t (id INT PRIMARY KEY); INSERT INTO filled.t VALUES (1)",
+        "CREATE DATABASE filled; CREATE TABLE filled.t (id INT PRIMARY KEY); INSERT INTO filled.t \
+         VALUES (1)",
     )?;
     run("backup")?;
     source.sql("DROP DATABASE filled")?;
@@ -29,7 +32,8 @@ pub(crate) fn br_into_the_source(site: &mut Site) -> anyhow::Result<()> {
     let range = [format!("-after-tso={start}"), format!("-stop={}", site.source.now()?)];
     let flags = [&range[0], &range[1], &format!("-into={}", site.client(Target::Tidb).url())];
     for command in ["restore", "check"] {
-        let error = site.reparo(command, &flags).err().with_context(|| format!("{command} is content"))?;
+        let error =
+            site.reparo(command, &flags).err().with_context(|| format!("{command} is content"))?;
         ensure!(error.to_string().contains("filled.t"), "{error}");
     }
     site.start_drainers(&[Target::Mysql], start)?;
@@ -43,7 +47,8 @@ pub(crate) fn table_with_a_foreign_key_comes_back(site: &mut Site) -> anyhow::Re
     let backup = folder.path().join("backup").display().to_string();
     source.sql(
         "CREATE DATABASE shop; USE shop; CREATE TABLE orders (id INT PRIMARY KEY);
-         CREATE TABLE items (id INT PRIMARY KEY, o INT, CONSTRAINT of_order FOREIGN KEY (o) REFERENCES orders (id));
+         CREATE TABLE items (id INT PRIMARY KEY, o INT, CONSTRAINT of_order FOREIGN KEY (o) \
+         REFERENCES orders (id));
          INSERT INTO orders VALUES (1); INSERT INTO items VALUES (1, 1)",
     )?;
     reparo(&["backup", "-live", &source.url(), "-out", &backup])?;

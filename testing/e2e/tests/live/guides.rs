@@ -78,9 +78,13 @@ impl Reader {
         ] {
             names.iter().for_each(|name| manual.replace(name, &address));
         }
-        manual.write("etc/tidb-binlog/pump.toml", include_str!("../../../../packaging/pump.toml"))?;
+        manual
+            .write("etc/tidb-binlog/pump.toml", include_str!("../../../../packaging/pump.toml"))?;
         manual.run("install", "-config-check", "")?;
-        manual.replace("-gc 7", format!("-gc 7 -archive '{}' -archive-interval 1s", bucket.url("archive")));
+        manual.replace(
+            "-gc 7",
+            format!("-gc 7 -archive '{}' -archive-interval 1s", bucket.url("archive")),
+        );
         let pump = manual.start("running", "pump -addr", ONLINE)?;
         source.start(TidbPart::Tidb)?;
         manual.replace("2026-11-22 12:00 Europe/Berlin", source.now()?);
@@ -96,7 +100,8 @@ impl Reader {
     /// Deletes the orders, and lets the commands name that mistake.
     fn make_mistake(&mut self) -> Result<String> {
         self.manual.replace("2026-11-22 12:29 Europe/Berlin", self.source.now()?);
-        let sql = "DELETE FROM shop.orders; SELECT JSON_EXTRACT(@@tidb_last_txn_info, '$.commit_ts')";
+        let sql =
+            "DELETE FROM shop.orders; SELECT JSON_EXTRACT(@@tidb_last_txn_info, '$.commit_ts')";
         let commit_ts = self.source.client().sql(sql)?.trim().to_owned();
         for name in ["470641433747128323", "COMMIT_TS", "2026-11-22 12:30 Europe/Berlin"] {
             self.manual.replace(name, &commit_ts);
@@ -152,7 +157,9 @@ impl Reader {
 
         let archive = bucket.url("archive");
         let now = source.now()?.to_string();
-        ensure!(wait_until(PATIENCE, || reparo(&["look", "-from", &archive, "-stop", &now]).is_ok()));
+        ensure!(
+            wait_until(PATIENCE, || reparo(&["look", "-from", &archive, "-stop", &now]).is_ok())
+        );
         manual.replace("-full-backup DIR", "-full-backup backups/monday");
         ["window", "restore", "verify"]
             .iter()
@@ -160,8 +167,9 @@ impl Reader {
         expect_orders(*mysql)?;
         for _ in 0..2 {
             manual.run("recovery", "-rename", "")?;
-            let copy =
-                source.client().sql("SELECT * FROM shop_restored.orders; DROP DATABASE shop_restored")?;
+            let copy = source
+                .client()
+                .sql("SELECT * FROM shop_restored.orders; DROP DATABASE shop_restored")?;
             ensure!(copy == ALL_ORDERS, "{copy}");
         }
         drop_databases(mysql)
@@ -196,7 +204,10 @@ impl Reader {
         expect_orders(*mysql)?;
         drop_databases(mysql)?;
 
-        manual.write("drainer.toml", &format!("{first}[syncer.to]\nuser = 'repl'\npassword = 'secret'"))?;
+        manual.write(
+            "drainer.toml",
+            &format!("{first}[syncer.to]\nuser = 'repl'\npassword = 'secret'"),
+        )?;
         let drainer = manual.start("mysql-binlog", "drainer", "replicating")?;
         manual.replace("binlog-1 -at '2026-12-27 09:30:00'", format!("old-drainer -at {end}"));
         wait_for_files(&drainer, &manual.path("data.drainer"), end)?;
@@ -207,14 +218,19 @@ impl Reader {
 
         let kafka = KafkaBroker::start(&[])?;
         let to = format!(
-            "[syncer]\ndb-type = 'kafka'\n[syncer.to]\ntopic-name = '6789_obinlog'\nkafka-addrs = '{}'",
+            "[syncer]\ndb-type = 'kafka'\n[syncer.to]\ntopic-name = '6789_obinlog'\nkafka-addrs = \
+             '{}'",
             kafka.address()
         );
         let mut drainer = Node::start("drainer", &source.pd_url(), &(first + &to))?;
         drainer.process.wait_for_output("replicating", PATIENCE)?;
         manual.replace("kafka:9092", kafka.address());
-        manual.write("arbiter.toml", &format!("[down]\nhost = '127.0.0.1'\nport = {}", mysql.port()))?;
-        let arbiters = [manual.start("kafka", "arbiter.toml", "")?, manual.start("kafka", "copy.db", "")?];
+        manual.write(
+            "arbiter.toml",
+            &format!("[down]\nhost = '127.0.0.1'\nport = {}", mysql.port()),
+        )?;
+        let arbiters =
+            [manual.start("kafka", "arbiter.toml", "")?, manual.start("kafka", "copy.db", "")?];
         expect_orders(*mysql).with_context(|| arbiters[0].output())?;
         let from = format!("pd://{}", source.pd_address());
         let into = format!("sqlite:{}", manual.path("copy.db").display());
@@ -236,7 +252,8 @@ impl Reader {
             arbiters[1].output()
         );
         arbiters.into_iter().try_for_each(stop)?;
-        let offline = ["offline-drainer", "-from", &from, "-node-id", &format!("drainer-{}", drainer.port())];
+        let offline =
+            ["offline-drainer", "-from", &from, "-node-id", &format!("drainer-{}", drainer.port())];
         ensure!(Process::start(program("binlogctl"), offline)?.wait(PATIENCE)?.success());
         drainer.process.wait(PATIENCE)?;
         manual.run("moving", "drainers", "paused")?;
@@ -249,16 +266,20 @@ impl Reader {
         let pd = source.pd_url();
         let port = mysql.port();
         let syncer = format!(
-            "replicate-do-db = ['shop']\nrelay.log-dir = 'relay'\nto = {{ host = '127.0.0.1', port = {port} }}"
+            "replicate-do-db = ['shop']\nrelay.log-dir = 'relay'\nto = {{ host = '127.0.0.1', port \
+             = {port} }}"
         );
-        manual
-            .write("drainer.toml", &format!("node-id = 'drainer-1'\npd-urls = '{pd}'\n[syncer]\n{syncer}"))?;
+        manual.write(
+            "drainer.toml",
+            &format!("node-id = 'drainer-1'\npd-urls = '{pd}'\n[syncer]\n{syncer}"),
+        )?;
         manual.run("replicas", "backup", "")?;
         manual.run("replicas", "restore", "")?;
         let mut drainer = manual.start("replicas", "drainer.toml", "replicating")?;
         expect_orders(*mysql)?;
         source.client().sql(
-            "RENAME TABLE shop.orders TO shop.old; CREATE DATABASE other; CREATE TABLE other.t LIKE shop.old;
+            "RENAME TABLE shop.orders TO shop.old; CREATE DATABASE other; CREATE TABLE other.t \
+             LIKE shop.old;
                              RENAME TABLE other.t TO shop.orders",
         )?;
         drainer.wait_for_output("a table is in doubt", PATIENCE)?;

@@ -1,4 +1,5 @@
-//! Kills a drainer while a TiDB destination runs its DDL. The job goes on, so the next run must not repeat it.
+//! Kills a drainer while a TiDB destination runs its DDL. The job goes on, so the next run must not
+//! repeat it.
 
 use anyhow::{Result, ensure};
 use binlog_e2e::checkpoint;
@@ -9,7 +10,8 @@ use crate::sessions::Sessions;
 use crate::site::{PATIENCE, Site, expect_contents};
 
 const TABLES: &str = "CREATE DATABASE Twice; USE Twice; CREATE TABLE Plain (k INT PRIMARY KEY);
-    CREATE TABLE Parts (k INT PRIMARY KEY) PARTITION BY RANGE (k) (PARTITION a VALUES LESS THAN (10), PARTITION b VALUES LESS THAN (20));
+    CREATE TABLE Parts (k INT PRIMARY KEY) PARTITION BY RANGE (k) (PARTITION a VALUES LESS THAN \
+    (10), PARTITION b VALUES LESS THAN (20));
     INSERT INTO Plain VALUES (1); INSERT INTO Parts VALUES (2), (12)";
 const RUNNING_JOBS: &str = "SELECT 1 FROM mysql.tidb_ddl_job";
 
@@ -25,7 +27,9 @@ pub(crate) async fn on_partitions(site: &mut Site) -> Result<()> {
     let mut drainer = Node::start("drainer", &site.source.pd_url(), &config)?;
     let expect_equal = |drainer: &mut Node| {
         let now = site.source.now()?;
-        wait_until(PATIENCE, || checkpoint(&tidb.client) >= Some(now.raw()) || !drainer.process.is_running());
+        wait_until(PATIENCE, || {
+            checkpoint(&tidb.client) >= Some(now.raw()) || !drainer.process.is_running()
+        });
         drainer.ensure_running()?;
         ensure!(drainer.tables_in_doubt()?.is_empty(), "{}", drainer.process.output());
         expect_contents(&tidb.client, &source.dump_all()?)

@@ -1,7 +1,9 @@
-//! Runs the programs beside a real TiDB, PD and TiKV: `./dev test --cluster DIR`. docs/design/tests.md describes it.
+//! Runs the programs beside a real TiDB, PD and TiKV: `./dev test --cluster DIR`.
+//! docs/design/tests.md describes it.
 //!
-//! Each file in `testdata/scenarios` is a test, with binlogs and with capture. A cluster takes long to start, so the tests
-//! share it, and run one after the other. The tests `recorded::…` replay recordings of scenarios, and need no cluster.
+//! Each file in `testdata/scenarios` is a test, with binlogs and with capture. A cluster takes long
+//! to start, so the tests share it, and run one after the other. The tests `recorded::…` replay
+//! recordings of scenarios, and need no cluster.
 
 #![expect(clippy::print_stderr, reason = "a test harness shows its progress")]
 
@@ -54,19 +56,26 @@ fn main() -> anyhow::Result<ExitCode> {
             if mode.has_recording(&scenario.name) {
                 let name = format!("recorded::{mode}::{}", scenario.name);
                 let scenario = scenario.clone();
-                trials.push(Trial::test(name, move || replay::replay(mode, &scenario).map_err(failure)));
+                trials.push(Trial::test(name, move || {
+                    replay::replay(mode, &scenario).map_err(failure)
+                }));
             }
             let needs = Needs { version: scenario.needs, program: None };
             let own = scenario.clone();
-            trials.push(live.trial(mode, &scenario.name, needs, move |site| replicate::check(site, &own)));
+            trials.push(
+                live.trial(mode, &scenario.name, needs, move |site| replicate::check(site, &own)),
+            );
             if !scenario.name.starts_with("undo-") {
                 let name = format!("upkeep_of_{}", scenario.name);
                 let own = scenario.clone();
-                trials.push(live.trial(mode, &name, needs, move |site| upkeep::scenario(site, &own)));
+                trials
+                    .push(live.trial(mode, &name, needs, move |site| upkeep::scenario(site, &own)));
             }
         }
         trials.push(match mode {
-            Mode::Binlogs => live.trial(mode, "commands_of_the_guides", Needs::default(), guides::follow),
+            Mode::Binlogs => {
+                live.trial(mode, "commands_of_the_guides", Needs::default(), guides::follow)
+            }
             Mode::Capture => {
                 live.trial(mode, "selected_tables", Needs::default(), under_writes::selected_tables)
             }
@@ -75,10 +84,20 @@ fn main() -> anyhow::Result<ExitCode> {
         let has_foreign_keys = Needs { version: TidbVersion(6, 6), program: None };
         trials.extend([
             live.trial(mode, "generated_seeds", has_foreign_keys, generator::judge_seeds),
-            live.trial(mode, "conversions_of_all_pairs", Needs::default(), conversions::of_all_pairs),
+            live.trial(
+                mode,
+                "conversions_of_all_pairs",
+                Needs::default(),
+                conversions::of_all_pairs,
+            ),
             live.trial(mode, "recipe_from_the_pumps", tool("br"), recipe::from_the_pumps),
             live.trial(mode, "recipe_from_the_relay_log", tool("br"), recipe::from_the_relay_log),
-            live.trial(mode, "a_table_is_copied_as_it_was", Needs::default(), backups::table_as_it_was),
+            live.trial(
+                mode,
+                "a_table_is_copied_as_it_was",
+                Needs::default(),
+                backups::table_as_it_was,
+            ),
             live.trial(
                 mode,
                 "a_table_is_copied_from_before_a_drop",
@@ -95,7 +114,12 @@ fn main() -> anyhow::Result<ExitCode> {
                 Needs::default(),
                 doubts::table_with_a_foreign_key_comes_back,
             ),
-            live.trial(mode, "a_slow_commit_is_left_alone", Needs::default(), under_writes::slow_commit),
+            live.trial(
+                mode,
+                "a_slow_commit_is_left_alone",
+                Needs::default(),
+                under_writes::slow_commit,
+            ),
             live.trial(
                 mode,
                 "a_killed_ddl_on_partitions_runs_once",
@@ -103,8 +127,18 @@ fn main() -> anyhow::Result<ExitCode> {
                 killed_ddl::on_partitions,
             ),
             live.trial(mode, "ddl_under_writes", Needs::default(), under_writes::ddl),
-            live.trial(mode, "reorganize_ddl_under_writes", Needs::default(), under_writes::reorganize),
-            live.trial(mode, "mixed_alters_under_writes", Needs::default(), under_writes::mixed_alters),
+            live.trial(
+                mode,
+                "reorganize_ddl_under_writes",
+                Needs::default(),
+                under_writes::reorganize,
+            ),
+            live.trial(
+                mode,
+                "mixed_alters_under_writes",
+                Needs::default(),
+                under_writes::mixed_alters,
+            ),
             live.trial(mode, "undo_under_writes", Needs::default(), undo::under_writes),
             live.trial(mode, "undo_of_every_type", Needs::default(), undo::every_type),
             live.trial(mode, "undo_scans_no_table", Needs::default(), undo::scans_no_table),
@@ -114,12 +148,22 @@ fn main() -> anyhow::Result<ExitCode> {
                 Needs::default(),
                 upkeep::a_delete_finds_no_row,
             ),
-            live.trial(mode, "upkeep_in_the_repeated_hour", Needs::default(), upkeep::repeated_hour),
+            live.trial(
+                mode,
+                "upkeep_in_the_repeated_hour",
+                Needs::default(),
+                upkeep::repeated_hour,
+            ),
             live.trial(mode, "upkeep_by_the_guide", Needs::default(), upkeep::by_the_guide),
             live.trial(mode, "upkeep_under_faults", Needs::default(), upkeep::under_faults),
             live.trial(mode, "upkeep_under_writes", Needs::default(), upkeep::under_writes),
             live.trial(mode, "upkeep_with_routes", Needs::default(), upkeep::with_routes),
-            live.trial(mode, "upkeep_without_an_operator", Needs::default(), upkeep::without_an_operator),
+            live.trial(
+                mode,
+                "upkeep_without_an_operator",
+                Needs::default(),
+                upkeep::without_an_operator,
+            ),
             live.trial(
                 mode,
                 "mysql_binlog_snapshots_under_writes",
@@ -195,7 +239,8 @@ impl Live {
             }
             result.map(|()| Completion::Completed)
         };
-        Trial::ignorable_test(format!("{mode}::{name}"), || run().map_err(failure)).with_ignored_flag(true)
+        Trial::ignorable_test(format!("{mode}::{name}"), || run().map_err(failure))
+            .with_ignored_flag(true)
     }
 }
 

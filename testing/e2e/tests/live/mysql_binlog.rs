@@ -17,12 +17,10 @@ fn server(site: &Site, syncer: &str) -> Result<BinlogServer> {
 
 fn replica_from_dump(server: &BinlogServer) -> Result<SqlServer> {
     let replica = BinlogServer::mysql()?;
-    replica.run_script(
-        &server.run(
-            "mysqldump",
-            &["--single-transaction", "--source-data=2", "--hex-blob", "--all-databases"],
-        )?,
-    )?;
+    replica.run_script(&server.run(
+        "mysqldump",
+        &["--single-transaction", "--source-data=2", "--hex-blob", "--all-databases"],
+    )?)?;
     server.lead(&replica).map(|()| replica)
 }
 
@@ -48,7 +46,9 @@ pub(crate) fn snapshots_under_writes(site: &mut Site) -> Result<()> {
         server.start(&[])?;
     }
     let followers = [Follower::python(server.port)?, Follower::debezium(server.port)?];
-    for ddl in ["accounts DROP note", "transfers DROP INDEX n", "accounts MODIFY balance INT NOT NULL"] {
+    for ddl in
+        ["accounts DROP note", "transfers DROP INDEX n", "accounts MODIFY balance INT NOT NULL"]
+    {
         source.sql(&format!("ALTER TABLE bank.{ddl}"))?;
         bank.work()?;
     }
@@ -56,7 +56,8 @@ pub(crate) fn snapshots_under_writes(site: &mut Site) -> Result<()> {
         "CREATE TABLE bank.kinds (e ENUM('a', 'b'), s SET('x', 'y') COLLATE utf8mb4_general_ci);
          INSERT INTO bank.kinds VALUES ('b', 'x')",
     )?;
-    // Debezium has this row from its snapshot. It goes only if the stream has the same value for it.
+    // Debezium has this row from its snapshot. It goes only if the stream has the same value for
+    // it.
     source.sql("UPDATE bank.flags SET f = NULL")?;
     bank.close()?;
     expect_replica(site, &server, &replica)?;
@@ -89,7 +90,8 @@ pub(crate) fn of_all_scenarios(site: &mut Site) -> Result<()> {
 pub(crate) fn stops_before_a_doubt(site: &mut Site) -> Result<()> {
     let mut server = server(site, "replicate-do-db = ['shop']")?;
     site.source.client().sql(
-        "CREATE DATABASE shop; CREATE DATABASE hidden; CREATE TABLE hidden.t (id INT); INSERT INTO hidden.t VALUES (1);
+        "CREATE DATABASE shop; CREATE DATABASE hidden; CREATE TABLE hidden.t (id INT); INSERT INTO \
+         hidden.t VALUES (1);
          RENAME TABLE hidden.t TO shop.t",
     )?;
     for _ in 0..2 {

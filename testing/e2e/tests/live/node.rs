@@ -20,7 +20,8 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    /// Starts the program `name` with a new address and data directory. `config` is the text of its configuration file.
+    /// Starts the program `name` with a new address and data directory. `config` is the text of its
+    /// configuration file.
     pub(crate) fn start(name: &'static str, pd_url: &str, config: &str) -> anyhow::Result<Self> {
         let folder = tempfile::tempdir()?;
         let port = free_port();
@@ -41,14 +42,17 @@ impl Node {
         self.port
     }
 
-    /// The tables that a drainer names as in doubt, as `database.table` in lower case, and its reasons.
+    /// The tables that a drainer names as in doubt, as `database.table` in lower case, and its
+    /// reasons.
     pub(crate) fn tables_in_doubt(&self) -> anyhow::Result<BTreeMap<String, String>> {
         let url = format!("http://127.0.0.1:{}/status", self.port);
         let answer = Command::new("curl").args(["-fsS", "--max-time", "60", &url]).output()?;
         let status: serde_json::Value = serde_json::from_slice(&answer.stdout)?;
         let text = |value: &serde_json::Value| value.as_str().unwrap_or_default().to_owned();
         let doubts = status["TablesInDoubt"].as_array().into_iter().flatten();
-        Ok(doubts.map(|doubt| (text(&doubt["table"]).to_lowercase(), text(&doubt["reason"]))).collect())
+        Ok(doubts
+            .map(|doubt| (text(&doubt["table"]).to_lowercase(), text(&doubt["reason"])))
+            .collect())
     }
 
     /// Starts the node with its existing data. If it runs, it is killed first.
@@ -65,7 +69,12 @@ impl Node {
     }
 
     pub(crate) fn ensure_running(&mut self) -> anyhow::Result<()> {
-        ensure!(self.process.is_running(), "the {} has ended:\n{}", self.name, self.process.output());
+        ensure!(
+            self.process.is_running(),
+            "the {} has ended:\n{}",
+            self.name,
+            self.process.output()
+        );
         Ok(())
     }
 }

@@ -1,7 +1,8 @@
-//! Judges the stream: after a scenario, each table and view of a destination is equal to the source's, or named as in doubt.
+//! Judges the stream: after a scenario, each table and view of a destination is equal to the
+//! source's, or named as in doubt.
 //!
-//! The right answer comes from the source itself. A scenario says which tables may be in doubt; naming another one is a fault,
-//! too. This file uses no code of the product.
+//! The right answer comes from the source itself. A scenario says which tables may be in doubt;
+//! naming another one is a fault, too. This file uses no code of the product.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -12,7 +13,8 @@ use anyhow::{Context as _, Result, ensure};
 use binlog_e2e::checkpoint;
 use binlog_testkit::fixtures::testdata_dir;
 use binlog_testkit::{
-    Comparison, DatabaseContents, LoneTidb, Mariadb, SqlClient, SqlServer, TableContents, wait_until,
+    Comparison, DatabaseContents, LoneTidb, Mariadb, SqlClient, SqlServer, TableContents,
+    wait_until,
 };
 use binlog_types::Ts;
 
@@ -52,7 +54,8 @@ impl Verdict {
     pub(crate) fn counts(&self) -> String {
         let differing = self.doubted.values().filter(|differs| **differs).count();
         format!(
-            "{} statements accepted, {} refused; {} kills; {} tables and views equal, {} in doubt, of which {differing} differ; corrupt in the source: {:?}; {} faults",
+            "{} statements accepted, {} refused; {} kills; {} tables and views equal, {} in doubt, \
+             of which {differing} differ; corrupt in the source: {:?}; {} faults",
             self.outcome.accepted,
             self.outcome.refused,
             self.kills,
@@ -107,8 +110,11 @@ pub(crate) struct Oracle {
 
 impl Oracle {
     pub(crate) fn start(site: &Site) -> Result<Self> {
-        let oracle =
-            Oracle { mariadb: Mariadb::start()?, tidb: LoneTidb::start(&site.programs)?, killed: None };
+        let oracle = Oracle {
+            mariadb: Mariadb::start()?,
+            tidb: LoneTidb::start(&site.programs)?,
+            killed: None,
+        };
         let privileges = documented_privileges()?;
         for server in oracle.servers(site) {
             let account = format!("{ACCOUNT}@'127.0.0.1'");
@@ -135,7 +141,11 @@ impl Oracle {
         }
         let mut drainers = Vec::new();
         for (_, client) in &servers {
-            drainers.push(Node::start("drainer", &site.source.pd_url(), &config(*client, start, scenarios))?);
+            drainers.push(Node::start(
+                "drainer",
+                &site.source.pd_url(),
+                &config(*client, start, scenarios),
+            )?);
         }
         let victim = servers.iter().position(|(place, _)| Some(*place) == self.killed);
         let mut verdict = run_all(site, scenarios, victim.map(|index| &mut drainers[index]))?;
@@ -160,8 +170,10 @@ impl Oracle {
                     case.stopped.iter().flat_map(|scenario| scenario.databases()).collect();
                 let config = config(client, start, scenarios);
                 // If it stops again at once, the next round finds that.
-                let _ = drainer
-                    .restart_with(&format!("{config}\nignore-schemas = 'mysql,{}'", ignored.join(",")));
+                let _ = drainer.restart_with(&format!(
+                    "{config}\nignore-schemas = 'mysql,{}'",
+                    ignored.join(",")
+                ));
             }
         }
         drop(drainers);
@@ -170,7 +182,8 @@ impl Oracle {
     }
 }
 
-/// Empties and names each table that the source calls corrupt when it reads it. There is no right answer for such a table.
+/// Empties and names each table that the source calls corrupt when it reads it. There is no right
+/// answer for such a table.
 fn read_source(source: SqlClient, verdict: &mut Verdict) -> Result<Contents> {
     loop {
         let error = match Contents::read(source) {
@@ -180,7 +193,10 @@ fn read_source(source: SqlClient, verdict: &mut Verdict) -> Result<Contents> {
         // The outermost context is the name of the table.
         let name = error.to_string();
         let (database, table) = name.split_once('.').context("a table without a database")?;
-        source.sql(&format!("SET foreign_key_checks = 0; TRUNCATE TABLE {}", quoted(database, table)))?;
+        source.sql(&format!(
+            "SET foreign_key_checks = 0; TRUNCATE TABLE {}",
+            quoted(database, table)
+        ))?;
         ensure!(verdict.corrupt.insert(name), "{error:#}");
     }
 }
@@ -191,22 +207,25 @@ fn quoted(database: &str, table: &str) -> String {
 
 fn documented_privileges() -> Result<String> {
     let page = std::fs::read_to_string(testdata_dir().join("../docs/first-replica.md"))?;
-    let privileges =
-        page.lines().find_map(|line| line.strip_prefix("GRANT ")?.strip_suffix(" ON shop.* TO writer;"));
+    let privileges = page
+        .lines()
+        .find_map(|line| line.strip_prefix("GRANT ")?.strip_suffix(" ON shop.* TO writer;"));
     Ok(privileges.context("docs/first-replica.md grants nothing to the writer")?.to_owned())
 }
 
 fn config(destination: SqlClient, start: Ts, scenarios: &[Scenario]) -> String {
     let name = |(database, table): &Name| format!("{{ schema = '{database}', table = '{table}' }}");
     let routes = scenarios.iter().flat_map(|scenario| &scenario.routes);
-    let routes: Vec<String> =
-        routes.map(|(from, to)| format!("{{ source = {}, target = {} }}", name(from), name(to))).collect();
+    let routes: Vec<String> = routes
+        .map(|(from, to)| format!("{{ source = {}, target = {} }}", name(from), name(to)))
+        .collect();
     let ignored = scenarios.iter().flat_map(|scenario| &scenario.ignored);
     let ignored: Vec<String> = ignored
         .map(|(database, table)| format!("{{ db-name = '{database}', tbl-name = '{table}' }}"))
         .collect();
     format!(
-        "initial-commit-ts = {start}\ndetect-interval = 1\n[syncer]\nworker-count = 4\nroute = [{}]\nignore-table = [{}]\n\
+        "initial-commit-ts = {start}\ndetect-interval = 1\n[syncer]\nworker-count = 4\nroute = \
+         [{}]\nignore-table = [{}]\n\
          to = {{ host = '127.0.0.1', port = {}, user = '{ACCOUNT}' }}",
         routes.join(", "),
         ignored.join(", "),
@@ -262,16 +281,22 @@ fn restore(
         ];
         if !case.stopped.is_empty() {
             flags.extend(
-                case.running().flat_map(Scenario::databases).map(|database| format!("-db={database}")),
+                case.running()
+                    .flat_map(Scenario::databases)
+                    .map(|database| format!("-db={database}")),
             );
         }
         let output = site.reparo_output("restore", &flags)?;
         let text = String::from_utf8([output.stdout, output.stderr].concat())?;
         if text.contains("restored all changes") {
-            let names =
-                text.lines().filter_map(|line| line.strip_prefix("IN DOUBT: ")?.split_once(", since "));
+            let names = text
+                .lines()
+                .filter_map(|line| line.strip_prefix("IN DOUBT: ")?.split_once(", since "));
             case.doubted = names.map(|(name, why)| (name.to_lowercase(), why.to_owned())).collect();
-            ensure!(output.status.success() == case.doubted.is_empty(), "the exit code is wrong:\n{text}");
+            ensure!(
+                output.status.success() == case.doubted.is_empty(),
+                "the exit code is wrong:\n{text}"
+            );
             return case.judge(site, source, verdict);
         }
         if !case.note_stop(&text, verdict) {
@@ -287,9 +312,11 @@ struct Case<'a> {
     /// What it names as in doubt, as `database.table` in lower case, and why.
     doubted: BTreeMap<String, String>,
     scenarios: &'a [Scenario],
-    /// The scenarios that have stopped the program. It goes on without them, so that they hide no other fault.
+    /// The scenarios that have stopped the program. It goes on without them, so that they hide no
+    /// other fault.
     stopped: Vec<&'a Scenario>,
-    /// A drainer that starts while a partition is dropped does not know which rows were written during that DDL.
+    /// A drainer that starts while a partition is dropped does not know which rows were written
+    /// during that DDL.
     may_start_inside_a_ddl: bool,
 }
 
@@ -306,7 +333,9 @@ impl<'a> Case<'a> {
     }
 
     fn running(&self) -> impl Iterator<Item = &'a Scenario> {
-        self.scenarios.iter().filter(|scenario| self.stopped.iter().all(|other| other.name != scenario.name))
+        self.scenarios
+            .iter()
+            .filter(|scenario| self.stopped.iter().all(|other| other.name != scenario.name))
     }
 
     /// Notes a stop with this log. Returns whether other scenarios can go on.
@@ -326,16 +355,18 @@ impl<'a> Case<'a> {
         let place = self.place;
         let found = Contents::read(self.client)?;
         let comparison = Comparison::by_types_in(&self.client)?;
-        let difference = |name: &Name, expected: Option<&TableContents>, found: Option<&TableContents>| {
-            let only = |rows: Option<&TableContents>| DatabaseContents {
-                tables: rows.map(|rows| (name.clone(), rows.clone())).into_iter().collect(),
-                ..DatabaseContents::default()
+        let difference =
+            |name: &Name, expected: Option<&TableContents>, found: Option<&TableContents>| {
+                let only = |rows: Option<&TableContents>| DatabaseContents {
+                    tables: rows.map(|rows| (name.clone(), rows.clone())).into_iter().collect(),
+                    ..DatabaseContents::default()
+                };
+                comparison.difference(&only(expected), &only(found))
             };
-            comparison.difference(&only(expected), &only(found))
-        };
         let mut differences = BTreeMap::new();
         for name in expected.tables.keys().chain(found.tables.keys()) {
-            differences.insert(name, difference(name, expected.tables.get(name), found.tables.get(name)));
+            differences
+                .insert(name, difference(name, expected.tables.get(name), found.tables.get(name)));
         }
         for name in expected.views.keys().chain(found.views.keys()) {
             let problem = match (expected.views.get(name), found.views.get(name)) {
@@ -361,18 +392,23 @@ impl<'a> Case<'a> {
                 Some(_) if self.is_corrupt_in_source(site, database, table) => {
                     _ = verdict.corrupt.insert(name)
                 }
-                Some(difference) => verdict.faults.push(format!("{place}: differs in silence: {difference}")),
+                Some(difference) => {
+                    verdict.faults.push(format!("{place}: differs in silence: {difference}"))
+                }
                 None => verdict.equal += 1,
             }
         }
         for scenario in self.running() {
-            verdict
-                .faults
-                .extend(scenario.run_checks(&self.client).err().map(|error| format!("{place}: {error:#}")));
+            verdict.faults.extend(
+                scenario.run_checks(&self.client).err().map(|error| format!("{place}: {error:#}")),
+            );
         }
-        let allowed: BTreeSet<String> = self.scenarios.iter().flat_map(Scenario::allowed_doubts).collect();
-        for (name, why) in
-            self.doubted.iter().filter(|(name, _)| !allowed.contains(*name) && !self.has_stopped(name))
+        let allowed: BTreeSet<String> =
+            self.scenarios.iter().flat_map(Scenario::allowed_doubts).collect();
+        for (name, why) in self
+            .doubted
+            .iter()
+            .filter(|(name, _)| !allowed.contains(*name) && !self.has_stopped(name))
         {
             if self.may_start_inside_a_ddl && why.contains("during a DDL on partitions") {
                 continue;
@@ -382,20 +418,26 @@ impl<'a> Case<'a> {
         Ok(())
     }
 
-    /// TiDB 6.7 lets a pessimistic UPDATE give two rows one primary key, if a foreign key cascades from it.
+    /// TiDB 6.7 lets a pessimistic UPDATE give two rows one primary key, if a foreign key cascades
+    /// from it.
     fn is_corrupt_in_source(&self, site: &Site, database: &str, table: &str) -> bool {
         let name = (database.to_owned(), table.to_owned());
         let mut routes = self.scenarios.iter().flat_map(|scenario| &scenario.routes);
         let (database, table) =
             routes.find(|(_, target)| *target == name).map_or(&name, |(source, _)| source);
         let check = format!("ADMIN CHECK TABLE {}", quoted(database, table));
-        site.source.client().sql(&check).is_err_and(|error| error.to_string().contains("data inconsistency"))
+        site.source
+            .client()
+            .sql(&check)
+            .is_err_and(|error| error.to_string().contains("data inconsistency"))
     }
 
     /// Whether a table that this view may read is in doubt.
     fn has_doubt_beside(&self, (database, view): &Name) -> bool {
-        let mut own =
-            self.scenarios.iter().filter(|scenario| scenario.has_database_of(&format!("{database}.{view}")));
+        let mut own = self
+            .scenarios
+            .iter()
+            .filter(|scenario| scenario.has_database_of(&format!("{database}.{view}")));
         own.any(|scenario| scenario.allowed_doubts().any(|name| self.doubted.contains_key(&name)))
     }
 }

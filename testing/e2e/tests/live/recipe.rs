@@ -1,4 +1,5 @@
-//! Follows docs/dropped-databases.md: BR and reparo bring dropped databases back into the same cluster.
+//! Follows docs/dropped-databases.md: BR and reparo bring dropped databases back into the same
+//! cluster.
 
 use std::path::Path;
 use std::process::Command;
@@ -7,20 +8,27 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use binlog_e2e::{checkpoint, program};
 use binlog_testkit::fixtures::testdata_dir;
-use binlog_testkit::{DatabaseContents, Mariadb, Process, Replica, SqlClient, TidbCluster, wait_until};
+use binlog_testkit::{
+    DatabaseContents, Mariadb, Process, Replica, SqlClient, TidbCluster, wait_until,
+};
 use binlog_types::Ts;
 
 use crate::node::Node;
 use crate::site::{Mode, PATIENCE, Site, Target, expect_contents};
 
 const TABLES: &str = "CREATE DATABASE shop; CREATE DATABASE Billing; CREATE DATABASE kept;
-    CREATE TABLE shop.orders (id INT PRIMARY KEY, note VARCHAR(20)); INSERT INTO shop.orders VALUES (1, 'a'), (2, 'b'), (3, 'c');
-    CREATE TABLE Billing.Bills (id INT PRIMARY KEY, sum INT); INSERT INTO Billing.Bills VALUES (1, 10);
+    CREATE TABLE shop.orders (id INT PRIMARY KEY, note VARCHAR(20)); INSERT INTO shop.orders \
+    VALUES (1, 'a'), (2, 'b'), (3, 'c');
+    CREATE TABLE Billing.Bills (id INT PRIMARY KEY, sum INT); INSERT INTO Billing.Bills VALUES (1, \
+    10);
     CREATE TABLE shop.log (line INT); INSERT INTO shop.log VALUES (1);
-    CREATE VIEW shop.Open AS SELECT o.id, b.sum FROM shop.orders o JOIN billing.bills b ON b.id = o.id;
-    CREATE TABLE kept.stage (id INT PRIMARY KEY); CREATE TABLE kept.t (id INT PRIMARY KEY, v INT); INSERT INTO kept.t VALUES (1, 0)";
+    CREATE VIEW shop.Open AS SELECT o.id, b.sum FROM shop.orders o JOIN billing.bills b ON b.id = \
+    o.id;
+    CREATE TABLE kept.stage (id INT PRIMARY KEY); CREATE TABLE kept.t (id INT PRIMARY KEY, v INT); \
+    INSERT INTO kept.t VALUES (1, 0)";
 /// An application makes this table anew every night.
-const NIGHTLY: &str = "DROP TABLE kept.stage; CREATE TABLE kept.stage (id INT PRIMARY KEY); INSERT INTO kept.stage SELECT v FROM kept.t";
+const NIGHTLY: &str = "DROP TABLE kept.stage; CREATE TABLE kept.stage (id INT PRIMARY KEY); INSERT \
+    INTO kept.stage SELECT v FROM kept.t";
 const DROP: &str = "UPDATE kept.t SET v = v + 100; DROP DATABASE shop; DROP DATABASE Billing";
 
 fn br(site: &Site, command: &str, dir: &Path) -> Result<()> {
@@ -34,8 +42,10 @@ fn br(site: &Site, command: &str, dir: &Path) -> Result<()> {
         "-f",
         "Billing.*",
     ];
-    let places =
-        [format!("--pd={}", site.source.pd_address()), format!("--storage=local://{}", dir.display())];
+    let places = [
+        format!("--pd={}", site.source.pd_address()),
+        format!("--storage=local://{}", dir.display()),
+    ];
     let flags: Vec<String> = flags.map(str::to_owned).into_iter().chain(places).collect();
     TidbCluster::run_tool(&site.programs.find("br").context("no br")?, &flags).map(drop)
 }
@@ -56,7 +66,8 @@ fn expected(site: &Site, stop: Ts) -> Result<DatabaseContents> {
 /// The code block of the page that begins with `start`.
 fn block(start: &str) -> Result<String> {
     let page = std::fs::read_to_string(testdata_dir().join("../docs/dropped-databases.md"))?;
-    let mut blocks = page.split("```").skip(1).step_by(2).filter_map(|block| Some(block.split_once('\n')?.1));
+    let mut blocks =
+        page.split("```").skip(1).step_by(2).filter_map(|block| Some(block.split_once('\n')?.1));
     blocks
         .find(|block| block.starts_with(start))
         .map(str::to_owned)
@@ -83,11 +94,14 @@ fn expect_refusal(result: Result<String, String>, why: &str) -> Result<()> {
 
 fn wait_for(site: &Site, replica: SqlClient) -> Result<()> {
     let now = site.source.now()?;
-    ensure!(wait_until(PATIENCE, || checkpoint(&replica).is_some_and(|reached| reached >= now.raw())));
+    ensure!(
+        wait_until(PATIENCE, || checkpoint(&replica).is_some_and(|reached| reached >= now.raw()))
+    );
     Ok(())
 }
 
-/// The recipe as it is known: three pumps, the relay log of a running drainer, and two times in `reparo.toml`.
+/// The recipe as it is known: three pumps, the relay log of a running drainer, and two times in
+/// `reparo.toml`.
 pub(crate) fn from_the_relay_log(site: &mut Site) -> Result<()> {
     let source = site.source.client();
     let mysql = site.client(Target::Mysql);
@@ -102,7 +116,8 @@ pub(crate) fn from_the_relay_log(site: &mut Site) -> Result<()> {
     site.pumps.push(third);
     let early = note_the_time(site)?;
     let config = format!(
-        "initial-commit-ts = {}\n[syncer]\nto = {{ host = '127.0.0.1', port = {}, user = 'root' }}\nrelay.log-dir = '{}'",
+        "initial-commit-ts = {}\n[syncer]\nto = {{ host = '127.0.0.1', port = {}, user = 'root' \
+         }}\nrelay.log-dir = '{}'",
         site.source.now()?,
         mysql.port(),
         dir.join("relay").display()
@@ -113,7 +128,8 @@ pub(crate) fn from_the_relay_log(site: &mut Site) -> Result<()> {
     source.sql("UPDATE shop.orders SET note = 'in the backup' WHERE id = 1")?;
     br(site, "backup", &dir.join("backup"))?;
     source.sql(
-        "DELETE FROM shop.orders WHERE id = 2; UPDATE Billing.Bills SET sum = 11; UPDATE kept.t SET v = 1",
+        "DELETE FROM shop.orders WHERE id = 2; UPDATE Billing.Bills SET sum = 11; UPDATE kept.t \
+         SET v = 1",
     )?;
     let stop = note_the_time(site)?;
     let stop_ts = site.source.now()?;
@@ -121,9 +137,11 @@ pub(crate) fn from_the_relay_log(site: &mut Site) -> Result<()> {
     let later = note_the_time(site)?;
     let restore = |start: &str, stop: &str, flags: &str| {
         let config = block("data-dir").map_err(|error| error.to_string())?;
-        let config = config.replace("/data/drainer/relay", "relay").replace("10.0.0.5", "127.0.0.1");
+        let config =
+            config.replace("/data/drainer/relay", "relay").replace("10.0.0.5", "127.0.0.1");
         let config = config.replace("4000", &source.port().to_string());
-        let config = config.replace("2026-03-01 02:00:00", start).replace("2026-03-01 14:30:00", stop);
+        let config =
+            config.replace("2026-03-01 02:00:00", start).replace("2026-03-01 14:30:00", stop);
         std::fs::write(dir.join("reparo.toml"), config).map_err(|error| error.to_string())?;
         run(dir, &format!("reparo -config reparo.toml {flags}"))
     };
@@ -139,12 +157,16 @@ pub(crate) fn from_the_relay_log(site: &mut Site) -> Result<()> {
 
     let expected_at_stop = expected(site, stop_ts)?;
     let summary = restore(&start, &stop, "").map_err(anyhow::Error::msg)?;
-    ensure!(summary.contains("what this drainer applied") && !summary.contains("no gaps"), "{summary}");
+    ensure!(
+        summary.contains("what this drainer applied") && !summary.contains("no gaps"),
+        "{summary}"
+    );
     ensure!(summary.contains("LEFT ALONE: kept.t"), "{summary}");
     expect_contents(&source, &expected_at_stop)?;
 
     // The stop was too early. The refusal says where the next restore must start.
-    let refusal = restore(&start, &later, "-full-backup backup").err().context("the range has run twice")?;
+    let refusal =
+        restore(&start, &later, "-full-backup backup").err().context("the range has run twice")?;
     let end = refusal.split_once("give -after-tso ").and_then(|(_, rest)| rest.split(' ').next());
     let flag = format!("-after-tso {}", end.context(refusal.clone())?);
     restore("", &later, &flag).map_err(anyhow::Error::msg)?;
@@ -155,7 +177,8 @@ pub(crate) fn from_the_relay_log(site: &mut Site) -> Result<()> {
 /// The tables are then no longer those by which reparo has chosen them.
 fn kill_after_the_rename(source: SqlClient, dir: &Path, command: &str) -> Result<()> {
     let programs = program("reparo").with_file_name("");
-    let line = format!("cd '{}' && TZ=UTC PATH='{}' exec {command}", dir.display(), programs.display());
+    let line =
+        format!("cd '{}' && TZ=UTC PATH='{}' exec {command}", dir.display(), programs.display());
     let mut reparo = Process::start("bash", ["-c", &line])?;
     let is_renamed = || source.sql("SELECT 1 FROM shop.journal").is_ok();
     ensure!(
@@ -179,14 +202,20 @@ pub(crate) fn from_the_pumps(site: &mut Site) -> Result<()> {
     source.sql(TABLES)?;
     br(site, "backup", &dir.join("monday"))?;
     source.sql(
-        "USE shop; DELETE FROM orders WHERE id = 2; INSERT INTO log VALUES (2), (2); ALTER TABLE orders ADD price INT DEFAULT 5;
-         UPDATE orders SET price = 6 WHERE id = 3; CREATE TABLE young (id INT PRIMARY KEY); INSERT INTO young VALUES (1);
-         RENAME TABLE log TO journal; CREATE VIEW cheap AS SELECT id FROM orders WHERE price < 6; UPDATE kept.t SET v = 1",
+        "USE shop; DELETE FROM orders WHERE id = 2; INSERT INTO log VALUES (2), (2); ALTER TABLE \
+         orders ADD price INT DEFAULT 5;
+         UPDATE orders SET price = 6 WHERE id = 3; CREATE TABLE young (id INT PRIMARY KEY); INSERT \
+         INTO young VALUES (1);
+         RENAME TABLE log TO journal; CREATE VIEW cheap AS SELECT id FROM orders WHERE price < 6; \
+         UPDATE kept.t SET v = 1",
     )?;
     source.sql(NIGHTLY)?;
     let stop = note_the_time(site)?;
     let stop_ts = site.source.now()?;
-    source.sql("USE shop; INSERT INTO young VALUES (2); INSERT INTO journal VALUES (3); DELETE FROM orders WHERE id = 1")?;
+    source.sql(
+        "USE shop; INSERT INTO young VALUES (2); INSERT INTO journal VALUES (3); DELETE FROM \
+         orders WHERE id = 1",
+    )?;
     let later_ts = site.source.now()?;
     source.sql(&format!("DELETE FROM shop.orders; {DROP}; {NIGHTLY}"))?;
     let too_late = note_the_time(site)?;
@@ -209,7 +238,10 @@ pub(crate) fn from_the_pumps(site: &mut Site) -> Result<()> {
     ensure!(summary.contains("no gaps") && summary.contains("LEFT ALONE: kept.t"), "{summary}");
     expect_contents(&source, &expected)?;
     expect_refusal(run(dir, &command), "but not shop.log")?;
-    expect_refusal(run(dir, &format!("{} -loaded", command.trim())), "an earlier restore has brought")?;
+    expect_refusal(
+        run(dir, &format!("{} -loaded", command.trim())),
+        "an earlier restore has brought",
+    )?;
     expect_contents(&source, &expected).context("after a second run")?;
 
     site.reparo("restore", &["-continue", &format!("-stop={later_ts}"), "-into", &source.url()])?;
@@ -217,10 +249,12 @@ pub(crate) fn from_the_pumps(site: &mut Site) -> Result<()> {
     expect_contents(&source, &expected).context("after -continue")?;
 
     wait_for(site, *mariadb)?;
-    // If the drainer compares a table before BR has filled it, its next comparison comes ten minutes later.
+    // If the drainer compares a table before BR has filled it, its next comparison comes ten
+    // minutes later.
     let is_equal = || {
         std::thread::sleep(Duration::from_secs(5));
-        expect_contents(&mariadb, &expected).is_ok() && mariadb.dump_views().ok() == source.dump_views().ok()
+        expect_contents(&mariadb, &expected).is_ok()
+            && mariadb.dump_views().ok() == source.dump_views().ok()
     };
     ensure!(
         wait_until(Duration::from_secs(720), is_equal),

@@ -15,9 +15,10 @@ pub(crate) fn replay(mode: Mode, scenario: &Scenario) -> anyhow::Result<()> {
     let points = fixtures::points(&recording)?;
     let mut system = match mode {
         Mode::Binlogs => System::start(&recording, 1)?,
-        Mode::Capture => {
-            System::capturing(FakeCluster::for_change_feed(&format!("recorded/{}", scenario.name))?, 1)?
-        }
+        Mode::Capture => System::capturing(
+            FakeCluster::for_change_feed(&format!("recorded/{}", scenario.name))?,
+            1,
+        )?,
     };
     system.syncer = "recycle-bin = '24h'".to_owned();
     system.start_drainer(&mysql)?;
@@ -32,9 +33,14 @@ pub(crate) fn replay(mode: Mode, scenario: &Scenario) -> anyhow::Result<()> {
     expect_contents(&mysql, &fixtures::contents(&recording, END)?).context("the replica")?;
     if points.contains_key(BEFORE_MISTAKE) {
         // A recording ends before the undo, so the replica takes the place of the source.
-        scenario.undo(&mysql, |name| points[name].tso, |flags| system.reparo(Some("undo"), flags))?;
+        scenario.undo(
+            &mysql,
+            |name| points[name].tso,
+            |flags| system.reparo(Some("undo"), flags),
+        )?;
         if !scenario.has_checks() {
-            expect_contents(&mysql, &fixtures::contents(&recording, BEFORE_MISTAKE)?).context("the undo")?;
+            expect_contents(&mysql, &fixtures::contents(&recording, BEFORE_MISTAKE)?)
+                .context("the undo")?;
         }
     } else {
         scenario.run_checks(&mysql)?;

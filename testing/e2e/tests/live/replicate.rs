@@ -1,4 +1,5 @@
-//! Runs a scenario in the source. Replicas, restores and an undo must then give what TiDB's own snapshots have.
+//! Runs a scenario in the source. Replicas, restores and an undo must then give what TiDB's own
+//! snapshots have.
 
 use std::collections::BTreeMap;
 
@@ -24,12 +25,15 @@ pub(crate) fn check(site: &mut Site, scenario: &Scenario) -> anyhow::Result<()> 
         site.expect_replicas()?;
     }
     for &target in &scenario.targets {
-        scenario.run_checks(&site.client(target)).with_context(|| format!("the replica in {target:?}"))?;
+        scenario
+            .run_checks(&site.client(target))
+            .with_context(|| format!("the replica in {target:?}"))?;
     }
     site.drainers.clear();
     for &target in &scenario.targets {
         // DDL is slow in TiDB, so it gets only the longest restore.
-        for (name, at) in points.iter().filter(|(name, _)| target == Target::Mysql || *name == END) {
+        for (name, at) in points.iter().filter(|(name, _)| target == Target::Mysql || *name == END)
+        {
             restore(site, target, start, *at)
                 .with_context(|| format!("the restore of {name} into {target:?}"))?;
             if name == END && !points.contains_key(BEFORE_MISTAKE) {
@@ -57,8 +61,11 @@ fn undo(site: &Site, scenario: &Scenario, points: &BTreeMap<String, Ts>) -> anyh
 pub(crate) fn restore(site: &Site, target: Target, after: Ts, through: Ts) -> anyhow::Result<()> {
     let client = site.client(target);
     drop_databases(&client)?;
-    let flags =
-        [format!("-after-tso={after}"), format!("-stop={through}"), format!("-into={}", client.url())];
+    let flags = [
+        format!("-after-tso={after}"),
+        format!("-stop={through}"),
+        format!("-into={}", client.url()),
+    ];
     site.reparo("restore", &flags)?;
     expect_contents(&client, &site.truth(through)?)
 }

@@ -1,4 +1,5 @@
-//! Reads the files in `testdata/scenarios`, and runs their statements. docs/design/tests.md describes their form.
+//! Reads the files in `testdata/scenarios`, and runs their statements. docs/design/tests.md
+//! describes their form.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -87,7 +88,9 @@ impl Scenario {
         for entry in fs::read_dir(testdata_dir().join("scenarios"))? {
             let file = entry?.file_name().to_string_lossy().into_owned();
             names.push(
-                file.strip_suffix(".sql").with_context(|| format!("{file} is no scenario"))?.to_owned(),
+                file.strip_suffix(".sql")
+                    .with_context(|| format!("{file} is no scenario"))?
+                    .to_owned(),
             );
         }
         names.sort();
@@ -114,18 +117,26 @@ impl Scenario {
             ignored: Vec::new(),
         };
         for (index, line) in text.trim_start_matches('\u{feff}').lines().enumerate() {
-            scenario.add_line(index + 1, line.trim()).with_context(|| format!("line {}", index + 1))?;
+            scenario
+                .add_line(index + 1, line.trim())
+                .with_context(|| format!("line {}", index + 1))?;
         }
-        let point = |name: &str| scenario.steps.iter().position(|step| *step == Step::Point(name.to_owned()));
+        let point = |name: &str| {
+            scenario.steps.iter().position(|step| *step == Step::Point(name.to_owned()))
+        };
         let before = point(BEFORE_MISTAKE);
         let after = point(AFTER_MISTAKE);
-        ensure!(before.is_some() == after.is_some() && before <= after, "`-- end` must follow `-- mistake`");
+        ensure!(
+            before.is_some() == after.is_some() && before <= after,
+            "`-- end` must follow `-- mistake`"
+        );
         scenario.add_point(END)?;
         Ok(scenario)
     }
 
     fn add_line(&mut self, line: usize, text: &str) -> anyhow::Result<()> {
-        let statement = |sql: &str, expected| Step::Statement { line, sql: sql.to_owned(), expected };
+        let statement =
+            |sql: &str, expected| Step::Statement { line, sql: sql.to_owned(), expected };
         let Some(comment) = text.strip_prefix("--") else {
             self.steps.extend((!text.is_empty()).then(|| statement(text, Expected::Success)));
             return Ok(());
@@ -137,7 +148,9 @@ impl Scenario {
                 self.targets.retain(|target| target.db_type() == kind);
                 ensure!(!self.targets.is_empty(), "`-- into:` takes mysql or tidb");
             }
-            ("undo-flags", flags) => self.undo_flags = flags.split_whitespace().map(str::to_owned).collect(),
+            ("undo-flags", flags) => {
+                self.undo_flags = flags.split_whitespace().map(str::to_owned).collect()
+            }
             ("undo-leaves", rows) => self.undo_leaves = rows.parse()?,
             ("check", sql) => self.checks.push(sql.to_owned()),
             ("fails", sql) => self.steps.push(statement(sql, Expected::Failure)),
@@ -148,7 +161,8 @@ impl Scenario {
             ("may-doubt", table) => self.may_doubt.push(parse_name(table)?),
             ("ignore", table) => self.ignored.push(parse_name(table)?),
             ("route", tables) => {
-                let (source, target) = tables.split_once(" -> ").context("a route is SOURCE -> TARGET")?;
+                let (source, target) =
+                    tables.split_once(" -> ").context("a route is SOURCE -> TARGET")?;
                 self.routes.push((parse_name(source)?, parse_name(target)?));
             }
             ("point", name) => self.add_point(name)?,
@@ -156,21 +170,28 @@ impl Scenario {
             ("end", "") => self.add_point(AFTER_MISTAKE)?,
             ("source" | "symptom" | "expect" | "kind", _) => {}
             // A misspelt key would turn a check off in silence.
-            (key, _) if comment.contains(':') && !key.contains(' ') => bail!("there is no key `{key}`"),
+            (key, _) if comment.contains(':') && !key.contains(' ') => {
+                bail!("there is no key `{key}`")
+            }
             _ => {}
         }
         Ok(())
     }
 
     fn add_point(&mut self, name: &str) -> anyhow::Result<()> {
-        let is_word = !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+        let is_word =
+            !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
         let point = Step::Point(name.to_owned());
-        ensure!(is_word && !self.steps.contains(&point), "the point {name:?} needs a new name of one word");
+        ensure!(
+            is_word && !self.steps.contains(&point),
+            "the point {name:?} needs a new name of one word"
+        );
         self.steps.push(point);
         Ok(())
     }
 
-    /// Whether only the [oracle](crate::oracle) can judge it, because its destinations need not equal the source.
+    /// Whether only the [oracle](crate::oracle) can judge it, because its destinations need not
+    /// equal the source.
     pub(crate) fn needs_oracle(&self) -> bool {
         !self.may_doubt.is_empty() || !self.routes.is_empty() || !self.ignored.is_empty()
     }
@@ -218,11 +239,17 @@ impl Scenario {
                 Step::Point(name) => _ = points.insert(name.clone(), source.now()?),
                 Step::Session(number) => session = *number,
                 Step::Meanwhile(sql) => sessions.start(session, sql).await?,
-                Step::Wait => sessions.wait().await?.iter().for_each(|answer| outcome.count(answer)),
+                Step::Wait => {
+                    sessions.wait().await?.iter().for_each(|answer| outcome.count(answer))
+                }
                 Step::Statement { line, sql, expected } => {
                     match (sessions.run(session, sql).await?, expected) {
-                        (Err(error), Expected::Success) => bail!("{}.sql:{line}: {sql}: {error}", self.name),
-                        (Ok(()), Expected::Failure) => bail!("{}.sql:{line} does not fail", self.name),
+                        (Err(error), Expected::Success) => {
+                            bail!("{}.sql:{line}: {sql}: {error}", self.name)
+                        }
+                        (Ok(()), Expected::Failure) => {
+                            bail!("{}.sql:{line} does not fail", self.name)
+                        }
                         (answer, Expected::Either) => outcome.count(&answer),
                         _ => {}
                     }
@@ -233,15 +260,18 @@ impl Scenario {
         Ok((points, outcome))
     }
 
-    /// Lets `reparo` write the script that takes the mistake back, and runs it with the stock client.
+    /// Lets `reparo` write the script that takes the mistake back, and runs it with the stock
+    /// client.
     pub(crate) fn undo(
         &self,
         client: &SqlClient,
         point: impl Fn(&str) -> Ts,
         reparo: impl FnOnce(&[String]) -> anyhow::Result<Output>,
     ) -> anyhow::Result<()> {
-        let range =
-            [format!("-after-tso={}", point(BEFORE_MISTAKE)), format!("-stop={}", point(AFTER_MISTAKE))];
+        let range = [
+            format!("-after-tso={}", point(BEFORE_MISTAKE)),
+            format!("-stop={}", point(AFTER_MISTAKE)),
+        ];
         let output = reparo(&[&range[..], &self.undo_flags].concat())?;
         let script = String::from_utf8(output.stdout)?;
         let report = String::from_utf8(output.stderr)?;

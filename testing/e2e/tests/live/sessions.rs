@@ -1,4 +1,5 @@
-//! The connections of a scenario. One thread uses them in turn, so a scenario's statements always begin in the same order.
+//! The connections of a scenario. One thread uses them in turn, so a scenario's statements always
+//! begin in the same order.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -14,7 +15,8 @@ use crate::site::PATIENCE;
 
 /// How long the other sessions wait for a DDL to get under way.
 const DDL_START: Duration = Duration::from_secs(2);
-/// Has a row while a DDL waits for a transaction: <https://docs.pingcap.com/tidb/stable/metadata-lock/>.
+/// Has a row while a DDL waits for a transaction:
+/// <https://docs.pingcap.com/tidb/stable/metadata-lock/>.
 const WAITING_DDL: &str = "SELECT 1 FROM mysql.tidb_mdl_info LIMIT 1";
 
 /// `Err`: the message of the server, which has refused the statement.
@@ -80,13 +82,19 @@ impl Sessions {
     }
 }
 
-async fn execute(mut connection: MySqlConnection, sql: String) -> Result<(MySqlConnection, Answer)> {
-    let result = timeout(PATIENCE, sqlx::raw_sql(AssertSqlSafe(sql.clone())).execute(&mut connection)).await;
+async fn execute(
+    mut connection: MySqlConnection,
+    sql: String,
+) -> Result<(MySqlConnection, Answer)> {
+    let result =
+        timeout(PATIENCE, sqlx::raw_sql(AssertSqlSafe(sql.clone())).execute(&mut connection)).await;
     match result.with_context(|| format!("no answer to {sql}"))? {
         Ok(_) => Ok((connection, Ok(()))),
         Err(error @ sqlx::Error::Database(_)) => Ok((connection, Err(error.to_string()))),
         // TiDB puts a value into its message, also one that is no UTF-8.
-        Err(sqlx::Error::Protocol(why)) if why.starts_with("invalid utf-8") => Ok((connection, Err(why))),
+        Err(sqlx::Error::Protocol(why)) if why.starts_with("invalid utf-8") => {
+            Ok((connection, Err(why)))
+        }
         Err(error) => Err(error).context(sql),
     }
 }

@@ -112,7 +112,8 @@ impl Site {
 
     pub(crate) fn second_cluster(&self) -> &TidbCluster {
         self.second_cluster.get_or_init(|| {
-            let mut cluster = TidbCluster::without_tidb(&self.programs, false).expect("PD and TiKV start");
+            let mut cluster =
+                TidbCluster::without_tidb(&self.programs, false).expect("PD and TiKV start");
             cluster.start(TidbPart::Tidb).expect("TiDB starts");
             cluster
         })
@@ -140,7 +141,8 @@ impl Site {
         Ok(())
     }
 
-    /// Waits for the drainers. Each destination must then equal the source, in which nobody writes any more.
+    /// Waits for the drainers. Each destination must then equal the source, in which nobody writes
+    /// any more.
     pub(crate) fn expect_replicas(&mut self) -> anyhow::Result<()> {
         self.compare_replicas(false)
     }
@@ -166,11 +168,9 @@ impl Site {
             if allows_doubts {
                 let doubted = drainer.tables_in_doubt()?;
                 let found = client.dump_all()?.tables.into_iter();
-                expected.tables.extend(
-                    found.filter(|((database, table), _)| {
-                        doubted.contains_key(&format!("{database}.{table}"))
-                    }),
-                );
+                expected.tables.extend(found.filter(|((database, table), _)| {
+                    doubted.contains_key(&format!("{database}.{table}"))
+                }));
             }
             expect_contents(&client, &expected)
                 .with_context(|| format!("the drainer's log:\n{log}\nthe replica in {target:?}"))?;
@@ -183,14 +183,28 @@ impl Site {
         self.source.client().at(at).dump_all()
     }
 
-    /// Runs a command of reparo on the pumps. Returns its standard output. An error has its standard error.
-    pub(crate) fn reparo(&self, command: &str, flags: &[impl AsRef<str>]) -> anyhow::Result<String> {
+    /// Runs a command of reparo on the pumps. Returns its standard output. An error has its
+    /// standard error.
+    pub(crate) fn reparo(
+        &self,
+        command: &str,
+        flags: &[impl AsRef<str>],
+    ) -> anyhow::Result<String> {
         let from = format!("-from=pd://{}", self.source.pd_address());
-        reparo(&[command, &from].into_iter().chain(flags.iter().map(AsRef::as_ref)).collect::<Vec<_>>())
+        reparo(
+            &[command, &from]
+                .into_iter()
+                .chain(flags.iter().map(AsRef::as_ref))
+                .collect::<Vec<_>>(),
+        )
     }
 
     /// Like [`Site::reparo`], for a command that may fail.
-    pub(crate) fn reparo_output(&self, command: &str, flags: &[impl AsRef<str>]) -> anyhow::Result<Output> {
+    pub(crate) fn reparo_output(
+        &self,
+        command: &str,
+        flags: &[impl AsRef<str>],
+    ) -> anyhow::Result<Output> {
         let from = format!("-from=pd://{}", self.source.pd_address());
         Ok(Command::new(program("reparo"))
             .args([command, &from])
@@ -203,7 +217,10 @@ impl Site {
         let end = |pump: &Node| {
             let log = pump.process.output();
             let lines: Vec<&str> = log.lines().collect();
-            format!("the end of a pump's log:\n{}\n", lines[lines.len().saturating_sub(40)..].join("\n"))
+            format!(
+                "the end of a pump's log:\n{}\n",
+                lines[lines.len().saturating_sub(40)..].join("\n")
+            )
         };
         self.pumps.iter().map(end).collect()
     }
@@ -222,11 +239,19 @@ impl Site {
 pub(crate) fn reparo(args: &[&str]) -> anyhow::Result<String> {
     let output = Command::new(program("reparo")).args(args).output()?;
     let errors = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "reparo {} ended with {}:\n{errors}", args.join(" "), output.status);
+    ensure!(
+        output.status.success(),
+        "reparo {} ended with {}:\n{errors}",
+        args.join(" "),
+        output.status
+    );
     Ok(String::from_utf8(output.stdout)?)
 }
 
-pub(crate) fn expect_contents(client: &SqlClient, expected: &DatabaseContents) -> anyhow::Result<()> {
+pub(crate) fn expect_contents(
+    client: &SqlClient,
+    expected: &DatabaseContents,
+) -> anyhow::Result<()> {
     match Comparison::by_types_in(client)?.difference(expected, &client.dump_all()?) {
         Some(report) => bail!("it differs from the source (-: expected, +: found):\n{report}"),
         None => Ok(()),
@@ -236,7 +261,10 @@ pub(crate) fn expect_contents(client: &SqlClient, expected: &DatabaseContents) -
 /// Drops all databases except the server's own ones.
 pub(crate) fn drop_databases(client: &SqlClient) -> anyhow::Result<()> {
     for name in client.databases()? {
-        client.sql(&format!("SET foreign_key_checks = 0; DROP DATABASE `{}`", name.replace('`', "``")))?;
+        client.sql(&format!(
+            "SET foreign_key_checks = 0; DROP DATABASE `{}`",
+            name.replace('`', "``")
+        ))?;
     }
     Ok(())
 }

@@ -37,7 +37,10 @@ const DDLS: [(&str, &str); 14] = [
     (COLUMNS, "ALTER TABLE {table} ADD UNIQUE both_ids (a, id)"),
     (COLUMNS, "ALTER TABLE {table} ADD COLUMN c INT DEFAULT 0, DROP COLUMN d"),
     (COLUMNS, "ALTER TABLE {table} DROP COLUMN d, ADD COLUMN c INT DEFAULT 0 FIRST, DROP INDEX u"),
-    (COLUMNS, "ALTER TABLE {table} CHANGE a c VARCHAR(20), DROP COLUMN d, ADD INDEX both_ids (u, id)"),
+    (
+        COLUMNS,
+        "ALTER TABLE {table} CHANGE a c VARCHAR(20), DROP COLUMN d, ADD INDEX both_ids (u, id)",
+    ),
     (COLUMNS, "TRUNCATE TABLE {table}"),
     (COLUMNS, "RENAME TABLE {table} TO {table}_old; CREATE TABLE {table} LIKE {table}_old"),
     (COLUMNS, "DROP TABLE {table}; CREATE TABLE {table} (id INT PRIMARY KEY, c INT)"),
@@ -50,10 +53,16 @@ const PARTITION_LOSSES: [(&str, &str); 3] = [
     (HASHED, "ALTER TABLE {table} TRUNCATE PARTITION p1"),
 ];
 
-/// A mixed ALTER has at most one part of each group, because TiDB refuses two changes of one object.
+/// A mixed ALTER has at most one part of each group, because TiDB refuses two changes of one
+/// object.
 const PARTS: [&[&str]; 5] = [
     &["ADD COLUMN c INT DEFAULT 0", "ADD COLUMN c INT NOT NULL DEFAULT 3 FIRST"],
-    &["DROP COLUMN d", "MODIFY d BIGINT NOT NULL DEFAULT 2", "ALTER d SET DEFAULT 4", "DROP INDEX d"],
+    &[
+        "DROP COLUMN d",
+        "MODIFY d BIGINT NOT NULL DEFAULT 2",
+        "ALTER d SET DEFAULT 4",
+        "DROP INDEX d",
+    ],
     &["MODIFY a VARCHAR(20)", "DROP COLUMN a", "RENAME COLUMN a TO b", "ADD INDEX a (a)"],
     &["DROP INDEX u", "RENAME INDEX u TO v"],
     &["ADD COLUMN e VARCHAR(4) DEFAULT 'e'", "COMMENT = 'mixed'"],
@@ -79,7 +88,8 @@ pub(crate) fn ddl(site: &mut Site) -> anyhow::Result<()> {
     site.expect_replicas_or_doubts()
 }
 
-/// A pump that captures one database follows its tables to their new keys, also those that came while it was down.
+/// A pump that captures one database follows its tables to their new keys, also those that came
+/// while it was down.
 pub(crate) fn selected_tables(site: &mut Site) -> anyhow::Result<()> {
     // The pumps of the first cluster capture everything, and would refuse this one.
     let cluster = site.second_cluster();
@@ -87,11 +97,14 @@ pub(crate) fn selected_tables(site: &mut Site) -> anyhow::Result<()> {
     let copy = site.client(Target::Mysql);
     let mut pump = Node::start("pump", &cluster.pd_url(), "capture = true\ndb = ['busy']")?;
     let start = cluster.now()?;
-    source.sql("CREATE DATABASE other; CREATE TABLE other.t (id INT); INSERT INTO other.t VALUES (1)")?;
+    source.sql(
+        "CREATE DATABASE other; CREATE TABLE other.t (id INT); INSERT INTO other.t VALUES (1)",
+    )?;
     run_under_writes(source, &[&DDLS[..], &PARTITION_LOSSES, &[(PARTITIONED, SPLIT)]].concat())?;
     pump.process.kill9();
     source.sql(
-        "USE busy; TRUNCATE t0; INSERT INTO t0 (id) VALUES (1); CREATE TABLE late (id INT PRIMARY KEY);
+        "USE busy; TRUNCATE t0; INSERT INTO t0 (id) VALUES (1); CREATE TABLE late (id INT PRIMARY \
+         KEY);
          SPLIT TABLE late BY (2), (3); INSERT INTO late VALUES (1), (2), (3); DROP DATABASE other",
     )?;
     pump.restart()?;
@@ -100,7 +113,8 @@ pub(crate) fn selected_tables(site: &mut Site) -> anyhow::Result<()> {
     let stop = format!("-stop={}", cluster.now()?);
     reparo(&["restore", &from, &after, &stop, "-db=busy", "-into", &copy.url()])?;
     expect_contents(&copy, &source.dump_all()?)?;
-    let error = reparo(&["look", &from, &after, &stop, "-db=other"]).err().context("look has no error")?;
+    let error =
+        reparo(&["look", &from, &after, &stop, "-db=other"]).err().context("look has no error")?;
     ensure!(error.to_string().contains("has captured only busy.*"), "{error}");
     Ok(())
 }
@@ -108,7 +122,8 @@ pub(crate) fn selected_tables(site: &mut Site) -> anyhow::Result<()> {
 /// A table with a key must end equal, and a keyless one in doubt.
 pub(crate) fn reorganize(site: &mut Site) -> anyhow::Result<()> {
     // After this DDL, TiDB 6.7 refuses any REPLACE of an existing row with the error 8141.
-    let targets = if site.programs.version < TidbVersion(7, 0) { &[Target::Mysql][..] } else { &Target::ALL };
+    let targets =
+        if site.programs.version < TidbVersion(7, 0) { &[Target::Mysql][..] } else { &Target::ALL };
     expect_equal_after(site, targets, &[(PARTITIONED, SPLIT)])?;
     site.clear()?;
     let start = site.source.now()?;
@@ -130,12 +145,20 @@ pub(crate) fn mixed_alters(site: &mut Site) -> anyhow::Result<()> {
         format!("ALTER TABLE {{table}} {}", parts.join(", "))
     };
     let alters = [(); 12].map(|()| alter());
-    expect_equal_after(site, &Target::ALL, &alters.each_ref().map(|alter| (COLUMNS, alter.as_str())))
-        .with_context(|| format!("the tables t0, t1, … got:\n{}", alters.join("\n")))
+    expect_equal_after(
+        site,
+        &Target::ALL,
+        &alters.each_ref().map(|alter| (COLUMNS, alter.as_str())),
+    )
+    .with_context(|| format!("the tables t0, t1, … got:\n{}", alters.join("\n")))
 }
 
 /// Runs the DDLs under writes. The replicas and a restore must then equal the source.
-fn expect_equal_after(site: &mut Site, targets: &[Target], ddls: &[(&str, &str)]) -> anyhow::Result<()> {
+fn expect_equal_after(
+    site: &mut Site,
+    targets: &[Target],
+    ddls: &[(&str, &str)],
+) -> anyhow::Result<()> {
     let start = site.source.now()?;
     site.start_drainers(targets, start)?;
     run_under_writes(site.source.client(), ddls)?;
@@ -154,10 +177,13 @@ fn run_under_writes(source: SqlClient, ddls: &[(&str, &str)]) -> anyhow::Result<
         let next_id = AtomicU32::new(0);
         let is_over = AtomicBool::new(false);
         std::thread::scope(|threads| {
-            let writers = [(); WRITERS].map(|()| threads.spawn(|| write(source, &table, &next_id, &is_over)));
+            let writers =
+                [(); WRITERS].map(|()| threads.spawn(|| write(source, &table, &next_id, &is_over)));
             let altered = source.sql(&format!("DO SLEEP(0.5); {alter}; DO SLEEP(0.3)"));
             is_over.store(true, Ordering::Relaxed);
-            writers.into_iter().try_for_each(|writer| writer.join().ok().context("a writer panicked")?)?;
+            writers
+                .into_iter()
+                .try_for_each(|writer| writer.join().ok().context("a writer panicked")?)?;
             altered
         })?;
         ensure!(
@@ -189,22 +215,28 @@ async fn write(
     Ok(())
 }
 
-/// An optimistic COMMIT waits for another session's lock, and TiDB lets its own locks expire meanwhile.
+/// An optimistic COMMIT waits for another session's lock, and TiDB lets its own locks expire
+/// meanwhile.
 pub(crate) fn slow_commit(site: &mut Site) -> anyhow::Result<()> {
     let source = site.source.client();
     site.start_drainers(&[Target::Mysql], site.source.now()?)?;
     source.sql(
-        "CREATE DATABASE slow; USE slow; CREATE TABLE a (id INT PRIMARY KEY, v INT); CREATE TABLE b LIKE a;
+        "CREATE DATABASE slow; USE slow; CREATE TABLE a (id INT PRIMARY KEY, v INT); CREATE TABLE \
+         b LIKE a;
          INSERT INTO a VALUES (1, 0); INSERT INTO b VALUES (1, 0)",
     )?;
     std::thread::scope(|threads| {
         let holder = threads.spawn(|| {
             source.sql(
-                "BEGIN PESSIMISTIC; SELECT * FROM slow.b WHERE id = 1 FOR UPDATE; DO SLEEP(15); ROLLBACK",
+                "BEGIN PESSIMISTIC; SELECT * FROM slow.b WHERE id = 1 FOR UPDATE; DO SLEEP(15); \
+                 ROLLBACK",
             )
         });
         std::thread::sleep(Duration::from_secs(2));
-        source.sql("BEGIN OPTIMISTIC; UPDATE slow.a SET v = 1 WHERE id = 1; UPDATE slow.b SET v = 1 WHERE id = 1; COMMIT")?;
+        source.sql(
+            "BEGIN OPTIMISTIC; UPDATE slow.a SET v = 1 WHERE id = 1; UPDATE slow.b SET v = 1 WHERE \
+             id = 1; COMMIT",
+        )?;
         holder.join().ok().context("the other session panicked")?
     })?;
     site.expect_replicas()

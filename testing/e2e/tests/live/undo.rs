@@ -18,8 +18,10 @@ const WAYS: [Way; 3] = [Way::Script, Way::OneTransaction, Way::Parts];
 
 /// Runs `statements` in one transaction. Returns the flags that select it.
 fn mistake(site: &Site, statements: &str) -> anyhow::Result<Vec<String>> {
-    let start_ts =
-        site.source.client().sql(&format!("BEGIN; {statements}; SELECT @@tidb_current_ts; COMMIT"))?;
+    let start_ts = site
+        .source
+        .client()
+        .sql(&format!("BEGIN; {statements}; SELECT @@tidb_current_ts; COMMIT"))?;
     let start_ts = start_ts.trim();
     let stop = site.source.now()?;
     Ok(vec![format!("-txn={start_ts}"), format!("-start={start_ts}"), format!("-stop={stop}")])
@@ -49,26 +51,32 @@ fn numbers(client: SqlClient, count: u32) -> anyhow::Result<()> {
     let rows: Vec<String> = (1..=count).map(|id| format!("({id})")).collect();
     client
         .sql(&format!(
-            "CREATE DATABASE shop; CREATE TABLE shop.n (id INT PRIMARY KEY); INSERT INTO shop.n VALUES {}",
+            "CREATE DATABASE shop; CREATE TABLE shop.n (id INT PRIMARY KEY); INSERT INTO shop.n \
+             VALUES {}",
             rows.join(",")
         ))
         .map(drop)
 }
 
-/// Orders change the stock without a pause. All prices must come back at the first attempt, and no order may be lost.
+/// Orders change the stock without a pause. All prices must come back at the first attempt, and no
+/// order may be lost.
 pub(crate) fn under_writes(site: &mut Site) -> anyhow::Result<()> {
     let client = site.source.client();
     numbers(client, 500)?;
     client.sql(
-        "CREATE TABLE shop.products (id INT PRIMARY KEY, price INT, sold INT, at TIMESTAMP(6) DEFAULT NOW(6) ON UPDATE NOW(6)); \
-         INSERT INTO shop.products (id, price, sold) SELECT id, id, 0 FROM shop.n",
+        "CREATE TABLE shop.products (id INT PRIMARY KEY, price INT, sold INT, at TIMESTAMP(6) \
+         DEFAULT NOW(6) ON UPDATE NOW(6)); INSERT INTO shop.products (id, price, sold) SELECT id, \
+         id, 0 FROM shop.n",
     )?;
     let has_ended = AtomicBool::new(false);
     let sell = || {
         let mut sold = 0;
         while !has_ended.load(Ordering::Relaxed) {
             let orders = (sold..sold + 5).map(|order| {
-                format!("UPDATE shop.products SET sold = sold + 1 WHERE id = {};", order * 7 % 250 + 1)
+                format!(
+                    "UPDATE shop.products SET sold = sold + 1 WHERE id = {};",
+                    order * 7 % 250 + 1
+                )
             });
             client.sql(&orders.collect::<String>())?;
             sold += 5;
@@ -76,16 +84,19 @@ pub(crate) fn under_writes(site: &mut Site) -> anyhow::Result<()> {
         anyhow::Ok(sold)
     };
     let wrong_prices = || client.sql("SELECT COUNT(*) FROM shop.products WHERE price <> id");
-    // TiDB starts a statement again whenever one of its rows has changed, 256 times at most. So lock them singly.
-    let locks: String =
-        (1..=250).map(|id| format!("UPDATE shop.products SET price = 0 WHERE id = {id};")).collect();
+    // TiDB starts a statement again whenever one of its rows has changed, 256 times at most. So
+    // lock them singly.
+    let locks: String = (1..=250)
+        .map(|id| format!("UPDATE shop.products SET price = 0 WHERE id = {id};"))
+        .collect();
     let lose_prices = || mistake(site, &format!("{locks} UPDATE shop.products SET price = 0"));
     let undo_in = |way: Way| {
         let prices = lose_prices()?;
         let outcome = undo(site, client, way, &prices, &["-by-column"])?;
         ensure!(outcome.starts_with("500 rows") && wrong_prices()? == "0\n", "{way:?}: {outcome}");
 
-        // An undo of whole rows leaves those that were sold. The same undo by column then does the rest.
+        // An undo of whole rows leaves those that were sold. The same undo by column then does the
+        // rest.
         let prices = lose_prices()?;
         undo(site, client, way, &prices, &["-leave-conflicts"])?;
         let left: u32 = wrong_prices()?.trim().parse()?;
@@ -105,8 +116,10 @@ pub(crate) fn under_writes(site: &mut Site) -> anyhow::Result<()> {
         (undone, seller.join())
     });
     undone?;
-    let (sold, found) =
-        (sold.ok().context("the seller panicked")??, client.sql("SELECT SUM(sold) FROM shop.products")?);
+    let (sold, found) = (
+        sold.ok().context("the seller panicked")??,
+        client.sql("SELECT SUM(sold) FROM shop.products")?,
+    );
     ensure!(found.trim() == sold.to_string(), "{found} of {sold} orders are left");
     Ok(())
 }
@@ -115,7 +128,10 @@ pub(crate) fn under_writes(site: &mut Site) -> anyhow::Result<()> {
 const TYPES: [(&str, [&str; 3]); 20] = [
     ("BIGINT", ["-9223372036854775808", "9223372036854775807", "0"]),
     ("BIGINT UNSIGNED", ["18446744073709551615", "9223372036854775807", "1"]),
-    ("DECIMAL(65,30)", ["-0.000000000000000000000000000001", "99999999999999999999999999999999999.5", "0"]),
+    (
+        "DECIMAL(65,30)",
+        ["-0.000000000000000000000000000001", "99999999999999999999999999999999999.5", "0"],
+    ),
     ("FLOAT", ["0.1", "-1.5", "1e-3"]),
     ("DOUBLE", ["0.1", "-1.7976931348623157e308", "3"]),
     ("BIT(64)", ["0xFFFFFFFFFFFFFFFF", "0x31", "0"]),
@@ -159,19 +175,24 @@ pub(crate) fn every_type(site: &mut Site) -> anyhow::Result<()> {
                 "CREATE TABLE {table} (id INT {key}, v {ty}); INSERT INTO {table} VALUES {rows}"
             ))?;
             statements.push(format!("UPDATE {table} SET id = id + 8 WHERE id >= 4"));
-            statements
-                .extend((0..4).map(|id| format!("UPDATE {table} SET v = {} WHERE id = {id}", value(id + 1))));
+            statements.extend(
+                (0..4)
+                    .map(|id| format!("UPDATE {table} SET v = {} WHERE id = {id}", value(id + 1))),
+            );
         }
     }
     let before = source.dump(&["shop"])?;
-    for (way, flags) in
-        WAYS.into_iter().flat_map(|way| [(way, &[][..]), (way, &["-leave-conflicts", "-by-column"])])
+    for (way, flags) in WAYS
+        .into_iter()
+        .flat_map(|way| [(way, &[][..]), (way, &["-leave-conflicts", "-by-column"])])
     {
         let changes = mistake(site, &statements.join(";"))?;
         let outcome = undo(site, source, way, &changes, flags)?;
-        expect_contents(&source, &before).with_context(|| format!("{way:?} {flags:?}: {outcome}"))?;
+        expect_contents(&source, &before)
+            .with_context(|| format!("{way:?} {flags:?}: {outcome}"))?;
     }
-    let types = "SELECT GROUP_CONCAT(JSON_TYPE(JSON_EXTRACT(v, ELT(id % 4 + 1, '$.\"*/\\\\\"\"', '$[1]'))) ORDER BY id) FROM shop.keyed19";
+    let types = "SELECT GROUP_CONCAT(JSON_TYPE(JSON_EXTRACT(v, ELT(id % 4 + 1, '$.\"*/\\\\\"\"', \
+                 '$[1]'))) ORDER BY id) FROM shop.keyed19";
     let changes = mistake(site, &statements.join(";"))?;
     site.expect_replicas()?;
     site.drainers.clear();
@@ -197,24 +218,30 @@ pub(crate) fn scans_no_table(site: &mut Site) -> anyhow::Result<()> {
     ];
     for (name, key) in keys {
         client.sql(&format!(
-            "CREATE TABLE shop.{name} (id INT, code VARCHAR(20) NOT NULL, v INT{key}); \
-             INSERT INTO shop.{name} SELECT id, CONCAT('c', id), id FROM shop.n; ANALYZE TABLE shop.{name}"
+            "CREATE TABLE shop.{name} (id INT, code VARCHAR(20) NOT NULL, v INT{key}); INSERT INTO \
+             shop.{name} SELECT id, CONCAT('c', id), id FROM shop.n; ANALYZE TABLE shop.{name}"
         ))?;
     }
     let scans = |tables: &str| {
         client.sql(&format!(
-            "SELECT exec_count, LEFT(query_sample_text, 200) FROM information_schema.statements_summary_history \
-             WHERE table_names LIKE '%shop.{tables}%' AND plan LIKE '%FullScan%'"
+            "SELECT exec_count, LEFT(query_sample_text, 200) FROM \
+             information_schema.statements_summary_history WHERE table_names LIKE \
+             '%shop.{tables}%' AND plan LIKE '%FullScan%'"
         ))
     };
     let before = client.dump(&["shop"])?;
     // 311 rows are five full statements, and one for a single row.
     let statements = keys.map(|(name, _)| {
-        format!("UPDATE shop.{name} SET v = 0 WHERE id <= 311; UPDATE shop.{name} SET id = -id, code = id WHERE id > 20000 - 311")
+        format!(
+            "UPDATE shop.{name} SET v = 0 WHERE id <= 311; UPDATE shop.{name} SET id = -id, code = \
+             id WHERE id > 20000 - 311"
+        )
     });
     for way in WAYS {
         let changes = mistake(site, &statements.join(";"))?;
-        client.sql("SET GLOBAL tidb_enable_stmt_summary = 0; SET GLOBAL tidb_enable_stmt_summary = 1")?;
+        client.sql(
+            "SET GLOBAL tidb_enable_stmt_summary = 0; SET GLOBAL tidb_enable_stmt_summary = 1",
+        )?;
         site.reparo(
             "check",
             &[&changes[1], &changes[2], "-table=shop.by_*", &format!("-into={}", client.url())],
@@ -225,7 +252,10 @@ pub(crate) fn scans_no_table(site: &mut Site) -> anyhow::Result<()> {
         ensure!(keyed.is_empty(), "{way:?} scans a table with a key:\n{keyed}");
         let count: u32 =
             keyless.lines().filter_map(|line| line.split('\t').next()?.parse::<u32>().ok()).sum();
-        ensure!((1..=2).contains(&count), "{way:?} scans the keyless table {count} times:\n{keyless}");
+        ensure!(
+            (1..=2).contains(&count),
+            "{way:?} scans the keyless table {count} times:\n{keyless}"
+        );
         expect_contents(&client, &before)?;
     }
     Ok(())

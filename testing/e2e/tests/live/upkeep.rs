@@ -1,4 +1,5 @@
-//! Drainers with `-source` copy, compare and repair their tables in MySQL, TiDB, MariaDB and SQLite.
+//! Drainers with `-source` copy, compare and repair their tables in MySQL, TiDB, MariaDB and
+//! SQLite.
 
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -6,7 +7,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use binlog_e2e::program;
 use binlog_testkit::fixtures::testdata_dir;
-use binlog_testkit::{Mariadb, Process, Replica, SqlClient, SqlServer, TidbPart, free_port, wait_until};
+use binlog_testkit::{
+    Mariadb, Process, Replica, SqlClient, SqlServer, TidbPart, free_port, wait_until,
+};
 
 use crate::bank::Bank;
 use crate::replicate::restore;
@@ -28,9 +31,12 @@ impl Replicas {
     fn start(site: &Site, syncer: &str) -> Result<Self> {
         let mariadb = Mariadb::start()?;
         let mut all = Vec::new();
-        for server in
-            [Some(site.client(Target::Mysql)), Some(site.client(Target::Tidb)), Some(*mariadb), None]
-        {
+        for server in [
+            Some(site.client(Target::Mysql)),
+            Some(site.client(Target::Tidb)),
+            Some(*mariadb),
+            None,
+        ] {
             server.as_ref().map(drop_databases).transpose()?;
             let mut replica = replica(site, server)?;
             replica.syncer += syncer;
@@ -43,7 +49,8 @@ impl Replicas {
 
     fn each(&self, check: impl Fn(&Replica) -> Result<String> + Sync) -> Result<()> {
         std::thread::scope(|threads| {
-            let checks: Vec<_> = self.all.iter().map(|replica| threads.spawn(|| check(replica))).collect();
+            let checks: Vec<_> =
+                self.all.iter().map(|replica| threads.spawn(|| check(replica))).collect();
             checks
                 .into_iter()
                 .try_for_each(|check| check.join().ok().context("a check has panicked")?.map(drop))
@@ -53,7 +60,9 @@ impl Replicas {
     /// The drainers must find their tables equal. For `targets`, so must the test.
     fn expect_equal(&self, site: &Site, targets: &[Target]) -> Result<()> {
         let now = site.source.now()?;
-        self.each(|replica| replica.wait_for_repairs(now).and_then(|()| replica.ctl("compare", 0)))?;
+        self.each(|replica| {
+            replica.wait_for_repairs(now).and_then(|()| replica.ctl("compare", 0))
+        })?;
         let truth = site.truth(now)?;
         targets.iter().try_for_each(|target| expect_contents(&site.client(*target), &truth))
     }
@@ -74,16 +83,22 @@ pub(crate) fn by_the_guide(site: &mut Site) -> Result<()> {
     let mysql = site.client(Target::Mysql);
     let folder = tempfile::tempdir()?;
     source.sql(
-        "CREATE DATABASE shop; CREATE TABLE shop.orders (id INT PRIMARY KEY); INSERT INTO shop.orders VALUES (1), (2);
-         CREATE VIEW shop.z AS SELECT id FROM shop.orders; CREATE VIEW shop.zz AS SELECT SUM(id) s FROM shop.z",
+        "CREATE DATABASE shop; CREATE TABLE shop.orders (id INT PRIMARY KEY); INSERT INTO \
+         shop.orders VALUES (1), (2);
+         CREATE VIEW shop.z AS SELECT id FROM shop.orders; CREATE VIEW shop.zz AS SELECT SUM(id) s \
+         FROM shop.z",
     )?;
     let guide = std::fs::read_to_string(testdata_dir().join("../docs/first-replica.md"))?
         .replace("10.0.0.1:2379", &site.source.pd_address())
         .replace("10.0.0.5:4000", &format!("127.0.0.1:{}", source.port()))
         .replace("10.0.0.9", "127.0.0.1")
         .replace("3306", &mysql.port().to_string());
-    let blocks: Vec<&str> =
-        guide.split("```").skip(1).step_by(2).filter_map(|block| Some(block.split_once('\n')?.1)).collect();
+    let blocks: Vec<&str> = guide
+        .split("```")
+        .skip(1)
+        .step_by(2)
+        .filter_map(|block| Some(block.split_once('\n')?.1))
+        .collect();
     let [in_source, in_destination, config, drainer, orders @ ..] = &blocks[..] else {
         anyhow::bail!("{blocks:?}")
     };
@@ -98,15 +113,27 @@ pub(crate) fn by_the_guide(site: &mut Site) -> Result<()> {
         let programs = program("drainer").with_file_name("");
         [
             "-c".to_owned(),
-            format!("cd '{}' && PATH='{}' && exec {command}", folder.path().display(), programs.display()),
+            format!(
+                "cd '{}' && PATH='{}' && exec {command}",
+                folder.path().display(),
+                programs.display()
+            ),
         ]
     };
     let mut drainer = Process::start("bash", shell(drainer))?;
     drainer.wait_for_output("the table is equal", PATIENCE)?;
     for order in orders {
         let output = Command::new("bash").args(shell(order)).output()?;
-        let shown = order.lines().nth(1).and_then(|line| line.split_once(" as of ")).context("no output")?.0;
-        ensure!(output.status.success() && output.stdout.starts_with(shown.as_bytes()), "{output:?}");
+        let shown = order
+            .lines()
+            .nth(1)
+            .and_then(|line| line.split_once(" as of "))
+            .context("no output")?
+            .0;
+        ensure!(
+            output.status.success() && output.stdout.starts_with(shown.as_bytes()),
+            "{output:?}"
+        );
     }
     ensure!(
         drainer.stop(PATIENCE)?.success() && mysql.sql("SELECT * FROM shop.zz")? == "3\n",
@@ -118,13 +145,18 @@ pub(crate) fn by_the_guide(site: &mut Site) -> Result<()> {
 
 /// Creates 131 072 rows for each kind of handle. The keyless table has each of its rows twice.
 fn large_tables(source: SqlClient) -> Result<()> {
-    source.sql("CREATE DATABASE big; CREATE TABLE big.a (id INT PRIMARY KEY, v TEXT); INSERT INTO big.a VALUES (0, REPEAT('x', 100))")?;
+    source.sql(
+        "CREATE DATABASE big; CREATE TABLE big.a (id INT PRIMARY KEY, v TEXT); INSERT INTO big.a \
+         VALUES (0, REPEAT('x', 100))",
+    )?;
     for bit in 0..17 {
         source.sql(&format!("INSERT INTO big.a SELECT id + {}, v FROM big.a", 1 << bit))?;
     }
-    let others = "USE big; CREATE TABLE b (k VARCHAR(40) COLLATE utf8mb4_general_ci, n INT, v TEXT, PRIMARY KEY (k, n) CLUSTERED);
+    let others = "USE big; CREATE TABLE b (k VARCHAR(40) COLLATE utf8mb4_general_ci, n INT, v \
+                  TEXT, PRIMARY KEY (k, n) CLUSTERED);
          INSERT INTO b SELECT MD5(id DIV 3), id, v FROM a;
-         CREATE TABLE c (n INT, v TEXT) PARTITION BY HASH (n) PARTITIONS 2; INSERT INTO c SELECT id DIV 2, v FROM a";
+         CREATE TABLE c (n INT, v TEXT) PARTITION BY HASH (n) PARTITIONS 2; INSERT INTO c SELECT \
+         id DIV 2, v FROM a";
     source.sql(others).map(drop)
 }
 
@@ -137,7 +169,9 @@ pub(crate) fn under_faults(site: &mut Site) -> Result<()> {
     replica.expect_refusal(&["-copy"], "is no TiDB of cluster")?;
     replica.source = source.url();
     let count = |table: &str| {
-        mysql.sql(&format!("SELECT COUNT(*) FROM big.{table}")).map_or(0, |n| n.trim().parse().unwrap_or(0))
+        mysql
+            .sql(&format!("SELECT COUNT(*) FROM big.{table}"))
+            .map_or(0, |n| n.trim().parse().unwrap_or(0))
     };
     for table in ["a", "b", "c"] {
         let before = count(table);
@@ -160,7 +194,8 @@ pub(crate) fn under_faults(site: &mut Site) -> Result<()> {
     replica.ctl("compare", 0)?;
 
     replica.http("PUT", "/copy/big.c")?;
-    let copied = || count(mysql.sql("SHOW TABLES FROM big LIKE '_binlog_copy%'").unwrap_or_default().trim());
+    let copied =
+        || count(mysql.sql("SHOW TABLES FROM big LIKE '_binlog_copy%'").unwrap_or_default().trim());
     ensure!(wait_until(PATIENCE, || copied() > 0), "{}", replica.log());
     replica.kill9();
     source.sql("DELETE FROM big.c LIMIT 5; INSERT INTO big.c (n) VALUES (1), (1)")?;
@@ -191,7 +226,10 @@ fn into_a_full_server(site: &Site) -> Result<()> {
     replica.syncer += "replicate-do-table = [{ db-name = 'big', tbl-name = 'a' }]";
     replica.start(&["-copy", "-c=1"])?;
     let refusal = replica.ctl("copy-table -table big.a", 1)?;
-    ensure!(refusal.contains("is full") && small.sql("SHOW TABLES FROM big")? == "a\n", "{refusal}");
+    ensure!(
+        refusal.contains("is full") && small.sql("SHOW TABLES FROM big")? == "a\n",
+        "{refusal}"
+    );
     site.source.client().sql("INSERT INTO big.a (id) VALUES (-1)")?;
     replica.ctl("compare", 0).map(drop)
 }
@@ -206,7 +244,8 @@ pub(crate) fn under_writes(site: &mut Site) -> Result<()> {
         "ALTER TABLE bank.accounts DROP note",
         "ALTER TABLE bank.transfers DROP INDEX by_payer",
     ];
-    let length = Duration::from_secs(std::env::var("BINLOG_SECONDS").map_or(Ok(40), |text| text.parse())?);
+    let length =
+        Duration::from_secs(std::env::var("BINLOG_SECONDS").map_or(Ok(40), |text| text.parse())?);
     let source = site.source.client();
     let started_at = Instant::now();
     let bank = Bank::open(source)?;
@@ -237,20 +276,34 @@ pub(crate) fn under_writes(site: &mut Site) -> Result<()> {
 }
 
 pub(crate) fn with_routes(site: &mut Site) -> Result<()> {
-    let routes = "route = [{ source.schema = 'd1', target.schema = 'd2' }, { source.schema = 'd2', target.schema = 'd1' },
-        { source.schema = 'fb', target.schema = 'f`b' }, { source = { schema = 'shop', table = 't' }, target = { schema = 'far', table = 'u' } }]";
+    let routes =
+        "route = [{ source.schema = 'd1', target.schema = 'd2' }, { source.schema = 'd2', \
+         target.schema = 'd1' },
+        { source.schema = 'fb', target.schema = 'f`b' }, { source = { schema = 'shop', table = 't' \
+        }, target = { schema = 'far', table = 'u' } }]";
     let source = site.source.client();
-    source.sql("CREATE DATABASE shop; USE shop; CREATE TABLE t (id INT); INSERT INTO t VALUES (1); CREATE VIEW v AS SELECT t.id FROM t")?;
+    source.sql(
+        "CREATE DATABASE shop; USE shop; CREATE TABLE t (id INT); INSERT INTO t VALUES (1); CREATE \
+         VIEW v AS SELECT t.id FROM t",
+    )?;
     let mut replicas = Replicas::start(site, routes)?;
     Scenario::named("ddl")?.run(&site.source)?;
-    source.sql("USE shop; ALTER TABLE t ADD n INT; RENAME TABLE t TO old; CREATE TABLE t LIKE old; INSERT INTO t VALUES (2, 3)")?;
+    source.sql(
+        "USE shop; ALTER TABLE t ADD n INT; RENAME TABLE t TO old; CREATE TABLE t LIKE old; INSERT \
+         INTO t VALUES (2, 3)",
+    )?;
     replicas.expect_equal(site, &[])?;
     replicas.each(|replica| replica.ctl("copy-table -table shop.t", 0))?;
     for client in Target::ALL.map(|target| site.client(target)) {
-        ensure!(client.sql("SELECT old.id, v.id, u.n FROM shop.old, shop.v, far.u")? == "1\t2\t3\n");
+        ensure!(
+            client.sql("SELECT old.id, v.id, u.n FROM shop.old, shop.v, far.u")? == "1\t2\t3\n"
+        );
     }
     source.sql("CREATE DATABASE far; CREATE TABLE far.u (id INT)")?;
-    replicas.all.iter_mut().try_for_each(|replica| replica.wait_for("far.u and shop.t have one target"))
+    replicas
+        .all
+        .iter_mut()
+        .try_for_each(|replica| replica.wait_for("far.u and shop.t have one target"))
 }
 
 /// The tables have no key, so each DELETE meets a row that the destination lacks.
@@ -259,18 +312,22 @@ pub(crate) fn without_an_operator(site: &mut Site) -> Result<()> {
     source.sql("CREATE DATABASE shop; CREATE DATABASE hidden")?;
     for table in ["shop.dropped", "shop.converted", "hidden.renamed", "hidden.widened"] {
         source.sql(&format!(
-            "CREATE TABLE {table} (n DOUBLE); INSERT INTO {table} VALUES (1), (1), (2.5), (1e18), (1e-18)"
+            "CREATE TABLE {table} (n DOUBLE); INSERT INTO {table} VALUES (1), (1), (2.5), (1e18), \
+             (1e-18)"
         ))?;
     }
     let filter = "replicate-do-db = ['shop']";
     let mut replicas = Replicas::start(site, filter)?;
     source.sql(
         "USE shop; DROP TABLE dropped; FLASHBACK TABLE dropped; DELETE FROM dropped LIMIT 1;
-         RENAME TABLE hidden.renamed TO renamed; DELETE FROM renamed LIMIT 1; ALTER TABLE converted MODIFY n VARCHAR(40)",
+         RENAME TABLE hidden.renamed TO renamed; DELETE FROM renamed LIMIT 1; ALTER TABLE \
+         converted MODIFY n VARCHAR(40)",
     )?;
     replicas.expect_equal(site, &[])?;
     replicas.all.iter_mut().for_each(Replica::kill9);
-    source.sql("DELETE FROM hidden.widened LIMIT 1; ALTER TABLE hidden.widened ADD m INT DEFAULT 4")?;
+    source.sql(
+        "DELETE FROM hidden.widened LIMIT 1; ALTER TABLE hidden.widened ADD m INT DEFAULT 4",
+    )?;
     for replica in &mut replicas.all {
         replica.syncer = replica.syncer.replace(filter, "");
         replica.start(&[])?;
@@ -283,7 +340,8 @@ pub(crate) fn a_delete_finds_no_row(site: &mut Site) -> Result<()> {
     let source = site.source.client();
     let mysql = site.client(Target::Mysql);
     source.sql(
-        "CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY); INSERT INTO shop.t VALUES (1), (2)",
+        "CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY); INSERT INTO shop.t VALUES \
+         (1), (2)",
     )?;
     let mut replica = replica(site, Some(mysql))?;
     replica.start(&["-copy"])?;
@@ -303,15 +361,18 @@ pub(crate) fn a_delete_finds_no_row(site: &mut Site) -> Result<()> {
     Ok(())
 }
 
-/// TiDB's binlog has a wrong old value for a TIMESTAMP in the hour that repeats in autumn. A capture has the right one.
+/// TiDB's binlog has a wrong old value for a TIMESTAMP in the hour that repeats in autumn. A
+/// capture has the right one.
 pub(crate) fn repeated_hour(site: &mut Site) -> Result<()> {
     let source = site.source.client();
     let replicas = Replicas::start(site, "")?;
     let start = site.source.now()?;
     source.sql(
         "CREATE DATABASE autumn; USE autumn; CREATE TABLE beat (sent TIMESTAMP NULL, n INT);
-         INSERT INTO beat VALUES ('2026-10-25 00:30:00', 1), ('2026-10-25 01:30:00', 1), ('2026-10-25 00:45:00', 2);
-         SET time_zone = 'Europe/Berlin'; UPDATE beat SET n = 3 WHERE n = 2; DELETE FROM beat WHERE n = 1 LIMIT 1",
+         INSERT INTO beat VALUES ('2026-10-25 00:30:00', 1), ('2026-10-25 01:30:00', 1), \
+         ('2026-10-25 00:45:00', 2);
+         SET time_zone = 'Europe/Berlin'; UPDATE beat SET n = 3 WHERE n = 2; DELETE FROM beat \
+         WHERE n = 1 LIMIT 1",
     )?;
     replicas.expect_equal(site, &Target::ALL)?;
     drop(replicas);
@@ -319,7 +380,8 @@ pub(crate) fn repeated_hour(site: &mut Site) -> Result<()> {
     if site.mode == Mode::Capture {
         return restored;
     }
-    let error = restored.err().context("this TiDB has the right value: correct docs/guarantees.md")?;
+    let error =
+        restored.err().context("this TiDB has the right value: correct docs/guarantees.md")?;
     ensure!(error.to_string().contains("repeats in autumn"), "{error}");
     Ok(())
 }

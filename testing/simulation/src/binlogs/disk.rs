@@ -34,7 +34,9 @@ pub(super) struct Entries {
 impl Entries {
     fn apply(&mut self, entry: Entry) {
         match entry {
-            Entry::Prewrite(start_ts, Some(payload)) => drop(self.prewrites.insert(start_ts, payload)),
+            Entry::Prewrite(start_ts, Some(payload)) => {
+                drop(self.prewrites.insert(start_ts, payload))
+            }
             Entry::Prewrite(start_ts, None) => drop(self.prewrites.remove(&start_ts)),
             Entry::Marker(start_ts, Some(marker)) => drop(self.markers.insert(start_ts, marker)),
             Entry::Marker(start_ts, None) => drop(self.markers.remove(&start_ts)),

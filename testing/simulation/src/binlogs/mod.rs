@@ -37,7 +37,8 @@ impl Binlogs {
         Binlogs { tidb: Tidb::new(pump_count, scheduler), tikv: Tikv::default(), pumps }
     }
 
-    /// A pump must have each transaction up to its watermark that it has acknowledged, or name a gap.
+    /// A pump must have each transaction up to its watermark that it has acknowledged, or name a
+    /// gap.
     fn check_watermark(&self, pump: usize) {
         let Some(log) = self.log(pump) else { return };
         for id in self.tidb.commits_through(pump, log.watermark) {
@@ -61,16 +62,20 @@ impl Source for Binlogs {
             }
             Event::Pump(number, PumpEvent::AskOtherPumps(query, commit, seconds)) => {
                 let others = (0..self.pumps.len()).filter(|other| *other != number);
-                let location = resolver::find_transaction(others.map(|other| self.log(other)), &commit);
-                self.pumps[number].other_pumps_answered(query, commit, seconds, location, scheduler);
+                let location =
+                    resolver::find_transaction(others.map(|other| self.log(other)), &commit);
+                self.pumps[number]
+                    .other_pumps_answered(query, commit, seconds, location, scheduler);
             }
             Event::Pump(number, event) => {
-                let state = |this: &Self| this.log(number).map(|log| (log.watermark, log.gaps.len()));
+                let state =
+                    |this: &Self| this.log(number).map(|log| (log.watermark, log.gaps.len()));
                 let before = state(self);
                 self.pumps[number].handle(event, &mut self.tikv, scheduler);
                 if state(self) != before {
-                    scheduler
-                        .note(|| format!("pump {number} has the watermark and the gaps {:?}", state(self)));
+                    scheduler.note(|| {
+                        format!("pump {number} has the watermark and the gaps {:?}", state(self))
+                    });
                     self.check_watermark(number);
                 }
             }
@@ -103,7 +108,10 @@ impl Source for Binlogs {
     fn check(&self, truth: &Truth) {
         let logs: Vec<&Log> = self.pumps.iter().filter_map(Pump::log).collect();
         for id in truth.records.keys() {
-            assert!(logs.iter().any(|log| log.accounts_for(*id)), "no pump has the record at {id}, or a gap");
+            assert!(
+                logs.iter().any(|log| log.accounts_for(*id)),
+                "no pump has the record at {id}, or a gap"
+            );
         }
         for (id, payload) in logs.iter().flat_map(|log| &log.records) {
             assert_eq!(Some(payload), truth.records.get(id), "a pump has a wrong record at {id}");

@@ -1,4 +1,5 @@
-//! A pump that crashes. The pairing and the resolver's schedule are real. The tasks around them are a model.
+//! A pump that crashes. The pairing and the resolver's schedule are real. The tasks around them are
+//! a model.
 
 use std::time::Duration;
 
@@ -71,7 +72,8 @@ impl Pump {
     }
 
     pub(super) fn handle(&mut self, event: PumpEvent, tikv: &mut Tikv, scheduler: &mut Scheduler) {
-        let may_crash = matches!(event, PumpEvent::Binlog(..) | PumpEvent::Synced | PumpEvent::Flushed);
+        let may_crash =
+            matches!(event, PumpEvent::Binlog(..) | PumpEvent::Synced | PumpEvent::Flushed);
         match &mut self.process {
             Some(process) => process.handle(event, tikv, scheduler),
             None if matches!(event, PumpEvent::Start) => self.start(scheduler),
@@ -103,7 +105,11 @@ impl Pump {
         self.disk = disk;
         self.disk.lose_power(scheduler);
         let goes_back = self.disk.current.watermark < log.watermark;
-        scheduler.reach(if goes_back { "a crash lowers a pump's watermark" } else { "a pump crashes" });
+        scheduler.reach(if goes_back {
+            "a crash lowers a pump's watermark"
+        } else {
+            "a pump crashes"
+        });
         scheduler.cancel(|event| matches!(event, Event::Pump(number, _) if *number == self.number));
         let is_long = scheduler.faults.has_long_outages && scheduler.chance(0.5);
         let outage = if is_long {
@@ -220,10 +226,16 @@ impl Process {
             match finished {
                 (Caller::Tidb(_), Write::Prewrite(_), Err(_)) => {}
                 (Caller::Tidb(call), ..) => scheduler.send(Event::Tidb(TidbEvent::Answered(call))),
-                (Caller::Resolver(query), Write::CommitUnlessLate(commit), Err(Error::LateCommit { .. })) => {
+                (
+                    Caller::Resolver(query),
+                    Write::CommitUnlessLate(commit),
+                    Err(Error::LateCommit { .. }),
+                ) => {
                     scheduler.soon(self.own(PumpEvent::AskOtherPumps(query, commit, 0)));
                 }
-                (Caller::Resolver(query), ..) => self.end_query(&query, OutcomeReply::Unknown, scheduler),
+                (Caller::Resolver(query), ..) => {
+                    self.end_query(&query, OutcomeReply::Unknown, scheduler)
+                }
             }
         }
         self.store.advance();
@@ -250,7 +262,9 @@ impl Process {
             now,
         );
         let oracle_time = Ts::compose(now.as_millis() as u64, 0);
-        for (prewrite, kind) in self.schedule.take_due(&unresolved, now, Some(oracle_time), usize::MAX) {
+        for (prewrite, kind) in
+            self.schedule.take_due(&unresolved, now, Some(oracle_time), usize::MAX)
+        {
             self.ask_tikv(Query { prewrite, kind, report: None }, scheduler);
         }
         self.is_check_scheduled = false;

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use binlog_cluster::TxnStatus;
-use binlog_server::internals::{OutcomeQuery, OutcomeReply, may_be_lost, needs_gc_safe_point, read_status};
+use binlog_server::internals::{
+    OutcomeQuery, OutcomeReply, may_be_lost, needs_gc_safe_point, read_status,
+};
 use binlog_storage::Commit;
 use binlog_types::{CommitTs, RecordId};
 
@@ -20,7 +22,12 @@ pub(super) enum Location {
     Unknown,
 }
 
-pub(super) fn ask_tikv(tikv: &mut Tikv, query: &Query, watermark: CommitTs, time: Duration) -> OutcomeReply {
+pub(super) fn ask_tikv(
+    tikv: &mut Tikv,
+    query: &Query,
+    watermark: CommitTs,
+    time: Duration,
+) -> OutcomeReply {
     let prewrite = &query.prewrite;
     let now = tikv.next_ts(time);
     let OutcomeQuery::Status { rollback_if_not_exist } = query.kind else {
@@ -33,8 +40,11 @@ pub(super) fn ask_tikv(tikv: &mut Tikv, query: &Query, watermark: CommitTs, time
     };
     let lost_through =
         may_be_lost(prewrite.start_ts, watermark, tikv.gc_safe_point).then_some(tikv.gc_safe_point);
-    let status =
-        tikv.check_txn_status(prewrite.start_ts, now, rollback_if_not_exist && lost_through.is_none());
+    let status = tikv.check_txn_status(
+        prewrite.start_ts,
+        now,
+        rollback_if_not_exist && lost_through.is_none(),
+    );
     let has_asked_pd = rollback_if_not_exist || needs_gc_safe_point(status, prewrite, now);
     read_status(status, prewrite, now, lost_through.filter(|_| has_asked_pd))
 }

@@ -1,4 +1,5 @@
-//! A store in memory. The pairing is real. The writer, the flusher and the recovery around it are a model.
+//! A store in memory. The pairing is real. The writer, the flusher and the recovery around it are a
+//! model.
 
 use std::time::Duration;
 
@@ -54,7 +55,13 @@ impl Store {
                 Marker::Commit(commit_ts) => {
                     let kind = info.map_or(RecordKind::MissingPrewrite, RecordKind::Transaction);
                     let marker_location = MarkerLocation::OwnKey;
-                    commits.push(FinishedRecord { commit_ts, start_ts, extra: None, marker_location, kind });
+                    commits.push(FinishedRecord {
+                        commit_ts,
+                        start_ts,
+                        extra: None,
+                        marker_location,
+                        kind,
+                    });
                 }
             }
         }
@@ -77,8 +84,11 @@ impl Store {
     pub(super) fn add(&mut self, write: Write, scheduler: &mut Scheduler) -> WriteResult {
         match write {
             Write::Prewrite(prewrite) => {
-                let action =
-                    self.pairing.add_prewrite(prewrite.start_ts, info(&prewrite.payload), scheduler.now)?;
+                let action = self.pairing.add_prewrite(
+                    prewrite.start_ts,
+                    info(&prewrite.payload),
+                    scheduler.now,
+                )?;
                 if action == PrewriteAction::Store {
                     self.batch.push(Entry::Prewrite(prewrite.start_ts, Some(prewrite.payload)));
                 }
@@ -86,23 +96,34 @@ impl Store {
             Write::Commit(commit) => return self.add_commit(&commit, true, scheduler),
             Write::CommitUnlessLate(commit) => return self.add_commit(&commit, false, scheduler),
             Write::Rollback(start_ts) => match self.pairing.add_rollback(start_ts)? {
-                RollbackAction::DeletePrewrite(_) => self.batch.push(Entry::Prewrite(start_ts, None)),
+                RollbackAction::DeletePrewrite(_) => {
+                    self.batch.push(Entry::Prewrite(start_ts, None))
+                }
                 RollbackAction::KeepGap | RollbackAction::NoPrewrite => {}
             },
-            Write::OutcomeLost { start_ts, through } => match self.pairing.lose_outcome(start_ts, through) {
-                LostOutcomeAction::StoreMarker(range) => {
-                    scheduler.reach("an outcome is lost");
-                    self.batch.push(Entry::Marker(start_ts, Some(Marker::Lost(range))));
+            Write::OutcomeLost { start_ts, through } => {
+                match self.pairing.lose_outcome(start_ts, through) {
+                    LostOutcomeAction::StoreMarker(range) => {
+                        scheduler.reach("an outcome is lost");
+                        self.batch.push(Entry::Marker(start_ts, Some(Marker::Lost(range))));
+                    }
+                    LostOutcomeAction::DeletePrewrite(_) => {
+                        self.batch.push(Entry::Prewrite(start_ts, None))
+                    }
+                    LostOutcomeAction::NoPrewrite => {}
                 }
-                LostOutcomeAction::DeletePrewrite(_) => self.batch.push(Entry::Prewrite(start_ts, None)),
-                LostOutcomeAction::NoPrewrite => {}
-            },
+            }
             other => panic!("nobody sends {other:?}"),
         }
         Ok(())
     }
 
-    fn add_commit(&mut self, commit: &Commit, keeps_late: bool, scheduler: &mut Scheduler) -> WriteResult {
+    fn add_commit(
+        &mut self,
+        commit: &Commit,
+        keeps_late: bool,
+        scheduler: &mut Scheduler,
+    ) -> WriteResult {
         let Commit { start_ts, commit_ts, .. } = *commit;
         match self.pairing.add_commit(start_ts, commit_ts, None, MarkerLocation::OwnKey)? {
             CommitAction::Store { .. } => {
@@ -110,7 +131,8 @@ impl Store {
             }
             CommitAction::AlreadyStored => {}
             CommitAction::LookIntoLog => {
-                let late = Error::LateCommit { start_ts, commit_ts, watermark: self.pairing.watermark() };
+                let late =
+                    Error::LateCommit { start_ts, commit_ts, watermark: self.pairing.watermark() };
                 let is_in_log = self.log.records.contains_key(&RecordId { commit_ts, start_ts });
                 if !is_in_log && !keeps_late {
                     return Err(late);
@@ -158,7 +180,8 @@ impl Store {
             }
         }
         let all = Range { after: CommitTs::ZERO, through: CommitTs::MAX };
-        self.log.gaps = [self.pairing.commit_gaps(all, usize::MAX), self.pairing.lost_gaps(all)].concat();
+        self.log.gaps =
+            [self.pairing.commit_gaps(all, usize::MAX), self.pairing.lost_gaps(all)].concat();
     }
 
     /// False: a flush is running already.

@@ -1,7 +1,8 @@
 //! A model of TiDB. Each transaction has a server of its own, which may die at each step.
 //!
-//! A transaction sends its prewrite to a pump while it locks its primary key in TiKV. After a timeout, it tries another
-//! pump. When both are done, it takes a commit_ts, commits in TiKV, and reports the outcome to the pump that answered.
+//! A transaction sends its prewrite to a pump while it locks its primary key in TiKV. After a
+//! timeout, it tries another pump. When both are done, it takes a commit_ts, commits in TiKV, and
+//! reports the outcome to the pump that answered.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,7 +23,8 @@ const KEYS: Key = 16;
 /// So few that rows often take the unique value of another row.
 const UNIQUE_VALUES: u8 = 20;
 const MAX_PREWRITE_CALLS: usize = 4;
-/// The longest pause between two reports of an outcome. Unlike the real TiDB, the model never gives up.
+/// The longest pause between two reports of an outcome. Unlike the real TiDB, the model never gives
+/// up.
 const MAX_REPORT_PAUSE: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
@@ -46,7 +48,8 @@ pub(super) struct Tidb {
     timeout: Duration,
     remaining_transactions: usize,
     running: BTreeMap<StartTs, Transaction>,
-    /// The transactions that have taken a commit_ts, with the pump that has acknowledged their prewrite.
+    /// The transactions that have taken a commit_ts, with the pump that has acknowledged their
+    /// prewrite.
     commit_pumps: BTreeMap<RecordId, usize>,
 }
 
@@ -65,7 +68,11 @@ impl Tidb {
     }
 
     /// The transactions of a pump that have committed up to `through`, or still may.
-    pub(super) fn commits_through(&self, pump: usize, through: CommitTs) -> impl Iterator<Item = RecordId> {
+    pub(super) fn commits_through(
+        &self,
+        pump: usize,
+        through: CommitTs,
+    ) -> impl Iterator<Item = RecordId> {
         let commits = self.commit_pumps.range(..=RecordId::last_at(through));
         commits.filter(move |(_, own)| **own == pump).map(|(id, _)| *id)
     }
@@ -79,9 +86,9 @@ impl Tidb {
     ) {
         let start_ts = match event {
             TidbEvent::Begin => return self.begin(tikv, scheduler, truth),
-            TidbEvent::Lock(start_ts) | TidbEvent::TakeCommitTs(start_ts) | TidbEvent::Commit(start_ts) => {
-                start_ts
-            }
+            TidbEvent::Lock(start_ts)
+            | TidbEvent::TakeCommitTs(start_ts)
+            | TidbEvent::Commit(start_ts) => start_ts,
             TidbEvent::Answered(call) | TidbEvent::TimedOut(call) => call.start_ts,
         };
         let Some(transaction) = self.running.get_mut(&start_ts) else { return };
@@ -91,7 +98,8 @@ impl Tidb {
         }
         let was_ready = transaction.is_ready();
         match event {
-            TidbEvent::Answered(call) | TidbEvent::TimedOut(call) if call.number != transaction.calls => {}
+            TidbEvent::Answered(call) | TidbEvent::TimedOut(call)
+                if call.number != transaction.calls => {}
             TidbEvent::Answered(_) if has_outcome => self.end(start_ts),
             TidbEvent::TimedOut(_) if has_outcome => self.call(start_ts, scheduler),
             _ if has_outcome => {}
@@ -107,7 +115,9 @@ impl Tidb {
                 tikv.roll_back(start_ts);
                 self.report(start_ts, Write::Rollback(start_ts), scheduler);
             }
-            TidbEvent::TakeCommitTs(_) if was_ready => self.take_commit_ts(start_ts, tikv, scheduler),
+            TidbEvent::TakeCommitTs(_) if was_ready => {
+                self.take_commit_ts(start_ts, tikv, scheduler)
+            }
             TidbEvent::Commit(_) => self.commit(start_ts, tikv, scheduler, truth),
             TidbEvent::TakeCommitTs(_) | TidbEvent::Begin => {}
         }
@@ -122,7 +132,11 @@ impl Tidb {
 
     fn die(&mut self, start_ts: StartTs, scheduler: &mut Scheduler) {
         let is_locked = self.running[&start_ts].is_locked;
-        scheduler.reach(if is_locked { "TiDB dies with a lock" } else { "TiDB dies before it has a lock" });
+        scheduler.reach(if is_locked {
+            "TiDB dies with a lock"
+        } else {
+            "TiDB dies before it has a lock"
+        });
         self.commit_pumps.retain(|id, _| id.start_ts != start_ts);
         self.end(start_ts);
     }
@@ -171,16 +185,26 @@ impl Tidb {
         let count = rng.random_range(1..=3);
         let keys = free_keys.choose_multiple(rng, count);
         let current = |key| truth.value_at(key, CommitTs::MAX);
-        let used =
-            (0..KEYS).filter(|key| !keys.contains(key)).map(current).chain(others.iter().map(|c| c.new));
+        let used = (0..KEYS)
+            .filter(|key| !keys.contains(key))
+            .map(current)
+            .chain(others.iter().map(|c| c.new));
         let used: Vec<u8> = used.flatten().map(|value| value.unique).collect();
-        let mut free_values: Vec<u8> = (0..UNIQUE_VALUES).filter(|unique| !used.contains(unique)).collect();
+        let mut free_values: Vec<u8> =
+            (0..UNIQUE_VALUES).filter(|unique| !used.contains(unique)).collect();
         free_values.shuffle(rng);
         let change = |key| {
             let unique = free_values.pop().filter(|_| rng.random_bool(0.8));
-            Change { key, old: current(key), new: unique.map(|unique| Value { unique, other: rng.random() }) }
+            Change {
+                key,
+                old: current(key),
+                new: unique.map(|unique| Value { unique, other: rng.random() }),
+            }
         };
-        keys.into_iter().map(change).filter(|change| change.old.is_some() || change.new.is_some()).collect()
+        keys.into_iter()
+            .map(change)
+            .filter(|change| change.old.is_some() || change.new.is_some())
+            .collect()
     }
 
     /// Sends the prewrite to any pump, or the outcome to the pump that has the prewrite.
@@ -213,14 +237,22 @@ impl Tidb {
             }
             transaction.commit_ts = Some(commit_ts);
             if !transaction.is_faulty {
-                self.commit_pumps
-                    .insert(RecordId { commit_ts, start_ts: transaction.start_ts }, transaction.pump);
+                self.commit_pumps.insert(
+                    RecordId { commit_ts, start_ts: transaction.start_ts },
+                    transaction.pump,
+                );
             }
             scheduler.soon(Event::Tidb(TidbEvent::Commit(transaction.start_ts)));
         }
     }
 
-    fn commit(&mut self, start_ts: StartTs, tikv: &mut Tikv, scheduler: &mut Scheduler, truth: &mut Truth) {
+    fn commit(
+        &mut self,
+        start_ts: StartTs,
+        tikv: &mut Tikv,
+        scheduler: &mut Scheduler,
+        truth: &mut Truth,
+    ) {
         let Transaction { commit_ts, changes, is_faulty, .. } = &self.running[&start_ts];
         let id = RecordId { commit_ts: commit_ts.unwrap(), start_ts };
         let is_faulty = *is_faulty;
@@ -246,7 +278,11 @@ impl Tidb {
     fn report(&mut self, start_ts: StartTs, outcome: Write, scheduler: &mut Scheduler) {
         let transaction = self.running.get_mut(&start_ts).unwrap();
         transaction.outcome = Some(outcome);
-        if transaction.is_acknowledged { self.call(start_ts, scheduler) } else { self.end(start_ts) }
+        if transaction.is_acknowledged {
+            self.call(start_ts, scheduler)
+        } else {
+            self.end(start_ts)
+        }
     }
 }
 

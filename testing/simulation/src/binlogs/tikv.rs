@@ -1,4 +1,5 @@
-//! A model of PD and TiKV, as TiDB and the resolver see them: timestamps, the primary keys of transactions, and GC.
+//! A model of PD and TiKV, as TiDB and the resolver see them: timestamps, the primary keys of
+//! transactions, and GC.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -34,7 +35,8 @@ impl Tikv {
 
     /// False: the transaction was rolled back.
     pub(super) fn lock(&mut self, start_ts: StartTs, ttl_ms: u64) -> bool {
-        *self.statuses.entry(start_ts).or_insert(TxnStatus::Locked { ttl_ms }) != TxnStatus::RolledBack
+        *self.statuses.entry(start_ts).or_insert(TxnStatus::Locked { ttl_ms })
+            != TxnStatus::RolledBack
     }
 
     /// False: the transaction was rolled back.
@@ -72,7 +74,8 @@ impl Tikv {
                 TxnStatus::RolledBack
             }
             TxnStatus::NotFound if rollback_if_not_exist => {
-                // Not `roll_back`: the transaction may have committed before GC deleted its outcome.
+                // Not `roll_back`: the transaction may have committed before GC deleted its
+                // outcome.
                 self.statuses.insert(start_ts, TxnStatus::RolledBack);
                 TxnStatus::RolledBackUnseen
             }
@@ -80,14 +83,25 @@ impl Tikv {
         }
     }
 
-    pub(super) fn set_service_safe_point(&mut self, pump: usize, safe_point: Option<Ts>, now: Duration) {
+    pub(super) fn set_service_safe_point(
+        &mut self,
+        pump: usize,
+        safe_point: Option<Ts>,
+        now: Duration,
+    ) {
         self.service_safe_points.remove(&pump);
-        self.service_safe_points.extend(safe_point.map(|ts| (pump, (ts, now + SERVICE_SAFE_POINT_TTL))));
+        self.service_safe_points
+            .extend(safe_point.map(|ts| (pump, (ts, now + SERVICE_SAFE_POINT_TTL))));
     }
 
-    /// Deletes all outcomes up to the safe point. The real GC does so if their keys were written again.
+    /// Deletes all outcomes up to the safe point. The real GC does so if their keys were written
+    /// again.
     pub(super) fn collect_garbage(&mut self, now: Duration) {
-        let held = self.service_safe_points.values().filter(|(_, expires)| *expires > now).map(|(ts, _)| *ts);
+        let held = self
+            .service_safe_points
+            .values()
+            .filter(|(_, expires)| *expires > now)
+            .map(|(ts, _)| *ts);
         let safe_point = held.fold(ts_at(now.saturating_sub(GC_LIFETIME)), Ts::min);
         self.gc_safe_point = self.gc_safe_point.max(safe_point.into());
         self.statuses.retain(|start_ts, status| match status {

@@ -1,4 +1,5 @@
-//! A cluster whose pumps capture from TiKV, while regions split, merge and move, stores fail, and messages arrive late.
+//! A cluster whose pumps capture from TiKV, while regions split, merge and move, stores fail, and
+//! messages arrive late.
 
 mod replica;
 mod tikv;
@@ -33,10 +34,16 @@ pub(crate) struct Capture {
 impl Capture {
     pub(crate) fn new(scheduler: &mut Scheduler) -> Self {
         let tikv = Tikv::new(&mut scheduler.rng);
-        let replicas =
-            (0..scheduler.rng.random_range(1..=2)).map(|_| Replica::new(&tikv, scheduler)).collect();
+        let replicas = (0..scheduler.rng.random_range(1..=2))
+            .map(|_| Replica::new(&tikv, scheduler))
+            .collect();
         scheduler.after(Duration::ZERO, Event::CaptureStep);
-        Capture { tikv, replicas, steps: 0, heartbeat: *[0.05, 0.5].choose(&mut scheduler.rng).unwrap() }
+        Capture {
+            tikv,
+            replicas,
+            steps: 0,
+            heartbeat: *[0.05, 0.5].choose(&mut scheduler.rng).unwrap(),
+        }
     }
 
     /// Begins a transaction or a fault, or does nothing.
@@ -78,7 +85,9 @@ impl Capture {
         let store = scheduler.rng.random_range(1..=STORES);
         if self.tikv.regions.get(region).is_some_and(|region| region.store != store) {
             self.tikv.regions.transfer(region, store);
-            self.replicas.iter_mut().for_each(|replica| replica.feed.region_changed(region, Some(store)));
+            self.replicas
+                .iter_mut()
+                .for_each(|replica| replica.feed.region_changed(region, Some(store)));
         }
     }
 
@@ -109,10 +118,13 @@ impl Capture {
                 commit_ts: CommitTs::new(row.commit_ts),
                 start_ts: StartTs::new(row.start_ts),
             });
-            if let Some((id, changes)) = id.and_then(|id| self.tikv.transactions.committed.get_key_value(&id))
+            if let Some((id, changes)) =
+                id.and_then(|id| self.tikv.transactions.committed.get_key_value(&id))
             {
-                let changes: Vec<_> =
-                    changes.iter().filter_map(|(key, images)| self.tikv.row_change(key, images)).collect();
+                let changes: Vec<_> = changes
+                    .iter()
+                    .filter_map(|(key, images)| self.tikv.row_change(key, images))
+                    .collect();
                 if !changes.is_empty() {
                     truth.commit(*id, &changes);
                 }
@@ -135,8 +147,11 @@ impl Source for Capture {
             scheduler.end_faults();
         }
         self.work(scheduler, truth);
-        let pause =
-            scheduler.up_to(Duration::from_millis(if self.steps < STEPS_WITH_FAULTS { 20 } else { 200 }));
+        let pause = scheduler.up_to(Duration::from_millis(if self.steps < STEPS_WITH_FAULTS {
+            20
+        } else {
+            200
+        }));
         scheduler.after(pause, Event::CaptureStep);
     }
 
@@ -159,7 +174,8 @@ impl Source for Capture {
     }
 
     fn is_finished(&self, truth: &Truth) -> bool {
-        let has_passed = |pump| self.log(pump).is_some_and(|log| log.watermark >= truth.last_commit_ts());
+        let has_passed =
+            |pump| self.log(pump).is_some_and(|log| log.watermark >= truth.last_commit_ts());
         self.tikv.transactions.running() == 0 && (0..self.replicas.len()).all(has_passed)
     }
 
@@ -168,7 +184,8 @@ impl Source for Capture {
             for (id, payload) in
                 truth.records.iter().filter(|(id, _)| Some(id.commit_ts) > log.captured_after)
             {
-                let is_right = log.records.get(id).map_or(log.accounts_for(*id), |stored| stored == payload);
+                let is_right =
+                    log.records.get(id).map_or(log.accounts_for(*id), |stored| stored == payload);
                 assert!(is_right, "a replica has neither the right record at {id} nor a gap");
             }
         }

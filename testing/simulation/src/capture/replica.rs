@@ -1,6 +1,7 @@
 //! A pump that captures. Its change feed is real. The recorder and the store are a model.
 //!
-//! Whatever happens, the change feed must return each committed transaction once, whole, and in order.
+//! Whatever happens, the change feed must return each committed transaction once, whole, and in
+//! order.
 
 use std::time::Duration;
 
@@ -67,10 +68,14 @@ impl Replica {
         self.down_until = Some(scheduler.now + scheduler.up_to(Duration::from_secs(3)));
     }
 
-    /// Continues at the watermark. After a long outage, TiKV no longer has those versions, or the store is new.
+    /// Continues at the watermark. After a long outage, TiKV no longer has those versions, or the
+    /// store is new.
     fn start(&mut self, tikv: &mut Tikv, scheduler: &mut Scheduler) {
         if scheduler.faults.has_long_outages && scheduler.chance(0.7) {
-            let range = Range { after: self.log.watermark, through: CommitTs::new(tikv.transactions.read()) };
+            let range = Range {
+                after: self.log.watermark,
+                through: CommitTs::new(tikv.transactions.read()),
+            };
             if scheduler.chance(0.3) {
                 self.log.records.clear();
                 self.log.captured_after = Some(range.through);
@@ -102,13 +107,16 @@ impl Replica {
         let store = rng.random_range(1..=STORES);
         let Tikv { regions, transactions, down, .. } = tikv;
         match rng.random_range(0..100) {
-            0..10 => self.feed.begin_scan(regions, |range, after| transactions.scan(range, after), rng),
+            0..10 => {
+                self.feed.begin_scan(regions, |range, after| transactions.scan(range, after), rng)
+            }
             10..15 if !self.answers.is_empty() => return self.answer(tikv, scheduler),
             15 => self.flushed_through = self.log.watermark,
             _ if down.contains_key(&store) => {}
             20..25 => {
                 let read_ts = transactions.read();
-                let resolved = |region| transactions.resolved(&regions.get(region).unwrap().range, read_ts);
+                let resolved =
+                    |region| transactions.resolved(&regions.get(region).unwrap().range, read_ts);
                 self.feed.resolve(store, resolved, rng);
             }
             25..60 => {
@@ -130,7 +138,8 @@ impl Replica {
                 Vec::new()
             }
             Answer::Locks { region, range, through } => {
-                let (any_alive, sent) = tikv.transactions.resolve_locks(&range, through, &tikv.regions, rng);
+                let (any_alive, sent) =
+                    tikv.transactions.resolve_locks(&range, through, &tikv.regions, rng);
                 self.client.locks_resolved(region, any_alive, now);
                 sent
             }
@@ -170,17 +179,22 @@ impl Replica {
         assert!(range.after <= range.through, "the resolved timestamp goes back: {range}");
         let changes: Vec<Change> =
             std::iter::from_fn(|| self.client.next_change(range.through).unwrap()).collect();
-        let returned: Vec<_> =
-            changes.iter().map(|change| (&change.transaction, &change.key, &change.images)).collect();
+        let returned: Vec<_> = changes
+            .iter()
+            .map(|change| (&change.transaction, &change.key, &change.images))
+            .collect();
         let committed = tikv
             .transactions
             .committed
             .range(RecordId::last_at(range.after)..RecordId::last_at(range.through));
-        let committed =
-            committed.flat_map(|(id, changes)| changes.iter().map(move |(key, images)| (id, key, images)));
+        let committed = committed
+            .flat_map(|(id, changes)| changes.iter().map(move |(key, images)| (id, key, images)));
         let expected: Vec<_> =
             committed.filter(|(_, key, images)| tikv.row_change(key, images).is_some()).collect();
-        assert!(returned == expected, "in {range}, the change feed returns {returned:?}, not {expected:?}");
+        assert!(
+            returned == expected,
+            "in {range}, the change feed returns {returned:?}, not {expected:?}"
+        );
         for transaction in changes.chunk_by(|a, b| a.transaction == b.transaction) {
             let rows: Vec<_> =
                 transaction.iter().filter_map(|c| tikv.row_change(&c.key, &c.images)).collect();

@@ -1,7 +1,7 @@
 //! Recordings of the change feed of a real TiKV. `testdata/README.md` describes them.
 //!
-//! A [`Player`] plays one to any number of clients. [`FakeCluster::for_change_feed`](crate::FakeCluster::for_change_feed)
-//! serves it over gRPC.
+//! A [`Player`] plays one to any number of clients.
+//! [`FakeCluster::for_change_feed`](crate::FakeCluster::for_change_feed) serves it over gRPC.
 
 mod player;
 
@@ -61,7 +61,8 @@ impl Frame {
 /// # Errors
 /// When it is missing or damaged.
 pub fn read(name: &str, file: &str) -> anyhow::Result<Vec<Frame>> {
-    let mut bytes = load(&testdata_dir().join("change-feed").join(name).join(format!("{file}.bin.zst")))?;
+    let mut bytes =
+        load(&testdata_dir().join("change-feed").join(name).join(format!("{file}.bin.zst")))?;
     let mut frames = Vec::new();
     while bytes.has_remaining() {
         let time = Duration::from_nanos(bytes.get_u64_le());
@@ -84,14 +85,23 @@ pub fn read(name: &str, file: &str) -> anyhow::Result<Vec<Frame>> {
 pub(crate) fn idle_regions(count: u64) -> Vec<Frame> {
     let boundary = |number: u64| match number % count {
         0 => Bytes::new(),
-        _ => crate::fake_cluster::keys::encode(&[&b"t\x81"[..], &number.to_be_bytes()].concat()).into(),
+        _ => crate::fake_cluster::keys::encode(&[&b"t\x81"[..], &number.to_be_bytes()].concat())
+            .into(),
     };
     let messages = (1..=count).flat_map(|region_id| {
         let start_key = boundary(region_id - 1);
         let end_key = boundary(region_id);
-        let request =
-            ChangeDataRequest { region_id, request_id: 1, start_key, end_key, ..Default::default() };
-        [Message::Request(request), Message::Event(message_of_rows(region_id, 1, vec![initialized()]))]
+        let request = ChangeDataRequest {
+            region_id,
+            request_id: 1,
+            start_key,
+            end_key,
+            ..Default::default()
+        };
+        [
+            Message::Request(request),
+            Message::Event(message_of_rows(region_id, 1, vec![initialized()])),
+        ]
     });
     messages.map(|message| Frame { time: Duration::ZERO, store: 1, message }).collect()
 }
@@ -105,7 +115,8 @@ pub fn first_checkpoint(frames: &[Frame]) -> CommitTs {
     CommitTs::new(checkpoint.unwrap_or_default())
 }
 
-/// The messages that have the values of all changes, by start_ts and key. Includes changes that were rolled back.
+/// The messages that have the values of all changes, by start_ts and key. Includes changes that
+/// were rolled back.
 pub fn changes_with_values(frames: &[Frame]) -> HashMap<(u64, Bytes), Row> {
     let has_values = |row: &&Row| {
         matches!(row.r#type(), LogType::Prewrite | LogType::Committed)
@@ -120,10 +131,17 @@ fn initialized() -> Row {
     Row { r#type: LogType::Initialized as i32, ..Row::default() }
 }
 
-pub(crate) fn message_of_rows(region_id: u64, request_id: u64, entries: Vec<Row>) -> ChangeDataEvent {
+pub(crate) fn message_of_rows(
+    region_id: u64,
+    request_id: u64,
+    entries: Vec<Row>,
+) -> ChangeDataEvent {
     message(region_id, request_id, Body::Entries(Entries { entries }))
 }
 
 fn message(region_id: u64, request_id: u64, body: Body) -> ChangeDataEvent {
-    ChangeDataEvent { events: vec![Event { region_id, request_id, event: Some(body) }], resolved_ts: None }
+    ChangeDataEvent {
+        events: vec![Event { region_id, request_id, event: Some(body) }],
+        resolved_ts: None,
+    }
 }

@@ -1,6 +1,7 @@
 //! Plays a recording of a change feed to clients, with the errors that the recorded stores sent.
 //!
-//! A client may subscribe at any time, also later than the recorded one. It then first gets what a scan would find.
+//! A client may subscribe at any time, also later than the recorded one. It then first gets what a
+//! scan would find.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -43,7 +44,8 @@ pub struct Player {
 #[derive(Debug)]
 struct Recorded {
     region: Region,
-    /// By request id. After regions were merged, that client had one subscription for the keys of each of them.
+    /// By request id. After regions were merged, that client had one subscription for the keys of
+    /// each of them.
     parts: BTreeMap<u64, Part>,
     /// The request id of each subscribed client.
     subscribers: BTreeMap<u64, u64>,
@@ -89,8 +91,9 @@ impl Progress {
     fn add(&mut self, row: &Row) {
         match self {
             Progress::Scanning(rows) if row.r#type() == LogType::Initialized => {
-                let (prewrites, ends): (Vec<Row>, Vec<Row>) =
-                    std::mem::take(rows).into_iter().partition(|row| row.r#type() == LogType::Prewrite);
+                let (prewrites, ends): (Vec<Row>, Vec<Row>) = std::mem::take(rows)
+                    .into_iter()
+                    .partition(|row| row.r#type() == LogType::Prewrite);
                 *self = Progress::Live(HashMap::new());
                 prewrites.iter().chain(&ends).for_each(|row| self.add(row));
             }
@@ -109,13 +112,18 @@ impl Progress {
 impl Player {
     /// Creates a player for these frames. It has played none of them.
     pub fn new(frames: &[Frame]) -> Self {
-        Player { values: changes_with_values(frames), recorded: BTreeMap::new(), committed: BTreeMap::new() }
+        Player {
+            values: changes_with_values(frames),
+            recorded: BTreeMap::new(),
+            committed: BTreeMap::new(),
+        }
     }
 
     /// The regions with keys from `start` to `end`, in order. Each has one peer, its leader.
     pub fn regions(&self, start: &[u8], end: &[u8]) -> Vec<Region> {
         let all = self.recorded.values().map(|recorded| &recorded.region);
-        let mut regions: Vec<Region> = all.filter(|region| overlaps(region, start, end)).cloned().collect();
+        let mut regions: Vec<Region> =
+            all.filter(|region| overlaps(region, start, end)).cloned().collect();
         regions.sort_by(|a, b| a.start_key.cmp(&b.start_key));
         regions
     }
@@ -127,13 +135,18 @@ impl Player {
 
     /// Ends one subscription of a client.
     pub fn unsubscribe(&mut self, client: u64, store: u64, region: u64) {
-        self.recorded.get_mut(&(store, region)).map(|recorded| recorded.subscribers.remove(&client));
+        self.recorded
+            .get_mut(&(store, region))
+            .map(|recorded| recorded.subscribers.remove(&client));
     }
 
     /// The clients that have subscribed a region of this store, each with its request id.
     pub(crate) fn subscribers(&self, store: u64, region: u64) -> Vec<(u64, u64)> {
-        let subscribers =
-            self.recorded.get(&(store, region)).into_iter().flat_map(|recorded| &recorded.subscribers);
+        let subscribers = self
+            .recorded
+            .get(&(store, region))
+            .into_iter()
+            .flat_map(|recorded| &recorded.subscribers);
         subscribers.map(|(client, request_id)| (*client, *request_id)).collect()
     }
 
@@ -151,8 +164,10 @@ impl Player {
     /// Whether the frame has changes of a region that no client has subscribed.
     pub(crate) fn lacks_subscriber(&self, frame: &Frame) -> bool {
         let Message::Event(message) = &frame.message else { return false };
-        let mut regions =
-            message.events.iter().filter_map(|event| self.recorded.get(&(frame.store, event.region_id)));
+        let mut regions = message
+            .events
+            .iter()
+            .filter_map(|event| self.recorded.get(&(frame.store, event.region_id)));
         regions.any(|recorded| recorded.subscribers.is_empty())
     }
 
@@ -170,10 +185,16 @@ impl Player {
         match &frame.message {
             Message::Request(request) => self.begin_subscription(frame.store, request),
             Message::Event(message) => {
-                let mut deliveries: Vec<Delivery> =
-                    message.events.iter().flat_map(|event| self.play_event(frame.store, event)).collect();
+                let mut deliveries: Vec<Delivery> = message
+                    .events
+                    .iter()
+                    .flat_map(|event| self.play_event(frame.store, event))
+                    .collect();
                 deliveries.extend(
-                    message.resolved_ts.iter().flat_map(|resolved| self.play_resolved(frame.store, resolved)),
+                    message
+                        .resolved_ts
+                        .iter()
+                        .flat_map(|resolved| self.play_resolved(frame.store, resolved)),
                 );
                 deliveries
             }
@@ -208,7 +229,10 @@ impl Player {
                 parts = earlier.parts;
             }
         }
-        parts.insert(request.request_id, Part { progress: Progress::Scanning(Vec::new()), resolved: 0 });
+        parts.insert(
+            request.request_id,
+            Part { progress: Progress::Scanning(Vec::new()), resolved: 0 },
+        );
         self.recorded.insert((store, id), Recorded { region, parts, subscribers: BTreeMap::new() });
         deliveries
     }
@@ -217,7 +241,8 @@ impl Player {
         let id = (store, event.region_id);
         let Some(recorded) = self.recorded.get_mut(&id) else { return Vec::new() };
         // The store still sends some messages for earlier subscriptions.
-        let (Some(part), Some(mut body)) = (recorded.parts.get_mut(&event.request_id), event.event.clone())
+        let (Some(part), Some(mut body)) =
+            (recorded.parts.get_mut(&event.request_id), event.event.clone())
         else {
             return Vec::new();
         };
@@ -227,11 +252,13 @@ impl Player {
                 entries.retain(|row| row.r#type() != LogType::Initialized);
             }
         }
-        let deliveries =
-            recorded.deliver(store, |request_id| message(event.region_id, request_id, body.clone()));
+        let deliveries = recorded
+            .deliver(store, |request_id| message(event.region_id, request_id, body.clone()));
         match body {
             Body::Entries(Entries { entries }) => {
-                for row in entries.iter().filter_map(|row| self.as_committed(row)).collect::<Vec<_>>() {
+                for row in
+                    entries.iter().filter_map(|row| self.as_committed(row)).collect::<Vec<_>>()
+                {
                     self.committed.entry(row.key.clone()).or_default().insert(row.commit_ts, row);
                 }
             }
@@ -251,7 +278,8 @@ impl Player {
         deliveries
     }
 
-    /// Answers a client's request with what the recorded store has sent until now, or with an error.
+    /// Answers a client's request with what the recorded store has sent until now, or with an
+    /// error.
     pub fn subscribe(
         &mut self,
         client: u64,
@@ -260,12 +288,13 @@ impl Player {
     ) -> Vec<ChangeDataEvent> {
         let ChangeDataRequest { region_id, request_id, start_key, end_key, .. } = request.clone();
         let Some(recorded) = self.recorded.get_mut(&(store, region_id)) else {
-            let error = Error { region_not_found: Some(RegionNotFound { region_id }), ..Error::default() };
+            let error =
+                Error { region_not_found: Some(RegionNotFound { region_id }), ..Error::default() };
             return vec![message(region_id, request_id, Body::Error(error))];
         };
         let region = &recorded.region;
-        let is_inside =
-            region.start_key <= start_key && (region.end_key.is_empty() || end_key <= region.end_key);
+        let is_inside = region.start_key <= start_key
+            && (region.end_key.is_empty() || end_key <= region.end_key);
         if !is_inside
             || region.region_epoch.unwrap_or_default().version
                 != request.region_epoch.unwrap_or_default().version
@@ -273,10 +302,9 @@ impl Player {
             return vec![changed_region(region_id, request_id)];
         }
         recorded.subscribers.insert(client, request_id);
-        let wanted = self
-            .committed
-            .iter()
-            .filter(|(key, _)| (start_key.as_ref()..end_key.as_ref()).contains(&encode(key).as_slice()));
+        let wanted = self.committed.iter().filter(|(key, _)| {
+            (start_key.as_ref()..end_key.as_ref()).contains(&encode(key).as_slice())
+        });
         let finished = wanted.flat_map(|(_, versions)| versions.range(request.checkpoint_ts + 1..));
         let mut entries: Vec<Row> = finished.map(|(_, row)| row.clone()).collect();
         for part in recorded.parts.values() {

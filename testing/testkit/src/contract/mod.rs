@@ -1,8 +1,8 @@
-//! Checks that a pump follows the protocol. Tests run this for the real pump and for the fake ones, because a
-//! fake that behaves better than the real pump would hide bugs.
+//! Checks that a pump follows the protocol. Tests run this for the real pump and for the fake ones,
+//! because a fake that behaves better than the real pump would hide bugs.
 //!
-//! [`keeps_contract`] writes to a pump, and reads through both of its services. It panics if the pump breaks
-//! a rule. `store.proto` has the rules for scans.
+//! [`keeps_contract`] writes to a pump, and reads through both of its services. It panics if the
+//! pump breaks a rule. `store.proto` has the rules for scans.
 
 mod pull;
 mod scan;
@@ -20,7 +20,8 @@ use crate::contract::written::Written;
 
 pub use pull::keeps_pull_contract;
 
-/// Checks a pump of an embedded cluster. The pump must host the oracle. Writes some megabytes of binlogs.
+/// Checks a pump of an embedded cluster. The pump must host the oracle. Writes some megabytes of
+/// binlogs.
 ///
 /// # Panics
 /// When the pump breaks a rule.
@@ -32,7 +33,8 @@ pub async fn keeps_contract(host: &str) {
     let written = write(&mut client).await;
     scan::check(&client, before, &written).await;
     scan::check_schema(&mut client).await;
-    let binlogs: Vec<Binlog> = written.iter().map(|transaction| transaction.joined.clone()).collect();
+    let binlogs: Vec<Binlog> =
+        written.iter().map(|transaction| transaction.joined.clone()).collect();
     keeps_pull_contract(host, client.hello.cluster_id, before as i64, &binlogs).await;
 }
 
@@ -50,11 +52,12 @@ async fn check_oracle(client: &mut Client) {
     assert!(second >= first + 10, "no timestamp is given out twice");
 }
 
-/// Writes small and large transactions. They commit in another order than they prewrite, and some share a
-/// commit_ts.
+/// Writes small and large transactions. They commit in another order than they prewrite, and some
+/// share a commit_ts.
 async fn write(client: &mut Client) -> Vec<Written> {
     let foreign = WriteBinlogReq { cluster_id: client.hello.cluster_id + 1, payload: Bytes::new() };
-    let refused = client.binlogs.write_binlog(foreign).await.expect_err("a binlog of another cluster");
+    let refused =
+        client.binlogs.write_binlog(foreign).await.expect_err("a binlog of another cluster");
     assert!(refused.message().starts_with("cluster ID are mismatch, "), "{refused}");
 
     let sizes = [10, 5_000_000, 10, 1_100_000, 2_300_000, 10, 10];
@@ -75,7 +78,9 @@ async fn write(client: &mut Client) -> Vec<Written> {
 
     let mut written = Vec::new();
     let mut commit_ts = 0;
-    for (at, shares) in [(1, false), (0, false), (2, true), (4, true), (3, false), (5, false), (6, true)] {
+    for (at, shares) in
+        [(1, false), (0, false), (2, true), (4, true), (3, false), (5, false), (6, true)]
+    {
         let prewrite: &Binlog = &prewrites[at];
         if !shares {
             commit_ts = client.timestamps(1).await;
@@ -98,7 +103,8 @@ async fn write(client: &mut Client) -> Vec<Written> {
 
 fn prewrite(start_ts: i64, content: u8, bytes: usize) -> Binlog {
     let row = (0..bytes).map(|at| content.wrapping_add((at % 251) as u8)).collect::<Vec<u8>>();
-    let mutation = TableMutation { table_id: 1, inserted_rows: vec![row.into()], ..TableMutation::default() };
+    let mutation =
+        TableMutation { table_id: 1, inserted_rows: vec![row.into()], ..TableMutation::default() };
     let value = PrewriteValue { schema_version: 3, mutations: vec![mutation] };
     Binlog {
         tp: BinlogType::Prewrite as i32,

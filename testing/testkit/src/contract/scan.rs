@@ -30,7 +30,8 @@ struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     fn new(written: &'a [Written], after: u64, through: u64) -> Self {
-        let expected = written.iter().filter(|w| w.commit_ts > after && w.commit_ts <= through).collect();
+        let expected =
+            written.iter().filter(|w| w.commit_ts > after && w.commit_ts <= through).collect();
         Reader { expected, whole: 0, unfinished: None, next: 0, complete: after, ended: false }
     }
 
@@ -40,7 +41,11 @@ impl<'a> Reader<'a> {
             self.take_fragment(&fragment);
         }
         let complete = response.complete_through;
-        assert!(complete >= self.complete, "complete_through fell from {} to {complete}", self.complete);
+        assert!(
+            complete >= self.complete,
+            "complete_through fell from {} to {complete}",
+            self.complete
+        );
         let due = self.expected.iter().filter(|w| w.commit_ts <= complete).count();
         assert!(
             self.whole >= due,
@@ -55,12 +60,21 @@ impl<'a> Reader<'a> {
     }
 
     fn take_fragment(&mut self, fragment: &Fragment) {
-        assert!(fragment.commit_ts > self.complete, "a record at or below complete_through came after it");
-        let expected =
-            self.expected.get(self.whole).expect("a record that nobody wrote, or one that came twice");
+        assert!(
+            fragment.commit_ts > self.complete,
+            "a record at or below complete_through came after it"
+        );
+        let expected = self
+            .expected
+            .get(self.whole)
+            .expect("a record that nobody wrote, or one that came twice");
         let commit_ts = fragment.commit_ts;
         let start_ts = fragment.start_ts;
-        assert_eq!((commit_ts, start_ts), (expected.commit_ts, expected.start_ts), "records come in order");
+        assert_eq!(
+            (commit_ts, start_ts),
+            (expected.commit_ts, expected.start_ts),
+            "records come in order"
+        );
         assert_eq!(fragment.sequence, self.next, "fragments come in order");
         self.next += 1;
         let unfinished = self.unfinished.get_or_insert_default();
@@ -81,10 +95,15 @@ async fn scan(client: &Client, written: &[Written], request: ScanRequest) -> Res
     let through = request.through;
     let mut stream = client.store.clone().scan(request).await?.into_inner();
     let mut reader = Reader::new(written, after, through);
-    while let Some(response) = timeout(PATIENCE, stream.message()).await.expect("the scan goes on")? {
+    while let Some(response) =
+        timeout(PATIENCE, stream.message()).await.expect("the scan goes on")?
+    {
         reader.take(response);
     }
-    assert!(reader.ended && reader.complete >= through, "a bounded scan reaches its end and says so");
+    assert!(
+        reader.ended && reader.complete >= through,
+        "a bounded scan reaches its end and says so"
+    );
     assert_eq!(reader.whole, reader.expected.len(), "every record of the range came");
     Ok(())
 }
@@ -107,14 +126,18 @@ pub(super) async fn check(client: &Client, before: u64, written: &[Written]) {
         ..ScanRequest::default()
     };
     for max_batch_bytes in [0, 1, 100_000, 3_000_000] {
-        scan(client, written, ScanRequest { max_batch_bytes, ..all.clone() }).await.expect("a scan");
+        scan(client, written, ScanRequest { max_batch_bytes, ..all.clone() })
+            .await
+            .expect("a scan");
     }
-    // Start and end at each record, and directly before it. A reader whose connection broke within a record
-    // continues there.
+    // Start and end at each record, and directly before it. A reader whose connection broke within
+    // a record continues there.
     for transaction in written {
         for after in [transaction.commit_ts - 1, transaction.commit_ts] {
             scan(client, written, ScanRequest { after, ..all.clone() }).await.expect("a scan");
-            scan(client, written, ScanRequest { through: after, ..all.clone() }).await.expect("a scan");
+            scan(client, written, ScanRequest { through: after, ..all.clone() })
+                .await
+                .expect("a scan");
         }
     }
     follow(client, written, ScanRequest { follow: true, through: 0, ..all.clone() }).await;
@@ -125,9 +148,13 @@ pub(super) async fn check(client: &Client, before: u64, written: &[Written]) {
     assert!(matches!(refused(client, another).await, Kind::WrongStore(_)));
     let future = ScanRequest { through: last + (1 << 50), wait_millis: 0, ..all };
     assert!(matches!(refused(client, future).await, Kind::NotYet(_)));
-    let stats = client.store.clone().stats(StatsRequest { cluster_id: client.hello.cluster_id }).await;
+    let stats =
+        client.store.clone().stats(StatsRequest { cluster_id: client.hello.cluster_id }).await;
     let stats = stats.expect("Stats").into_inner();
-    assert!(stats.watermark >= last && stats.max_commit_ts >= last && stats.pending == 0, "{stats:?}");
+    assert!(
+        stats.watermark >= last && stats.max_commit_ts >= last && stats.pending == 0,
+        "{stats:?}"
+    );
 }
 
 async fn follow(client: &Client, written: &[Written], request: ScanRequest) {
@@ -135,7 +162,8 @@ async fn follow(client: &Client, written: &[Written], request: ScanRequest) {
     let mut stream = client.store.clone().scan(request).await.expect("a scan").into_inner();
     let last = written.last().map_or(0, |transaction| transaction.commit_ts);
     while reader.complete < last {
-        let response = timeout(PATIENCE, stream.message()).await.expect("the scan goes on").expect("a scan");
+        let response =
+            timeout(PATIENCE, stream.message()).await.expect("the scan goes on").expect("a scan");
         reader.take(response.expect("a scan that follows has no end"));
         assert!(!reader.ended, "a scan that follows has no end");
     }
@@ -151,8 +179,12 @@ pub(super) async fn check_schema(client: &mut Client) {
         json: "{}".into(),
         ..SchemaObject::default()
     };
-    let missing =
-        SchemaRequest { cluster_id, after_version: -1, need_version: 9, ..SchemaRequest::default() };
+    let missing = SchemaRequest {
+        cluster_id,
+        after_version: -1,
+        need_version: 9,
+        ..SchemaRequest::default()
+    };
     let status = client.store.schema(missing).await.expect_err("a history that is not there yet");
     assert!(matches!(detail_of(&status), Some(Kind::SchemaNotYet(_))), "{status:?}");
     let objects = vec![
@@ -175,7 +207,11 @@ pub(super) async fn check_schema(client: &mut Client) {
             steps += response.steps.len();
             complete = response.complete_version;
         }
-        assert_eq!((&ids[..], complete), (expected, 9), "schema objects above {after_version}, in order");
+        assert_eq!(
+            (&ids[..], complete),
+            (expected, 9),
+            "schema objects above {after_version}, in order"
+        );
         assert_eq!(steps, usize::from(after_version < 8), "steps come in a field of their own");
     }
 }

@@ -1,5 +1,5 @@
-//! Forwards requests to etcd, because PD serves its etcd at its own URL. Records the requests that read or
-//! write keys.
+//! Forwards requests to etcd, because PD serves its etcd at its own URL. Records the requests that
+//! read or write keys.
 
 use std::sync::Arc;
 
@@ -24,8 +24,10 @@ pub(super) struct EtcdProxy {
 
 impl EtcdProxy {
     pub(super) fn new(authority: Option<String>, state: Arc<State>) -> Self {
-        let client =
-            Client::builder(TokioExecutor::new()).timer(TokioTimer::new()).http2_only(true).build_http();
+        let client = Client::builder(TokioExecutor::new())
+            .timer(TokioTimer::new())
+            .http2_only(true)
+            .build_http();
         EtcdProxy { client, authority, state }
     }
 

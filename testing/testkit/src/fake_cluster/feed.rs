@@ -28,7 +28,8 @@ impl FeedService {
         let unknown = || Status::unimplemented("unknown method");
         let mut guard = self.state.feed.lock();
         let feed = guard.as_mut().filter(|feed| feed.has_v2 || !is_v2).ok_or_else(unknown)?;
-        let (store, _) = *feed.store_urls.iter().find(|(_, url)| *url == self.own).ok_or_else(unknown)?;
+        let (store, _) =
+            *feed.store_urls.iter().find(|(_, url)| *url == self.own).ok_or_else(unknown)?;
         let (sender, receiver) = unbounded_channel();
         feed.last_client += 1;
         let client = feed.last_client;

@@ -1,8 +1,8 @@
 //! Reconstructs the schema of a capture at any time.
 //!
-//! A capture has TiDB's schema objects only as they were at its end. From the DDL jobs, this module finds out
-//! when each schema version became visible, and which objects it had. Without this, a pump would see schema
-//! changes too early.
+//! A capture has TiDB's schema objects only as they were at its end. From the DDL jobs, this module
+//! finds out when each schema version became visible, and which objects it had. Without this, a
+//! pump would see schema changes too early.
 
 use std::collections::BTreeMap;
 
@@ -31,8 +31,9 @@ pub(crate) struct History {
 }
 
 impl History {
-    /// How far the schema must be visible before a binlog is sent. TiDB commits a DDL before it sends its
-    /// commit binlog, and a transaction uses a schema version that its TiDB server has loaded.
+    /// How far the schema must be visible before a binlog is sent. TiDB commits a DDL before it
+    /// sends its commit binlog, and a transaction uses a schema version that its TiDB server has
+    /// loaded.
     pub(crate) fn needed_before(&self, binlog: &Binlog) -> Option<Ts> {
         match binlog.tp() {
             BinlogType::Commit if binlog.ddl_job_id > 0 => Some(Ts::new(binlog.commit_ts as u64)),
@@ -79,7 +80,8 @@ pub(crate) fn load(name: &str) -> anyhow::Result<(History, Versions)> {
             versions.insert((key, *visible), Some(diff.clone()));
         }
     }
-    let mut objects = Objects { history: &history, diffs: &diffs, first, versions: BTreeMap::new() };
+    let mut objects =
+        Objects { history: &history, diffs: &diffs, first, versions: BTreeMap::new() };
     for job in &jobs {
         objects.apply(job);
     }
@@ -87,8 +89,8 @@ pub(crate) fn load(name: &str) -> anyhow::Result<(History, Versions)> {
     for (key, at) in objects.versions {
         versions.extend(at.into_iter().map(|(ts, value)| ((key.clone(), ts), value)));
     }
-    // Other keys, such as counters and settings, do not affect the schema. They keep their last value from
-    // the start.
+    // Other keys, such as counters and settings, do not affect the schema. They keep their last
+    // value from the start.
     for (key, value) in end {
         let by_time = match keys::parse(&key) {
             MetaKey::Text(name) => name == "SchemaVersionKey" || name.starts_with("Diff:"),
@@ -131,7 +133,9 @@ fn jobs(end: &BTreeMap<Bytes, Bytes>, committed: &BTreeMap<i64, Ts>) -> anyhow::
         let started = json["real_start_ts"].as_u64().or(json["start_ts"].as_u64());
         let visible = match committed.get(&id) {
             Some(ts) => *ts,
-            None => Ts::new(finished.or(started).with_context(|| format!("DDL job {id} has no time"))?),
+            None => {
+                Ts::new(finished.or(started).with_context(|| format!("DDL job {id} has no time"))?)
+            }
         };
         let version = json["binlog"]["SchemaVersion"].as_i64().unwrap_or(0);
         jobs.push(Job { version, visible, key: key.clone(), value: value.clone(), json });
@@ -154,8 +158,8 @@ fn diffs(end: &BTreeMap<Bytes, Bytes>) -> anyhow::Result<BTreeMap<i64, Value>> {
 
 /// The time at which each schema version became visible.
 ///
-/// A job's last version becomes visible when the job commits. The versions before it have no time of their
-/// own: use the first transaction with this version, or else the next job.
+/// A job's last version becomes visible when the job commits. The versions before it have no time
+/// of their own: use the first transaction with this version, or else the next job.
 fn version_times(
     jobs: &[Job],
     diffs: &BTreeMap<i64, Value>,
@@ -232,7 +236,8 @@ impl Objects<'_> {
             let gone = change.old_table != 0
                 && (change.old_database, change.old_table) != (change.database, change.table);
             if gone {
-                let old = if change.old_database == 0 { change.database } else { change.old_database };
+                let old =
+                    if change.old_database == 0 { change.database } else { change.old_database };
                 self.set(table_key(old, change.old_table), at, None);
             } else if change.old_database != 0 && change.old_database != change.database {
                 self.set(table_key(change.old_database, change.table), at, None);
@@ -246,12 +251,16 @@ impl Objects<'_> {
         for table in several.iter().chain([&info["TableInfo"]]) {
             let Some(id) = table["id"].as_i64() else { continue };
             let moved_to = changes.iter().find(|change| change.table == id && change.database != 0);
-            self.set(table_key(moved_to.map_or(database, |change| change.database), id), at, Some(table));
+            self.set(
+                table_key(moved_to.map_or(database, |change| change.database), id),
+                at,
+                Some(table),
+            );
         }
     }
 
-    /// Some changes are not described in any job. Take them from the end of the capture, at the last schema
-    /// version that mentions the object.
+    /// Some changes are not described in any job. Take them from the end of the capture, at the
+    /// last schema version that mentions the object.
     fn finish(&mut self, end: &BTreeMap<Bytes, Bytes>) {
         let objects: BTreeMap<&Bytes, &Bytes> = end
             .iter()
@@ -261,10 +270,13 @@ impl Objects<'_> {
             let mentioned = self.last_mention(key);
             let versions = self.versions.entry((*key).clone()).or_default();
             let same = |json: &Bytes| {
-                serde_json::from_slice::<Value>(json).ok() == serde_json::from_slice::<Value>(value).ok()
+                serde_json::from_slice::<Value>(json).ok()
+                    == serde_json::from_slice::<Value>(value).ok()
             };
             match versions.iter_mut().next_back() {
-                Some((_, last)) if last.as_ref().is_some_and(same) => *last = Some((*value).clone()),
+                Some((_, last)) if last.as_ref().is_some_and(same) => {
+                    *last = Some((*value).clone())
+                }
                 Some((at, last)) if *at >= mentioned => *last = Some((*value).clone()),
                 _ => {
                     versions.insert(mentioned, Some((*value).clone()));
@@ -300,8 +312,11 @@ impl Objects<'_> {
                 }
             })
         };
-        let version = self.diffs.iter().rev().find(|(_, diff)| mentions(diff)).map(|(version, _)| *version);
-        version.and_then(|version| self.history.versions.get(&version).copied()).unwrap_or(self.first)
+        let version =
+            self.diffs.iter().rev().find(|(_, diff)| mentions(diff)).map(|(version, _)| *version);
+        version
+            .and_then(|version| self.history.versions.get(&version).copied())
+            .unwrap_or(self.first)
     }
 }
 
@@ -351,8 +366,14 @@ fn table_prefix(database: i64) -> Vec<u8> {
 }
 
 /// For each call: how far the schema must be visible before it is sent.
-pub(crate) fn schedule(history: &History, frames: &[WriteFrame]) -> anyhow::Result<Vec<Option<Ts>>> {
-    frames.iter().map(|frame| Ok(history.needed_before(&Binlog::decode(frame.payload.clone())?))).collect()
+pub(crate) fn schedule(
+    history: &History,
+    frames: &[WriteFrame],
+) -> anyhow::Result<Vec<Option<Ts>>> {
+    frames
+        .iter()
+        .map(|frame| Ok(history.needed_before(&Binlog::decode(frame.payload.clone())?)))
+        .collect()
 }
 
 #[cfg(test)]
@@ -401,7 +422,8 @@ mod tests {
         }
         assert_eq!(at(&versions, &keys::text("SchemaVersionKey"), Ts::ZERO), None);
         // Some tables were dropped before the end of the capture.
-        let end: BTreeSet<Bytes> = fixtures::meta("ddl").unwrap().into_iter().map(|(key, _)| key).collect();
+        let end: BTreeSet<Bytes> =
+            fixtures::meta("ddl").unwrap().into_iter().map(|(key, _)| key).collect();
         let past = all_keys(&versions).into_iter().filter(|key| !end.contains(key)).count();
         assert!(past > 10, "{past}");
     }
@@ -411,7 +433,9 @@ mod tests {
         let (history, _) = load("txn").unwrap();
         let frames = fixtures::writes("txn").unwrap();
         let schedule = schedule(&history, &frames).unwrap();
-        assert!(schedule.iter().flatten().is_sorted_by(|a, b| a.physical() <= b.physical() + 2_000));
+        assert!(
+            schedule.iter().flatten().is_sorted_by(|a, b| a.physical() <= b.physical() + 2_000)
+        );
         for (frame, needed) in frames.iter().zip(schedule) {
             let binlog = Binlog::decode(frame.payload.clone()).unwrap();
             if binlog.tp() == BinlogType::Commit {

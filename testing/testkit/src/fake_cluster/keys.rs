@@ -1,10 +1,10 @@
-//! Encodes and decodes the keys of TiDB's schema objects in TiKV. Tests use it to check the similar functions
-//! of the `catalog` crate, so it shares no code with them.
+//! Encodes and decodes the keys of TiDB's schema objects in TiKV. Tests use it to check the similar
+//! functions of the `catalog` crate, so it shares no code with them.
 
 const GROUP: usize = 8;
 
-/// Encodes bytes so that they sort correctly: groups of eight bytes, each followed by `0xff` minus its
-/// padding.
+/// Encodes bytes so that they sort correctly: groups of eight bytes, each followed by `0xff` minus
+/// its padding.
 pub(crate) fn encode(plain: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
     for start in (0..=plain.len()).step_by(GROUP) {
@@ -80,7 +80,10 @@ mod tests {
     #[test]
     fn keys_survive_encoding() {
         for plain in ["", "m", "abcdefg", "abcdefgh", "abcdefghi"] {
-            assert_eq!(decode(&encode(plain.as_bytes())), Some((plain.as_bytes().to_vec(), &b""[..])));
+            assert_eq!(
+                decode(&encode(plain.as_bytes())),
+                Some((plain.as_bytes().to_vec(), &b""[..]))
+            );
         }
         assert_eq!(parse(&field("DBs", "DB:1")), MetaKey::Field("DBs".into(), b"DB:1".to_vec()));
         assert_eq!(parse(&text("Diff:7")), MetaKey::Text("Diff:7".into()));

@@ -24,7 +24,10 @@ pub(super) struct Listener {
 }
 
 impl Listener {
-    pub(super) fn new(listener: std::net::TcpListener, tls: Option<Arc<ServerConfig>>) -> io::Result<Self> {
+    pub(super) fn new(
+        listener: std::net::TcpListener,
+        tls: Option<Arc<ServerConfig>>,
+    ) -> io::Result<Self> {
         let addr = listener.local_addr()?;
         let (sender, ready) = mpsc::unbounded_channel();
         tokio::spawn(accept(TcpListener::from_std(listener)?, tls.map(TlsAcceptor::from), sender));

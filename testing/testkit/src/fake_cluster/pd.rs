@@ -10,8 +10,9 @@ use binlog_proto::pdpb::pd_server::Pd;
 use binlog_proto::pdpb::{
     self, GetAllStoresRequest, GetAllStoresResponse, GetGcSafePointRequest, GetGcSafePointResponse,
     GetMembersRequest, GetMembersResponse, GetRegionRequest, GetRegionResponse, GetStoreRequest,
-    GetStoreResponse, Member, RequestHeader, ResponseHeader, ScanRegionsRequest, ScanRegionsResponse,
-    Timestamp, TsoRequest, TsoResponse, UpdateServiceGcSafePointRequest, UpdateServiceGcSafePointResponse,
+    GetStoreResponse, Member, RequestHeader, ResponseHeader, ScanRegionsRequest,
+    ScanRegionsResponse, Timestamp, TsoRequest, TsoResponse, UpdateServiceGcSafePointRequest,
+    UpdateServiceGcSafePointResponse,
 };
 use binlog_types::Ts;
 use futures::{Stream, StreamExt as _};
@@ -27,7 +28,8 @@ pub(super) struct PdService {
 }
 
 impl PdService {
-    /// Checks a request as PD does: it must be for this cluster, and this member must be the leader.
+    /// Checks a request as PD does: it must be for this cluster, and this member must be the
+    /// leader.
     fn header(&self, request: Option<&RequestHeader>) -> Result<Option<ResponseHeader>, Status> {
         let own = self.state.cluster_id.0;
         let asked = request.map_or(0, |header| header.cluster_id);
@@ -44,7 +46,8 @@ impl PdService {
 
     /// The stores. Those with a change feed have addresses of their own.
     fn stores(&self) -> Vec<Store> {
-        let tikv = self.state.advertised.lock().clone().map_or(self.state.url.clone(), |urls| urls.tikv);
+        let tikv =
+            self.state.advertised.lock().clone().map_or(self.state.url.clone(), |urls| urls.tikv);
         let urls = match &*self.state.feed.lock() {
             Some(feed) => feed.store_urls.clone(),
             None => STORES.map(|id| (id, tikv.clone())).into(),
@@ -160,7 +163,8 @@ impl Pd for PdService {
         let request = request.into_inner();
         let header = self.header(request.header.as_ref())?;
         let feed = self.state.feed.lock();
-        let regions = feed.iter().flat_map(|feed| feed.player.regions(&request.start_key, &request.end_key));
+        let regions =
+            feed.iter().flat_map(|feed| feed.player.regions(&request.start_key, &request.end_key));
         let (leaders, region_metas) =
             regions.take(request.limit as usize).map(|region| (region.peers[0], region)).unzip();
         Ok(Response::new(ScanRegionsResponse { header, region_metas, leaders }))
@@ -193,8 +197,9 @@ impl Pd for PdService {
             .lock()
             .as_ref()
             .map(|_| Ts::new(self.state.gc_safe_point.load(Ordering::Relaxed)));
-        let lowest =
-            |points: &BTreeMap<String, (Ts, i64)>| points.values().map(|(ts, _)| *ts).chain(gc_worker).min();
+        let lowest = |points: &BTreeMap<String, (Ts, i64)>| {
+            points.values().map(|(ts, _)| *ts).chain(gc_worker).min()
+        };
         if request.ttl <= 0 {
             points.remove(&service);
         } else if lowest(&points).is_none_or(|lowest| safe_point >= lowest) {
@@ -204,6 +209,11 @@ impl Pd for PdService {
         let min_safe_point = lowest(&points).map_or(0, Ts::raw);
         let service_id = request.service_id;
         let ttl = request.ttl;
-        Ok(Response::new(UpdateServiceGcSafePointResponse { header, service_id, ttl, min_safe_point }))
+        Ok(Response::new(UpdateServiceGcSafePointResponse {
+            header,
+            service_id,
+            ttl,
+            min_safe_point,
+        }))
     }
 }

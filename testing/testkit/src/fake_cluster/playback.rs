@@ -20,7 +20,8 @@ const SUBSCRIBER_PATIENCE: Duration = Duration::from_millis(100);
 const STORES: [u64; 3] = [1, 4, 5];
 
 impl FakeCluster {
-    /// Starts the cluster of a recorded change feed. Its time stands still until [`Self::play_until`].
+    /// Starts the cluster of a recorded change feed. Its time stands still until
+    /// [`Self::play_until`].
     ///
     /// # Errors
     /// When the recording cannot be read, or etcd does not start.
@@ -54,8 +55,12 @@ impl FakeCluster {
         let mut cluster = Self::start()?;
         let mut store_urls = Vec::new();
         for store in STORES {
-            let member =
-                Member::start(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?, &cluster.state, None, None)?;
+            let member = Member::start(
+                TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?,
+                &cluster.state,
+                None,
+                None,
+            )?;
             store_urls.push((store, member.url.clone()));
             cluster.members.push(member);
         }
@@ -92,13 +97,17 @@ impl FakeCluster {
         self.with(|feed| feed.patience = Duration::ZERO);
     }
 
-    /// Plays the recording until a store has sent a resolved timestamp of at least `ts`, or to its end.
+    /// Plays the recording until a store has sent a resolved timestamp of at least `ts`, or to its
+    /// end.
     pub fn play_until(&self, ts: Ts) {
         while self.now() < ts {
             let is_ready = || {
                 self.with(|feed| {
                     feed.streams.is_empty()
-                        || !feed.unplayed.front().is_some_and(|frame| feed.player.lacks_subscriber(frame))
+                        || !feed
+                            .unplayed
+                            .front()
+                            .is_some_and(|frame| feed.player.lacks_subscriber(frame))
                 })
             };
             wait_until(self.with(|feed| feed.patience), is_ready);
@@ -122,7 +131,9 @@ impl FakeCluster {
             for delivery in feed.player.play(&frame) {
                 match delivery {
                     Delivery::Message { client, message, .. } => feed.send(client, message),
-                    Delivery::StreamsEnd(ended) => feed.streams.retain(|_, (store, _)| *store != ended),
+                    Delivery::StreamsEnd(ended) => {
+                        feed.streams.retain(|_, (store, _)| *store != ended)
+                    }
                 }
             }
             Some(frame.resolved_ts())
@@ -144,7 +155,8 @@ impl FakeCluster {
         self.with(|feed| {
             let mut subscribers = feed.player.subscribers(1, 1);
             while let Some((client, request_id)) = subscribers.pop() {
-                let rows = if subscribers.is_empty() { std::mem::take(&mut rows) } else { rows.clone() };
+                let rows =
+                    if subscribers.is_empty() { std::mem::take(&mut rows) } else { rows.clone() };
                 feed.send(client, change_feed::message_of_rows(1, request_id, rows));
             }
         });

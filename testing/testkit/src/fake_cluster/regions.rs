@@ -1,6 +1,9 @@
-//! The regions of the fake cluster. Checks requests against their boundaries and epochs, as TiKV does.
+//! The regions of the fake cluster. Checks requests against their boundaries and epochs, as TiKV
+//! does.
 
-use binlog_proto::errorpb::{self, EpochNotMatch, KeyNotInRegion, NotLeader, RegionNotFound, ServerIsBusy};
+use binlog_proto::errorpb::{
+    self, EpochNotMatch, KeyNotInRegion, NotLeader, RegionNotFound, ServerIsBusy,
+};
 use binlog_proto::kvrpcpb::Context;
 use binlog_proto::metapb::{Peer, Region, RegionEpoch};
 
@@ -100,7 +103,8 @@ impl Regions {
         RegionEpoch { conf_ver: 4, version: self.generation + 1 }
     }
 
-    /// Checks a request for a key. Returns the end of its region, or the error that TiKV would return.
+    /// Checks a request for a key. Returns the end of its region, or the error that TiKV would
+    /// return.
     pub(super) fn check(
         &self,
         context: Option<&Context>,
@@ -118,7 +122,8 @@ impl Regions {
             return Err(self.fault(RegionFault::EpochNotMatch, key));
         }
         if self.index_of(key) != index {
-            let key_not_in_region = Some(KeyNotInRegion { key: key.to_vec().into(), region_id: id });
+            let key_not_in_region =
+                Some(KeyNotInRegion { key: key.to_vec().into(), region_id: id });
             return Err(Box::new(errorpb::Error {
                 message: "key not in region".to_owned(),
                 key_not_in_region,
@@ -139,11 +144,15 @@ impl Regions {
                 error.not_leader = Some(NotLeader { region_id, leader });
             }
             RegionFault::EpochNotMatch => {
-                error.epoch_not_match = Some(EpochNotMatch { current_regions: vec![self.region(index)] });
+                error.epoch_not_match =
+                    Some(EpochNotMatch { current_regions: vec![self.region(index)] });
             }
-            RegionFault::RegionNotFound => error.region_not_found = Some(RegionNotFound { region_id }),
+            RegionFault::RegionNotFound => {
+                error.region_not_found = Some(RegionNotFound { region_id })
+            }
             RegionFault::ServerIsBusy => {
-                error.server_is_busy = Some(ServerIsBusy { reason: "test".to_owned(), backoff_ms: 20 });
+                error.server_is_busy =
+                    Some(ServerIsBusy { reason: "test".to_owned(), backoff_ms: 20 });
             }
             RegionFault::Unknown | RegionFault::Unavailable => {}
         }

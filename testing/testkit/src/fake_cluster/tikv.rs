@@ -5,9 +5,10 @@ use std::sync::atomic::Ordering;
 
 use binlog_proto::errorpb;
 use binlog_proto::kvrpcpb::{
-    CheckSecondaryLocksRequest, CheckSecondaryLocksResponse, CheckTxnStatusRequest, CheckTxnStatusResponse,
-    Context, GetRequest, GetResponse, KeyError, KvPair, LockInfo, MvccGetByKeyRequest, MvccGetByKeyResponse,
-    ResolveLockRequest, ResolveLockResponse, ScanLockRequest, ScanLockResponse, ScanRequest, ScanResponse,
+    CheckSecondaryLocksRequest, CheckSecondaryLocksResponse, CheckTxnStatusRequest,
+    CheckTxnStatusResponse, Context, GetRequest, GetResponse, KeyError, KvPair, LockInfo,
+    MvccGetByKeyRequest, MvccGetByKeyResponse, ResolveLockRequest, ResolveLockResponse,
+    ScanLockRequest, ScanLockResponse, ScanRequest, ScanResponse,
 };
 use binlog_proto::tikvpb::tikv_server::Tikv;
 use binlog_types::Ts;
@@ -22,8 +23,8 @@ pub(super) struct TikvService {
 }
 
 impl TikvService {
-    /// Starts a call: counts it, applies the next fault, and checks the region. Returns the end of the
-    /// region, or the error to send.
+    /// Starts a call: counts it, applies the next fault, and checks the region. Returns the end of
+    /// the region, or the error to send.
     async fn enter(
         &self,
         method: &'static str,
@@ -45,9 +46,9 @@ impl TikvService {
 
     /// Refuses timestamps that PD has not returned yet.
     ///
-    /// TiKV remembers the highest timestamp in requests, and gives async commits higher ones. A wrong
-    /// timestamp could therefore break transactions. Newer TiKV versions return an error or crash, older ones
-    /// accept it.
+    /// TiKV remembers the highest timestamp in requests, and gives async commits higher ones. A
+    /// wrong timestamp could therefore break transactions. Newer TiKV versions return an error or
+    /// crash, older ones accept it.
     fn refuse_the_future(&self, request: &CheckTxnStatusRequest) -> Option<errorpb::Error> {
         let asked = request.lock_ts.max(request.caller_start_ts).max(request.current_ts);
         let now = self.state.oracle.reached().raw();
@@ -105,21 +106,30 @@ impl Tikv for TikvService {
         Ok(Response::new(answer))
     }
 
-    async fn kv_scan(&self, request: Request<ScanRequest>) -> Result<Response<ScanResponse>, Status> {
+    async fn kv_scan(
+        &self,
+        request: Request<ScanRequest>,
+    ) -> Result<Response<ScanResponse>, Status> {
         let request = request.into_inner();
-        let region_end = match self.enter("KvScan", request.context.as_ref(), &request.start_key).await? {
-            Err(error) => {
-                return Ok(Response::new(ScanResponse { region_error: Some(error), ..Default::default() }));
-            }
-            Ok(end) => end,
-        };
+        let region_end =
+            match self.enter("KvScan", request.context.as_ref(), &request.start_key).await? {
+                Err(error) => {
+                    return Ok(Response::new(ScanResponse {
+                        region_error: Some(error),
+                        ..Default::default()
+                    }));
+                }
+                Ok(end) => end,
+            };
         // TiKV returns only keys of one region, even if the request goes further.
-        let within = !request.end_key.is_empty() && (region_end.is_empty() || request.end_key < region_end);
+        let within =
+            !request.end_key.is_empty() && (region_end.is_empty() || request.end_key < region_end);
         let end = if within { request.end_key.to_vec() } else { region_end };
         let limit = request.limit as usize;
         let lock = self.locked(&request.start_key, &end, request.version);
         let stop = lock.as_ref().map_or(end.as_slice(), |(key, _)| key);
-        let found = self.state.map.lock().scan(&request.start_key, stop, limit, Ts::new(request.version));
+        let found =
+            self.state.map.lock().scan(&request.start_key, stop, limit, Ts::new(request.version));
         let mut pairs: Vec<KvPair> =
             found.into_iter().map(|(key, value)| KvPair { error: None, key, value }).collect();
         if let Some((key, error)) = lock
@@ -135,14 +145,20 @@ impl Tikv for TikvService {
         request: Request<CheckTxnStatusRequest>,
     ) -> Result<Response<CheckTxnStatusResponse>, Status> {
         let request = request.into_inner();
-        let answer =
-            match self.enter("KvCheckTxnStatus", request.context.as_ref(), &request.primary_key).await? {
-                Err(error) => CheckTxnStatusResponse { region_error: Some(error), ..Default::default() },
-                Ok(_) => match self.refuse_the_future(&request) {
-                    Some(error) => CheckTxnStatusResponse { region_error: Some(error), ..Default::default() },
-                    None => self.state.txns.lock().check(&request),
-                },
-            };
+        let answer = match self
+            .enter("KvCheckTxnStatus", request.context.as_ref(), &request.primary_key)
+            .await?
+        {
+            Err(error) => {
+                CheckTxnStatusResponse { region_error: Some(error), ..Default::default() }
+            }
+            Ok(_) => match self.refuse_the_future(&request) {
+                Some(error) => {
+                    CheckTxnStatusResponse { region_error: Some(error), ..Default::default() }
+                }
+                None => self.state.txns.lock().check(&request),
+            },
+        };
         Ok(Response::new(answer))
     }
 
@@ -156,7 +172,8 @@ impl Tikv for TikvService {
             Err(error) => answer.region_error = Some(error),
             Ok(region_end) => {
                 let txns = self.state.txns.lock();
-                let locks = txns.prewrites.range(request.start_key..request.end_key).map(|(_, lock)| lock);
+                let locks =
+                    txns.prewrites.range(request.start_key..request.end_key).map(|(_, lock)| lock);
                 let locks = locks.filter(|lock| {
                     lock.lock_version <= request.max_version
                         && (region_end.is_empty() || lock.key < region_end)
@@ -174,14 +191,17 @@ impl Tikv for TikvService {
         let request = request.into_inner();
         let mut answer = CheckSecondaryLocksResponse::default();
         for key in &request.keys {
-            if let Err(error) = self.enter("KvCheckSecondaryLocks", request.context.as_ref(), key).await? {
+            if let Err(error) =
+                self.enter("KvCheckSecondaryLocks", request.context.as_ref(), key).await?
+            {
                 return Ok(Response::new(CheckSecondaryLocksResponse {
                     region_error: Some(error),
                     ..Default::default()
                 }));
             }
             let txns = self.state.txns.lock();
-            match txns.prewrites.get(key).filter(|lock| lock.lock_version == request.start_version) {
+            match txns.prewrites.get(key).filter(|lock| lock.lock_version == request.start_version)
+            {
                 Some(lock) => answer.locks.push(lock.clone()),
                 None => {
                     let commit_ts = txns.resolved.get(key).copied().unwrap_or(0);
@@ -203,7 +223,8 @@ impl Tikv for TikvService {
         let regions = self.state.regions.lock();
         let mut txns = self.state.txns.lock();
         let is_in_region = |key: &Bytes| regions.check(request.context.as_ref(), key).is_ok();
-        let locks = txns.prewrites.values().filter(|lock| lock.lock_version == request.start_version);
+        let locks =
+            txns.prewrites.values().filter(|lock| lock.lock_version == request.start_version);
         for key in locks.map(|lock| lock.key.clone()).filter(is_in_region).collect::<Vec<_>>() {
             txns.prewrites.remove(&key);
             txns.resolved.insert(key, request.commit_version);

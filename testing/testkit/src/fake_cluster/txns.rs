@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use binlog_proto::kvrpcpb::{
-    Action, CheckTxnStatusRequest, CheckTxnStatusResponse, KeyError, LockInfo, MvccInfo, MvccLock, MvccWrite,
-    Op, TxnNotFound,
+    Action, CheckTxnStatusRequest, CheckTxnStatusResponse, KeyError, LockInfo, MvccInfo, MvccLock,
+    MvccWrite, Op, TxnNotFound,
 };
 use binlog_types::{CommitTs, StartTs, Ts};
 use bytes::Bytes;
@@ -79,16 +79,20 @@ impl Txns {
         if let Some(lock) = self.prewrites.get(key) {
             let start_ts = lock.lock_version;
             let primary = lock.primary_lock.clone();
-            info.lock =
-                Some(MvccLock { r#type: lock.lock_type, start_ts, primary, short_value: Bytes::new() });
+            info.lock = Some(MvccLock {
+                r#type: lock.lock_type,
+                start_ts,
+                primary,
+                short_value: Bytes::new(),
+            });
         }
         // TiKV lists the newest write first.
         info.writes.sort_by_key(|write| std::cmp::Reverse(write.commit_ts));
         info
     }
 
-    /// Responds to `CheckTxnStatus`. Like TiKV, this rolls back a transaction if its lock has expired. If the
-    /// request says so, it also rolls back an unknown transaction.
+    /// Responds to `CheckTxnStatus`. Like TiKV, this rolls back a transaction if its lock has
+    /// expired. If the request says so, it also rolls back an unknown transaction.
     pub(super) fn check(&mut self, request: &CheckTxnStatusRequest) -> CheckTxnStatusResponse {
         let start_ts = StartTs::new(request.lock_ts);
         let mut answer = CheckTxnStatusResponse::default();
@@ -96,10 +100,13 @@ impl Txns {
             Some(Outcome::Committed(commit_ts)) => answer.commit_version = commit_ts.raw(),
             Some(Outcome::RolledBack) => {}
             Some(Outcome::Locked { ttl_ms }) => {
-                let expired = Ts::new(request.current_ts).physical() >= start_ts.ts().physical() + ttl_ms;
+                let expired =
+                    Ts::new(request.current_ts).physical() >= start_ts.ts().physical() + ttl_ms;
                 // TiKV never rolls back an async commit by itself.
-                let is_async = |lock: &&LockInfo| lock.use_async_commit && !request.force_sync_commit;
-                answer.lock_info = self.prewrites.get(&request.primary_key).filter(is_async).cloned();
+                let is_async =
+                    |lock: &&LockInfo| lock.use_async_commit && !request.force_sync_commit;
+                answer.lock_info =
+                    self.prewrites.get(&request.primary_key).filter(is_async).cloned();
                 if expired && answer.lock_info.is_none() {
                     self.set(request.primary_key.clone(), start_ts, Outcome::RolledBack);
                     answer.action = Action::TtlExpireRollback as i32;
@@ -114,9 +121,12 @@ impl Txns {
                     answer.action = Action::LockNotExistRollback as i32;
                 }
                 None => {
-                    let not_found =
-                        TxnNotFound { start_ts: start_ts.raw(), primary_key: request.primary_key.clone() };
-                    answer.error = Some(KeyError { txn_not_found: Some(not_found), ..Default::default() });
+                    let not_found = TxnNotFound {
+                        start_ts: start_ts.raw(),
+                        primary_key: request.primary_key.clone(),
+                    };
+                    answer.error =
+                        Some(KeyError { txn_not_found: Some(not_found), ..Default::default() });
                 }
             },
         }

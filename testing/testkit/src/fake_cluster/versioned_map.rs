@@ -37,7 +37,13 @@ impl VersionedMap {
     }
 
     /// Returns up to `limit` pairs with keys in `start..end`. An empty `end` means no end.
-    pub(super) fn scan(&self, start: &[u8], end: &[u8], limit: usize, at: Ts) -> Vec<(Bytes, Bytes)> {
+    pub(super) fn scan(
+        &self,
+        start: &[u8],
+        end: &[u8],
+        limit: usize,
+        at: Ts,
+    ) -> Vec<(Bytes, Bytes)> {
         if !end.is_empty() && start >= end {
             return Vec::new();
         }

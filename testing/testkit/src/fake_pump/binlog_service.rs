@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use binlog_proto::binlog::pump_server::Pump;
 use binlog_proto::binlog::{
-    Binlog, BinlogType, Entity, Meta, Pos, PullBinlogReq, PullBinlogResp, WriteBinlogReq, WriteBinlogResp,
+    Binlog, BinlogType, Entity, Meta, Pos, PullBinlogReq, PullBinlogResp, WriteBinlogReq,
+    WriteBinlogResp,
 };
 use binlog_proto::{PrewriteBody, prewrite_body};
 use futures::{Stream, StreamExt as _, stream};
@@ -49,8 +50,8 @@ impl PumpState {
         if let Some(refused) = self.refusal.as_ref().and_then(|refusal| (refusal.0)(self.calls)) {
             return Err(refused);
         }
-        let binlog =
-            Binlog::decode(request.payload.clone()).map_err(|error| Status::unknown(error.to_string()))?;
+        let binlog = Binlog::decode(request.payload.clone())
+            .map_err(|error| Status::unknown(error.to_string()))?;
         self.writes.push(request.payload);
         let start_ts = binlog.start_ts;
         let known = self.records.keys().any(|(_, start)| *start == start_ts as u64);
@@ -59,7 +60,9 @@ impl PumpState {
             BinlogType::Rollback => drop(self.open.remove(&start_ts)),
             BinlogType::Commit if !known => {
                 let prewrite = self.open.remove(&start_ts).ok_or_else(|| {
-                    Status::unimplemented("the fake pump does not support commits without a prewrite")
+                    Status::unimplemented(
+                        "the fake pump does not support commits without a prewrite",
+                    )
                 })?;
                 let body = prewrite_body(&prewrite).encode_to_vec();
                 self.records.insert((binlog.commit_ts as u64, start_ts as u64), body.into());
@@ -70,7 +73,8 @@ impl PumpState {
         Ok(newest.filter(|_| self.open.is_empty()))
     }
 
-    /// The first record after the record `after`, with a commit_ts up to `through`, in the original's form.
+    /// The first record after the record `after`, with a commit_ts up to `through`, in the
+    /// original's form.
     fn next(&self, after: (u64, u64), through: u64) -> Option<Binlog> {
         let mut records = self.records.range((Bound::Excluded(after), Bound::Unbounded));
         let ((commit_ts, start_ts), body) =

@@ -1,6 +1,6 @@
-//! A pump in memory. On request, it does what a real pump rarely does: breaks a connection within a record,
-//! loses binlogs, changes its store, or refuses a write. Otherwise, it behaves like a real pump;
-//! [`contract`](crate::contract) checks both.
+//! A pump in memory. On request, it does what a real pump rarely does: breaks a connection within a
+//! record, loses binlogs, changes its store, or refuses a write. Otherwise, it behaves like a real
+//! pump; [`contract`](crate::contract) checks both.
 
 mod binlog_service;
 mod store_service;

@@ -31,7 +31,11 @@ impl PumpState {
         let own = vec![self.uuid; 16];
         if !request.store_uuid.is_empty() && request.store_uuid != own {
             let detail = WrongStore { requested: request.store_uuid.clone(), own: own.into() };
-            return Err(typed_status(Code::FailedPrecondition, "wrong store", Kind::WrongStore(detail)));
+            return Err(typed_status(
+                Code::FailedPrecondition,
+                "wrong store",
+                Kind::WrongStore(detail),
+            ));
         }
         if request.after < self.safe_point {
             let detail = Kind::Purged(Purged { safe_point: self.safe_point });
@@ -40,12 +44,14 @@ impl PumpState {
         Ok(())
     }
 
-    /// The records in `(after, through]`. Each response has only one fragment, so that a test can break the
-    /// connection at any of them.
+    /// The records in `(after, through]`. Each response has only one fragment, so that a test can
+    /// break the connection at any of them.
     fn responses(&self, after: u64, through: u64) -> Vec<ScanResponse> {
         let mut responses = Vec::new();
-        let records =
-            self.records.range((after + 1, 0)..).take_while(|((commit_ts, _), _)| *commit_ts <= through);
+        let records = self
+            .records
+            .range((after + 1, 0)..)
+            .take_while(|((commit_ts, _), _)| *commit_ts <= through);
         let mut records = records.peekable();
         while let Some((&(commit_ts, start_ts), payload)) = records.next() {
             let shared = records.peek().is_some_and(|((next, _), _)| *next == commit_ts);
@@ -83,19 +89,23 @@ impl PumpState {
     }
 
     fn has(&self, request: &SchemaRequest) -> bool {
-        let job =
-            request.need_job == 0 || self.schema.iter().any(|object| self.is_job(object, request.need_job));
+        let job = request.need_job == 0
+            || self.schema.iter().any(|object| self.is_job(object, request.need_job));
         job && self.complete >= request.need_version
     }
 
     fn is_job(&self, object: &SchemaObject, id: i64) -> bool {
-        object.schema_version <= self.complete && object.kind() == ObjectKind::Job && object.id == id
+        object.schema_version <= self.complete
+            && object.kind() == ObjectKind::Job
+            && object.id == id
     }
 
-    /// The response to `Schema`. Includes versions that the reader may not need, as the protocol allows.
+    /// The response to `Schema`. Includes versions that the reader may not need, as the protocol
+    /// allows.
     fn schema_for(&self, request: &SchemaRequest) -> SchemaResponse {
         let wanted = |object: &&SchemaObject| {
-            let new = object.schema_version > request.after_version && object.schema_version <= self.complete;
+            let new = object.schema_version > request.after_version
+                && object.schema_version <= self.complete;
             new || self.is_job(object, request.need_job)
         };
         let mut objects: Vec<SchemaObject> = self.schema.iter().filter(wanted).cloned().collect();
@@ -129,8 +139,9 @@ impl Run {
 
     /// The gap, if the reader has not accepted it.
     fn gap(&self) -> Option<(u64, u64)> {
-        let accepted =
-            |gap: &(u64, u64)| self.request.accepted_gaps.iter().any(|g| (g.after, g.through) == *gap);
+        let accepted = |gap: &(u64, u64)| {
+            self.request.accepted_gaps.iter().any(|g| (g.after, g.through) == *gap)
+        };
         self.pump.state.lock().gap.filter(|gap| gap.1 > self.request.after && !accepted(gap))
     }
 
@@ -150,12 +161,14 @@ impl Run {
                 self.send(Ok(response)).await?;
             }
             if let Some((after, through)) = gap {
-                let detail = Kind::Gap(GapInfo { after, through, reason: "lost outcome".to_owned() });
+                let detail =
+                    Kind::Gap(GapInfo { after, through, reason: "lost outcome".to_owned() });
                 self.end(typed_status(Code::DataLoss, "missing", detail)).await?;
             }
             after = after.max(through);
             let end = !self.request.follow && after >= self.request.through;
-            self.send(Ok(ScanResponse { complete_through: after, end, ..ScanResponse::default() })).await?;
+            self.send(Ok(ScanResponse { complete_through: after, end, ..ScanResponse::default() }))
+                .await?;
             if end || watermark.changed().await.is_err() {
                 return Ok(());
             }
@@ -182,7 +195,10 @@ impl Store for FakePump {
     type ScanStream = Answers<ScanResponse>;
     type SchemaStream = Answers<SchemaResponse>;
 
-    async fn hello(&self, request: Request<HelloRequest>) -> Result<Response<HelloResponse>, Status> {
+    async fn hello(
+        &self,
+        request: Request<HelloRequest>,
+    ) -> Result<Response<HelloResponse>, Status> {
         let state = self.state.lock();
         state.check_cluster(request.into_inner().cluster_id)?;
         Ok(Response::new(HelloResponse {
@@ -199,11 +215,16 @@ impl Store for FakePump {
         }))
     }
 
-    async fn scan(&self, request: Request<ScanRequest>) -> Result<Response<Self::ScanStream>, Status> {
+    async fn scan(
+        &self,
+        request: Request<ScanRequest>,
+    ) -> Result<Response<Self::ScanStream>, Status> {
         let request = request.into_inner();
         self.state.lock().check_scan(&request)?;
         let through = request.through;
-        if !request.follow && !wait(request.wait_millis, || *self.watermark.borrow() >= through).await {
+        if !request.follow
+            && !wait(request.wait_millis, || *self.watermark.borrow() >= through).await
+        {
             let detail = Kind::NotYet(NotYet { watermark: *self.watermark.borrow() });
             return Err(typed_status(Code::Unavailable, "not yet", detail));
         }
@@ -224,18 +245,25 @@ impl Store for FakePump {
         Ok(Response::new(DuplicatesResponse { ranges: request.range.into_iter().collect() }))
     }
 
-    async fn schema(&self, request: Request<SchemaRequest>) -> Result<Response<Self::SchemaStream>, Status> {
+    async fn schema(
+        &self,
+        request: Request<SchemaRequest>,
+    ) -> Result<Response<Self::SchemaStream>, Status> {
         let request = request.into_inner();
         self.state.lock().check_cluster(request.cluster_id)?;
         if !wait(request.wait_millis, || self.state.lock().has(&request)).await {
-            let detail = Kind::SchemaNotYet(SchemaNotYet { known_version: self.state.lock().complete });
+            let detail =
+                Kind::SchemaNotYet(SchemaNotYet { known_version: self.state.lock().complete });
             return Err(typed_status(Code::Unavailable, "not yet", detail));
         }
         let answer = self.state.lock().schema_for(&request);
         Ok(Response::new(stream::iter([Ok(answer)]).boxed()))
     }
 
-    async fn stats(&self, request: Request<StatsRequest>) -> Result<Response<StatsResponse>, Status> {
+    async fn stats(
+        &self,
+        request: Request<StatsRequest>,
+    ) -> Result<Response<StatsResponse>, Status> {
         let state = self.state.lock();
         state.check_cluster(request.into_inner().cluster_id)?;
         let watermark = *self.watermark.borrow();

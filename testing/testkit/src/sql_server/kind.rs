@@ -36,8 +36,8 @@ impl ServerKind {
         }
     }
 
-    /// Options for a small and fast server. They are safe if only the process is killed, because the system
-    /// still writes its data.
+    /// Options for a small and fast server. They are safe if only the process is killed, because
+    /// the system still writes its data.
     pub(super) fn options(self) -> Vec<String> {
         let basedir = format!("--basedir={}", cache().join("mysql").display());
         let options: &[&str] = match self {
@@ -96,7 +96,8 @@ impl ServerKind {
 /// The directory in which `./dev` installs programs.
 pub(crate) fn cache() -> PathBuf {
     let home = || Some(PathBuf::from(std::env::var_os("HOME")?).join(".cache"));
-    let base = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from).or_else(home).unwrap_or_default();
+    let base =
+        std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from).or_else(home).unwrap_or_default();
     base.join("tidb-binlog")
 }
 

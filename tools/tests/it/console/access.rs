@@ -51,14 +51,25 @@ fn other_hosts_and_origins_are_refused_also_with_token_or_cookie() {
         assert_eq!(console.get(&console.entrance, headers).status, 403, "{headers:?}");
     }
     let cookie = console.enter();
-    let links: [&[&str]; 2] = [&[HOST, "Sec-Fetch-Site: cross-site"], &[HOST, "Sec-Fetch-Site: same-site"]];
+    let links: [&[&str]; 2] =
+        [&[HOST, "Sec-Fetch-Site: cross-site"], &[HOST, "Sec-Fetch-Site: same-site"]];
     for headers in strangers.into_iter().chain(links) {
         for path in PATHS {
-            assert_eq!(console.get(path, &[headers, &[&cookie]].concat()).status, 403, "{path} {headers:?}");
+            assert_eq!(
+                console.get(path, &[headers, &[&cookie]].concat()).status,
+                403,
+                "{path} {headers:?}"
+            );
         }
     }
-    for headers in [[HOST, "Origin: http://localhost:8260"], ["Host: [::1]:1", "Sec-Fetch-Site: none"]] {
-        assert_eq!(console.get("/row", &[&headers[..], &[&cookie]].concat()).status, 200, "{headers:?}");
+    for headers in
+        [[HOST, "Origin: http://localhost:8260"], ["Host: [::1]:1", "Sec-Fetch-Site: none"]]
+    {
+        assert_eq!(
+            console.get("/row", &[&headers[..], &[&cookie]].concat()).status,
+            200,
+            "{headers:?}"
+        );
     }
 }
 
@@ -72,7 +83,8 @@ fn it_listens_only_on_localhost() {
 #[test]
 fn silent_connections_are_closed_to_make_room() {
     let console = start();
-    let silent: Vec<_> = (0..200).map(|_| TcpStream::connect(("127.0.0.1", console.port)).unwrap()).collect();
+    let silent: Vec<_> =
+        (0..200).map(|_| TcpStream::connect(("127.0.0.1", console.port)).unwrap()).collect();
     assert_eq!(console.get("/page.css", &[HOST, &console.enter()]).status, 200);
     silent[0].set_read_timeout(Some(Duration::from_secs(10))).unwrap();
     assert_eq!(silent[0].peek(&mut [0]).unwrap(), 0);

@@ -22,7 +22,8 @@ impl Browser {
     pub(super) fn start(dir: &Path) -> Self {
         let port = free_port();
         let temporary = [("TMPDIR", dir.to_str().unwrap())];
-        let driver = Process::start_with_env("chromedriver", [format!("--port={port}")], &temporary);
+        let driver =
+            Process::start_with_env("chromedriver", [format!("--port={port}")], &temporary);
         let mut driver = driver.expect("chromium-driver must be installed: run `./dev setup test`");
         driver.wait_for_port(port, LIMIT).unwrap();
         let mut browser = Browser { _driver: driver, port, session: "/session".to_owned() };
@@ -31,20 +32,23 @@ impl Browser {
             "args": ["--headless", "--no-sandbox", "--disable-dev-shm-usage", "--disable-gpu", "--hide-scrollbars", "--no-proxy-server"],
             "prefs": {"download.default_directory": dir},
         });
-        let session =
-            browser.post("", &json!({"capabilities": {"alwaysMatch": {"goog:chromeOptions": options}}}));
+        let session = browser
+            .post("", &json!({"capabilities": {"alwaysMatch": {"goog:chromeOptions": options}}}));
         browser.session = format!("/session/{}", session["sessionId"].as_str().unwrap());
         let size = json!({"width": 1200, "height": 760, "deviceScaleFactor": 1, "mobile": false});
-        browser
-            .post("/goog/cdp/execute", &json!({"cmd": "Emulation.setDeviceMetricsOverride", "params": size}));
+        browser.post(
+            "/goog/cdp/execute",
+            &json!({"cmd": "Emulation.setDeviceMetricsOverride", "params": size}),
+        );
         browser
     }
 
     fn send(&self, method: &str, path: &str, body: &str) -> Result<Value, String> {
         let line = format!("{method} {}{path} HTTP/1.1", self.session);
-        let reply =
-            http::request(self.port, &line, &["Host: localhost"], body).map_err(|error| error.to_string())?;
-        let mut answer: Value = serde_json::from_str(&reply.body).map_err(|error| error.to_string())?;
+        let reply = http::request(self.port, &line, &["Host: localhost"], body)
+            .map_err(|error| error.to_string())?;
+        let mut answer: Value =
+            serde_json::from_str(&reply.body).map_err(|error| error.to_string())?;
         if reply.status == 200 {
             Ok(answer["value"].take())
         } else {
@@ -53,7 +57,8 @@ impl Browser {
     }
 
     fn post(&self, path: &str, body: &Value) -> Value {
-        self.send("POST", path, &body.to_string()).unwrap_or_else(|error| panic!("{path} {body}: {error}"))
+        self.send("POST", path, &body.to_string())
+            .unwrap_or_else(|error| panic!("{path} {body}: {error}"))
     }
 
     fn try_script(&self, script: &str) -> Result<Value, String> {
@@ -69,8 +74,8 @@ impl Browser {
     fn navigate(&self, action: impl FnOnce()) {
         self.script("window.isLeft = true");
         action();
-        let is_new =
-            "return !window.isLeft && document.readyState == 'complete' && !!document.querySelector('main')";
+        let is_new = "return !window.isLeft && document.readyState == 'complete' && \
+                      !!document.querySelector('main')";
         assert!(
             wait_until(LIMIT, || self.try_script(is_new) == Ok(true.into())),
             "no new page after {}",
@@ -84,8 +89,10 @@ impl Browser {
 
     /// The text of the first element with this CSS selector. Numbers have normal spaces.
     pub(super) fn text(&self, selector: &str) -> String {
-        let text =
-            self.script(&format!("return document.querySelector({})?.innerText ?? ''", json!(selector)));
+        let text = self.script(&format!(
+            "return document.querySelector({})?.innerText ?? ''",
+            json!(selector)
+        ));
         text.as_str().unwrap().replace('\u{202f}', " ")
     }
 
@@ -97,7 +104,8 @@ impl Browser {
     }
 
     fn find(&self, xpath: &str) -> Value {
-        let found = self.send("POST", "/element", &json!({"using": "xpath", "value": xpath}).to_string());
+        let found =
+            self.send("POST", "/element", &json!({"using": "xpath", "value": xpath}).to_string());
         found.unwrap_or_else(|error| panic!("{error} in:\n{}", self.text("body")))
     }
 
@@ -126,9 +134,13 @@ impl Browser {
 
     /// Drags from the middle of an element to the right, and waits for the next page.
     pub(super) fn drag(&self, xpath: &str, pixels: i32) {
-        let to = |x: i32| json!({"type": "pointerMove", "origin": self.find(xpath), "x": x, "y": 0});
-        let [down, up] = ["pointerDown", "pointerUp"].map(|action| json!({"type": action, "button": 0}));
-        self.act(&json!({"type": "pointer", "id": "mouse", "actions": [to(0), down, to(pixels), up]}));
+        let to =
+            |x: i32| json!({"type": "pointerMove", "origin": self.find(xpath), "x": x, "y": 0});
+        let [down, up] =
+            ["pointerDown", "pointerUp"].map(|action| json!({"type": action, "button": 0}));
+        self.act(
+            &json!({"type": "pointer", "id": "mouse", "actions": [to(0), down, to(pixels), up]}),
+        );
     }
 
     fn act(&self, source: &Value) {
@@ -138,8 +150,13 @@ impl Browser {
     /// Returns the visible part of the page as a PNG. `scheme` is `light` or `dark`.
     pub(super) fn picture(&self, scheme: &str) -> Vec<u8> {
         let features = json!({"features": [{"name": "prefers-color-scheme", "value": scheme}]});
-        self.post("/goog/cdp/execute", &json!({"cmd": "Emulation.setEmulatedMedia", "params": features}));
-        BASE64_STANDARD.decode(self.send("GET", "/screenshot", "").unwrap().as_str().unwrap()).unwrap()
+        self.post(
+            "/goog/cdp/execute",
+            &json!({"cmd": "Emulation.setEmulatedMedia", "params": features}),
+        );
+        BASE64_STANDARD
+            .decode(self.send("GET", "/screenshot", "").unwrap().as_str().unwrap())
+            .unwrap()
     }
 }
 

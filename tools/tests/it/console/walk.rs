@@ -37,9 +37,11 @@ impl Playground {
         let (name, seconds) = if writes_pictures() { ("play", "20") } else { ("it's $play", "1") };
         let dir = parent.join(name);
         let told = text(
-            &succeed(tools().args(["playground", "-keep", "-seconds", seconds, "-dir"]).arg(&dir)).stdout,
+            &succeed(tools().args(["playground", "-keep", "-seconds", seconds, "-dir"]).arg(&dir))
+                .stdout,
         );
-        let pids = told.split("To stop them: kill ").nth(1).unwrap().lines().next().unwrap().split(' ');
+        let pids =
+            told.split("To stop them: kill ").nth(1).unwrap().lines().next().unwrap().split(' ');
         let pids = pids.map(|pid| Pid::from_raw(pid.parse().unwrap()).unwrap()).collect();
         let (port, entrance) = address(&told).unwrap();
         Playground { dir, pids, url: format!("http://127.0.0.1:{port}"), entrance }
@@ -52,7 +54,10 @@ impl Playground {
     fn save_picture(&self, browser: &Browser, name: &str, scheme: &str) {
         if writes_pictures() {
             let dir = json!(format!("{}/", self.dir.parent().unwrap().display()));
-            browser.script(&format!("for (const e of document.querySelectorAll('.subject, code span')) e.textContent = e.textContent.replace({dir}, '/')"));
+            browser.script(&format!(
+                "for (const e of document.querySelectorAll('.subject, code span')) e.textContent = \
+                 e.textContent.replace({dir}, '/')"
+            ));
             let images = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/images");
             fs::write(images.join(format!("console-{name}.png")), browser.picture(scheme)).unwrap();
         }
@@ -70,7 +75,9 @@ impl Drop for Playground {
 /// Runs a command of a page in a shell, in `dir`.
 fn paste(command: &str, dir: &Path) -> Output {
     let script = format!("reparo() {{ \"$0\" reparo \"$@\"; }}; {command}");
-    succeed(Command::new("bash").args(["-c", &script, env!("CARGO_BIN_EXE_tools")]).current_dir(dir))
+    succeed(
+        Command::new("bash").args(["-c", &script, env!("CARGO_BIN_EXE_tools")]).current_dir(dir),
+    )
 }
 
 #[test]
@@ -106,13 +113,16 @@ fn take_the_accident_back(playground: &Playground, browser: &Browser, downloads:
     let commit_ts = heading.split("commit_ts ").nth(1).unwrap().split(' ').next().unwrap();
     browser.choose("History");
     browser.sees("Last change: delete");
-    assert!(browser.text(".rows tr:last-child").contains("1000.00"), "the oldest version opened the account");
+    assert!(
+        browser.text(".rows tr:last-child").contains("1000.00"),
+        "the oldest version opened the account"
+    );
     playground.save_picture(browser, "row", "dark");
     browser.choose("Take back its transaction");
     browser.sees("You can take all of it back: 2 000 rows.");
     let file = browser.text("#download").replace("Download ", "");
-    let [write, apply] =
-        ["first", "last"].map(|place| browser.text(&format!("#commands .command:{place}-of-type code")));
+    let [write, apply] = ["first", "last"]
+        .map(|place| browser.text(&format!("#commands .command:{place}-of-type code")));
     playground.save_picture(browser, "undo", "light");
     browser.click("//a[@id='download']");
     assert!(wait_until(LIMIT, || downloads.join(&file).exists()), "{file} was not downloaded");
@@ -121,7 +131,8 @@ fn take_the_accident_back(playground: &Playground, browser: &Browser, downloads:
     // The server has the database after the accident, and beside it the one before.
     let server = Mariadb::start().unwrap();
     let into = format!("mysql://root@127.0.0.1:{}", server.port());
-    let restore = ["reparo", "restore", "-from", "cluster", "-table", "branch.accounts", "-into", &into];
+    let restore =
+        ["reparo", "restore", "-from", "cluster", "-table", "branch.accounts", "-into", &into];
     playground.run(&[&restore[..], &["-before", "latest"]].concat());
     playground.run(&[&restore[..], &["-before", commit_ts, "-rename", "branch:expected"]].concat());
     let accounts = |server: &SqlServer, database: &str| {
@@ -134,8 +145,12 @@ fn take_the_accident_back(playground: &Playground, browser: &Browser, downloads:
 
     let elsewhere = tempfile::tempdir().unwrap();
     paste(&write, elsewhere.path());
-    let statements = |script: &str| script.lines().filter(|line| !line.starts_with("--")).collect::<String>();
-    assert!(statements(&fs::read_to_string(elsewhere.path().join(&file)).unwrap()) == statements(&script));
+    let statements =
+        |script: &str| script.lines().filter(|line| !line.starts_with("--")).collect::<String>();
+    assert!(
+        statements(&fs::read_to_string(elsewhere.path().join(&file)).unwrap())
+            == statements(&script)
+    );
     server.sql("DELETE FROM branch.accounts").unwrap();
     paste(&apply.replace("mysql://USER@HOST:4000", &into), elsewhere.path());
     assert!(accounts(&server, "branch") == expected, "the command restores other rows");
@@ -171,7 +186,10 @@ fn explore(playground: &Playground, browser: &Browser) {
 
 /// The accident has deleted the accounts that earlier transactions opened.
 fn choose_transactions_with_conflicts(playground: &Playground, browser: &Browser, dir: &Path) {
-    browser.open(&format!("{}/transactions?table=branch.accounts&where=id+IN+(1,101,201)", playground.url));
+    browser.open(&format!(
+        "{}/transactions?table=branch.accounts&where=id+IN+(1,101,201)",
+        playground.url
+    ));
     for box_number in [1, 3] {
         browser.click(&format!("(//input[@type='checkbox'])[{box_number}]"));
     }
@@ -208,7 +226,8 @@ fn choose_transactions_with_conflicts(playground: &Playground, browser: &Browser
 
 fn masks_hide_values_and_sql(playground: &Playground) {
     let cluster = playground.dir.join("cluster");
-    let console = Console::start(&["-from", cluster.to_str().unwrap(), "-mask", "*.accounts.balance"]);
+    let console =
+        Console::start(&["-from", cluster.to_str().unwrap(), "-mask", "*.accounts.balance"]);
     let cookie = console.enter();
     let get = |path: &str| console.get(path, &["Host: localhost", &cookie]);
     let row = get("/row?table=branch.accounts&key=1").body;

@@ -10,13 +10,18 @@ const NANOS_OF_A_DAY: i64 = 86_400_000_000_000;
 
 impl Conversion<'_> {
     /// Unpacks a time. TIMESTAMPs are converted from UTC to the session's time zone.
-    pub(super) fn in_session_zone(&self, kind: TimeKind, packed: u64) -> Result<PackedTime, CodecError> {
+    pub(super) fn in_session_zone(
+        &self,
+        kind: TimeKind,
+        packed: u64,
+    ) -> Result<PackedTime, CodecError> {
         let time = PackedTime::unpack(packed)?;
         let (TimeKind::Timestamp, Some(zone), Some(utc)) = (kind, self.zone, time.seconds()) else {
             return Ok(time);
         };
-        let shown =
-            zone.offset_at_utc(utc).and_then(|offset| PackedTime::of_seconds(utc + offset, time.micros));
+        let shown = zone
+            .offset_at_utc(utc)
+            .and_then(|offset| PackedTime::of_seconds(utc + offset, time.micros));
         shown.ok_or_else(|| self.zone_error(zone))
     }
 
@@ -34,7 +39,9 @@ impl Conversion<'_> {
             _ => TimeKind::Date,
         };
         let (time, in_utc) = match self.value {
-            Value::Time { kind: TimeKind::Timestamp, packed, .. } if kind == TimeKind::Timestamp => {
+            Value::Time { kind: TimeKind::Timestamp, packed, .. }
+                if kind == TimeKind::Timestamp =>
+            {
                 (PackedTime::unpack(*packed)?, true)
             }
             Value::Time { kind, packed, .. } => (self.in_session_zone(*kind, *packed)?, false),
@@ -43,7 +50,8 @@ impl Conversion<'_> {
                 (PackedTime::parse(&text).or_else(|_| self.time_of_digits(&text))?, false)
             }
             Value::Int(_) | Value::UInt(_) => (self.time_of_digits(&self.digits()?)?, false),
-            // Reject TIME values: TiDB combines them with the date of the DDL, which is unknown here.
+            // Reject TIME values: TiDB combines them with the date of the DDL, which is unknown
+            // here.
             _ => return Err(self.misfit()),
         };
         let fsp = if kind == TimeKind::Date { 0 } else { ty.fsp() };
@@ -82,7 +90,8 @@ impl Conversion<'_> {
             _ => format!("{digits:0>14}"),
         };
         let long = matches!(wide.len(), 8 | 14);
-        let (year, rest) = wide.split_at_checked(if long { 4 } else { 2 }).ok_or_else(|| self.misfit())?;
+        let (year, rest) =
+            wide.split_at_checked(if long { 4 } else { 2 }).ok_or_else(|| self.misfit())?;
         let century = match year {
             _ if long => "",
             short if short < "70" => "20",
@@ -132,8 +141,9 @@ impl Conversion<'_> {
         }
         let (sign, days) = front.strip_prefix('-').map_or((1, front), |days| (-1, days));
         let days: u32 = days.parse().map_err(|_| self.misfit())?;
-        let nanos =
-            i64::from(days).checked_mul(NANOS_OF_A_DAY).and_then(|days| days.checked_add(parsed.nanos));
+        let nanos = i64::from(days)
+            .checked_mul(NANOS_OF_A_DAY)
+            .and_then(|days| days.checked_add(parsed.nanos));
         Ok(Duration { nanos: sign * nanos.ok_or_else(|| self.misfit())? })
     }
 

@@ -52,8 +52,11 @@ fn both_formats_get_the_key_and_the_columns_that_they_lack() {
     let mut table = table();
     table.columns[1].origin_default = Some(b"40".to_vec());
     let format2 = Bytes::from_static(&[0x80, 0, 1, 0, 0, 0, 2, 1, 0, 41]);
-    let converted =
-        RowConverter::new(&table, None).convert(HANDLE, Some(vec![NO_COLUMNS].into()), Some(format2));
+    let converted = RowConverter::new(&table, None).convert(
+        HANDLE,
+        Some(vec![NO_COLUMNS].into()),
+        Some(format2),
+    );
     let ConvertedRow { mutation, split } = converted.unwrap().unwrap();
     let before = row([Some(7), Some(40), None]);
     let after = row([Some(7), Some(41), None]);
@@ -80,7 +83,12 @@ fn rows_keep_their_old_shape_while_a_column_is_converted() {
 
     // TiDB first fills a hidden column of the new type.
     let mut filling = before.clone();
-    filling.columns.push(Column { name: "_Col$_amount".into(), public: false, offset: 3, ..as_text.clone() });
+    filling.columns.push(Column {
+        name: "_Col$_amount".into(),
+        public: false,
+        offset: 3,
+        ..as_text.clone()
+    });
     let old = stored(&[(2, Datum::Int(12))]);
     let new = stored(&[(2, Datum::Int(12)), (4, text())]);
     assert_eq!(RowConverter::new(&filling, Some(&before)).convert(HANDLE, old, new).unwrap(), None);
@@ -88,7 +96,8 @@ fn rows_keep_their_old_shape_while_a_column_is_converted() {
     // Then that column replaces the old one. The job may be done only some steps later.
     let mut replaced = before.clone();
     replaced.columns[1] = as_text;
-    let converted = RowConverter::new(&replaced, Some(&before)).convert(HANDLE, None, stored(&[(4, text())]));
+    let converted =
+        RowConverter::new(&replaced, Some(&before)).convert(HANDLE, None, stored(&[(4, text())]));
     let expected = ChangeKind::Insert(row([Some(7), Some(12), None]));
     assert_eq!(decoded(&before, &converted.unwrap().unwrap().mutation), expected);
 }
@@ -113,8 +122,10 @@ fn an_old_row_has_the_default_of_a_new_vector() {
     for default in ["[]", "[0,2.5]"] {
         table.columns[1].origin_default = Some(default.into());
         let converter = RowConverter::new(&table, None);
-        let converted = converter.convert(HANDLE, Some(vec![NO_COLUMNS].into()), stored(&[(2, one.clone())]));
-        let ChangeKind::Update { before, after } = decoded(&table, &converted.unwrap().unwrap().mutation)
+        let converted =
+            converter.convert(HANDLE, Some(vec![NO_COLUMNS].into()), stored(&[(2, one.clone())]));
+        let ChangeKind::Update { before, after } =
+            decoded(&table, &converted.unwrap().unwrap().mutation)
         else {
             panic!("no update");
         };

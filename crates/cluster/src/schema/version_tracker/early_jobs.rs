@@ -1,4 +1,5 @@
-//! Finds the job that each step of a DDL belongs to, for the jobs that can take effect before their end.
+//! Finds the job that each step of a DDL belongs to, for the jobs that can take effect before their
+//! end.
 
 use std::collections::HashMap;
 
@@ -8,14 +9,15 @@ use binlog_types::SchemaVersion;
 use super::VersionTracker;
 
 impl VersionTracker {
-    /// Returns the diffs up to `through` at which a job may have been in effect, each with its job. `None`: the job is not
-    /// in the history yet.
+    /// Returns the diffs up to `through` at which a job may have been in effect, each with its job.
+    /// `None`: the job is not in the history yet.
     pub(in crate::schema) fn steps_of_early_jobs(
         &self,
         through: SchemaVersion,
     ) -> Vec<(&SchemaDiff, Option<&JobStep>)> {
         let mut steps = Vec::new();
-        // For each table, the next job that has ended; `None` if it is of another kind. The loop runs from newest to oldest.
+        // For each table, the next job that has ended; `None` if it is of another kind. The loop
+        // runs from newest to oldest.
         let mut next_jobs: HashMap<i64, Option<&JobStep>> = HashMap::new();
         for (&version, open) in self.versions.iter().rev() {
             next_jobs.extend(open.undone_table.map(|table| (table, None)));

@@ -54,8 +54,9 @@ fn versions_before_the_start_are_not_read() {
         tracker.skip_versions_before(v(version), Ts::new(ts));
         tracker
     };
-    let unread =
-        |tracker: &VersionTracker| tracker.unread_diffs(v(12)).iter().map(|v| v.0).collect::<Vec<_>>();
+    let unread = |tracker: &VersionTracker| {
+        tracker.unread_diffs(v(12)).iter().map(|v| v.0).collect::<Vec<_>>()
+    };
     assert_eq!(unread(&begun(0, 0)), (1..=12).collect::<Vec<_>>());
     assert_eq!(unread(&begun(8, 0)), [9, 10, 11, 12]);
     assert_eq!(unread(&begun(0, 650)), (7..=12).collect::<Vec<_>>());
@@ -165,7 +166,10 @@ fn only_a_replaced_table_id_counts_as_dropped() {
         id_removed,
     };
     assert!(without_job(true, None).was_dropped());
-    assert!(!without_job(false, None).was_dropped() && !without_job(true, Some(Ts::new(5))).was_dropped());
+    assert!(
+        !without_job(false, None).was_dropped()
+            && !without_job(true, Some(Ts::new(5))).was_dropped()
+    );
 }
 
 #[test]
@@ -181,7 +185,8 @@ fn a_version_without_diff_has_nothing_to_wait_for() {
 fn created_tables_and_databases_did_not_exist_before() {
     let mut tracker = VersionTracker::new(v(0));
     let put = |tracker: &mut VersionTracker, version: i64, action: u8, table: i64, old: i64| {
-        let diff = SchemaDiff { action, old_table_id: TableId(old), ..diff(version, table).unwrap() };
+        let diff =
+            SchemaDiff { action, old_table_id: TableId(old), ..diff(version, table).unwrap() };
         tracker.add_diff(v(version), Some(diff), Ts::new(70));
     };
     put(&mut tracker, 1, job_type::CREATE_SCHEMA, 0, 0);

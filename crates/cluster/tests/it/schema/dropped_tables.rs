@@ -7,8 +7,8 @@ use binlog_types::{SchemaVersion, TableId};
 
 use super::{DB, Site, table};
 
-/// EXCHANGE PARTITION, then a DDL on the plain table. When a second pump joins, TiKV's GC has deleted the
-/// version in between.
+/// EXCHANGE PARTITION, then a DDL on the plain table. When a second pump joins, TiKV's GC has
+/// deleted the version in between.
 #[tokio::test]
 async fn a_pump_that_joins_late_takes_no_collected_version_for_a_drop() {
     let mut site = Site::start().await;
@@ -16,7 +16,8 @@ async fn a_pump_that_joins_late_takes_no_collected_version_for_a_drop() {
     site.create(101, &table(12, "plain", 2));
     site.settle().await;
     // The plain table has the partition's id 11 now. GC has deleted this version of it.
-    let exchange = format!(r#","old_table_id":12,"affected_options":[{{"schema_id":{DB},"table_id":10}}]"#);
+    let exchange =
+        format!(r#","old_table_id":12,"affected_options":[{{"schema_id":{DB},"table_id":10}}]"#);
     site.put_version(3, job_type::EXCHANGE_TABLE_PARTITION, 11, &exchange);
     site.put_job(102, job_type::EXCHANGE_TABLE_PARTITION, 12, &table(10, "parts", 3));
     site.put_version(4, job_type::RENAME_TABLE, 11, "");
@@ -35,7 +36,10 @@ async fn a_pump_that_joins_late_takes_no_collected_version_for_a_drop() {
 
     let mut late = site.joined().await;
     late.settle().await;
-    assert_eq!((late.kept.complete_version(), late.kept.versions(11)), (SchemaVersion(4), vec![(4, false)]));
+    assert_eq!(
+        (late.kept.complete_version(), late.kept.versions(11)),
+        (SchemaVersion(4), vec![(4, false)])
+    );
     assert_eq!(late.kept.versions(12), [(2, false), (3, true)], "the old id is gone");
     let mut united = SchemaHistory::default();
     for object in early.objects().into_iter().chain(late.kept.objects()) {

@@ -59,7 +59,10 @@ async fn jobs_that_were_rolled_back_are_kept_and_do_not_hold_up_versions() {
     // A job of a multi-schema change that was rolled back has no version.
     site.put(meta::job_key(JobId(102)), job(102, 0).as_bytes());
     assert!(site.follower.poll().await.unwrap(), "nothing is waited for");
-    assert_eq!((site.kept.complete_version(), site.kept.versions(10)), (SchemaVersion(5), vec![(1, false)]));
+    assert_eq!(
+        (site.kept.complete_version(), site.kept.versions(10)),
+        (SchemaVersion(5), vec![(1, false)])
+    );
     assert!(site.kept.has_job(101) && site.kept.has_job(102));
 }
 

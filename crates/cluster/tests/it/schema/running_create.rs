@@ -1,5 +1,5 @@
-//! Followers that start while a CREATE is running: TiKV contains the new object, but its job is not in the
-//! history yet.
+//! Followers that start while a CREATE is running: TiKV contains the new object, but its job is not
+//! in the history yet.
 
 use binlog_catalog::meta::{self, JobSpec, job_type};
 use binlog_catalog::{Database, Interpreter, SchemaChange, Start};
@@ -60,7 +60,8 @@ async fn a_snapshot_holds_nothing_that_a_create_at_work_has_made() {
     assert!(site.follower.poll().await.unwrap());
     assert_eq!(objects(&site.kept), [(Database, OLD, 0), (Database, DB, 1)]);
 
-    // The next follower starts during a CREATE TABLE and a TRUNCATE, which gives the table a new id.
+    // The next follower starts during a CREATE TABLE and a TRUNCATE, which gives the table a new
+    // id.
     site.create(101, &table(10, "t", 2));
     site.settle().await;
     site.put_version(3, job_type::CREATE_TABLE, 11, "");
@@ -79,7 +80,9 @@ async fn a_snapshot_holds_nothing_that_a_create_at_work_has_made() {
     // A reader finds the CREATE of each object at the right position.
     let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(0)));
     interpreter.add_schema_objects(site.kept.objects(), site.kept.complete_version()).unwrap();
-    assert!(matches!(&ddl(&mut interpreter, 100)[..], [SchemaChange::CreateDatabase(d)] if d.id == DB));
+    assert!(
+        matches!(&ddl(&mut interpreter, 100)[..], [SchemaChange::CreateDatabase(d)] if d.id == DB)
+    );
     assert!(matches!(&ddl(&mut interpreter, 101)[..], [SchemaChange::CreateTable(_)]));
 }
 
@@ -93,7 +96,10 @@ async fn a_database_whose_job_does_not_come_is_kept_under_its_version() {
     site.cluster.put(meta::database_key(3), site.cluster.now(), None);
     site.settle().await;
     let expected = [(ObjectKind::Database, DB, 1)];
-    assert_eq!((site.kept.complete_version(), &objects(&site.kept)[..]), (SchemaVersion(2), &expected[..]));
+    assert_eq!(
+        (site.kept.complete_version(), &objects(&site.kept)[..]),
+        (SchemaVersion(2), &expected[..])
+    );
     // The next follower starts after this version, and needs the database anyway.
     let mut site = Site::on(site.cluster, site.kept).await;
     site.settle().await;

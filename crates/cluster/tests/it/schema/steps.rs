@@ -1,4 +1,5 @@
-//! Tests the intermediate versions of a DDL. From each of them, a reader learns which unique indexes TiDB still enforces.
+//! Tests the intermediate versions of a DDL. From each of them, a reader learns which unique
+//! indexes TiDB still enforces.
 
 use binlog_catalog::meta::{self, job_type};
 use binlog_catalog::{Interpreter, SchemaChange, Start, Table};
@@ -7,19 +8,25 @@ use binlog_types::{JobId, SchemaVersion, TableId};
 
 use super::{DB, Site, ddl, rebuilt, table};
 
-/// A DROP INDEX waits in its first step for a transaction that uses the index. The follower starts at that
-/// moment.
+/// A DROP INDEX waits in its first step for a transaction that uses the index. The follower starts
+/// at that moment.
 #[tokio::test]
 async fn a_stalled_step_is_no_state_of_the_table() {
     let mut site = Site::start().await;
     site.create(100, &table(10, "t", 1));
     site.settle().await;
     let mut step = table(10, "t", 2);
-    step.indexes.iter_mut().filter(|index| index.name == "u").for_each(|index| index.public = false);
+    step.indexes
+        .iter_mut()
+        .filter(|index| index.name == "u")
+        .for_each(|index| index.public = false);
     site.put_version(2, job_type::DROP_INDEX, 10, "");
     site.put_table(&rebuilt(step));
     site.settle().await;
-    assert_eq!((site.kept.complete_version(), site.kept.versions(10)), (SchemaVersion(2), vec![(1, false)]));
+    assert_eq!(
+        (site.kept.complete_version(), site.kept.versions(10)),
+        (SchemaVersion(2), vec![(1, false)])
+    );
     assert_eq!(
         site.kept.steps(10),
         [(2, vec!["PRIMARY".to_owned()])],
@@ -39,12 +46,15 @@ async fn a_stalled_step_is_no_state_of_the_table() {
     interpreter.add_schema_objects(site.kept.objects(), site.kept.complete_version()).unwrap();
     let changes = ddl(&mut interpreter, 101);
     // When this reader started, TiDB had already stopped to enforce the index.
-    let (Some(SchemaChange::AlterTable { before, .. }), Some(SchemaChange::AlterTable { after, .. })) =
-        (changes.first(), changes.last())
+    let (
+        Some(SchemaChange::AlterTable { before, .. }),
+        Some(SchemaChange::AlterTable { after, .. }),
+    ) = (changes.first(), changes.last())
     else {
         panic!("{changes:?}")
     };
-    let names = |table: &Table| table.indexes.iter().map(|index| index.name.clone()).collect::<Vec<_>>();
+    let names =
+        |table: &Table| table.indexes.iter().map(|index| index.name.clone()).collect::<Vec<_>>();
     assert_eq!(
         (names(&before.table), names(&after.table)),
         (vec!["PRIMARY".into(), "u".into()], vec!["PRIMARY".into()])
@@ -52,8 +62,8 @@ async fn a_stalled_step_is_no_state_of_the_table() {
     assert!(before.table.indexes.iter().all(|index| index.public));
 }
 
-/// The DDL ended before the follower started. The diffs tell the intermediate versions, and the job tells the
-/// dropped indexes.
+/// The DDL ended before the follower started. The diffs tell the intermediate versions, and the job
+/// tells the dropped indexes.
 #[tokio::test]
 async fn the_steps_of_a_ddl_that_has_ended_are_kept_too() {
     let left = || vec!["PRIMARY".to_owned()];
@@ -73,7 +83,11 @@ async fn the_steps_of_a_ddl_that_has_ended_are_kept_too() {
     site.put_job(102, job_type::DROP_INDEX, 10, &without);
     site.settle().await;
     assert_eq!(site.kept.complete_version(), SchemaVersion(6));
-    assert_eq!(site.kept.steps(10), [(3, left()), (4, left())], "its last version is the job's own");
+    assert_eq!(
+        site.kept.steps(10),
+        [(3, left()), (4, left())],
+        "its last version is the job's own"
+    );
     assert_eq!(site.kept.steps(11), [], "an index that comes is no matter");
     assert_eq!(site.kept.versions(10), [(1, false), (6, false)]);
 
@@ -90,8 +104,8 @@ async fn the_steps_of_a_ddl_that_has_ended_are_kept_too() {
     assert_eq!(site.kept.steps(10), [(3, left()), (4, left()), (7, left())]);
 }
 
-/// A multi-schema change that was rolled back has dropped nothing, and its job has no version. For a running
-/// one, the table is read.
+/// A multi-schema change that was rolled back has dropped nothing, and its job has no version. For
+/// a running one, the table is read.
 #[tokio::test]
 async fn a_step_that_took_nothing_says_so() {
     let all = || vec!["PRIMARY".to_owned(), "u".to_owned()];
@@ -112,13 +126,19 @@ async fn a_step_that_took_nothing_says_so() {
     );
     site.put(meta::job_key(JobId(101)), job.as_bytes());
     site.settle().await;
-    assert_eq!((site.kept.complete_version(), site.kept.steps(10)), (SchemaVersion(4), vec![(2, all())]));
+    assert_eq!(
+        (site.kept.complete_version(), site.kept.steps(10)),
+        (SchemaVersion(4), vec![(2, all())])
+    );
 
     // The table was dropped before the follower read it.
     site.put_version(5, job_type::DROP_INDEX, 10, "");
     site.cluster.put(meta::table_key(DB, TableId(10)), site.cluster.now(), None);
     site.settle().await;
-    assert_eq!((site.kept.complete_version(), site.kept.steps(10)), (SchemaVersion(5), vec![(2, all())]));
+    assert_eq!(
+        (site.kept.complete_version(), site.kept.steps(10)),
+        (SchemaVersion(5), vec![(2, all())])
+    );
 }
 
 /// The jobs that the stored versions of a table are marked with.

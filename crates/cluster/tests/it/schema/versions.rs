@@ -17,9 +17,16 @@ async fn a_version_that_is_raised_and_not_made_yet_is_waited_for() {
     };
     raise(&site, 2);
     assert!(!site.follower.poll().await.unwrap());
-    assert_eq!(site.kept.complete_version(), SchemaVersion(1), "rows of version 2 may need what it brings");
+    assert_eq!(
+        site.kept.complete_version(),
+        SchemaVersion(1),
+        "rows of version 2 may need what it brings"
+    );
     let mut step = table(10, "t", 2);
-    step.indexes.iter_mut().filter(|index| index.name == "u").for_each(|index| index.public = false);
+    step.indexes
+        .iter_mut()
+        .filter(|index| index.name == "u")
+        .for_each(|index| index.public = false);
     site.put_version(2, job_type::DROP_INDEX, 10, "");
     site.put_table(&rebuilt(step));
     raise(&site, 3);
@@ -30,7 +37,10 @@ async fn a_version_that_is_raised_and_not_made_yet_is_waited_for() {
 
     site.create(101, &table(11, "later", 4));
     assert!(site.follower.poll().await.unwrap());
-    assert_eq!((site.kept.complete_version(), site.kept.versions(11)), (SchemaVersion(4), vec![(4, false)]));
+    assert_eq!(
+        (site.kept.complete_version(), site.kept.versions(11)),
+        (SchemaVersion(4), vec![(4, false)])
+    );
 }
 
 /// No DDL runs on the table, but the job is not in the history.

@@ -13,11 +13,13 @@ pub(super) async fn ask(asker: &Asker, host: &str, token: Option<String>) -> Ser
         if metrics.value("binlog_drainer_checkpoint_tso").is_none() {
             return Err(Failure::other("the program at this address is not a drainer"));
         }
-        let reply = HttpClient { token, ..asker.http.clone() }.send(Method::GET, host, "/status").await?;
+        let reply =
+            HttpClient { token, ..asker.http.clone() }.send(Method::GET, host, "/status").await?;
         let status = match reply.status {
             StatusCode::FORBIDDEN => None,
-            _ => serde_json::from_slice(reply.success("/status")?)
-                .map_err(|error| Failure::other(format!("GET /status returns no status: {error}")))?,
+            _ => serde_json::from_slice(reply.success("/status")?).map_err(|error| {
+                Failure::other(format!("GET /status returns no status: {error}"))
+            })?,
         };
         let kinds = ["type=\"Insert\"", "type=\"Update\"", "type=\"Delete\""];
         let rows = kinds.iter().filter_map(|kind| metrics.sum("binlog_drainer_event", &[kind]));

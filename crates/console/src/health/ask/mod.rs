@@ -1,4 +1,5 @@
-//! Asks a cluster in three steps: the registry, then all nodes at once, then what reparo would find.
+//! Asks a cluster in three steps: the registry, then all nodes at once, then what reparo would
+//! find.
 
 mod drainer;
 mod pump;
@@ -7,7 +8,9 @@ mod tidb;
 
 use std::time::Duration;
 
-use binlog_cluster::{EmbeddedCluster, NodeKind, NodeState, NodeStatus, Oracle, Registry, TidbServer};
+use binlog_cluster::{
+    EmbeddedCluster, NodeKind, NodeState, NodeStatus, Oracle, Registry, TidbServer,
+};
 use binlog_range::{Bounds, ClusterAccess, RangeFeed, RangeSettings, RunningPumps, Source};
 use binlog_types::{ClockHandle, Ts};
 use futures::future::join_all;
@@ -20,7 +23,8 @@ use crate::health::failure::{Deadline, Failure};
 use crate::health::http::HttpClient;
 use crate::health::state::{Answer, ClusterTime, Node, Restorable, Server, State, TidbNode};
 
-/// How long each step may take. It leaves time to try a second member of PD if the first one is silent.
+/// How long each step may take. It leaves time to try a second member of PD if the first one is
+/// silent.
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How many servers are asked at once. Each needs up to two connections.
 const MAX_SERVERS: usize = 256;
@@ -47,15 +51,20 @@ struct Entries {
 }
 
 impl Doctor {
-    /// Asks all nodes and servers. The [`State`] records a failure for each one that does not answer in time.
+    /// Asks all nodes and servers. The [`State`] records a failure for each one that does not
+    /// answer in time.
     pub async fn ask(&self) -> State {
         let asker = self.asker();
         let oracle = asker.deadline.limit(self.ask_oracle());
-        let hosts = self.pd_urls().iter().map(|url| url.split_once("://").map_or(&**url, |(_, host)| host));
+        let hosts =
+            self.pd_urls().iter().map(|url| url.split_once("://").map_or(&**url, |(_, host)| host));
         let pd = join_all(hosts.map(|host| asker.ask(host, "/version", |_| async { Ok(()) })));
         let (oracle, pd, mut state) = join!(oracle, pd, Box::pin(self.ask_nodes()));
         if let Ok(oracle) = &oracle {
-            state.now = Ts::compose(state.now.physical().saturating_add_signed(oracle.clock.ahead_millis), 0);
+            state.now = Ts::compose(
+                state.now.physical().saturating_add_signed(oracle.clock.ahead_millis),
+                0,
+            );
         }
         let tls = &self.cluster.tls;
         // One valid authority is enough, but every certificate of a chain must be valid.
@@ -99,7 +108,10 @@ impl Doctor {
         let sent = self.clock.unix_millis();
         let now = oracle.now().await.map_err(Failure::other)?;
         let millis = now.physical().cast_signed();
-        Ok(ClusterTime { cluster, clock: clock_offset(millis..millis + 1, sent..self.clock.unix_millis()) })
+        Ok(ClusterTime {
+            cluster,
+            clock: clock_offset(millis..millis + 1, sent..self.clock.unix_millis()),
+        })
     }
 
     async fn ask_nodes(&self) -> State {
@@ -138,7 +150,9 @@ impl Doctor {
     async fn read_registry(&self, state: &mut State) -> Result<Entries, Failure> {
         let registry = match self.is_embedded() {
             true => self.embedded()?.registry(),
-            false => Registry::etcd(self.pd_urls(), &self.cluster.tls).await.map_err(Failure::other)?,
+            false => {
+                Registry::etcd(self.pd_urls(), &self.cluster.tls).await.map_err(Failure::other)?
+            }
         };
         let mut entries = Entries::default();
         for (kind, nodes) in
@@ -150,7 +164,9 @@ impl Doctor {
         }
         match registry.hold().await {
             Ok(hold) => state.hold = hold,
-            Err(binlog_cluster::Error::InvalidEntry { key, why }) => state.invalid_entries.push((key, why)),
+            Err(binlog_cluster::Error::InvalidEntry { key, why }) => {
+                state.invalid_entries.push((key, why))
+            }
             Err(error) => return Err(Failure::other(error)),
         }
         entries.tidb = registry.tidb_servers().await.map_err(Failure::other)?;
@@ -162,7 +178,8 @@ impl Doctor {
 
     /// Opens the pumps as reparo does, so that both agree on what can be restored.
     async fn ask_restorable(&self, state: &State) -> Answer<Restorable> {
-        let hosts: Vec<String> = state.answering_pumps().map(|(entry, _)| entry.host.clone()).collect();
+        let hosts: Vec<String> =
+            state.answering_pumps().map(|(entry, _)| entry.host.clone()).collect();
         if hosts.is_empty() || (hosts.len() < state.pumps.len() && !state.captures()) {
             return Answer::NotAsked;
         }

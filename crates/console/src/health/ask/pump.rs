@@ -41,7 +41,8 @@ fn disk(metrics: &Metrics) -> Option<Disk> {
 /// The original tells only its metrics and its entry.
 fn original_pump(entry: &NodeStatus, metrics: &Metrics) -> Pump {
     let position = |name| CommitTs::from(Ts::compose(metrics.value(name).unwrap_or(0), 0));
-    let writes = metrics.sum("binlog_pump_rpc_duration_seconds_count", &["\"WriteBinlog\"", "\"succ\""]);
+    let writes =
+        metrics.sum("binlog_pump_rpc_duration_seconds_count", &["\"WriteBinlog\"", "\"succ\""]);
     let started = metrics.value("process_start_time_seconds").unwrap_or(0);
     Pump {
         watermark: CommitTs::new(u64::try_from(entry.max_commit_ts).unwrap_or(0)),
@@ -57,7 +58,8 @@ fn original_pump(entry: &NodeStatus, metrics: &Metrics) -> Pump {
 
 async fn our_pump(asker: &Asker, entry: &NodeStatus, metrics: &Metrics) -> Result<Pump, Failure> {
     let options = ConnectOptions { tls: asker.http.tls.clone(), ..ConnectOptions::default() };
-    let client = PumpClient::connect_with(&entry.node_id, &entry.host, ClusterId(0), &options).await;
+    let client =
+        PumpClient::connect_with(&entry.node_id, &entry.host, ClusterId(0), &options).await;
     let client = client.map_err(Failure::other)?;
     let hello = client.hello().await.map_err(Failure::other)?;
     if hello.node_id != entry.node_id.as_str() {
@@ -82,11 +84,13 @@ async fn our_pump(asker: &Asker, entry: &NodeStatus, metrics: &Metrics) -> Resul
         let stored = files.fold(0, |sum: u64, (_, bytes)| sum.saturating_add(*bytes));
         // A pump that returns from offline registers again, but keeps its older binlogs.
         let history_start = metrics.value("binlog_pump_history_start_timestamp_seconds");
-        let start = history_start.map_or(began_at, |seconds| Ts::compose(seconds.saturating_mul(1000), 0));
+        let start =
+            history_start.map_or(began_at, |seconds| Ts::compose(seconds.saturating_mul(1000), 0));
         // The safe point of the store alone, without the archive.
         let oldest = start.max(Ts::new(number("safe_point").unwrap_or(0)));
-        let span =
-            Duration::from_millis(Ts::new(stats.watermark).physical().saturating_sub(oldest.physical()));
+        let span = Duration::from_millis(
+            Ts::new(stats.watermark).physical().saturating_sub(oldest.physical()),
+        );
         let room = disk.available.saturating_sub(reserve);
         let lasts = retention.and_then(|retention| lasts(room, stored, span, retention));
         Disk {
@@ -103,20 +107,25 @@ async fn our_pump(asker: &Asker, entry: &NodeStatus, metrics: &Metrics) -> Resul
         safe_point: CommitTs::new(stats.safe_point),
         began_at,
         gaps: stats.gaps.iter().map(Gap::from).collect(),
-        oldest_unresolved: (stats.oldest_pending_ts != 0).then_some(Ts::new(stats.oldest_pending_ts)),
+        oldest_unresolved: (stats.oldest_pending_ts != 0)
+            .then_some(Ts::new(stats.oldest_pending_ts)),
         refusal,
         disk,
         retention,
         retention_limit: number("retention_limit_ms").map(Duration::from_millis),
-        archive_lag: Duration::from_secs(metrics.value("binlog_pump_archive_lag_seconds").unwrap_or(0)),
+        archive_lag: Duration::from_secs(
+            metrics.value("binlog_pump_archive_lag_seconds").unwrap_or(0),
+        ),
         transactions: number("settled_records"),
         bytes: number("settled_bytes"),
     })
 }
 
-/// How long `room` lasts for a store that has grown to `stored` bytes in the time `span`. None: GC stops the growth before.
+/// How long `room` lasts for a store that has grown to `stored` bytes in the time `span`. None: GC
+/// stops the growth before.
 fn lasts(room: u64, stored: u64, span: Duration, retention: Duration) -> Option<Duration> {
-    let lasts = Duration::try_from_secs_f64(span.as_secs_f64() * room as f64 / stored as f64).ok()?;
+    let lasts =
+        Duration::try_from_secs_f64(span.as_secs_f64() * room as f64 / stored as f64).ok()?;
     let is_held_back = span > retention.saturating_add(GC_DELAY);
     (span >= MIN_SPAN && (is_held_back || span.saturating_add(lasts) < retention)).then_some(lasts)
 }

@@ -52,7 +52,8 @@ pub(super) fn read_metrics(reply: &Reply) -> Result<Metrics, Failure> {
     Ok(Metrics(String::from_utf8_lossy(reply.success("/metrics")?).into_owned()))
 }
 
-/// Compares two clocks. One showed a time in `theirs` while this machine's clock showed a time in `ours`.
+/// Compares two clocks. One showed a time in `theirs` while this machine's clock showed a time in
+/// `ours`.
 pub(super) fn clock_offset(theirs: Range<i64>, ours: Range<u64>) -> ClockOffset {
     let least = theirs.start - ours.end.cast_signed();
     let most = theirs.end - ours.start.cast_signed();

@@ -1,6 +1,7 @@
 //! Asks a TiDB server at its status port.
 //!
-//! Never ask for `/binlog/recover`: older versions ignore `op=status` there, and end the skipping of binlogs.
+//! Never ask for `/binlog/recover`: older versions ignore `op=status` there, and end the skipping
+//! of binlogs.
 
 use super::server::{Asker, read_metrics};
 use crate::health::failure::Failure;
@@ -13,7 +14,8 @@ pub(super) async fn ask(asker: &Asker, host: &str) -> Server<Tidb> {
             .map_err(|error| Failure::other(format!("GET /settings returns no JSON: {error}")))?;
         let has_binlog = settings["binlog"]["enable"] == true;
         let ignores_errors = has_binlog && settings["binlog"]["ignore-error"] == true;
-        // The metrics of TiDB are large. Only a server that ignores errors can have skipped binlogs.
+        // The metrics of TiDB are large. Only a server that ignores errors can have skipped
+        // binlogs.
         let skipped = if ignores_errors { count_skipped(asker, host).await } else { Some(0) };
         Ok(Tidb { has_binlog, ignores_errors, skipped })
     };
@@ -21,7 +23,8 @@ pub(super) async fn ask(asker: &Asker, host: &str) -> Server<Tidb> {
 }
 
 async fn count_skipped(asker: &Asker, host: &str) -> Option<u64> {
-    // This has its own time limit, so that a slow answer does not cost the settings that TiDB has already told.
+    // This has its own time limit, so that a slow answer does not cost the settings that TiDB has
+    // already told.
     let reply = asker.deadline.limit(asker.get(host, "/metrics")).await.ok()?;
     read_metrics(&reply).ok()?.value("tidb_server_critical_error_total")
 }

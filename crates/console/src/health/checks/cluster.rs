@@ -24,10 +24,16 @@ pub(super) fn check(state: &State, restore: &Restore, all: &mut Vec<Finding>) {
         let advice = match state.pd.is_empty() {
             true => "Check the directory of the cluster.",
             false => {
-                "Check -from, and that most members of PD run. Without PD, TiDB cannot commit, and drainers stop."
+                "Check -from, and that most members of PD run. Without PD, TiDB cannot commit, and \
+                 drainers stop."
             }
         };
-        findings.add(Problem, "registry", format!("The registry cannot be read: {failure}."), advice);
+        findings.add(
+            Problem,
+            "registry",
+            format!("The registry cannot be read: {failure}."),
+            advice,
+        );
         return;
     }
     if let Some(failure) = state.oracle.failure() {
@@ -39,8 +45,8 @@ pub(super) fn check(state: &State, restore: &Restore, all: &mut Vec<Finding>) {
     }
     for (key, why) in &state.invalid_entries {
         let text = format!("The entry {key} of the registry is invalid: {why}.");
-        let advice =
-            "Correct or delete it. Until then, readers may refuse to start, and GC may delete nothing.";
+        let advice = "Correct or delete it. Until then, readers may refuse to start, and GC may \
+                      delete nothing.";
         findings.add(Problem, "invalid-entry", text, advice);
     }
     check_recording(state, findings);
@@ -56,8 +62,14 @@ pub(super) fn check(state: &State, restore: &Restore, all: &mut Vec<Finding>) {
         _ => {}
     }
     if let Some(hold) = state.hold.as_ref().filter(|hold| hold.is_active(state.now)) {
-        let text = format!("A hold stops GC until {}, so the disks fill up.", time_text(hold.end_ts));
-        findings.add(Note, "hold", text, "When you have recovered everything, run `binlogctl release`.");
+        let text =
+            format!("A hold stops GC until {}, so the disks fill up.", time_text(hold.end_ts));
+        findings.add(
+            Note,
+            "hold",
+            text,
+            "When you have recovered everything, run `binlogctl release`.",
+        );
     }
     check_versions(state, findings);
 }
@@ -87,12 +99,21 @@ fn check_recording(state: &State, findings: &mut Findings<'_>) {
         .answering_pumps()
         .any(|(entry, pump)| entry.state == NodeState::Online && pump.refusal.is_none());
     if state.pumps.is_empty() {
-        findings.add(Problem, "no-pump", "It has no pump, so nobody records its changes.", "Start a pump.");
+        findings.add(
+            Problem,
+            "no-pump",
+            "It has no pump, so nobody records its changes.",
+            "Start a pump.",
+        );
     } else if !records {
         let text = match state.captures() {
-            true => "No pump is known to capture. Changes are lost when TiKV deletes their old versions.",
+            true => {
+                "No pump is known to capture. Changes are lost when TiKV deletes their old \
+                 versions."
+            }
             false => {
-                "No pump is known to accept binlogs. Without one, TiDB cannot commit, or commits without binlogs."
+                "No pump is known to accept binlogs. Without one, TiDB cannot commit, or commits \
+                 without binlogs."
             }
         };
         findings.add(Problem, "no-pump", text, "Repair one of the pumps, or start a new one.");
@@ -108,19 +129,25 @@ fn check_recording(state: &State, findings: &mut Findings<'_>) {
 
 fn check_versions(state: &State, findings: &mut Findings<'_>) {
     fn version<T>(node: &Node<T>, own: impl Fn(&T) -> Option<String>) -> Option<(String, String)> {
-        let version =
-            if node.is_original() { "the original".to_owned() } else { own(node.server.answer.given()?)? };
+        let version = if node.is_original() {
+            "the original".to_owned()
+        } else {
+            own(node.server.answer.given()?)?
+        };
         Some((version, node.entry.node_id.to_string()))
     }
     let pumps = state.pumps.iter().filter_map(|node| version(node, |pump| pump.version.clone()));
-    let drainers = state.drainers.iter().filter_map(|node| version(node, |drainer| drainer.version.clone()));
+    let drainers =
+        state.drainers.iter().filter_map(|node| version(node, |drainer| drainer.version.clone()));
     let mut versions: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for (version, node) in pumps.chain(drainers) {
         versions.entry(version).or_default().push(node);
     }
     if versions.len() > 1 {
-        let groups: Vec<String> =
-            versions.iter().map(|(version, nodes)| format!("{version} ({})", nodes.join(", "))).collect();
+        let groups: Vec<String> = versions
+            .iter()
+            .map(|(version, nodes)| format!("{version} ({})", nodes.join(", ")))
+            .collect();
         let text = format!("Its nodes have different versions: {}.", groups.join(", "));
         findings.add(Note, "versions", text, "Finish the upgrade, one node at a time.");
     }

@@ -19,16 +19,21 @@ const MAX_UNREACHABLE_SECONDS: u64 = 30;
 const MAX_NAMED: usize = 10;
 
 pub(super) fn check(state: &State, node: &Node<Drainer>, findings: &mut Findings<'_>) {
-    let if_gone =
-        format!("If nobody needs it any more, run {}.", offline_command(NodeKind::Drainer, &node.entry));
+    let if_gone = format!(
+        "If nobody needs it any more, run {}.",
+        offline_command(NodeKind::Drainer, &node.entry)
+    );
     check_node(state, node, Problem, &if_gone, findings);
     let drainer = node.server.answer.given();
-    let reported = drainer.and_then(|drainer| Some(drainer.status.as_ref()?.checkpoint)).unwrap_or_default();
+    let reported =
+        drainer.and_then(|drainer| Some(drainer.status.as_ref()?.checkpoint)).unwrap_or_default();
     let lag = node.position().map(|position| state.age(position.max(reported).ts()));
     if node.entry.state == NodeState::Paused {
-        let behind = lag.map(|lag| format!(", and {} behind", duration_text(lag))).unwrap_or_default();
+        let behind =
+            lag.map(|lag| format!(", and {} behind", duration_text(lag))).unwrap_or_default();
         let advice = format!(
-            "If an error has stopped it, its log says why, and `binlogctl skip` lets it pass that commit_ts. Start it again. {if_gone}"
+            "If an error has stopped it, its log says why, and `binlogctl skip` lets it pass that \
+             commit_ts. Start it again. {if_gone}"
         );
         let severity = if lag > Some(LAG_PROBLEM) { Problem } else { Warning };
         findings.add(severity, "paused", format!("It is paused{behind}."), advice);
@@ -37,7 +42,8 @@ pub(super) fn check(state: &State, node: &Node<Drainer>, findings: &mut Findings
             drainer.status.as_ref().map(|status| &status.waits_for).filter(|text| !text.is_empty());
         let waits_for = waits_for.map(|text| format!(" It waits for: {text}.")).unwrap_or_default();
         let text = format!("It is {} behind.{waits_for}", duration_text(lag));
-        let advice = "If a pump has a finding, begin there. Otherwise look for a slow destination or a long DDL in its log.";
+        let advice = "If a pump has a finding, begin there. Otherwise look for a slow destination \
+                      or a long DDL in its log.";
         findings.add(if lag > LAG_PROBLEM { Problem } else { Warning }, "lag", text, advice);
     }
     if let Some(checkpoint) = node.position() {
@@ -60,8 +66,14 @@ pub(super) fn check(state: &State, node: &Node<Drainer>, findings: &mut Findings
 }
 
 /// Checks whether GC has deleted binlogs that the drainer needs, or keeps old ones only for it.
-fn check_retention(state: &State, checkpoint: CommitTs, if_gone: &str, findings: &mut Findings<'_>) {
-    let purged: Vec<_> = state.answering_pumps().filter(|(_, pump)| pump.safe_point > checkpoint).collect();
+fn check_retention(
+    state: &State,
+    checkpoint: CommitTs,
+    if_gone: &str,
+    findings: &mut Findings<'_>,
+) {
+    let purged: Vec<_> =
+        state.answering_pumps().filter(|(_, pump)| pump.safe_point > checkpoint).collect();
     let replica_has_them = state.captures() && purged.len() < state.pumps.len();
     if let Some((entry, pump)) = purged.first().filter(|_| !replica_has_them) {
         let deleted = time_text(pump.safe_point.ts());
@@ -70,8 +82,9 @@ fn check_retention(state: &State, checkpoint: CommitTs, if_gone: &str, findings:
             "Pump {} has deleted its binlogs up to {deleted}, but the checkpoint is at {read}.",
             entry.node_id
         );
-        let advice =
-            format!("Load a new full backup into its destination, and start it from there. {if_gone}");
+        let advice = format!(
+            "Load a new full backup into its destination, and start it from there. {if_gone}"
+        );
         findings.add(Problem, "purged", text, advice);
         return;
     }
@@ -79,7 +92,9 @@ fn check_retention(state: &State, checkpoint: CommitTs, if_gone: &str, findings:
     let retention = state.answering_pumps().filter_map(|(_, pump)| pump.retention).min();
     let Some(retention) = retention.filter(|retention| lag > *retention) else { return };
     let end = match state.time_until_gc(checkpoint) {
-        Some(Duration::ZERO) => " It has reached -gc-hard-cap, so GC may delete them now.".to_owned(),
+        Some(Duration::ZERO) => {
+            " It has reached -gc-hard-cap, so GC may delete them now.".to_owned()
+        }
         Some(left) => {
             format!(" In {}, it reaches -gc-hard-cap, and GC may delete them.", duration_text(left))
         }
@@ -87,7 +102,9 @@ fn check_retention(state: &State, checkpoint: CommitTs, if_gone: &str, findings:
     };
     let lag = duration_text(lag);
     let retention = duration_text(retention);
-    let text = format!("It holds GC back: pumps keep {lag} of binlogs for it, instead of {retention}.{end}");
+    let text = format!(
+        "It holds GC back: pumps keep {lag} of binlogs for it, instead of {retention}.{end}"
+    );
     findings.add(Warning, "holds-gc", text, format!("Let it catch up. {if_gone}"));
 }
 
@@ -96,12 +113,19 @@ fn check_doubts(drainer: &str, status: &DrainerStatus, findings: &mut Findings<'
     let mut doubts: Vec<_> = status.tables_in_doubt.iter().collect();
     doubts.sort_by_key(|doubt| matches!(doubt.cause, DoubtCause::Skip | DoubtCause::Gap));
     let Some(first) = doubts.first() else { return };
-    let severity = if matches!(first.cause, DoubtCause::Skip | DoubtCause::Gap) { Note } else { Problem };
-    let mut named: Vec<String> =
-        doubts.iter().take(MAX_NAMED).map(|doubt| format!("{} ({})", doubt.table, doubt.reason)).collect();
-    named.extend((doubts.len() > MAX_NAMED).then(|| format!("and {} more", doubts.len() - MAX_NAMED)));
+    let severity =
+        if matches!(first.cause, DoubtCause::Skip | DoubtCause::Gap) { Note } else { Problem };
+    let mut named: Vec<String> = doubts
+        .iter()
+        .take(MAX_NAMED)
+        .map(|doubt| format!("{} ({})", doubt.table, doubt.reason))
+        .collect();
+    named.extend(
+        (doubts.len() > MAX_NAMED).then(|| format!("and {} more", doubts.len() - MAX_NAMED)),
+    );
     let advice = format!(
-        "With -source, `binlogctl copy-table` copies a table again. If you have made it equal yourself, run `binlogctl trust -node-id {drainer} -table DB.TABLE`."
+        "With -source, `binlogctl copy-table` copies a table again. If you have made it equal \
+         yourself, run `binlogctl trust -node-id {drainer} -table DB.TABLE`."
     );
     findings.add(
         severity,
@@ -117,10 +141,12 @@ fn check_tables(drainer: &str, status: &DrainerStatus, findings: &mut Findings<'
     tables.sort_by_key(|table| (table.problem.is_none(), table.equal_as_of));
     let Some(first) = tables.first() else { return };
     let described = tables.iter().take(MAX_NAMED).map(|table| {
-        let problem = table.problem.as_ref().map(|problem| format!(" ({problem})")).unwrap_or_default();
+        let problem =
+            table.problem.as_ref().map(|problem| format!(" ({problem})")).unwrap_or_default();
         format!("{}: {}{problem}", table.table, table.result())
     });
-    let more = (tables.len() > MAX_NAMED).then(|| format!("its page has {} more", tables.len() - MAX_NAMED));
+    let more = (tables.len() > MAX_NAMED)
+        .then(|| format!("its page has {} more", tables.len() - MAX_NAMED));
     let text = format!("{}.", Vec::from_iter(described.chain(more)).join("; "));
     let advice = format!("`binlogctl compare -node-id {drainer}` compares them now.");
     findings.add(if first.problem.is_some() { Warning } else { Note }, "comparison", text, advice);
@@ -132,22 +158,31 @@ fn check_status(state: &State, status: &DrainerStatus, findings: &mut Findings<'
         let seconds = status.unreachable.get(entry.node_id.as_str()).copied().unwrap_or(0);
         if seconds > MAX_UNREACHABLE_SECONDS {
             let time = duration_text(Duration::from_secs(seconds));
-            let text =
-                format!("It has not reached pump {} for {time}, although that pump runs.", entry.node_id);
+            let text = format!(
+                "It has not reached pump {} for {time}, although that pump runs.",
+                entry.node_id
+            );
             let advice = format!("Check its network and its certificates for {}.", entry.host);
-            findings.add(if state.captures() { Warning } else { Problem }, "pump-unreachable", text, advice);
+            findings.add(
+                if state.captures() { Warning } else { Problem },
+                "pump-unreachable",
+                text,
+                advice,
+            );
         }
     }
     if !(status.accepted_gaps.is_empty() && status.skips.is_empty()) {
         let gaps = counted(status.accepted_gaps.len(), "gap");
         let skips = counted(status.skips.len(), "transaction");
-        let text =
-            format!("Operators have told it to skip {gaps} and {skips}, so its destination may differ.");
+        let text = format!(
+            "Operators have told it to skip {gaps} and {skips}, so its destination may differ."
+        );
         findings.add(
             Note,
             "skipped",
             text,
-            "`binlogctl actions` shows who and when. `reparo check` compares a database with the binlogs.",
+            "`binlogctl actions` shows who and when. `reparo check` compares a database with the \
+             binlogs.",
         );
     }
 }

@@ -66,8 +66,14 @@ pub(super) fn check(state: &State, node: &Node<Pump>, findings: &mut Findings<'_
         findings.add(Problem, "wrong-cluster", text, "Check its pd-urls and its advertise-addr.");
     }
     if let Some(refusal) = &pump.refusal {
-        let advice = "Its log says more. Free space if the disk is full. After a failed write, repair the disk and restart it.";
-        findings.add(severity, "not-recording", format!("It records no changes: {refusal}."), advice);
+        let advice = "Its log says more. Free space if the disk is full. After a failed write, \
+                      repair the disk and restart it.";
+        findings.add(
+            severity,
+            "not-recording",
+            format!("It records no changes: {refusal}."),
+            advice,
+        );
     } else if let Some(disk) = pump.disk {
         // After a long stop, or with rare writes, a store also has old binlogs.
         let grows = !disk.is_past_retention || is_gc_held_back(state, pump);
@@ -88,7 +94,8 @@ pub(super) fn check(state: &State, node: &Node<Pump>, findings: &mut Findings<'_
         );
     }
     if node.is_original() {
-        let text = "It is an original pump. It reports no gaps, ignores holds, and deletes binlogs that drainers have not read.";
+        let text = "It is an original pump. It reports no gaps, ignores holds, and deletes binlogs \
+                    that drainers have not read.";
         findings.add(Note, "original", text, "Replace it as docs/moving.md describes.");
     }
 }
@@ -99,9 +106,13 @@ fn check_watermark(state: &State, pump: &Pump, if_stuck: Severity, findings: &mu
         return;
     }
     let text = format!("Its binlogs of the last {} cannot be read yet.", duration_text(age));
-    let advice = match pump.oldest_unresolved.filter(|start_ts| state.age(*start_ts) > MAX_WATERMARK_AGE) {
+    let advice = match pump
+        .oldest_unresolved
+        .filter(|start_ts| state.age(*start_ts) > MAX_WATERMARK_AGE)
+    {
         Some(start_ts) => format!(
-            "It waits for the outcome of the transaction with start_ts {start_ts}. Check whether that still runs in TiDB, and that the pump reaches TiKV."
+            "It waits for the outcome of the transaction with start_ts {start_ts}. Check whether \
+             that still runs in TiDB, and that the pump reaches TiKV."
         ),
         None => "Check that it reaches PD and TiKV. Its log says what it waits for.".to_owned(),
     };
@@ -111,9 +122,12 @@ fn check_watermark(state: &State, pump: &Pump, if_stuck: Severity, findings: &mu
 /// Reports the newest gap. It is a problem for a day: the time to take a new backup.
 fn check_gaps(state: &State, pump: &Pump, findings: &mut Findings<'_>) {
     let ranges = state.restorable.given().map_or(&[][..], |restorable| &restorable.ranges);
-    let replica_has = |gap: &&Gap| state.captures() && ranges.iter().any(|range| range.covers(gap.range));
+    let replica_has =
+        |gap: &&Gap| state.captures() && ranges.iter().any(|range| range.covers(gap.range));
     let gaps: Vec<&Gap> = pump.open_gaps().filter(|gap| !replica_has(gap)).collect();
-    let Some(Gap { range, reason }) = gaps.iter().max_by_key(|gap| gap.range.through) else { return };
+    let Some(Gap { range, reason }) = gaps.iter().max_by_key(|gap| gap.range.through) else {
+        return;
+    };
     let after = if range.after.raw() == 0 {
         "before its first binlog".to_owned()
     } else {
@@ -125,13 +139,24 @@ fn check_gaps(state: &State, pump: &Pump, findings: &mut Findings<'_>) {
         counted(gaps.len(), "gap")
     );
     let advice = format!(
-        "Take a full backup, unless you have one from after {through}. A drainer stops at a gap, and its error says how to continue. `reparo window` with the archives of earlier pumps shows what is really missing."
+        "Take a full backup, unless you have one from after {through}. A drainer stops at a gap, \
+         and its error says how to continue. `reparo window` with the archives of earlier pumps \
+         shows what is really missing."
     );
-    findings.add(if state.age(range.through.ts()) < DAY { Problem } else { Warning }, "gap", text, advice);
+    findings.add(
+        if state.age(range.through.ts()) < DAY { Problem } else { Warning },
+        "gap",
+        text,
+        advice,
+    );
 }
 
 fn is_gc_held_back(state: &State, pump: &Pump) -> bool {
-    let lags = state.drainers.iter().filter_map(Node::position).map(|checkpoint| state.age(checkpoint.ts()));
+    let lags = state
+        .drainers
+        .iter()
+        .filter_map(Node::position)
+        .map(|checkpoint| state.age(checkpoint.ts()));
     let longest = lags.chain([pump.archive_lag]).max();
     state.hold.as_ref().is_some_and(|hold| hold.is_active(state.now)) || longest > pump.retention
 }

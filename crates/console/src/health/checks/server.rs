@@ -18,10 +18,11 @@ const DAY: Duration = Duration::from_secs(86_400);
 const CERTIFICATE_WARNING: Duration = DAY.saturating_mul(14);
 const CERTIFICATE_PROBLEM: Duration = DAY.saturating_mul(2);
 
-/// Returns the age of a stale entry. `None` if the entry is fresh, or the node is not supposed to be running. Entries
-/// never expire, so a killed node still appears online.
+/// Returns the age of a stale entry. `None` if the entry is fresh, or the node is not supposed to
+/// be running. Entries never expire, so a killed node still appears online.
 pub fn silent_for(node: &NodeStatus, now_millis: u64) -> Option<Duration> {
-    let should_run = matches!(node.state, NodeState::Online | NodeState::Pausing | NodeState::Closing);
+    let should_run =
+        matches!(node.state, NodeState::Online | NodeState::Pausing | NodeState::Closing);
     let updated = Ts::new(u64::try_from(node.update_ts).unwrap_or(0));
     let silence = Duration::from_millis(now_millis.saturating_sub(updated.physical()));
     (should_run && silence > SILENT_AFTER).then_some(silence)
@@ -34,14 +35,17 @@ pub(super) fn tls_advice(failure: &Failure) -> Option<&'static str> {
             "Give -ssl-ca, -ssl-cert and -ssl-key. All programs of a cluster must use TLS, or none."
         }
         Cause::HasNoTls => {
-            "Turn TLS on there, or leave out -ssl-ca. All programs of a cluster must use TLS, or none."
+            "Turn TLS on there, or leave out -ssl-ca. All programs of a cluster must use TLS, or \
+             none."
         }
         Cause::Expired => "Renew the certificate. If it is new, check the clocks.",
         Cause::Untrusted => {
-            "Give the -ssl-ca that has signed its certificate. The certificate must also name this address."
+            "Give the -ssl-ca that has signed its certificate. The certificate must also name this \
+             address."
         }
         Cause::NotAdmitted => {
-            "Give an -ssl-cert that it accepts: from its authority, not expired, and with a name in its cert-allowed-cn."
+            "Give an -ssl-cert that it accepts: from its authority, not expired, and with a name \
+             in its cert-allowed-cn."
         }
         Cause::Unreachable | Cause::Silent | Cause::Other => return None,
     })
@@ -49,10 +53,14 @@ pub(super) fn tls_advice(failure: &Failure) -> Option<&'static str> {
 
 /// The command that takes a node offline if it does not run.
 pub(super) fn offline_command(kind: NodeKind, entry: &NodeStatus) -> String {
-    format!("`binlogctl update-{kind} -node-id {} -state offline`", shell_word(entry.node_id.as_str()))
+    format!(
+        "`binlogctl update-{kind} -node-id {} -state offline`",
+        shell_word(entry.node_id.as_str())
+    )
 }
 
-/// Checks that a pump or drainer answers, and updates its entry. `if_gone` is the advice for one that never returns.
+/// Checks that a pump or drainer answers, and updates its entry. `if_gone` is the advice for one
+/// that never returns.
 pub(super) fn check_node<T>(
     state: &State,
     node: &Node<T>,
@@ -64,12 +72,15 @@ pub(super) fn check_node<T>(
     // A drainer dates its entry by its own clock, which may be slow.
     let behind = node.server.clock.map_or(0, |clock| clock_difference(state, clock).min(0));
     let silence = silent_for(&node.entry, state.now.physical().saturating_add_signed(behind));
-    let silence = silence.map(|silence| format!("has not updated its entry for {}", duration_text(silence)));
+    let silence =
+        silence.map(|silence| format!("has not updated its entry for {}", duration_text(silence)));
     let Some(failure) = node.server.answer.failure() else {
         if let Some(silence) = silence {
-            let text = format!("A program answers at {}, but this node {silence}.", node.entry.host);
+            let text =
+                format!("A program answers at {}, but this node {silence}.", node.entry.host);
             let advice = format!(
-                "Check that it reaches the registry, and that no other node has its address. {if_gone}"
+                "Check that it reaches the registry, and that no other node has its address. \
+                 {if_gone}"
             );
             findings.add(Severity::Warning, "stale", text, advice);
         }
@@ -85,10 +96,12 @@ pub(super) fn check_node<T>(
         (None, None) => {
             let advice = match failure.cause {
                 Cause::Silent => {
-                    "Check whether its process is suspended, its machine is overloaded, or a firewall is in the way."
+                    "Check whether its process is suspended, its machine is overloaded, or a \
+                     firewall is in the way."
                 }
                 _ => {
-                    "If it has ended, read the end of its log, and start it again. Otherwise check its advertise-addr and the network."
+                    "If it has ended, read the end of its log, and start it again. Otherwise check \
+                     its advertise-addr and the network."
                 }
             };
             findings.add(severity, "unreachable", text, advice);
@@ -114,23 +127,34 @@ fn clock_difference(state: &State, clock: ClockOffset) -> i64 {
 pub(super) fn check_clock(state: &State, clock: ClockOffset, findings: &mut Findings<'_>) {
     let Some(oracle) = state.oracle.given() else { return };
     let difference = clock_difference(state, clock);
-    if difference.abs() - clock.error_millis - oracle.clock.error_millis > MAX_CLOCK_DIFFERENCE_MILLIS {
+    if difference.abs() - clock.error_millis - oracle.clock.error_millis
+        > MAX_CLOCK_DIFFERENCE_MILLIS
+    {
         let amount = duration_text(Duration::from_millis(difference.unsigned_abs()));
         let direction = if difference > 0 { "ahead of" } else { "behind" };
         let text = format!("Its clock is {amount} {direction} the timestamps of the cluster.");
-        let advice = "Synchronise the clocks of all machines with NTP. Until then, a time from its log leads to the wrong binlogs.";
+        let advice = "Synchronise the clocks of all machines with NTP. Until then, a time from its \
+                      log leads to the wrong binlogs.";
         findings.add(Severity::Warning, "clock", text, advice);
     }
 }
 
-pub(super) fn check_certificate(state: &State, name: &str, expiry: Ts, findings: &mut Findings<'_>) {
+pub(super) fn check_certificate(
+    state: &State,
+    name: &str,
+    expiry: Ts,
+    findings: &mut Findings<'_>,
+) {
     let left = Duration::from_millis(expiry.physical().saturating_sub(state.now.physical()));
     if left < CERTIFICATE_WARNING {
         let text = match left.is_zero() {
             true => format!("{name} expired at {}.", time_text(expiry)),
-            false => format!("{name} expires in {}, at {}.", duration_text(left), time_text(expiry)),
+            false => {
+                format!("{name} expires in {}, at {}.", duration_text(left), time_text(expiry))
+            }
         };
-        let severity = if left < CERTIFICATE_PROBLEM { Severity::Problem } else { Severity::Warning };
+        let severity =
+            if left < CERTIFICATE_PROBLEM { Severity::Problem } else { Severity::Warning };
         findings.add(severity, "certificate", text, "Renew it.");
     }
 }

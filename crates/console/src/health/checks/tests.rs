@@ -7,8 +7,8 @@ use binlog_types::{ClusterId, CommitTs, DoubtCause, Gap, NodeId, Range, Ts};
 
 use crate::health::Severity::{self, Note, Problem, Warning};
 use crate::health::{
-    Answer, Cause, ClockOffset, ClusterTime, Disk, Drainer, DrainerStatus, Failure, Node, Pump, Report,
-    Restorable, Server, State, TidbNode, Verdict,
+    Answer, Cause, ClockOffset, ClusterTime, Disk, Drainer, DrainerStatus, Failure, Node, Pump,
+    Report, Restorable, Server, State, TidbNode, Verdict,
 };
 
 const NOW: Ts = Ts::compose(1_800_000_000_000, 0);
@@ -24,7 +24,8 @@ fn between(after: u64, through: u64) -> Range {
 }
 
 fn node<T>(name: &str, answer: T) -> Node<T> {
-    let entry = NodeStatus::new(NodeId::new(name).unwrap(), "host:1", NodeState::Online).owned_by("owner");
+    let entry =
+        NodeStatus::new(NodeId::new(name).unwrap(), "host:1", NodeState::Online).owned_by("owner");
     let entry = NodeStatus { max_commit_ts: ago(1).as_i64(), update_ts: NOW.as_i64(), ..entry };
     Node { entry, server: Server::new("host:1", Answer::Given(answer)) }
 }
@@ -46,7 +47,10 @@ fn healthy() -> State {
         now: NOW,
         oracle: Answer::Given(ClusterTime { cluster: ClusterId(1), clock: ClockOffset::default() }),
         pumps: vec![node("p1", pump.clone()), node("p2", pump)],
-        drainers: vec![node("d1", Drainer { status: Some(DrainerStatus::default()), ..Drainer::default() })],
+        drainers: vec![node(
+            "d1",
+            Drainer { status: Some(DrainerStatus::default()), ..Drainer::default() },
+        )],
         restorable: restorable(&[between(7 * DAY, 1)]),
         ..State::default()
     }
@@ -66,7 +70,8 @@ fn answer<T>(node: &mut Node<T>) -> &mut T {
 #[track_caller]
 fn expect(state: &State, verdict: Verdict, findings: &[(Severity, &str)]) -> String {
     let report = Report::of(state);
-    let found: Vec<_> = report.findings.iter().map(|finding| (finding.severity, finding.check)).collect();
+    let found: Vec<_> =
+        report.findings.iter().map(|finding| (finding.severity, finding.check)).collect();
     assert_eq!((report.restore.verdict, &found[..]), (verdict, findings), "{report}");
     let page = include_str!("../../../../../docs/doctor.md");
     assert!(found.iter().all(|(_, check)| page.contains(&format!("| `{check}` |"))), "{found:?}");
@@ -124,7 +129,10 @@ fn one_replica_is_enough() {
 fn tidb_must_send_binlogs_unless_the_pumps_capture() {
     let with_tidb = |state: State, binlog_status| {
         let entry = TidbServer { binlog_status, ..TidbServer::default() };
-        State { tidb: vec![TidbNode { entry, server: Server::new("tidb:1", Answer::NotAsked) }], ..state }
+        State {
+            tidb: vec![TidbNode { entry, server: Server::new("tidb:1", Answer::NotAsked) }],
+            ..state
+        }
     };
     expect(&with_tidb(healthy(), BinlogStatus::On), Verdict::Yes, &[]);
     expect(&with_tidb(healthy(), BinlogStatus::Off), Verdict::Partly, &[(Problem, "tidb-binlog")]);
@@ -140,7 +148,10 @@ fn a_stuck_watermark_names_the_transaction() {
     pump.oldest_unresolved = Some(ago(900).ts());
     state.restorable = restorable(&[between(7 * DAY, 900)]);
     let text = expect(&state, Verdict::Partly, &[(Problem, "watermark")]);
-    assert!(text.contains(&format!("start_ts {}", ago(900))) && text.contains("The last 15 min"), "{text}");
+    assert!(
+        text.contains(&format!("start_ts {}", ago(900))) && text.contains("The last 15 min"),
+        "{text}"
+    );
 }
 
 #[test]
@@ -161,8 +172,13 @@ fn disks_archives_holds_and_versions_are_checked() {
     second.disk = Some(Disk { available: 140, lasts: None, ..disk });
     second.version = Some("v2".to_owned());
     second.archive_lag = Duration::from_secs(3 * HOUR);
-    let expected =
-        [(Problem, "disk"), (Warning, "disk"), (Warning, "archive"), (Note, "hold"), (Note, "versions")];
+    let expected = [
+        (Problem, "disk"),
+        (Warning, "disk"),
+        (Warning, "archive"),
+        (Note, "hold"),
+        (Note, "versions"),
+    ];
     expect(&state, Verdict::Yes, &expected);
 }
 
@@ -171,7 +187,8 @@ fn a_slow_clock_is_not_a_stale_entry() {
     let mut state = healthy();
     state.drainers[0].entry.update_ts = ago(100).as_i64();
     expect(&state, Verdict::Yes, &[(Warning, "stale")]);
-    state.drainers[0].server.clock = Some(ClockOffset { ahead_millis: -100_000, error_millis: 500 });
+    state.drainers[0].server.clock =
+        Some(ClockOffset { ahead_millis: -100_000, error_millis: 500 });
     assert!(expect(&state, Verdict::Yes, &[(Warning, "clock")]).contains("100 s behind"));
     let mut state = healthy();
     // A slow answer says little about the clock.
@@ -188,7 +205,8 @@ fn a_drainer_may_lose_a_pump_that_the_doctor_reaches() {
 
 #[test]
 fn texts_of_others_cannot_control_the_terminal() {
-    let state = State { invalid_entries: vec![("\u{1b}[2J\n".to_owned(), "bad".to_owned())], ..healthy() };
+    let state =
+        State { invalid_entries: vec![("\u{1b}[2J\n".to_owned(), "bad".to_owned())], ..healthy() };
     assert!(!expect(&state, Verdict::Yes, &[(Problem, "invalid-entry")]).contains('\u{1b}'));
 }
 
@@ -223,10 +241,16 @@ fn old_binlogs_fill_a_disk_only_if_something_holds_gc_back() {
 fn a_table_in_doubt_is_a_problem_unless_an_operator_has_caused_it() {
     let mut state = healthy();
     for (cause, severity) in [(DoubtCause::Skip, Note), (DoubtCause::Import, Problem)] {
-        let doubt =
-            crate::health::state::TableInDoubt { table: "shop.orders".into(), cause, reason: "why".into() };
+        let doubt = crate::health::state::TableInDoubt {
+            table: "shop.orders".into(),
+            cause,
+            reason: "why".into(),
+        };
         answer(&mut state.drainers[0]).status.as_mut().unwrap().tables_in_doubt.push(doubt);
         let text = expect(&state, Verdict::Yes, &[(severity, "in-doubt")]);
-        assert!(text.contains("shop.orders (why)") && text.contains("binlogctl trust -node-id d1"), "{text}");
+        assert!(
+            text.contains("shop.orders (why)") && text.contains("binlogctl trust -node-id d1"),
+            "{text}"
+        );
     }
 }

@@ -28,7 +28,9 @@ fn objects_are_checked_like_files() {
     store.set_fault(S3Fault::FailEvery(4));
 
     let gaps = Archive::open(&url).unwrap().gaps();
-    assert!(matches!(&gaps[..], [gap] if (gap.range.after.raw(), gap.range.through.raw()) == (10, 29)));
+    assert!(
+        matches!(&gaps[..], [gap] if (gap.range.after.raw(), gap.range.through.raw()) == (10, 29))
+    );
     let (commits, error) = read(&url, all());
     assert_eq!(commits, [10, 30]);
     let error = error.unwrap().to_string();

@@ -34,7 +34,8 @@ impl Setup {
         self.clock.advance(Duration::from_secs(1));
         let url = self.store.url("files").parse().unwrap();
         let owner = "the test".to_owned();
-        let upload = UploadOptions { url, owner, object_bytes: OBJECT_BYTES as u64, object_age: AGE };
+        let upload =
+            UploadOptions { url, owner, object_bytes: OBJECT_BYTES as u64, object_age: AGE };
         BucketWriter::open(WriterOptions { clock: self.clock.clone(), ..options(spool, 1) }, upload)
     }
 
@@ -89,7 +90,11 @@ fn objects_begin_by_size_or_age_and_have_the_bytes_of_a_file() {
     setup.clock.advance(AGE);
     wait_for_uploads(&mut writer);
     assert_eq!(setup.commits(), [1, 2, 3]);
-    assert_eq!(fs::read_dir(setup.spool.path()).unwrap().count(), 1, "only the next file is on the disk");
+    assert_eq!(
+        fs::read_dir(setup.spool.path()).unwrap().count(),
+        1,
+        "only the next file is on the disk"
+    );
 
     let mut local_writer = Writer::open(options(local.path(), OBJECT_BYTES as u64), None).unwrap();
     events.iter().for_each(|event| local_writer.append(event).unwrap());
@@ -100,13 +105,18 @@ fn objects_begin_by_size_or_age_and_have_the_bytes_of_a_file() {
 
     // The names tell a reader which objects it needs.
     let archive = Archive::open(setup.store.url("files").as_ref()).unwrap();
-    assert_eq!(archive.files().iter().map(|file| file.name.first.unwrap().raw()).collect::<Vec<_>>(), [1, 2]);
+    assert_eq!(
+        archive.files().iter().map(|file| file.name.first.unwrap().raw()).collect::<Vec<_>>(),
+        [1, 2]
+    );
 }
 
 #[test]
 fn repeated_events_are_skipped_while_requests_fail() {
     let setup = Setup::new();
-    for (fault, through) in [(S3Fault::FailEvery(4), 3), (S3Fault::LoseEvery(3), 6), (S3Fault::None, 7)] {
+    for (fault, through) in
+        [(S3Fault::FailEvery(4), 3), (S3Fault::LoseEvery(3), 6), (S3Fault::None, 7)]
+    {
         setup.store.set_fault(fault);
         // A new disk: only the bucket knows what is written.
         let spool = tempfile::tempdir().unwrap();
@@ -163,13 +173,19 @@ fn a_download_that_fails_leaves_no_binlog_file() {
     let open = |spool: &Path| {
         let url = url.parse().unwrap();
         let owner = "the test".to_owned();
-        BucketWriter::open(options(spool, 1), UploadOptions { url, owner, object_bytes: 1, object_age: AGE })
+        BucketWriter::open(
+            options(spool, 1),
+            UploadOptions { url, owner, object_bytes: 1, object_age: AGE },
+        )
     };
     write(open(setup.spool.path()).unwrap(), [1]);
     assert_eq!(read(url.as_ref(), all()).0, [1]);
     fs::write(&key, "2e".repeat(32)).unwrap();
     let error = open(setup.spool.path()).unwrap_err();
-    assert!(matches!(error, Error::Bucket(_)) && error.to_string().contains("another key file"), "{error}");
+    assert!(
+        matches!(error, Error::Bucket(_)) && error.to_string().contains("another key file"),
+        "{error}"
+    );
     assert!(matches!(Archive::open(setup.spool.path()), Err(Error::NoFile { .. })));
 }
 

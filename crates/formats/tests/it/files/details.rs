@@ -22,7 +22,10 @@ use crate::files::writer::{options, paths, text};
 /// The events of a capture that change something.
 fn events_of_pumps(capture: &str) -> Vec<Event> {
     let (start, end) = job_history_range();
-    let jobs = fixtures::meta(capture).unwrap().into_iter().filter(|(key, _)| (&start..&end).contains(&key));
+    let jobs = fixtures::meta(capture)
+        .unwrap()
+        .into_iter()
+        .filter(|(key, _)| (&start..&end).contains(&key));
     let objects: Vec<_> = jobs.flat_map(|(_, json)| objects_of_job(&json).unwrap()).collect();
     let complete = objects.iter().map(|object| object.schema_version).max().unwrap();
     let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(0)));
@@ -31,7 +34,8 @@ fn events_of_pumps(capture: &str) -> Vec<Event> {
     let mut records = BTreeMap::new();
     for write in fixtures::writes(capture).unwrap() {
         let binlog = Binlog::decode(write.payload).unwrap();
-        let identity = (CommitTs::new(binlog.commit_ts as u64), StartTs::new(binlog.start_ts as u64));
+        let identity =
+            (CommitTs::new(binlog.commit_ts as u64), StartTs::new(binlog.start_ts as u64));
         match binlog.tp() {
             BinlogType::Prewrite => prewrites.insert(identity.1, prewrite_body(&binlog)),
             BinlogType::Commit => records.insert(identity, prewrites.remove(&identity.1).unwrap()),
@@ -63,7 +67,8 @@ fn read(dir: &Path, range: Range) -> Vec<Event> {
     parts.flat_map(|part| decoder.events(part).unwrap()).collect()
 }
 
-/// Removes what the original's format cannot hold: the binary form of JSON, and generated values of updated rows.
+/// Removes what the original's format cannot hold: the binary form of JSON, and generated values of
+/// updated rows.
 fn comparable(mut event: Event) -> Event {
     let Event::Transaction(transaction) = &mut event else { return event };
     for RowChange { table, kind } in &mut transaction.changes {
@@ -71,10 +76,14 @@ fn comparable(mut event: Event) -> Event {
             ChangeKind::Insert(row) | ChangeKind::Delete(row) => (vec![row], false),
             ChangeKind::Update { before, after } => (vec![before, after], true),
         };
-        for (value, column) in rows.into_iter().flat_map(|row| row.iter_mut().zip(&table.table.columns)) {
+        for (value, column) in
+            rows.into_iter().flat_map(|row| row.iter_mut().zip(&table.table.columns))
+        {
             match value {
                 Some(_) if is_update && column.is_generated() => *value = None,
-                Some(json @ Value::Json(_)) => *json = Value::Bytes(json.to_text(column).unwrap().into()),
+                Some(json @ Value::Json(_)) => {
+                    *json = Value::Bytes(json.to_text(column).unwrap().into())
+                }
                 _ => {}
             }
         }
@@ -84,9 +93,15 @@ fn comparable(mut event: Event) -> Event {
 
 fn assert_same(expected: &[Event], found: Vec<Event>) {
     assert_eq!(expected.len(), found.len());
-    for (expected, found) in expected.iter().cloned().map(comparable).zip(found.into_iter().map(comparable)) {
+    for (expected, found) in
+        expected.iter().cloned().map(comparable).zip(found.into_iter().map(comparable))
+    {
         if let (Event::Transaction(expected), Event::Transaction(found)) = (&expected, &found) {
-            expected.changes.iter().zip(&found.changes).for_each(|(a, b)| assert_eq!(a.kind, b.kind));
+            expected
+                .changes
+                .iter()
+                .zip(&found.changes)
+                .for_each(|(a, b)| assert_eq!(a.kind, b.kind));
         }
         assert_eq!(expected, found);
     }
@@ -117,14 +132,20 @@ fn files_give_the_same_events_as_pumps_wherever_reading_starts() {
 
 #[test]
 fn early_index_drops_come_before_their_record_and_do_not_confuse_a_restart() {
-    let is_alter = |event: &Event| matches!(event, Event::Ddl(ddl) if ddl.query.contains("DROP INDEX"));
-    let Some(Event::Ddl(ddl)) = events_of_pumps("ddl").into_iter().find(is_alter) else { panic!("no DDL") };
+    let is_alter =
+        |event: &Event| matches!(event, Event::Ddl(ddl) if ddl.query.contains("DROP INDEX"));
+    let Some(Event::Ddl(ddl)) = events_of_pumps("ddl").into_iter().find(is_alter) else {
+        panic!("no DDL")
+    };
     let commit_ts = CommitTs::new(10);
     let start_ts = StartTs::new(4);
     let zone = Zone::of_location("", -3600);
     let early = Event::Ddl(Ddl { commit_ts, start_ts, zone, early_index_drop: true, ..ddl });
     let rows = [5, 6].map(|ts| {
-        Event::Transaction(Transaction { start_ts: StartTs::new(ts), ..transaction(text(10, 1, 1)) })
+        Event::Transaction(Transaction {
+            start_ts: StartTs::new(ts),
+            ..transaction(text(10, 1, 1))
+        })
     });
     let dir = tempfile::tempdir().unwrap();
     write(dir.path(), u64::MAX, &[early.clone(), rows[0].clone()]);
@@ -145,11 +166,13 @@ fn rows_whose_definition_is_in_a_corrupt_record_are_still_read() {
 #[test]
 fn a_large_record_comes_in_chunks_but_only_if_all_of_it_is_intact() {
     let dir = tempfile::tempdir().unwrap();
-    let rows: Vec<Event> = (0..200).map(|id| text(10, id, 100_000)).chain([text(20, 0, 1)]).collect();
+    let rows: Vec<Event> =
+        (0..200).map(|id| text(10, id, 100_000)).chain([text(20, 0, 1)]).collect();
     write(dir.path(), u64::MAX, &rows);
     let chunks: Vec<Transaction> = read(dir.path(), all()).into_iter().map(transaction).collect();
     let mut before = 0;
-    for Transaction { commit_ts, chunk, changes, .. } in chunks.iter().filter(|txn| txn.commit_ts.raw() == 10)
+    for Transaction { commit_ts, chunk, changes, .. } in
+        chunks.iter().filter(|txn| txn.commit_ts.raw() == 10)
     {
         let through = before + changes.len() as u64;
         assert_eq!(

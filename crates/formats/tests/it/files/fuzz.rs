@@ -1,5 +1,5 @@
-//! Runs the fuzz targets for binlog files for a short time: with captured records, with mutations of these,
-//! and with random bytes.
+//! Runs the fuzz targets for binlog files for a short time: with captured records, with mutations
+//! of these, and with random bytes.
 
 use std::fs;
 
@@ -12,7 +12,8 @@ pub(crate) mod archive_targets;
 /// Captured files and records, cut to a maximum length, and some statements.
 fn seeds() -> Vec<Vec<u8>> {
     let mut seeds: Vec<Vec<u8>> = [
-        "ALTER TABLE `d`.`t` DROP COLUMN `a`, ADD COLUMN b INT /*T![auto_rand] AUTO_RANDOM */ DEFAULT 'x''y'",
+        "ALTER TABLE `d`.`t` DROP COLUMN `a`, ADD COLUMN b INT /*T![auto_rand] AUTO_RANDOM */ \
+         DEFAULT 'x''y'",
         "RENAME TABLE a.b TO c.d, e TO f",
         "CREATE OR REPLACE VIEW v AS SELECT 1; -- x",
         "DROP DATABASE IF EXISTS `d``d`",

@@ -85,7 +85,9 @@ fn count(name: &str) -> (usize, usize) {
 fn captured_files_have_as_many_events_as_the_original_printed() {
     for name in ["seed", "types", "txn", "crash"] {
         let printed = fixtures::reparo_print(name).unwrap();
-        let lines = |prefix: &[u8]| printed.split(|b| *b == b'\n').filter(|l| l.starts_with(prefix)).count();
+        let lines = |prefix: &[u8]| {
+            printed.split(|b| *b == b'\n').filter(|l| l.starts_with(prefix)).count()
+        };
         assert_eq!(count(name), (lines(b"DDL query: "), lines(b"schema: ")), "{name}");
     }
     assert!(count("ddl").0 > 20);
@@ -95,11 +97,11 @@ fn captured_files_have_as_many_events_as_the_original_printed() {
 fn rows_have_columns_types_and_values() {
     let dir = tempfile::tempdir().unwrap();
     // A record from the original's tests: an insert into test.t1.
-    let hex = "04051b1c96000000000000000800108480f0c6fba2b894061a87010a84010a047465737412027431180022100a0269641201031a03696e742202080222150a017612010f1a0776\
-               61726368617222040204616222120a01741201fc1a0474657874220402046162220e0a016e1201031a03696e7422010022100a01651201f71a04656e756d2202090222170a01\
-               641201f61a07646563696d616c22060208312e35307d9476dc";
-    let bytes: Vec<u8> =
-        (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()).collect();
+    let hex = "04051b1c96000000000000000800108480f0c6fba2b894061a87010a84010a047465737412027431180022100a0269641201031a03696e742202080222150a017612010f1a077661726368617222040204616222120a01741201fc1a0474657874220402046162220e0a016e1201031a03696e7422010022100a01651201f71a04656e756d2202090222170a01641201f61a07646563696d616c22060208312e35307d9476dc";
+    let bytes: Vec<u8> = (0..hex.len())
+        .step_by(2)
+        .map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap())
+        .collect();
     file(dir.path(), 0, &[bytes]);
     let mut records = Archive::open(dir.path()).unwrap().records(all());
     let part = records.next().unwrap().unwrap();
@@ -126,12 +128,16 @@ fn only_files_that_may_have_records_of_the_range_are_opened() {
     file(dir.path(), 2, &[ddl(30), ddl(40)]);
     // After a rotation, the drainer's newest file is empty. It must not replace the file before it.
     file(dir.path(), 3, &[]);
-    let range = |after, through| Range { after: CommitTs::new(after), through: CommitTs::new(through) };
+    let range =
+        |after, through| Range { after: CommitTs::new(after), through: CommitTs::new(through) };
     assert_eq!(read(dir.path(), range(10, 30)).0, [20, 30]);
     assert_eq!(read(dir.path(), range(35, 99)).0, [40]);
     assert_eq!(read(dir.path(), range(40, 99)).0, Vec::<u64>::new());
     let (found, error) = read(dir.path(), range(0, 99));
-    assert!(found.is_empty() && matches!(error, Some(Error::Corrupt { offset: 0, .. })), "{error:?}");
+    assert!(
+        found.is_empty() && matches!(error, Some(Error::Corrupt { offset: 0, .. })),
+        "{error:?}"
+    );
 }
 
 #[test]
@@ -142,7 +148,10 @@ fn records_that_a_restarted_drainer_repeats_are_skipped() {
     let (found, error) = read(dir.path(), all());
     assert_eq!(found, [10, 20]);
     let offset = (ddl(10).len() + ddl(20).len()) as u64;
-    assert!(matches!(&error, Some(Error::Corrupt { offset: at, .. }) if *at == offset), "{error:?}");
+    assert!(
+        matches!(&error, Some(Error::Corrupt { offset: at, .. }) if *at == offset),
+        "{error:?}"
+    );
 
     let mut records = Archive::open(dir.path()).unwrap().records(all());
     while let Ok(Some(_)) = records.next() {}
@@ -192,8 +201,14 @@ fn missing_and_unordered_files_are_detected() {
 #[test]
 fn a_missing_file_is_a_gap_even_if_the_next_one_is_empty() {
     let dir = tempfile::tempdir().unwrap();
-    let gaps =
-        || Archive::open(dir.path()).unwrap().gaps().iter().map(|gap| gap.range.through).collect::<Vec<_>>();
+    let gaps = || {
+        Archive::open(dir.path())
+            .unwrap()
+            .gaps()
+            .iter()
+            .map(|gap| gap.range.through)
+            .collect::<Vec<_>>()
+    };
     file(dir.path(), 0, &[ddl(10)]);
     file(dir.path(), 2, &[]);
     assert_eq!(gaps(), [CommitTs::MAX]);
@@ -213,7 +228,10 @@ fn damage_at_the_start_of_a_file_is_reported_and_can_be_skipped() {
         file(dir.path(), 2, &[ddl(40)]);
         fs::write(dir.path().join("notes.txt"), "another name").unwrap();
         let (found, error) = read(dir.path(), Range { through: CommitTs::new(25), ..all() });
-        assert!(found == [10] && matches!(error, Some(Error::Corrupt { offset: 0, .. })), "{error:?}");
+        assert!(
+            found == [10] && matches!(error, Some(Error::Corrupt { offset: 0, .. })),
+            "{error:?}"
+        );
         let mut records = Archive::open(dir.path()).unwrap().records(all());
         assert_eq!(std::iter::from_fn(|| records.next_intact().unwrap()).count(), intact);
     }
@@ -231,5 +249,8 @@ fn compressed_files_are_read() {
     fs::write(&path, &packed[..packed.len() - 12]).unwrap();
     file(dir.path(), 1, &[ddl(30)]);
     let (_, error) = read(dir.path(), all());
-    assert!(matches!(error, Some(Error::Corrupt { corruption: CorruptRecord::Unpack(_), .. })), "{error:?}");
+    assert!(
+        matches!(error, Some(Error::Corrupt { corruption: CorruptRecord::Unpack(_), .. })),
+        "{error:?}"
+    );
 }

@@ -8,7 +8,8 @@ use crate::files::fuzz::archive_targets::text_ddl;
 const CREATE: &str =
     "CREATE TABLE t (id INT, u INT NOT NULL, at TIMESTAMP NULL, PRIMARY KEY (id), UNIQUE (u))";
 
-/// Describes the table that the last statement leaves. The statements run in the database `d`, after [`CREATE`].
+/// Describes the table that the last statement leaves. The statements run in the database `d`,
+/// after [`CREATE`].
 fn after(statements: &[&str]) -> Result<String, String> {
     let mut schema = TextSchema::default();
     let mut result = Ok(Vec::new());
@@ -17,24 +18,31 @@ fn after(statements: &[&str]) -> Result<String, String> {
         result = schema.complete_ddl(&mut ddl).map(|()| ddl.changes);
     }
     let describe = |change: &SchemaChange| match change {
-        SchemaChange::CreateTable(after) | SchemaChange::AlterTable { after, .. } => describe(after),
+        SchemaChange::CreateTable(after) | SchemaChange::AlterTable { after, .. } => {
+            describe(after)
+        }
         SchemaChange::RenameTable { before, after } => {
-            format!("{}.{} to {}.{}", before.schema, before.table.name, after.schema, after.table.name)
+            format!(
+                "{}.{} to {}.{}",
+                before.schema, before.table.name, after.schema, after.table.name
+            )
         }
         other => panic!("{other:?}"),
     };
     Ok(result?.iter().map(describe).collect::<Vec<_>>().join(", "))
 }
 
-/// The columns, with the values that they gave to existing rows, and the indexes. A unique one has a `!`.
+/// The columns, with the values that they gave to existing rows, and the indexes. A unique one has
+/// a `!`.
 fn describe(TableRef { table, .. }: &TableRef) -> String {
-    let columns =
-        table.columns.iter().map(|column| match column.origin_value().unwrap().unwrap().to_text(column) {
+    let columns = table.columns.iter().map(|column| {
+        match column.origin_value().unwrap().unwrap().to_text(column) {
             Some(value) if column.origin_default.is_some() => {
                 format!("{}={}", column.name, value.escape_ascii())
             }
             _ => column.name.clone(),
-        });
+        }
+    });
     let indexes = table.indexes.iter().map(|index| {
         let offsets: Vec<usize> = index.columns.iter().map(|part| part.offset).collect();
         format!("{}{}{offsets:?}", index.name, if index.unique { "!" } else { "" })
@@ -52,7 +60,8 @@ fn statements_change_columns_and_keys() {
         ("DROP INDEX u ON t", "id u at PRIMARY![0]"),
         ("CREATE TABLE e.b LIKE t", "id u at PRIMARY![0] u[1]"),
         (
-            "ALTER TABLE t ADD a DECIMAL(5,2) DEFAULT -1.5 NOT NULL AFTER id, ADD (b BIT(9) DEFAULT b'101', c TEXT DEFAULT _UTF8MB4'x''y')",
+            "ALTER TABLE t ADD a DECIMAL(5,2) DEFAULT -1.5 NOT NULL AFTER id, ADD (b BIT(9) \
+             DEFAULT b'101', c TEXT DEFAULT _UTF8MB4'x''y')",
             r"id a=-1.50 u at b=\x00\x05 c=x\'y PRIMARY![0] u[2]",
         ),
         ("RENAME TABLE t TO x, x TO e.y", "d.t to e.y"),
@@ -65,9 +74,18 @@ fn statements_change_columns_and_keys() {
 #[test]
 fn a_statement_whose_effect_is_not_certain_is_an_error() {
     for (statement, expected) in [
-        ("ALTER TABLE t ADD c DATETIME DEFAULT CURRENT_TIMESTAMP()", "which value the existing rows get"),
-        ("ALTER TABLE t ADD c TIMESTAMP DEFAULT '2020-01-01 00:00:00'", "which value the existing rows get"),
-        ("ALTER TABLE t ADD c DATETIME DEFAULT '2020-01-01 00:00:00.6'", "which value the existing rows get"),
+        (
+            "ALTER TABLE t ADD c DATETIME DEFAULT CURRENT_TIMESTAMP()",
+            "which value the existing rows get",
+        ),
+        (
+            "ALTER TABLE t ADD c TIMESTAMP DEFAULT '2020-01-01 00:00:00'",
+            "which value the existing rows get",
+        ),
+        (
+            "ALTER TABLE t ADD c DATETIME DEFAULT '2020-01-01 00:00:00.6'",
+            "which value the existing rows get",
+        ),
         ("ALTER TABLE t ADD c CHAR(36) DEFAULT (UUID())", "which value the existing rows get"),
         ("ALTER TABLE t ADD c ENUM('2','1') DEFAULT 1", "which value the existing rows get"),
         (r"ALTER TABLE t ADD c CHAR(5) DEFAULT 'a\\b'", "which value the existing rows get"),

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use binlog_catalog::codec::PackedTime;
 use binlog_catalog::{
-    ChangeKind, Chunk, ColumnType, Event, RowChange, TableBuilder, TableRef, TimeKind, Transaction, Value,
+    ChangeKind, Chunk, ColumnType, Event, RowChange, TableBuilder, TableRef, TimeKind, Transaction,
+    Value,
 };
 use binlog_formats::files::{Archive, Decoder, Error, Writer, WriterOptions};
 use binlog_types::{CommitTs, ManualClock, SchemaVersion, StartTs, SystemClock, TableId};
@@ -17,11 +18,17 @@ use proptest::prelude::*;
 use crate::files::{all, ddl, file, read};
 
 pub(crate) fn options(dir: &Path, max_file_bytes: u64) -> WriterOptions {
-    WriterOptions { dir: dir.to_owned(), max_file_bytes, zone: TimeZone::UTC, clock: SystemClock::handle() }
+    WriterOptions {
+        dir: dir.to_owned(),
+        max_file_bytes,
+        zone: TimeZone::UTC,
+        clock: SystemClock::handle(),
+    }
 }
 
 fn insert(commit_ts: u64, id: i64, ty: ColumnType, value: Value) -> Event {
-    let table = TableBuilder::new(TableId(1), "t", SchemaVersion(1)).column("id", ColumnType::bigint());
+    let table =
+        TableBuilder::new(TableId(1), "t", SchemaVersion(1)).column("id", ColumnType::bigint());
     let table = Arc::new(table.column("v", ty).primary_key(&["id"]).build());
     let kind = ChangeKind::Insert(vec![Some(Value::Int(id)), Some(value)]);
     Event::Transaction(Transaction {
@@ -58,7 +65,8 @@ fn value(change: &RowChange, column: usize) -> Value {
 }
 
 pub(crate) fn paths(dir: &Path) -> Vec<PathBuf> {
-    let mut paths: Vec<PathBuf> = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect();
+    let mut paths: Vec<PathBuf> =
+        fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect();
     paths.sort();
     paths
 }
@@ -66,7 +74,8 @@ pub(crate) fn paths(dir: &Path) -> Vec<PathBuf> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
-    /// Each run starts at the last checkpoint, and ends with a power failure that damages what was not synced.
+    /// Each run starts at the last checkpoint, and ends with a power failure that damages what was
+    /// not synced.
     #[test]
     fn every_event_is_in_the_files_once_whatever_a_crash_leaves(
         events in prop::collection::vec((0u64..2, prop_oneof![9 => 0usize..300, 1 => Just(700_000)]), 1..30),
@@ -125,7 +134,8 @@ fn zeros_in_a_header_or_a_commit_ts_do_not_make_the_record_look_intact_or_old() 
         damaged[first_zero..].fill(0);
         file(dir.path(), 0, &[ddl(checkpoint), damaged, ddl(checkpoint + 2)]);
         let writer =
-            Writer::open(options(dir.path(), u64::MAX), Some(CommitTs::new(checkpoint as u64))).unwrap();
+            Writer::open(options(dir.path(), u64::MAX), Some(CommitTs::new(checkpoint as u64)))
+                .unwrap();
         assert_eq!(writer.last_existing(), Some(CommitTs::new(checkpoint as u64)));
         assert!(matches!(read(dir.path(), all()), (commits, None) if commits.len() == 1));
     }
@@ -138,7 +148,9 @@ fn records_after_an_incomplete_one_are_not_ignored() {
     incomplete[7] = 0x7f;
     // The Go version appends without cutting anything off.
     file(dir.path(), 0, &[ddl(10), incomplete, ddl(20)]);
-    assert!(matches!(read(dir.path(), all()), (commits, Some(Error::Corrupt { .. })) if commits == [10]));
+    assert!(
+        matches!(read(dir.path(), all()), (commits, Some(Error::Corrupt { .. })) if commits == [10])
+    );
 }
 
 #[test]
@@ -150,7 +162,9 @@ fn damage_before_the_checkpoint_stays_for_readers_to_report() {
     let mut writer = Writer::open(options(dir.path(), u64::MAX), Some(CommitTs::new(25))).unwrap();
     writer.append(&text(30, 1, 1)).unwrap();
     writer.sync(CommitTs::MAX).unwrap();
-    assert!(matches!(read(dir.path(), all()), (commits, Some(Error::Corrupt { .. })) if commits == [10]));
+    assert!(
+        matches!(read(dir.path(), all()), (commits, Some(Error::Corrupt { .. })) if commits == [10])
+    );
 }
 
 #[test]
@@ -167,7 +181,8 @@ fn records_that_the_go_version_writes_again_are_skipped() {
 fn a_reader_learns_the_key_and_the_exact_moment_of_a_timestamp() {
     let dir = tempfile::tempdir().unwrap();
     let zone = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
-    let mut writer = Writer::open(WriterOptions { zone, ..options(dir.path(), u64::MAX) }, None).unwrap();
+    let mut writer =
+        Writer::open(WriterOptions { zone, ..options(dir.path(), u64::MAX) }, None).unwrap();
     // The first two are both 02:30 in that zone.
     let moments = ["2026-10-25 00:30:00", "2026-10-25 01:30:00", "0000-00-00 00:00:00"];
     let values = moments.map(|moment| Value::Time {
@@ -193,7 +208,8 @@ fn old_files_are_deleted_but_never_the_current_one() {
     let day = Duration::from_secs(24 * 3600);
     let clock = ManualClock::new(SystemClock::handle().unix_millis());
     let mut writer =
-        Writer::open(WriterOptions { clock: clock.clone(), ..options(dir.path(), 1) }, None).unwrap();
+        Writer::open(WriterOptions { clock: clock.clone(), ..options(dir.path(), 1) }, None)
+            .unwrap();
     [10, 20].into_iter().for_each(|commit_ts| writer.append(&text(commit_ts, 1, 1)).unwrap());
     writer.sync(CommitTs::MAX).unwrap();
     writer.delete_old_files(day, u64::MAX).unwrap();
@@ -203,7 +219,9 @@ fn old_files_are_deleted_but_never_the_current_one() {
     assert_eq!(paths(dir.path()).len(), 2);
     writer.delete_old_files(day, u64::MAX).unwrap();
     let [current] = paths(dir.path()).try_into().unwrap();
-    assert!(current.file_name().unwrap().to_string_lossy().starts_with("binlog-0000000000000002-20"));
+    assert!(
+        current.file_name().unwrap().to_string_lossy().starts_with("binlog-0000000000000002-20")
+    );
 }
 
 #[test]
@@ -211,7 +229,10 @@ fn a_foreign_file_with_the_name_of_a_binlog_file_is_not_cut_off() {
     let dir = tempfile::tempdir().unwrap();
     file(dir.path(), 0, &[b"a letter".to_vec()]);
     let refused = Writer::open(options(dir.path(), u64::MAX), None).unwrap_err().to_string();
-    assert!(refused.contains("binlog-0000000000000000") && refused.contains("move it away"), "{refused}");
+    assert!(
+        refused.contains("binlog-0000000000000000") && refused.contains("move it away"),
+        "{refused}"
+    );
     assert_eq!(fs::read(&paths(dir.path())[0]).unwrap(), b"a letter");
 }
 
@@ -234,6 +255,11 @@ fn a_commit_ts_is_complete_only_with_its_last_transaction() {
         while records.next().unwrap().is_some() {}
         assert_eq!(records.complete_through().raw(), synced);
     }
-    let firsts = Archive::open(dir.path()).unwrap().files().iter().filter_map(|file| file.first).count();
-    assert_eq!((firsts, records(dir.path()).len()), (2, 3), "the records of a commit_ts are in one file");
+    let firsts =
+        Archive::open(dir.path()).unwrap().files().iter().filter_map(|file| file.first).count();
+    assert_eq!(
+        (firsts, records(dir.path()).len()),
+        (2, 3),
+        "the records of a commit_ts are in one file"
+    );
 }

@@ -22,8 +22,10 @@ fn message(data: &[u8]) {
 fn no_message_makes_a_decoder_panic() {
     let mut encoder = Encoder::new(shanghai());
     let events = replay::events("types");
-    let ours =
-        events.iter().filter_map(|event| encoder.message(event)).map(|message| message.encode_to_vec());
+    let ours = events
+        .iter()
+        .filter_map(|event| encoder.message(event))
+        .map(|message| message.encode_to_vec());
     let theirs = types_messages().into_iter().map(Vec::from);
     let seeds: Vec<_> = ours.chain(theirs).filter(|seed| seed.len() < 4000).collect();
     crate::drive::drive(&[("secondary_binlog", message)], &seeds);

@@ -1,4 +1,5 @@
-//! Compares our messages with those of the original drainer, and converts captured traffic there and back.
+//! Compares our messages with those of the original drainer, and converts captured traffic there
+//! and back.
 
 mod fuzz;
 mod packer;
@@ -106,8 +107,11 @@ fn the_same_workload_gives_the_same_messages() {
         };
         let mut encoder = Encoder::new(zone);
         let events: Vec<Event> = replay::events(name);
-        let ours: Vec<Binlog> =
-            events.iter().filter_map(|event| encoder.message(event)).filter_map(comparable).collect();
+        let ours: Vec<Binlog> = events
+            .iter()
+            .filter_map(|event| encoder.message(event))
+            .filter_map(comparable)
+            .collect();
         let theirs = payloads.into_iter().map(|payload| Binlog::decode(payload).unwrap());
         for message in theirs.filter_map(comparable) {
             assert!(ours.contains(&message), "{name}: {message:?}");
@@ -122,9 +126,13 @@ fn chunks_are_one_message_to_the_original() {
     let messages = events.iter().filter_map(|event| encoder.message(event));
     let mut chunks: Vec<Binlog> = messages.filter(|message| message.dml_data.is_some()).collect();
     let bytes =
-        [chunks.iter().flat_map(Binlog::encode_to_vec).collect(), Binlog::CONTINUED.to_vec()].concat();
+        [chunks.iter().flat_map(Binlog::encode_to_vec).collect(), Binlog::CONTINUED.to_vec()]
+            .concat();
     let tables = chunks.iter().flat_map(|chunk| chunk.dml_data.clone().unwrap().tables);
-    assert_eq!(Binlog::decode(&bytes[..]).unwrap().dml_data.unwrap().tables, tables.collect::<Vec<_>>());
+    assert_eq!(
+        Binlog::decode(&bytes[..]).unwrap().dml_data.unwrap().tables,
+        tables.collect::<Vec<_>>()
+    );
     chunks.last_mut().unwrap().is_continued = true;
     let mut rest = &bytes[..];
     assert_eq!(std::iter::from_fn(|| read_message(&mut rest).unwrap()).collect::<Vec<_>>(), chunks);
@@ -134,8 +142,9 @@ fn chunks_are_one_message_to_the_original() {
 fn damaged_messages_do_not_panic() {
     let mut encoder = Encoder::new(TimeZone::UTC);
     let ours = replay::events("seed").into_iter().filter_map(|event| encoder.message(&event));
-    let ours =
-        ours.filter(|message| message.dml_data.is_some()).map(|message| message.encode_to_vec().into());
+    let ours = ours
+        .filter(|message| message.dml_data.is_some())
+        .map(|message| message.encode_to_vec().into());
     let mut decoder = Decoder::new(TimeZone::UTC);
     for payload in relay_log("relay/seed").into_iter().chain(ours.take(1)) {
         for (at, flip) in (0..payload.len()).flat_map(|at| [(at, 1), (at, 0x80)]) {

@@ -32,13 +32,15 @@ fn at(commit_ts: u64, event: &Event) -> Event {
 
 fn transaction_and_ddl() -> (Event, Event) {
     let events = replay::events("seed");
-    let txn = events.iter().find(|it| matches!(it, Event::Transaction(txn) if !txn.changes.is_empty()));
+    let txn =
+        events.iter().find(|it| matches!(it, Event::Transaction(txn) if !txn.changes.is_empty()));
     let ddl = events.iter().find(|it| matches!(it, Event::Ddl(ddl) if !ddl.changes.is_empty()));
     (txn.unwrap().clone(), ddl.unwrap().clone())
 }
 
-/// Returns the offsets of the original's messages that the capture of the same workload does not give, in the same order
-/// and with the same bytes. Only the commit_ts may differ, because the clusters do.
+/// Returns the offsets of the original's messages that the capture of the same workload does not
+/// give, in the same order and with the same bytes. Only the commit_ts may differ, because the
+/// clusters do.
 fn differences(capture: &str, file: &str, zone: TimeZone) -> Vec<usize> {
     let without_commit_ts = |bytes: &[u8]| {
         assert_eq!(bytes[2], 0x10, "the key of commit_ts");
@@ -46,7 +48,8 @@ fn differences(capture: &str, file: &str, zone: TimeZone) -> Vec<usize> {
     };
     let events = replay::events_with(capture, |interpreter| interpreter.set_virtual_values(true));
     let ours = pack(&events, zone, usize::MAX);
-    let ours: Vec<_> = ours.iter().map(|it| without_commit_ts(it.bytes.as_ref().unwrap())).collect();
+    let ours: Vec<_> =
+        ours.iter().map(|it| without_commit_ts(it.bytes.as_ref().unwrap())).collect();
     let mut rest = &ours[..];
     let mut offsets = Vec::new();
     for (offset, theirs) in kafka_messages(file).unwrap().iter().enumerate() {
@@ -79,7 +82,8 @@ fn the_same_workload_gives_the_same_bytes() {
 
     let random_ids = [136];
     let current_time = [10, 18, 119, 122];
-    // The other TiDB added no indexes, had no FLASHBACK DATABASE, and wrote NEXTVAL without brackets.
+    // The other TiDB added no indexes, had no FLASHBACK DATABASE, and wrote NEXTVAL without
+    // brackets.
     let other_tidb = [25, 37, 40, 42, 68, 69, 76];
     let mistakes_with_rename = [41, 47, 48];
     assert_eq!(
@@ -100,7 +104,9 @@ fn a_rename_into_another_database_names_the_one_in_which_it_works() {
     let Some(Event::Ddl(ddl)) = replay::events("ddl").into_iter().find(is_the_rename) else {
         panic!("no RENAME")
     };
-    for (query, names) in [(&*ddl.query, ("d1", "b2")), ("RENAME TABLE `D1`.`b2` TO `b3`;", ("d2", "b3"))] {
+    for (query, names) in
+        [(&*ddl.query, ("d1", "b2")), ("RENAME TABLE `D1`.`b2` TO `b3`;", ("d2", "b3"))]
+    {
         let event = Event::Ddl(Ddl { query: query.to_owned(), ..ddl.clone() });
         let data = decode(&pack(&[event], TimeZone::UTC, usize::MAX)[0]).ddl_data.unwrap();
         assert_eq!((data.schema_name(), data.table_name()), names);
@@ -111,13 +117,15 @@ fn a_rename_into_another_database_names_the_one_in_which_it_works() {
 fn a_transaction_in_chunks_has_the_bytes_of_the_original() {
     let mut decoder = Decoder::new(TimeZone::UTC);
     let mut largest = 0;
-    for theirs in ["txn/messages", "restart/messages"].into_iter().flat_map(|it| kafka_messages(it).unwrap())
+    for theirs in
+        ["txn/messages", "restart/messages"].into_iter().flat_map(|it| kafka_messages(it).unwrap())
     {
         let event = decoder.event(Binlog::decode(theirs.clone()).unwrap()).unwrap().into_event();
         let Event::Transaction(mut txn) = event else { continue };
         let changes = std::mem::take(&mut txn.changes);
-        let chunk =
-            |changes: &[_]| Event::Transaction(Transaction { changes: changes.to_vec(), ..txn.clone() });
+        let chunk = |changes: &[_]| {
+            Event::Transaction(Transaction { changes: changes.to_vec(), ..txn.clone() })
+        };
         let chunks: Vec<Event> = changes.chunks(3).map(chunk).collect();
         let ours = pack(&chunks, TimeZone::UTC, theirs.len());
         assert!(ours.len() == 1 && ours[0].bytes.clone().map(Bytes::from) == Ok(theirs.clone()));
@@ -140,7 +148,10 @@ fn transactions_with_one_commit_ts_wait_for_each_other_and_share_a_message() {
         packer.add(&at(7, &txn));
         assert!(packer.take_finished(CommitTs::new(6)).is_empty() && packer.has_open_message());
     }
-    assert_eq!(packer.take_finished(CommitTs::new(7)).iter().map(rows).collect::<Vec<_>>(), [2 * alone]);
+    assert_eq!(
+        packer.take_finished(CommitTs::new(7)).iter().map(rows).collect::<Vec<_>>(),
+        [2 * alone]
+    );
 }
 
 #[test]
@@ -153,6 +164,7 @@ fn a_consumer_drops_nothing_around_a_ddl_with_a_shared_commit_ts() {
         packer.take_finished(CommitTs::MAX).iter().map(|it| decode(it).commit_ts).collect();
     assert_eq!(stated, [7, 8, 9, 10, 20]);
     // After 7, a new packer would state 8 for a message that the consumer has not seen.
-    let safe: Vec<u64> = (6..=11).filter(|ts| packer.can_resume_after(CommitTs::new(*ts))).collect();
+    let safe: Vec<u64> =
+        (6..=11).filter(|ts| packer.can_resume_after(CommitTs::new(*ts))).collect();
     assert_eq!(safe, [6, 10, 11]);
 }

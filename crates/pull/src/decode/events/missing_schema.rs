@@ -16,7 +16,8 @@ const SCHEMA_ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
 impl EventStream {
-    /// Asks once for a missing part of the schema. The next attempt to decode the record shows whether that was enough.
+    /// Asks once for a missing part of the schema. The next attempt to decode the record shows
+    /// whether that was enough.
     pub(super) async fn fetch_schema(&mut self, schema_wait: SchemaWait) -> Result<(), Error> {
         let answer = match schema_wait.missing {
             MissingSchema::Version(version) => self
@@ -24,10 +25,12 @@ impl EventStream {
                 .versions(self.fetched_version, version, SCHEMA_ANSWER_TIMEOUT)
                 .await
                 .map(|(objects, complete)| (objects, complete, complete >= version)),
-            MissingSchema::Job(job) => self.schema.job(job, SCHEMA_ANSWER_TIMEOUT).await.map(|objects| {
-                let found = objects.is_some();
-                (objects.unwrap_or_default(), self.fetched_version, found)
-            }),
+            MissingSchema::Job(job) => {
+                self.schema.job(job, SCHEMA_ANSWER_TIMEOUT).await.map(|objects| {
+                    let found = objects.is_some();
+                    (objects.unwrap_or_default(), self.fetched_version, found)
+                })
+            }
         };
         let found = match answer {
             Ok((objects, complete, found)) => {
@@ -76,7 +79,8 @@ impl EventStream {
             schema_wait.commit_ts
         );
         if schema_wait.last_logged.elapsed() >= LOG_INTERVAL {
-            tracing::warn!(waited_s = waited.as_secs(), commit_ts = %schema_wait.commit_ts, missing_schema, "waiting for the schema of the next record: no pump has it yet");
+            tracing::warn!(waited_s = waited.as_secs(), commit_ts = %schema_wait.commit_ts, missing_schema, "waiting \
+                for the schema of the next record: no pump has it yet");
             schema_wait.last_logged = Instant::now();
             schema_wait.pumps_asked = true;
             if let Some(decoding) = &mut self.decoding {

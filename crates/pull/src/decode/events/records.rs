@@ -1,4 +1,5 @@
-//! Decodes the records of the current batch: small ones whole, and large transactions chunk by chunk.
+//! Decodes the records of the current batch: small ones whole, and large transactions chunk by
+//! chunk.
 
 use std::sync::Arc;
 
@@ -81,7 +82,8 @@ impl EventStream {
                         None
                     }
                     Interpreted::NeedVersion(version) => Some(MissingSchema::Version(version)),
-                    // A skipped DDL still changes the schema, so its job is needed. Only if the job does not come in time, go on without it.
+                    // A skipped DDL still changes the schema, so its job is needed. Only if the job
+                    // does not come in time, go on without it.
                     Interpreted::NeedJob(job)
                         if skip
                             && decoding
@@ -102,7 +104,9 @@ impl EventStream {
                 };
             match missing_schema {
                 Some(missing) => {
-                    return Ok(NextAction::FetchSchema(decoding.wait_for_schema(missing, commit_ts)));
+                    return Ok(NextAction::FetchSchema(
+                        decoding.wait_for_schema(missing, commit_ts),
+                    ));
                 }
                 None => decoding.finish_record(),
             }
@@ -130,7 +134,11 @@ impl EventStream {
             let skip = self.skipped_commits.contains(commit_ts);
             let begun = match begin_large(&mut self.interpreter) {
                 Err(error) if skip => {
-                    decoding.decoded.remarks.doubts.push(unreadable_skip(commit_ts, &error.to_string()));
+                    decoding
+                        .decoded
+                        .remarks
+                        .doubts
+                        .push(unreadable_skip(commit_ts, &error.to_string()));
                     decoding.skip_record();
                     return Ok(NextAction::Yield);
                 }
@@ -148,7 +156,9 @@ impl EventStream {
                 }
                 InterpretedLarge::NeedVersion(version) => {
                     let missing = MissingSchema::Version(version);
-                    return Ok(NextAction::FetchSchema(decoding.wait_for_schema(missing, commit_ts)));
+                    return Ok(NextAction::FetchSchema(
+                        decoding.wait_for_schema(missing, commit_ts),
+                    ));
                 }
                 InterpretedLarge::EarlyIndexDrop(ddl) => {
                     self.add_early_ddl(ddl);
@@ -163,31 +173,40 @@ impl EventStream {
                 InterpretedLarge::Rows(large) if self.filter.excludes_transaction.is_some() => {
                     decoding.large = Some(LargeInProgress::Filtering(large));
                 }
-                InterpretedLarge::Rows(large) => decoding.large = Some(LargeInProgress::Returning(large)),
+                InterpretedLarge::Rows(large) => {
+                    decoding.large = Some(LargeInProgress::Returning(large))
+                }
             }
             // Return the events before this transaction first.
             return Ok(decoding.return_or_yield());
         };
         match large {
-            LargeInProgress::Filtering(txn) => match self
-                .interpreter
-                .next_chunk(txn)
-                .map_err(interpret_error)?
-            {
-                Some((chunk, _)) => {
-                    if self.filter.excludes_transaction.as_mut().is_some_and(|excludes| excludes(&chunk)) {
-                        decoding.skip_record();
+            LargeInProgress::Filtering(txn) => {
+                match self.interpreter.next_chunk(txn).map_err(interpret_error)? {
+                    Some((chunk, _)) => {
+                        if self
+                            .filter
+                            .excludes_transaction
+                            .as_mut()
+                            .is_some_and(|excludes| excludes(&chunk))
+                        {
+                            decoding.skip_record();
+                        }
                     }
+                    None => match begin_large(&mut self.interpreter)? {
+                        InterpretedLarge::Rows(large) => {
+                            decoding.large = Some(LargeInProgress::Returning(large))
+                        }
+                        InterpretedLarge::EarlyIndexDrop(ddl) => {
+                            decoding.large = None;
+                            self.add_early_ddl(ddl);
+                        }
+                        InterpretedLarge::NeedVersion(_) | InterpretedLarge::NoRows => {
+                            decoding.large = None
+                        }
+                    },
                 }
-                None => match begin_large(&mut self.interpreter)? {
-                    InterpretedLarge::Rows(large) => decoding.large = Some(LargeInProgress::Returning(large)),
-                    InterpretedLarge::EarlyIndexDrop(ddl) => {
-                        decoding.large = None;
-                        self.add_early_ddl(ddl);
-                    }
-                    InterpretedLarge::NeedVersion(_) | InterpretedLarge::NoRows => decoding.large = None,
-                },
-            },
+            }
             LargeInProgress::Returning(txn) => {
                 match self.interpreter.next_chunk(txn).map_err(interpret_error)? {
                     Some((chunk, bytes)) => {

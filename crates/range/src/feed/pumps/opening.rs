@@ -12,8 +12,8 @@ use super::Pumps;
 use crate::error::Error;
 use crate::feed::archive_ends::OtherPumps;
 use crate::feed::pump_info::{
-    Answer, PumpInfo, PumpResponses, Registered, UnreachablePump, ask_pumps, connect_pd_for_original,
-    original_pump_info, read_pump_info, read_registry,
+    Answer, PumpInfo, PumpResponses, Registered, UnreachablePump, ask_pumps,
+    connect_pd_for_original, original_pump_info, read_pump_info, read_registry,
 };
 use crate::feed::stores::Stores;
 use crate::settings::{ClusterAccess, RunningPumps};
@@ -37,7 +37,8 @@ impl Pumps {
     ) -> Result<Self, Error> {
         let stores = Stores::open(stores, allow_gaps).await?;
         let asks_registry = *running != RunningPumps::None && cluster.has_registry();
-        let registry = if asks_registry { Some(read_registry(cluster, &stores).await?) } else { None };
+        let registry =
+            if asks_registry { Some(read_registry(cluster, &stores).await?) } else { None };
         let has_registry = registry.is_some();
         let Registered { mut nodes, mut offline, imports } = registry.unwrap_or_default();
         let hosts: Vec<String> = match running {
@@ -48,7 +49,8 @@ impl Pumps {
         let connect = ConnectOptions { tls: cluster.tls.clone(), ..ConnectOptions::default() };
         let (answers, mut unreachable) = ask_pumps(hosts, &connect).await;
         for pump in &mut unreachable {
-            let stopped = |node: &&NodeStatus| node.host == pump.host && node.state != NodeState::Online;
+            let stopped =
+                |node: &&NodeStatus| node.host == pump.host && node.state != NodeState::Online;
             if let Some(node) = nodes.iter().find(stopped) {
                 pump.message = format!("{} is {}; {}", node.node_id, node.state, pump.message);
             }
@@ -64,7 +66,10 @@ impl Pumps {
                     (info, ClusterId(hello.cluster_id))
                 }
                 Answer::Original => {
-                    let name = nodes.iter().find(|node| node.host == host).map(|node| node.node_id.clone());
+                    let name = nodes
+                        .iter()
+                        .find(|node| node.host == host)
+                        .map(|node| node.node_id.clone());
                     let pd = connect_pd_for_original(cluster, &host).await?;
                     let info = original_pump_info(name, host.clone(), &pd).await?;
                     let pump_cluster = pd.cluster_id();
@@ -74,7 +79,11 @@ impl Pumps {
             };
             let expected = *cluster_id.get_or_insert(pump_cluster);
             if expected != pump_cluster {
-                return Err(Error::MixedClusters { host, cluster: pump_cluster.0, expected: expected.0 });
+                return Err(Error::MixedClusters {
+                    host,
+                    cluster: pump_cluster.0,
+                    expected: expected.0,
+                });
             }
             if !running.iter().any(|pump| pump.member.id == info.member.id) {
                 running.push(info);
@@ -86,7 +95,8 @@ impl Pumps {
             offline: offline.clone(),
         };
         let stores = stores.open_archives(others, spool_dir).await?;
-        if let (Some(pump), Some(expected), Some(cluster)) = (running.first(), stores.cluster(), cluster_id)
+        if let (Some(pump), Some(expected), Some(cluster)) =
+            (running.first(), stores.cluster(), cluster_id)
             && cluster != expected
         {
             return Err(Error::MixedClusters {
@@ -96,7 +106,8 @@ impl Pumps {
             });
         }
         // An archive takes the place of a pump that is gone.
-        let archived: Vec<NodeStatus> = nodes.extract_if(.., |node| stores.has_store_of(node)).collect();
+        let archived: Vec<NodeStatus> =
+            nodes.extract_if(.., |node| stores.has_store_of(node)).collect();
         unreachable.retain(|pump| archived.iter().all(|node| node.host != pump.host));
         offline.retain(|(pump, _)| !stores.has_ended_archive_of(pump));
         let Some(cluster) = cluster_id.or(stores.cluster()) else {
@@ -106,13 +117,18 @@ impl Pumps {
             running.iter().any(|pump| pump.member.id == node.node_id)
                 || unreachable.iter().any(|pump| pump.host == node.host)
         };
-        let replicas = running.iter().filter_map(PumpInfo::as_replica).chain(stores.replicas()).count();
+        let replicas =
+            running.iter().filter_map(PumpInfo::as_replica).chain(stores.replicas()).count();
         if replicas > 0 && replicas < running.len() + stores.names().count() {
-            let text = "binlogs of TiDB and changes that were captured from TiKV cannot be read together. Restore the older ones first, then the newer ones with -continue";
+            let text = "binlogs of TiDB and changes that were captured from TiKV cannot be read \
+                        together. Restore the older ones first, then the newer ones with -continue";
             return Err(Error::InvalidSettings(text.to_owned()));
         }
         if let Some(node) = nodes.iter().find(|node| replicas == 0 && !is_named(node)) {
-            return Err(Error::PumpNotNamed { pump: node.node_id.clone(), host: node.host.clone() });
+            return Err(Error::PumpNotNamed {
+                pump: node.node_id.clone(),
+                host: node.host.clone(),
+            });
         }
         if let Some(pump) = unreachable.first().filter(|_| !allow_gaps && replicas == 0) {
             return Err(pump.error());

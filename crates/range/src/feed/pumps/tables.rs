@@ -14,8 +14,8 @@ use crate::names::{self, RequiredNames};
 impl Pumps {
     /// Checks that the schema history knows all required names.
     ///
-    /// A running pump reads the schema from TiKV about once a second. A new table may be missing until then,
-    /// so this tries again for a while.
+    /// A running pump reads the schema from TiKV about once a second. A new table may be missing
+    /// until then, so this tries again for a while.
     pub(crate) async fn check_names(&self, required: &RequiredNames) -> Result<(), Error> {
         if self.running.is_empty() {
             let schema = self.stores.schema_history()?;
@@ -29,7 +29,8 @@ impl Pumps {
         let started = Instant::now();
         let mut is_last = false;
         loop {
-            let history = fetcher.versions(SchemaVersion(-1), SchemaVersion(0), names::SCHEMA_TIMEOUT).await;
+            let history =
+                fetcher.versions(SchemaVersion(-1), SchemaVersion(0), names::SCHEMA_TIMEOUT).await;
             let (objects, known) =
                 history.map_err(|source| Error::ReadFailed { position: CommitTs::ZERO, source })?;
             let checked = names::check_names(required, &names::names_in_schema(objects, known)?);
@@ -57,7 +58,8 @@ impl Pumps {
         })
     }
 
-    /// Returns the tables that the reader needs. `None`: it names no tables, and shows what there is.
+    /// Returns the tables that the reader needs. `None`: it names no tables, and shows what there
+    /// is.
     pub(crate) fn check_captured(
         &self,
         tables: &TableFilter,

@@ -53,7 +53,10 @@ fn binlogs_of_pumps_that_are_not_read_are_missing() {
     let mut pumps = source(0, &[]);
     pumps.offline = vec![(NodeId::new("gone").unwrap(), Ts::new(50))];
     let error = pumps.checked(range(49, 100), false).unwrap_err();
-    assert!(matches!(&error, Error::StoreNotGiven { pump, .. } if pump.as_str() == "gone"), "{error}");
+    assert!(
+        matches!(&error, Error::StoreNotGiven { pump, .. } if pump.as_str() == "gone"),
+        "{error}"
+    );
     let (available, gaps) = pumps.checked(range(49, 100), true).unwrap();
     assert_eq!((available, gaps.len()), (range(49, 100), 1));
     assert!(pumps.checked(range(50, 100), false).is_ok());
@@ -86,11 +89,13 @@ fn binlogs_before_the_first_pump_are_missing() {
     );
     let (available, gaps) = pumps.checked(range(59, 100), true).unwrap();
     assert_eq!((available, gaps[0].gap.range), (range(59, 100), range(59, 60)));
-    // Pump a began inside the range. It may have replaced a pump that is gone, so a note warns the user.
+    // Pump a began inside the range. It may have replaced a pump that is gone, so a note warns the
+    // user.
     assert!(pumps.checked(range(60, 100), false).is_ok());
     assert!(pumps.notes(range(60, 100)).iter().any(|note| note.contains("pump a began at")));
     assert!(pumps.notes(range(70, 100)).is_empty());
-    // A range without a start begins with the first binlog there is, so nothing is missing before it.
+    // A range without a start begins with the first binlog there is, so nothing is missing before
+    // it.
     assert!(pumps.checked(range(0, 100), false).is_ok());
 }
 

@@ -9,16 +9,16 @@ use super::Pumps;
 use crate::error::Error;
 use crate::feed::pump_info::{PumpInfo, unreachable_error};
 
-/// How long to wait until all running pumps are complete through the end of the range. Without new binlogs, a
-/// pump advances its watermark only every few seconds.
+/// How long to wait until all running pumps are complete through the end of the range. Without new
+/// binlogs, a pump advances its watermark only every few seconds.
 const WATERMARK_TIMEOUT: Duration = Duration::from_secs(30);
 /// A longer wait is announced to the user.
 const ANNOUNCED_WAIT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 impl Pumps {
-    /// Returns where a range ends if the user gave no stop: at the highest watermark of the running pumps.
-    /// The other pumps reach it soon. If no pump runs, the stores determine the end.
+    /// Returns where a range ends if the user gave no stop: at the highest watermark of the running
+    /// pumps. The other pumps reach it soon. If no pump runs, the stores determine the end.
     pub(crate) fn newest_watermark(&self) -> CommitTs {
         let of_replicas = self.stores.replicas().map(|replica| replica.holding.range.through);
         let newest = self.running.iter().map(|pump| pump.watermark).chain(of_replicas).max();
@@ -33,23 +33,25 @@ impl Pumps {
         through.ts().physical() > now + WATERMARK_TIMEOUT.as_millis() as u64
     }
 
-    /// Waits until the watermarks of all running pumps have reached `through`. Of replicas, only the furthest one counts.
+    /// Waits until the watermarks of all running pumps have reached `through`. Of replicas, only
+    /// the furthest one counts.
     ///
     /// # Errors
-    /// [`Error::EndsAboveWatermark`] if a watermark does not get there in time. Then the range ends in the
-    /// future, or something holds the watermark back, for example an unresolved prewrite.
+    /// [`Error::EndsAboveWatermark`] if a watermark does not get there in time. Then the range ends
+    /// in the future, or something holds the watermark back, for example an unresolved prewrite.
     pub(crate) async fn wait_for_watermark(&self, through: CommitTs) -> Result<(), Error> {
         let started = Instant::now();
         let is_in_future = self.is_in_future(through);
-        let mut late: Vec<&PumpInfo> = self.running.iter().filter(|pump| pump.watermark < through).collect();
+        let mut late: Vec<&PumpInfo> =
+            self.running.iter().filter(|pump| pump.watermark < through).collect();
         if self.are_replicas() {
             let furthest = late.into_iter().max_by_key(|pump| pump.watermark);
             late = Vec::from_iter(furthest.filter(|_| self.newest_watermark() < through));
         }
         for pump in late {
             let member = &pump.member;
-            // The watermark of an original pump is the time of PD when it was asked. The range ended in the
-            // future then.
+            // The watermark of an original pump is the time of PD when it was asked. The range
+            // ended in the future then.
             if pump.is_original || is_in_future {
                 let holder = format!("pump {}", member.id);
                 let watermark = pump.watermark;
@@ -57,7 +59,8 @@ impl Pumps {
             }
             let mut is_announced = false;
             while let Some(client) = &pump.client {
-                let hello = client.hello().await.map_err(|e| unreachable_error(&member.host, &e))?;
+                let hello =
+                    client.hello().await.map_err(|e| unreachable_error(&member.host, &e))?;
                 let watermark = CommitTs::new(hello.watermark);
                 if watermark >= through {
                     break;
@@ -67,13 +70,15 @@ impl Pumps {
                     let complete = local_time(watermark.ts());
                     let end = local_time(through.ts());
                     tracing::info!(
-                        "the range ends at {end}, but pump {} is complete only up to {complete}: waiting for up to {} s",
+                        "the range ends at {end}, but pump {} is complete only up to {complete}: \
+                         waiting for up to {} s",
                         member.id,
                         WATERMARK_TIMEOUT.as_secs()
                     );
                 }
                 if started.elapsed() >= WATERMARK_TIMEOUT {
-                    tracing::warn!(pump = %member.id, watermark = %local_time(watermark.ts()), "stopped waiting: the pump is not complete through the end of the range");
+                    tracing::warn!(pump = %member.id, watermark = %local_time(watermark.ts()), "stopped \
+                        waiting: the pump is not complete through the end of the range");
                     let holder = format!("pump {}", member.id);
                     return Err(Error::EndsAboveWatermark { holder, watermark, through });
                 }

@@ -13,10 +13,12 @@ use crate::context::Context;
 use crate::error::Error;
 use crate::reading::read_events::read_events;
 
-/// The text shows so many accidents, and so many are followed through the index. The newest ones count.
+/// The text shows so many accidents, and so many are followed through the index. The newest ones
+/// count.
 const MAX_ACCIDENTS: usize = 10;
 
-/// Shows the detector what has become of its sampled rows, if the pumps have only counted these changes.
+/// Shows the detector what has become of its sampled rows, if the pumps have only counted these
+/// changes.
 pub(crate) async fn follow_samples(
     detector: &mut Detector,
     source: &CheckedRange,
@@ -26,7 +28,8 @@ pub(crate) async fn follow_samples(
     for (after, table, rows) in detector.lost_rows() {
         let name = (table.schema.to_string(), table.table.name.clone());
         let tables = TableFilter::new(&[], &[name], &[], &[]).unwrap_or_default();
-        let keys: Option<Vec<RowKey>> = rows.into_iter().map(|row| key_of(&table.table, row)).collect();
+        let keys: Option<Vec<RowKey>> =
+            rows.into_iter().map(|row| key_of(&table.table, row)).collect();
         searches.push((
             Range { after, ..source.range },
             Selection { tables, keys: keys.unwrap_or_default(), counting: None },
@@ -40,7 +43,8 @@ pub(crate) async fn follow_samples(
             source.feed.open_selective_reader(range, selection.tables.clone(), selection).await?;
         let follow = |event: &Event| {
             let has_restored = matches!(event, Event::Transaction(txn) if detector.follow(txn) > 0);
-            Ok(!has_restored || detector.lost_rows().any(|(commit_ts, ..)| commit_ts == range.after))
+            Ok(!has_restored
+                || detector.lost_rows().any(|(commit_ts, ..)| commit_ts == range.after))
         };
         read_events(range, &mut reader, "looking for an undo", context, follow).await?;
     }
@@ -55,7 +59,11 @@ fn key_of(table: &Table, row: &Row) -> Option<RowKey> {
     })
 }
 
-pub(crate) fn write(f: &mut fmt::Formatter<'_>, accidents: &[Accident], common: &CommonFlags) -> fmt::Result {
+pub(crate) fn write(
+    f: &mut fmt::Formatter<'_>,
+    accidents: &[Accident],
+    common: &CommonFlags,
+) -> fmt::Result {
     let (earlier, shown) = accidents.split_at(accidents.len().saturating_sub(MAX_ACCIDENTS));
     match earlier.len() {
         _ if shown.is_empty() => return Ok(()),

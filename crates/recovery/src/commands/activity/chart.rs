@@ -15,7 +15,8 @@ use crate::reading::counts::RowCounts;
 const WIDTH: u32 = 1200;
 /// The height of each of the two plots: all changed rows, and deleted rows.
 const PLOT_HEIGHT: u32 = 320;
-/// The height of a line in the legend. The legend is below the plots, because names of tables may be long.
+/// The height of a line in the legend. The legend is below the plots, because names of tables may
+/// be long.
 const LEGEND_LINE_HEIGHT: u32 = 24;
 /// The distance of the axes and the legend from the left border.
 const LEFT_MARGIN: i32 = 90;
@@ -32,7 +33,8 @@ const COLOURS: [RGBColor; MAX_TABLES] = [
     RGBColor(188, 189, 34),
 ];
 
-/// The name of a table, and its changed rows by the start of the interval in milliseconds since 1970.
+/// The name of a table, and its changed rows by the start of the interval in milliseconds
+/// since 1970.
 type Table<'a> = (&'a String, &'a BTreeMap<u64, RowCounts>);
 type DrawResult = Result<(), Box<dyn std::error::Error>>;
 
@@ -41,7 +43,8 @@ pub(crate) fn interval_time(millis: u64) -> String {
     local_time(Ts::compose(millis, 0))
 }
 
-/// Draws the first [`MAX_TABLES`] tables into a new SVG file: changed rows above, deleted rows below.
+/// Draws the first [`MAX_TABLES`] tables into a new SVG file: changed rows above, deleted rows
+/// below.
 pub(crate) fn draw(path: &Path, interval: Duration, tables: &[Table<'_>]) -> Result<(), Error> {
     let chart_error = |why: String| Error::Chart { path: path.to_owned(), why };
     if path.exists() {
@@ -52,17 +55,29 @@ pub(crate) fn draw(path: &Path, interval: Duration, tables: &[Table<'_>]) -> Res
 
 fn draw_to(path: &Path, interval: Duration, tables: &[Table<'_>]) -> DrawResult {
     let drawn_tables = tables.len().min(MAX_TABLES) as u32;
-    let root = SVGBackend::new(path, (WIDTH, 2 * PLOT_HEIGHT + LEGEND_LINE_HEIGHT * (drawn_tables + 1)))
-        .into_drawing_area();
+    let root =
+        SVGBackend::new(path, (WIDTH, 2 * PLOT_HEIGHT + LEGEND_LINE_HEIGHT * (drawn_tables + 1)))
+            .into_drawing_area();
     root.fill(&WHITE)?;
     let (upper_plot, rest) = root.split_vertically(PLOT_HEIGHT);
     let (lower_plot, legend) = rest.split_vertically(PLOT_HEIGHT);
     let seconds = interval.as_secs();
-    draw_plot(&upper_plot, &format!("changed rows per {seconds} s"), interval, tables, RowCounts::total)?;
-    draw_plot(&lower_plot, &format!("deleted rows per {seconds} s"), interval, tables, |rows| rows.deleted)?;
+    draw_plot(
+        &upper_plot,
+        &format!("changed rows per {seconds} s"),
+        interval,
+        tables,
+        RowCounts::total,
+    )?;
+    draw_plot(&lower_plot, &format!("deleted rows per {seconds} s"), interval, tables, |rows| {
+        rows.deleted
+    })?;
     for (line, ((name, _), colour)) in (0..).zip(tables.iter().zip(COLOURS)) {
         let y = (LEGEND_LINE_HEIGHT * line + LEGEND_LINE_HEIGHT / 2) as i32;
-        legend.draw(&PathElement::new([(LEFT_MARGIN, y), (LEFT_MARGIN + 24, y)], colour.stroke_width(3)))?;
+        legend.draw(&PathElement::new(
+            [(LEFT_MARGIN, y), (LEFT_MARGIN + 24, y)],
+            colour.stroke_width(3),
+        ))?;
         let style = FONT.into_text_style(&legend).pos(Pos::new(HPos::Left, VPos::Center));
         legend.draw(&Text::new(name.as_str(), (LEFT_MARGIN + 32, y), style))?;
     }
@@ -81,7 +96,8 @@ fn draw_plot(
     let interval_starts = || tables.iter().flat_map(|(_, rows)| rows.keys().copied());
     let first_start = interval_starts().min().unwrap_or(0);
     let last_start = interval_starts().max().unwrap_or(0);
-    let most_rows = tables.iter().flat_map(|(_, rows)| rows.values()).map(&count).max().unwrap_or(0).max(1);
+    let most_rows =
+        tables.iter().flat_map(|(_, rows)| rows.values()).map(&count).max().unwrap_or(0).max(1);
     let mut chart = ChartBuilder::on(area)
         .caption(caption, FONT)
         .margin(10)
@@ -128,7 +144,8 @@ mod tests {
         let begin = 1_750_000_000_000;
         let tables: Vec<(String, BTreeMap<u64, RowCounts>)> = (0..9)
             .map(|n| {
-                let counts = |i| RowCounts { inserted: n * 1000 + i, updated: 7, deleted: i * (n % 3) };
+                let counts =
+                    |i| RowCounts { inserted: n * 1000 + i, updated: 7, deleted: i * (n % 3) };
                 let rows = (0..40).map(|i| (begin + i * 60_000, counts(i)));
                 (format!("{n}_{}.{}", "d".repeat(62), "t".repeat(64)), rows.collect())
             })

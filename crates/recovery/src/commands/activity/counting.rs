@@ -16,7 +16,11 @@ impl Activity {
         let txn = match event {
             Event::Transaction(txn) => txn,
             Event::Ddl(ddl) => {
-                let ddls = if deletes_rows(ddl) { &mut self.destructive_ddls } else { &mut self.other_ddls };
+                let ddls = if deletes_rows(ddl) {
+                    &mut self.destructive_ddls
+                } else {
+                    &mut self.other_ddls
+                };
                 if !ddl.early_index_drop {
                     // An accident is usually among the last ones.
                     if ddls.len() == MAX_DDLS {
@@ -37,7 +41,12 @@ impl Activity {
             if tables.last() != Some(&name) && !tables.contains(&name) {
                 tables.push(name.clone());
             }
-            self.tables.entry(name).or_default().entry(interval_start).or_default().add(&change.kind);
+            self.tables
+                .entry(name)
+                .or_default()
+                .entry(interval_start)
+                .or_default()
+                .add(&change.kind);
         }
         self.add_transaction(txn, tables);
     }
@@ -90,12 +99,20 @@ impl Activity {
         let Some(summary) = self.unfinished.take() else { return };
         let deleted_rows = summary.kinds.deleted;
         if deleted_rows > self.largest_delete.as_ref().map_or(0, |largest| largest.rows) {
-            self.largest_delete = Some(TransactionSummary { rows: deleted_rows, ..summary.clone() });
+            self.largest_delete =
+                Some(TransactionSummary { rows: deleted_rows, ..summary.clone() });
         }
-        insert_sorted(&mut self.largest_transactions, self.top, &summary, |transaction| transaction.rows);
+        insert_sorted(&mut self.largest_transactions, self.top, &summary, |transaction| {
+            transaction.rows
+        });
         // Binlog files contain no start_ts.
         if summary.start_ts.raw() > 0 {
-            insert_sorted(&mut self.longest_transactions, self.top, &summary, TransactionSummary::millis);
+            insert_sorted(
+                &mut self.longest_transactions,
+                self.top,
+                &summary,
+                TransactionSummary::millis,
+            );
         }
     }
 }
@@ -124,7 +141,8 @@ pub fn deletes_rows(ddl: &Ddl) -> bool {
     })
 }
 
-/// Inserts `transaction` into `list`, which is sorted by `measure` in descending order. Keeps the first `top` entries.
+/// Inserts `transaction` into `list`, which is sorted by `measure` in descending order. Keeps the
+/// first `top` entries.
 fn insert_sorted(
     list: &mut Vec<TransactionSummary>,
     top: usize,
@@ -159,8 +177,10 @@ mod tests {
             let tables = BTreeMap::from([(table.clone(), [1, 0, 0])]);
             activity.add_counted(quarter * 900_000, CountedInterval { transactions: 1, tables });
         }
-        let rows: Vec<(u64, u64)> =
-            activity.tables["shop.orders"].iter().map(|(start, rows)| (*start, rows.inserted)).collect();
+        let rows: Vec<(u64, u64)> = activity.tables["shop.orders"]
+            .iter()
+            .map(|(start, rows)| (*start, rows.inserted))
+            .collect();
         assert_eq!(rows, [(0, 4), (3_600_000, 1)]);
     }
 

@@ -1,4 +1,5 @@
-//! The intervals of a histogram. They are aligned to full hours and to midnight in the output time zone.
+//! The intervals of a histogram. They are aligned to full hours and to midnight in the output time
+//! zone.
 
 use std::time::Duration;
 
@@ -18,8 +19,9 @@ pub fn start_of_interval(millis: u64, length: Duration) -> u64 {
     start_in_zone(millis, length, &output_zone())
 }
 
-/// Returns the interval length for counting in the pumps: the GCD of `length` and 15 minutes. UTC offsets are multiples
-/// of 15 minutes, so a counted interval never straddles two histogram intervals.
+/// Returns the interval length for counting in the pumps: the GCD of `length` and 15 minutes. UTC
+/// offsets are multiples of 15 minutes, so a counted interval never straddles two histogram
+/// intervals.
 pub(crate) fn counted_interval(length: Duration) -> Duration {
     let mut divisor = length.as_secs();
     let mut remainder = QUARTER_SECONDS;
@@ -29,7 +31,8 @@ pub(crate) fn counted_interval(length: Duration) -> Duration {
     Duration::from_secs(divisor)
 }
 
-/// Returns the end of the interval that begins at `start`. A day with a clock change has 23 or 25 hours.
+/// Returns the end of the interval that begins at `start`. A day with a clock change has 23 or 25
+/// hours.
 pub fn end_of_interval(start: u64, length: Duration) -> u64 {
     end_in_zone(start, length, &output_zone())
 }
@@ -65,8 +68,8 @@ fn days(length: Duration) -> Option<i64> {
     seconds.is_multiple_of(DAY_SECONDS).then_some((seconds / DAY_SECONDS) as i64)
 }
 
-/// Returns midnight, `days` days after `date`. If a clock change skips that midnight, returns the first instant of the
-/// day.
+/// Returns midnight, `days` days after `date`. If a clock change skips that midnight, returns the
+/// first instant of the day.
 fn midnight(date: Date, days: i64, zone: &TimeZone) -> Option<u64> {
     let date = date.checked_add(SignedDuration::from_hours(24 * days)).ok()?;
     let start = date.to_zoned(zone.clone()).ok()?;
@@ -76,7 +79,9 @@ fn midnight(date: Date, days: i64, zone: &TimeZone) -> Option<u64> {
 /// Reads a duration such as `10s`, `1m`, `2h` or `1d`.
 pub fn parse_interval(text: &str) -> Result<Duration, Error> {
     let invalid = || {
-        Error::Config(format!("-by: {text:?} is not a duration from 1s to 366d, such as 10s, 1m, 2h or 1d"))
+        Error::Config(format!(
+            "-by: {text:?} is not a duration from 1s to 366d, such as 10s, 1m, 2h or 1d"
+        ))
     };
     let unit = text.chars().last().ok_or_else(invalid)?;
     let number = text.strip_suffix(unit).unwrap_or_default();
@@ -122,8 +127,20 @@ mod tests {
             ("Europe/Berlin", "2026-10-25 23:30", day, "2026-10-25 00:00", "2026-10-26 00:00"),
             ("Europe/Berlin", "2026-10-25 23:30", hour, "2026-10-25 23:00", "2026-10-26 00:00"),
             // The hour from 2 to 3 o'clock comes twice.
-            ("Europe/Berlin", "2026-10-25T00:30:00Z", hour, "2026-10-25T00:00:00Z", "2026-10-25T01:00:00Z"),
-            ("Europe/Berlin", "2026-10-25T01:30:00Z", hour, "2026-10-25T01:00:00Z", "2026-10-25T02:00:00Z"),
+            (
+                "Europe/Berlin",
+                "2026-10-25T00:30:00Z",
+                hour,
+                "2026-10-25T00:00:00Z",
+                "2026-10-25T01:00:00Z",
+            ),
+            (
+                "Europe/Berlin",
+                "2026-10-25T01:30:00Z",
+                hour,
+                "2026-10-25T01:00:00Z",
+                "2026-10-25T02:00:00Z",
+            ),
             ("Europe/Berlin", "2026-03-29 23:30", day, "2026-03-29 00:00", "2026-03-30 00:00"),
             ("Asia/Kolkata", "2026-11-22 13:10", hour, "2026-11-22 13:00", "2026-11-22 14:00"),
             // Clocks are set forward at midnight.
@@ -133,7 +150,11 @@ mod tests {
             let zone = parse_zone(zone).unwrap();
             let millis = |text: &str| parse_ts(text, &zone).unwrap().physical();
             let found = start_in_zone(millis(moment), length, &zone);
-            assert_eq!((found, end_in_zone(found, length, &zone)), (millis(start), millis(end)), "{moment}");
+            assert_eq!(
+                (found, end_in_zone(found, length, &zone)),
+                (millis(start), millis(end)),
+                "{moment}"
+            );
         }
     }
 
@@ -148,7 +169,8 @@ mod tests {
                 assert!(counted >= 60_000);
                 for millis in (0..3 * DAY_SECONDS * 1000).step_by(60_000) {
                     let found = start_in_zone(start + millis, length, &zone);
-                    let of_counted = start_in_zone((start + millis) / counted * counted, length, &zone);
+                    let of_counted =
+                        start_in_zone((start + millis) / counted * counted, length, &zone);
                     assert_eq!(found, of_counted, "{millis}, {length:?}");
                 }
             }

@@ -1,5 +1,5 @@
-//! `reparo activity`: helps users find out when a mistake happened. Counts changed rows by table and time. Also lists
-//! DROP and TRUNCATE statements, and the largest and longest transactions.
+//! `reparo activity`: helps users find out when a mistake happened. Counts changed rows by table
+//! and time. Also lists DROP and TRUNCATE statements, and the largest and longest transactions.
 //!
 //! `counting` fills the `report`, and `accidents` finds out which mistakes are already undone.
 //! `printing` and `chart` show the report.
@@ -58,7 +58,8 @@ pub async fn activity(settings: &ActivitySettings, context: &Context) -> Result<
     };
     if !range.range.is_empty() {
         let interval_millis = counted_interval(settings.interval).as_millis() as u64;
-        // Pumps can count for us only without `-rename`, because they know only the original database names.
+        // Pumps can count for us only without `-rename`, because they know only the original
+        // database names.
         let counting = Some(Counting { interval_millis, top: settings.top, ..Counting::default() });
         let counting = counting.filter(|_| settings.range.renames.is_empty());
         let mut reader = range.open_selective_reader(range.range, Vec::new(), counting).await?;

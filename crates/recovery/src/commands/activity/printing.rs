@@ -38,10 +38,15 @@ impl fmt::Display for Activity {
         let tables = self.busiest_tables();
         let most_rows = self.tables.values().flat_map(BTreeMap::values).map(RowCounts::total).max();
         let most_rows = most_rows.unwrap_or(1).max(1);
-        writeln!(f, "changed rows per {} s (+ inserted, ~ updated, - deleted):", self.interval.as_secs())?;
+        writeln!(
+            f,
+            "changed rows per {} s (+ inserted, ~ updated, - deleted):",
+            self.interval.as_secs()
+        )?;
         for (name, intervals) in tables.iter().take(self.top) {
             writeln!(f, "{name}: {}", Self::sum_rows(intervals))?;
-            for (interval_start, RowCounts { inserted, updated, deleted }) in intervals.iter().take(MAX_LINES)
+            for (interval_start, RowCounts { inserted, updated, deleted }) in
+                intervals.iter().take(MAX_LINES)
             {
                 let bar = |count: &u64, character: &str| {
                     character.repeat((count * MAX_BAR_CHARS).div_ceil(most_rows) as usize)
@@ -58,7 +63,8 @@ impl fmt::Display for Activity {
             if intervals.len() > MAX_LINES {
                 writeln!(
                     f,
-                    "  and {} more intervals; -csv writes all of them, and -by=1h makes them longer",
+                    "  and {} more intervals; -csv writes all of them, and -by=1h makes them \
+                     longer",
                     intervals.len() - MAX_LINES
                 )?;
             }
@@ -71,7 +77,10 @@ impl fmt::Display for Activity {
             let TransactionSummary { commit_ts, start_ts, rows, tables, .. } = transaction;
             let time = local_time(commit_ts.ts());
             let tables = tables.join(", ");
-            writeln!(f, "  {rows:>8} rows  {time}  commit_ts {commit_ts}  start_ts {start_ts}  {tables}")?;
+            writeln!(
+                f,
+                "  {rows:>8} rows  {time}  commit_ts {commit_ts}  start_ts {start_ts}  {tables}"
+            )?;
         }
         // The list is empty for binlog files, which contain no start_ts.
         if !self.longest_transactions.is_empty() {
@@ -84,7 +93,8 @@ impl fmt::Display for Activity {
             let seconds = transaction.millis() as f64 / 1000.0;
             writeln!(
                 f,
-                "  {seconds:>8.3} s  {time}  commit_ts {commit_ts}  start_ts {start_ts}  {rows} rows  {tables}"
+                "  {seconds:>8.3} s  {time}  commit_ts {commit_ts}  start_ts {start_ts}  {rows} \
+                 rows  {tables}"
             )?;
         }
         self.write_commands(f)
@@ -92,17 +102,25 @@ impl fmt::Display for Activity {
 }
 
 impl Activity {
-    /// Suggests commands that bring back the rows of the largest DELETE and of the first DROP or TRUNCATE.
+    /// Suggests commands that bring back the rows of the largest DELETE and of the first DROP or
+    /// TRUNCATE.
     fn write_commands(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.largest_delete.is_none() && self.destructive_ddls.is_empty() {
             return match suggestions::undo_template(&self.common_flags) {
-                Some(undo) => write!(f, "No rows were deleted. To undo another transaction:\n    {undo}"),
+                Some(undo) => {
+                    write!(f, "No rows were deleted. To undo another transaction:\n    {undo}")
+                }
                 None => write!(f, "No rows were deleted."),
             };
         }
         let can_restore = !self.common_flags.is_tikv;
-        let with_backup = " (if you have a full backup, restore with -full-backup DIR -into mysql://…)";
-        write!(f, "To bring rows back, run one of these{}:", if can_restore { with_backup } else { "" })?;
+        let with_backup =
+            " (if you have a full backup, restore with -full-backup DIR -into mysql://…)";
+        write!(
+            f,
+            "To bring rows back, run one of these{}:",
+            if can_restore { with_backup } else { "" }
+        )?;
         if let Some(TransactionSummary { commit_ts, rows, tables, .. }) = &self.largest_delete {
             let time = local_time(commit_ts.ts());
             let tables = tables.join(", ");
@@ -114,12 +132,16 @@ impl Activity {
             {
                 write!(
                     f,
-                    "\n  undo the transaction that deleted {rows} rows of {tables} ({time}), and keep everything else:"
+                    "\n  undo the transaction that deleted {rows} rows of {tables} ({time}), and \
+                     keep everything else:"
                 )?;
                 write!(f, "\n    {undo}")?;
             }
             if can_restore {
-                write!(f, "\n  restore the state before {rows} rows of {tables} were deleted ({time}):")?;
+                write!(
+                    f,
+                    "\n  restore the state before {rows} rows of {tables} were deleted ({time}):"
+                )?;
                 write!(f, "\n    {}", suggestions::restore(&self.common_flags, *commit_ts, None))?;
             }
         }
@@ -151,7 +173,8 @@ impl Activity {
             for (interval_start, RowCounts { inserted, updated, deleted }) in intervals {
                 let time = utc(Ts::compose(*interval_start, 0));
                 let table = csv_field(name);
-                writeln!(out, "{time},{table},{inserted},{updated},{deleted}").map_err(output_error)?;
+                writeln!(out, "{time},{table},{inserted},{updated},{deleted}")
+                    .map_err(output_error)?;
             }
         }
         out.flush().map_err(output_error)

@@ -51,7 +51,8 @@ pub struct Activity {
     pub interval: Duration,
     /// The changed rows by table, then by the start of the interval in milliseconds since 1970.
     pub tables: BTreeMap<String, BTreeMap<u64, RowCounts>>,
-    /// The first and the last DROP and TRUNCATE statements. TiDB writes no binlogs for the rows that they delete.
+    /// The first and the last DROP and TRUNCATE statements. TiDB writes no binlogs for the rows
+    /// that they delete.
     pub destructive_ddls: Vec<DdlSummary>,
     /// The first and the last of the other DDLs.
     pub other_ddls: Vec<DdlSummary>,
@@ -87,7 +88,9 @@ impl Activity {
     /// Returns the tables with their intervals, in descending order of changed rows.
     pub fn busiest_tables(&self) -> Vec<(&String, &BTreeMap<u64, RowCounts>)> {
         let mut tables: Vec<_> = self.tables.iter().collect();
-        tables.sort_by_key(|(name, intervals)| (std::cmp::Reverse(Self::sum_rows(intervals).total()), *name));
+        tables.sort_by_key(|(name, intervals)| {
+            (std::cmp::Reverse(Self::sum_rows(intervals).total()), *name)
+        });
         tables
     }
 }

@@ -1,4 +1,5 @@
-//! `reparo diff`: shows how rows differ between the start and the end of a range. Intermediate states are ignored.
+//! `reparo diff`: shows how rows differ between the start and the end of a range. Intermediate
+//! states are ignored.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -41,8 +42,8 @@ pub struct DiffReport {
     pub summary: Summary,
     /// The counts of differing rows, keyed by the table's name at the end of the range.
     pub tables: BTreeMap<String, RowCounts>,
-    /// The number of rows whose changes cancel out: they got their initial values back, or were inserted and then
-    /// deleted.
+    /// The number of rows whose changes cancel out: they got their initial values back, or were
+    /// inserted and then deleted.
     pub equal_rows: u64,
     /// Tables that lost rows through a DDL. No binlog contains those rows.
     pub losses: Vec<Loss>,
@@ -52,7 +53,8 @@ pub struct DiffReport {
     pub ddls: Vec<String>,
 }
 
-/// The difference for one row. In a keyless table, `copies` identical rows were inserted or deleted.
+/// The difference for one row. In a keyless table, `copies` identical rows were inserted or
+/// deleted.
 struct Difference {
     change: RowChange,
     copies: u64,
@@ -70,8 +72,14 @@ pub async fn diff(settings: &DiffSettings, context: &Context) -> Result<DiffRepo
     }
     let format = settings.format;
     let temp_dir = &settings.range.spool_dir;
-    let mut writer =
-        change_output::open(format, &settings.output_path, Rows::NetChanges, range.range, temp_dir, context)?;
+    let mut writer = change_output::open(
+        format,
+        &settings.output_path,
+        Rows::NetChanges,
+        range.range,
+        temp_dir,
+        context,
+    )?;
     let mut tables = FollowedTables::default();
     let mut ddl_report = UndoReport::new(range.range);
     let mut net_changes = NetChangeBuilder::new(settings.memory.clone());
@@ -104,16 +112,21 @@ pub async fn diff(settings: &DiffSettings, context: &Context) -> Result<DiffRepo
             }
             let Ok(Some(difference)) = difference else { return Ok(()) };
             match format {
-                ChangeFormat::Description => writer.write_line(&difference.text(net, &context.masks)),
+                ChangeFormat::Description => {
+                    writer.write_line(&difference.text(net, &context.masks))
+                }
                 ChangeFormat::Text(Format::Sql(_)) => {
-                    let changes =
-                        difference.sql_changes().into_iter().filter(|change| sql_pass(&change.kind) == pass);
+                    let changes = difference
+                        .sql_changes()
+                        .into_iter()
+                        .filter(|change| sql_pass(&change.kind) == pass);
                     // All rows belong to one transaction.
                     let chunk = Chunk { before: 0, through: Some(1) };
                     writer.write(transaction(range.range.through, chunk, changes.collect()))
                 }
                 ChangeFormat::Text(_) | ChangeFormat::Parquet => {
-                    let changes = (0..difference.copies).map(|_| difference.change.clone()).collect();
+                    let changes =
+                        (0..difference.copies).map(|_| difference.change.clone()).collect();
                     writer.write(transaction(net.last_commit_ts, Chunk::WHOLE, changes))
                 }
             }
@@ -163,7 +176,8 @@ fn compare_images(
             (Some(row), _) => (ChangeKind::Delete(row), net.added_copies.unsigned_abs()),
         }
     } else {
-        // For the comparison, fill columns that were added later with their defaults, as existing rows got them.
+        // For the comparison, fill columns that were added later with their defaults, as existing
+        // rows got them.
         let filled_before = convert(&net.before, true)?;
         let kind = match (convert(&net.before, false)?, convert(&net.after, true)?) {
             (None, None) => return Ok(None),
@@ -190,9 +204,13 @@ impl Difference {
     fn text(&self, net: &NetChange, masks: &Masks) -> String {
         let last = net.last_commit_ts;
         let changes = net.selected_count;
-        let times =
-            if changes == 1 { "changed once".to_owned() } else { format!("changed {changes} times, last") };
-        let copies = if self.copies > 1 { format!("  {} copies", self.copies) } else { String::new() };
+        let times = if changes == 1 {
+            "changed once".to_owned()
+        } else {
+            format!("changed {changes} times, last")
+        };
+        let copies =
+            if self.copies > 1 { format!("  {} copies", self.copies) } else { String::new() };
         format!(
             "{}{copies}  {times} at {}, commit_ts {last}\n    {}",
             change_text(&self.change, masks),
@@ -201,15 +219,18 @@ impl Difference {
         )
     }
 
-    /// Returns the changes to write as SQL. An update of a unique key becomes a delete and an insert, because another
-    /// row may still hold the new value.
+    /// Returns the changes to write as SQL. An update of a unique key becomes a delete and an
+    /// insert, because another row may still hold the new value.
     fn sql_changes(&self) -> Vec<RowChange> {
         let change = |kind| RowChange { table: self.change.table.clone(), kind };
         match &self.change.kind {
             ChangeKind::Update { before, after }
                 if changes_unique_key(&self.change.table.table, after, before) =>
             {
-                vec![change(ChangeKind::Delete(before.clone())), change(ChangeKind::Insert(after.clone()))]
+                vec![
+                    change(ChangeKind::Delete(before.clone())),
+                    change(ChangeKind::Insert(after.clone())),
+                ]
             }
             _ => (0..self.copies).map(|_| self.change.clone()).collect(),
         }
@@ -245,7 +266,8 @@ impl fmt::Display for DiffReport {
             let time = local_time(commit_ts.ts());
             writeln!(
                 f,
-                "NOT SHOWN: {table} {cause} at {commit_ts} ({time}): the rows that it lost are in no binlog"
+                "NOT SHOWN: {table} {cause} at {commit_ts} ({time}): the rows that it lost are in \
+                 no binlog"
             )?;
         }
         for (reason, rows) in &self.uncompared_rows {

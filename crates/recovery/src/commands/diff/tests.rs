@@ -113,7 +113,9 @@ fn a_value_in_an_added_column_is_a_difference() {
     let with_c = |v, c| [row(1, v), vec![Some(Value::Int(c))]].concat();
     let mut tables = FollowedTables::default();
     let mut builder = NetChangeBuilder::new(MemoryLimits::default());
-    for (ts, table, before, after) in [(1, old, row(1, 1), row(1, 2)), (2, new, with_c(2, 0), with_c(1, 9))] {
+    for (ts, table, before, after) in
+        [(1, old, row(1, 1), row(1, 2)), (2, new, with_c(2, 0), with_c(1, 9))]
+    {
         let change = RowChange { table, kind: ChangeKind::Update { before, after } };
         tables.add_change(&change, true);
         builder.add_change(CommitTs::new(ts), &change, true).unwrap();

@@ -1,7 +1,8 @@
 //! Finds the tables that existed before a range, and creates them without rows.
 //!
-//! A drill without a full backup restores only the changes in the range. Binlogs contain full row images, so the
-//! earlier rows are not needed. The tables must exist, though, and the range has no CREATE TABLE for them.
+//! A drill without a full backup restores only the changes in the range. Binlogs contain full row
+//! images, so the earlier rows are not needed. The tables must exist, though, and the range has no
+//! CREATE TABLE for them.
 
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
@@ -40,14 +41,17 @@ impl BaseTables {
 
     fn add_schema_change(&mut self, change: &SchemaChange) {
         match change {
-            SchemaChange::CreateDatabase(database) | SchemaChange::AlterDatabase { after: database, .. } => {
+            SchemaChange::CreateDatabase(database)
+            | SchemaChange::AlterDatabase { after: database, .. } => {
                 self.databases.insert(database.name.clone());
             }
             SchemaChange::DropDatabase { database, tables } => {
                 self.databases.insert(database.name.clone());
                 tables.iter().for_each(|table| self.add_used(table));
             }
-            SchemaChange::CreateTable(table) | SchemaChange::RecoverTable(table) => self.add_created(table),
+            SchemaChange::CreateTable(table) | SchemaChange::RecoverTable(table) => {
+                self.add_created(table)
+            }
             SchemaChange::DropTable(table) => self.add_used(table),
             SchemaChange::AlterTable { before, after }
             | SchemaChange::RenameTable { before, after }
@@ -93,7 +97,13 @@ impl BaseTables {
             let charset = "utf8mb4".to_owned();
             let collate = "utf8mb4_bin".to_owned();
             let version = SchemaVersion(0);
-            SchemaChange::CreateDatabase(Arc::new(Database { id: 0, name, charset, collate, version }))
+            SchemaChange::CreateDatabase(Arc::new(Database {
+                id: 0,
+                name,
+                charset,
+                collate,
+                version,
+            }))
         });
         let tables = self.tables.into_iter().map(SchemaChange::CreateTable);
         let ddl = Event::Ddl(Ddl {
@@ -109,8 +119,10 @@ impl BaseTables {
             changes: databases.chain(tables).collect(),
             early_index_drop: false,
         });
-        let options = SinkOptions { keep_checkpoint: false, source_compares_bytes, ..SinkOptions::default() };
-        let mut sink = Sink::open(destination, options).await.map_err(Error::sink(CommitTs::ZERO))?;
+        let options =
+            SinkOptions { keep_checkpoint: false, source_compares_bytes, ..SinkOptions::default() };
+        let mut sink =
+            Sink::open(destination, options).await.map_err(Error::sink(CommitTs::ZERO))?;
         let result = sink.apply(vec![renames.rename_event(ddl)?]).await;
         let closed = sink.close().await;
         result.and(closed).map_err(Error::sink(CommitTs::ZERO))

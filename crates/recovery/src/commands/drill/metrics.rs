@@ -1,4 +1,5 @@
-//! Writes the result of a drill to a file for the textfile collector of the Prometheus node exporter.
+//! Writes the result of a drill to a file for the textfile collector of the Prometheus node
+//! exporter.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -38,7 +39,11 @@ impl DrillMetrics {
         let mut text = String::new();
         let success = f64::from(u8::from(self.is_successful));
         for (name, help, value) in [
-            ("reparo_drill_success", "Whether the last drill restored everything correctly.", Some(success)),
+            (
+                "reparo_drill_success",
+                "Whether the last drill restored everything correctly.",
+                Some(success),
+            ),
             (
                 "reparo_drill_last_run_timestamp_seconds",
                 "When the last drill ended.",
@@ -50,7 +55,11 @@ impl DrillMetrics {
                 "How long the last drill took.",
                 Some(self.duration.as_secs_f64()),
             ),
-            ("reparo_drill_rows", "The changed rows that the last drill restored.", Some(self.rows as f64)),
+            (
+                "reparo_drill_rows",
+                "The changed rows that the last drill restored.",
+                Some(self.rows as f64),
+            ),
             (
                 "reparo_drill_restored_through_timestamp_seconds",
                 "The newest moment that the last drill restored.",
@@ -81,14 +90,18 @@ mod tests {
     fn a_failure_keeps_the_time_of_the_last_success() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("drill.prom");
-        let metrics =
-            DrillMetrics { is_successful: true, ended_at: Ts::compose(5_000, 0), ..Default::default() };
+        let metrics = DrillMetrics {
+            is_successful: true,
+            ended_at: Ts::compose(5_000, 0),
+            ..Default::default()
+        };
         metrics.write(&path).unwrap();
         DrillMetrics { is_successful: false, ended_at: Ts::compose(9_500, 0), ..metrics }
             .write(&path)
             .unwrap();
         let text = fs::read_to_string(&path).unwrap();
-        let values: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).take(3).collect();
+        let values: Vec<&str> =
+            text.lines().filter(|line| !line.starts_with('#')).take(3).collect();
         assert_eq!(
             values,
             [

@@ -3,7 +3,8 @@
 //! - With a full backup, the drill loads it, and restores the binlogs after it.
 //! - Without one, it restores the rows that changed in the last hours.
 //!
-//! The scratch database is a temporary SQLite file, or new databases on a server. The drill deletes them at the end.
+//! The scratch database is a temporary SQLite file, or new databases on a server. The drill deletes
+//! them at the end.
 
 mod base_tables;
 mod metrics;
@@ -57,20 +58,26 @@ impl fmt::Display for DrillReport {
             let tables = self.skipped_tables.join(", ");
             writeln!(
                 f,
-                "left out, because they have no key, and only a full backup has their earlier rows: {tables}"
+                "left out, because they have no key, and only a full backup has their earlier \
+                 rows: {tables}"
             )?;
         }
         writeln!(f, "{}", self.comparison)?;
-        write!(f, "the drill restored {} changed rows in {:.1} s", self.rows, self.elapsed.as_secs_f64())
+        write!(
+            f,
+            "the drill restored {} changed rows in {:.1} s",
+            self.rows,
+            self.elapsed.as_secs_f64()
+        )
     }
 }
 
-/// Restores into a scratch database, compares it with the binlogs, and deletes it. Writes the metrics even if the drill
-/// fails.
-/// Adds an entry to `log` before it changes the destination.
+/// Restores into a scratch database, compares it with the binlogs, and deletes it. Writes the
+/// metrics even if the drill fails. Adds an entry to `log` before it changes the destination.
 ///
 /// # Errors
-/// Any [`Error`] that a restore can return. Differences are listed in the report, not returned as errors.
+/// Any [`Error`] that a restore can return. Differences are listed in the report, not returned as
+/// errors.
 pub async fn drill(
     settings: &DrillSettings,
     context: &Context,
@@ -92,7 +99,8 @@ pub async fn drill(
     }
     if !settings.metrics_path.as_os_str().is_empty() {
         let path = settings.metrics_path.display().to_string();
-        let written = metrics.write(&settings.metrics_path).map_err(|source| Error::Output { path, source });
+        let written =
+            metrics.write(&settings.metrics_path).map_err(|source| Error::Output { path, source });
         if let (Ok(_), Err(error)) = (&result, written) {
             return Err(error);
         }
@@ -100,7 +108,11 @@ pub async fn drill(
     result
 }
 
-async fn run(settings: &DrillSettings, context: &Context, log: &mut ActionLog) -> Result<DrillReport, Error> {
+async fn run(
+    settings: &DrillSettings,
+    context: &Context,
+    log: &mut ActionLog,
+) -> Result<DrillReport, Error> {
     let mut range = settings.range.clone();
     let checked_range = Box::pin(open_range(settings, &mut range)).await?;
     let mut base = BaseTables::default();
@@ -111,7 +123,8 @@ async fn run(settings: &DrillSettings, context: &Context, log: &mut ActionLog) -
     };
     Box::pin(read_events(checked_range.range, &mut reader, "reading", context, each)).await?;
     drop(reader);
-    // Pin the end, so that the restore and the comparison read the same range even if new binlogs arrive.
+    // Pin the end, so that the restore and the comparison read the same range even if new binlogs
+    // arrive.
     range.bounds.through = Some(checked_range.range.through);
     range.bounds.notes.clear();
     let rows = base.rows;
@@ -120,7 +133,8 @@ async fn run(settings: &DrillSettings, context: &Context, log: &mut ActionLog) -
     if settings.backup.is_none() {
         let tables = range.tables.clone().ignoring(&base.keyless);
         range.tables = tables.map_err(|error| Error::Config(error.to_string()))?;
-        skipped_tables = base.keyless.iter().map(|(database, table)| format!("{database}.{table}")).collect();
+        skipped_tables =
+            base.keyless.iter().map(|(database, table)| format!("{database}.{table}")).collect();
     }
     let comparison = match &settings.server {
         None => {
@@ -135,14 +149,17 @@ async fn run(settings: &DrillSettings, context: &Context, log: &mut ActionLog) -
             if let Some(backup) = &settings.backup {
                 databases.extend(backup_databases(backup, range.bounds.after)?);
             }
-            let selected = databases.iter().filter(|database| range.tables.needs_database(database));
+            let selected =
+                databases.iter().filter(|database| range.tables.needs_database(database));
             for database in selected {
                 if range.renames.new_name(database).is_none() {
                     range.renames.add(database, &format!("{PREFIX}{database}"))?;
                 }
             }
-            let names: Vec<String> =
-                databases.iter().filter_map(|name| Some(range.renames.new_name(name)?.to_string())).collect();
+            let names: Vec<String> = databases
+                .iter()
+                .filter_map(|name| Some(range.renames.new_name(name)?.to_string()))
+                .collect();
             let scratch = Scratch::reserve(server, &names).await?;
             log.begin(checked_range.range).await;
             let result = Box::pin(rehearse(settings, range, base, server.clone(), context)).await;
@@ -156,9 +173,13 @@ async fn run(settings: &DrillSettings, context: &Context, log: &mut ActionLog) -
     Ok(DrillReport { comparison, rows, skipped_tables, elapsed: Duration::ZERO })
 }
 
-/// Opens the range, and waits until it is complete. If the user gave no start, the range covers the last
-/// `settings.length`. If the pumps started later than that, the range starts where their binlogs begin.
-async fn open_range(settings: &DrillSettings, range: &mut RangeSettings) -> Result<CheckedRange, Error> {
+/// Opens the range, and waits until it is complete. If the user gave no start, the range covers the
+/// last `settings.length`. If the pumps started later than that, the range starts where their
+/// binlogs begin.
+async fn open_range(
+    settings: &DrillSettings,
+    range: &mut RangeSettings,
+) -> Result<CheckedRange, Error> {
     let Some(length) = settings.length else { return Ok(CheckedRange::open(range).await?) };
     let start = settings.now.physical().saturating_sub(length.as_millis() as u64);
     range.bounds.after = Ts::compose(start, 0).into();
@@ -208,18 +229,20 @@ async fn rehearse(
         base.create(&destination, &range.renames, restore.source_compares_bytes().await?).await?;
     }
     Box::pin(restore_with_backup(&restore, context, &mut ActionLog::new(None))).await?;
-    let comparison = ProveSettings { range, destination: Some(destination), memory: settings.memory.clone() };
+    let comparison =
+        ProveSettings { range, destination: Some(destination), memory: settings.memory.clone() };
     Box::pin(crate::prove(&comparison, context)).await
 }
 
-/// Fails if the destination is TiDB. The sink sends TiDB the original DDL text. Without a full backup, there is no such
-/// text for tables created before the range.
+/// Fails if the destination is TiDB. The sink sends TiDB the original DDL text. Without a full
+/// backup, there is no such text for tables created before the range.
 async fn refuse_tidb(destination: &Destination) -> Result<(), Error> {
     let session = Session::open(destination).await.map_err(Error::sink(CommitTs::ZERO))?;
     let is_tidb = session.is_tidb();
     session.close().await;
     if is_tidb {
-        let why = "a drill into TiDB needs -full-backup. Without a backup, leave out -into, or use MariaDB or MySQL";
+        let why = "a drill into TiDB needs -full-backup. Without a backup, leave out -into, or use \
+                   MariaDB or MySQL";
         return Err(Error::Config(why.to_owned()));
     }
     Ok(())

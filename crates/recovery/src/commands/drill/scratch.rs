@@ -1,7 +1,7 @@
 //! The scratch databases of a drill on a server.
 //!
-//! A drill saves the names of its databases before it creates them. If the drill is killed, the next drill drops
-//! exactly the saved databases.
+//! A drill saves the names of its databases before it creates them. If the drill is killed, the
+//! next drill drops exactly the saved databases.
 
 use binlog_database::names::backtick;
 use binlog_database::{Destination, MAX_IDLE_SECONDS, Session};
@@ -21,8 +21,12 @@ impl Scratch {
     /// Reserves `names` for scratch databases. First drops the leftovers of an interrupted drill.
     ///
     /// # Errors
-    /// [`Error::Config`] if one of the databases exists, or if the server holds the state of a real restore.
-    pub(super) async fn reserve(destination: &Destination, names: &[String]) -> Result<Self, Error> {
+    /// [`Error::Config`] if one of the databases exists, or if the server holds the state of a real
+    /// restore.
+    pub(super) async fn reserve(
+        destination: &Destination,
+        names: &[String],
+    ) -> Result<Self, Error> {
         let session = Session::open(destination).await.map_err(Error::own_table)?;
         let mut scratch = Scratch { session, destination: destination.clone() };
         if !scratch.session.lock(DRILL_LOCK, 0, MAX_IDLE_SECONDS).await.map_err(Error::own_table)? {
@@ -33,17 +37,23 @@ impl Scratch {
             scratch.drop_databases().await?;
         } else if RestoreTable::read_unlocked(destination).await?.is_some() {
             return Err(Error::Config(format!(
-                "a drill would delete the progress of another restore on this server. Use another server, or drop the database {SCHEMA} there if you no \
-                 longer need to continue that restore"
+                "a drill would delete the progress of another restore on this server. Use another \
+                 server, or drop the database {SCHEMA} there if you no longer need to continue \
+                 that restore"
             )));
         }
-        let existing =
-            scratch.session.fetch_texts("SELECT schema_name FROM information_schema.schemata").await;
+        let existing = scratch
+            .session
+            .fetch_texts("SELECT schema_name FROM information_schema.schemata")
+            .await;
         let existing = existing.map_err(Error::own_table)?;
         let mut existing = existing.into_iter().flatten().flatten();
-        if let Some(name) = existing.find(|found| names.iter().any(|name| name.eq_ignore_ascii_case(found))) {
+        if let Some(name) =
+            existing.find(|found| names.iter().any(|name| name.eq_ignore_ascii_case(found)))
+        {
             return Err(Error::Config(format!(
-                "the server already has a database {name}, and a drill drops its databases at the end. Choose another name with -rename"
+                "the server already has a database {name}, and a drill drops its databases at the \
+                 end. Choose another name with -rename"
             )));
         }
         DRILL.create(&mut scratch.session).await.map_err(Error::own_table)?;
@@ -64,7 +74,9 @@ impl Scratch {
     async fn drop_databases(&mut self) -> Result<(), Error> {
         // Lock first: a restore may be writing into one of these databases.
         let mut restore_table = RestoreTable::open(&self.destination).await?;
-        for name in DRILL.select_column(&mut self.session, "name", "").await.map_err(Error::own_table)? {
+        for name in
+            DRILL.select_column(&mut self.session, "name", "").await.map_err(Error::own_table)?
+        {
             let sql = format!("DROP DATABASE IF EXISTS {}", backtick(&name));
             self.session.execute(&sql).await.map_err(Error::own_table)?;
         }

@@ -9,7 +9,8 @@ use tempfile::TempDir;
 
 const DIRECTORY_PREFIX: &str = "reparo-drill-";
 
-/// The temporary directory that holds the SQLite file. It stays locked while this value lives, and is deleted on drop.
+/// The temporary directory that holds the SQLite file. It stays locked while this value lives, and
+/// is deleted on drop.
 #[derive(Debug)]
 pub(super) struct ScratchFile {
     directory: TempDir,
@@ -21,13 +22,19 @@ impl ScratchFile {
     pub(super) fn create(temp_dir: &Path) -> io::Result<Self> {
         for entry in fs::read_dir(temp_dir)?.flatten() {
             let is_drill = entry.file_name().to_string_lossy().starts_with(DIRECTORY_PREFIX);
-            if is_drill && matches!(File::open(entry.path()).and_then(FileLock::exclusive), Ok(Some(_))) {
-                tracing::info!("deleting {}, which a killed drill has left", entry.path().display());
+            if is_drill
+                && matches!(File::open(entry.path()).and_then(FileLock::exclusive), Ok(Some(_)))
+            {
+                tracing::info!(
+                    "deleting {}, which a killed drill has left",
+                    entry.path().display()
+                );
                 fs::remove_dir_all(entry.path())?;
             }
         }
         let directory = binlog_disk::private_temp_dir(temp_dir, DIRECTORY_PREFIX)?;
-        let lock = FileLock::exclusive(File::open(directory.path())?)?.ok_or(io::ErrorKind::WouldBlock)?;
+        let lock =
+            FileLock::exclusive(File::open(directory.path())?)?.ok_or(io::ErrorKind::WouldBlock)?;
         Ok(ScratchFile { directory, _lock: lock })
     }
 

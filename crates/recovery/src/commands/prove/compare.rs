@@ -53,7 +53,8 @@ pub(super) async fn compare(
     while let Some(chunk) = chunks.next().await {
         comparison.compare_rows(&chunk).await.map_err(Error::sink(position))?;
     }
-    let SentRows { tables, uncompared_rows, incomplete_tables, expected_totals } = chunks.finish().await?;
+    let SentRows { tables, uncompared_rows, incomplete_tables, expected_totals } =
+        chunks.finish().await?;
     for name in &absent_tables {
         comparison.check_existence(name, false).await.map_err(Error::sink(position))?;
     }
@@ -71,7 +72,9 @@ pub(super) async fn compare(
     report.differences = comparison.differences;
     report.uncompared_rows = uncompared_rows.values().sum();
     let notes = uncompared_rows.into_iter();
-    report.notes.extend(notes.map(|(reason, rows)| format!("{rows} row(s) NOT compared: {reason}")));
+    report
+        .notes
+        .extend(notes.map(|(reason, rows)| format!("{rows} row(s) NOT compared: {reason}")));
     report.dropped_tables = absent_tables.len() as u64;
     report.comparisons = Some(comparison.tables);
     Ok(report)
@@ -87,8 +90,8 @@ struct SentRows {
     expected_totals: HashMap<TableId, i64>,
 }
 
-/// Collects the rows that one query can compare: those of a keyless table, or those of another table of which all or none
-/// should exist.
+/// Collects the rows that one query can compare: those of a keyless table, or those of another
+/// table of which all or none should exist.
 struct Chunks<'a> {
     sender: &'a dyn Fn(Vec<ExpectedRow>) -> Result<(), Error>,
     open: HashMap<(TableName, bool), Vec<ExpectedRow>>,
@@ -98,7 +101,8 @@ struct Chunks<'a> {
 impl Chunks<'_> {
     fn add(&mut self, row: ExpectedRow) -> Result<(), Error> {
         let max_rows = if row.has_key { ROWS_PER_QUERY } else { Fingerprints::MAX_ROWS };
-        let chunk = self.open.entry((table_name(&row.table), row.has_key && row.copies == 0)).or_default();
+        let chunk =
+            self.open.entry((table_name(&row.table), row.has_key && row.copies == 0)).or_default();
         self.bytes += row_size(&row.row);
         chunk.push(row);
         if chunk.len() >= max_rows {
@@ -114,7 +118,8 @@ impl Chunks<'_> {
     }
 }
 
-/// Sends the expected rows in chunks. Call this on a blocking thread, because it may read temporary files.
+/// Sends the expected rows in chunks. Call this on a blocking thread, because it may read temporary
+/// files.
 fn send_rows(
     expected: ExpectedContents,
     sender: &dyn Fn(Vec<ExpectedRow>) -> Result<(), Error>,
@@ -163,25 +168,27 @@ fn send_rows(
             let schema = &table.schema;
             let name = &table.table.name;
             return leave_out(format!(
-                "{schema}.{name} has no key, and the range did not create it, so its earlier rows are not known"
+                "{schema}.{name} has no key, and the range did not create it, so its earlier rows \
+                 are not known"
             ));
         }
         if altered_keyless_tables.contains(&id) {
-            // The range may insert a row under one version of the table and delete it under another. So count all
-            // copies under the last version.
+            // The range may insert a row under one version of the table and delete it under
+            // another. So count all copies under the last version.
             return match tables.convert_image(versions, image, true) {
                 Ok(row) => Ok(altered_keyless_rows.add_copies(&table, &row, net.added_copies)?),
                 Err(reason) => leave_out(reason),
             };
         }
         let exists = net.after.is_some();
-        let copies = if has_key { u64::from(exists) } else { u64::try_from(net.added_copies).unwrap_or(0) };
+        let copies =
+            if has_key { u64::from(exists) } else { u64::try_from(net.added_copies).unwrap_or(0) };
         let row = match tables.convert_image(versions, image, exists) {
             Ok(row) => row,
             Err(reason) => return leave_out(reason),
         };
         chunks.add(ExpectedRow { table, row, has_key, copies })
-})?;
+    })?;
     altered_keyless_rows.finish()?.for_each::<Error>(|versions, net| {
         let Some(image) = net.after.as_ref() else { return Ok(()) };
         let Some(version) = versions.get(image.version) else { return Ok(()) };
@@ -217,7 +224,11 @@ impl Comparison<'_> {
     }
 
     /// Returns whether a table exists. Records a difference if the answer is not `should_exist`.
-    async fn check_existence(&mut self, name: &TableName, should_exist: bool) -> Result<bool, SinkError> {
+    async fn check_existence(
+        &mut self,
+        name: &TableName,
+        should_exist: bool,
+    ) -> Result<bool, SinkError> {
         if let Some(known) = self.existing_tables.get(name) {
             return Ok(*known);
         }
@@ -225,8 +236,11 @@ impl Comparison<'_> {
         self.existing_tables.insert(name.clone(), exists);
         self.table(name).wrong_existence = exists != should_exist;
         if exists != should_exist {
-            let problem =
-                if should_exist { "is not there, but should be" } else { "is there, but was dropped" };
+            let problem = if should_exist {
+                "is not there, but should be"
+            } else {
+                "is there, but was dropped"
+            };
             self.add_difference(format!("the table {}.{} {problem}", name.0, name.1));
         }
         Ok(exists)
@@ -247,7 +261,8 @@ impl Comparison<'_> {
         if !first.has_key {
             let images: Vec<&Row> = rows.iter().map(|row| &row.row).collect();
             let is_expected = |index: usize, count| rows[index].copies == count;
-            let counts = row_counts::count_keyless(self.session, &first.table, &images, is_expected).await?;
+            let counts =
+                row_counts::count_keyless(self.session, &first.table, &images, is_expected).await?;
             for (row, _) in rows.iter().zip(counts).filter(|(row, count)| row.copies != *count) {
                 self.table(&name).different_rows += 1;
                 self.add_difference(row.describe_difference(self.masks));
@@ -266,14 +281,19 @@ impl Comparison<'_> {
         Ok(())
     }
 
-    /// Counts all rows of a table. `expected_total` is the expected count. If it is `None`, expects the number of
-    /// compared rows that should exist.
-    async fn count_rows(&mut self, table: &TableRef, expected_total: Option<u64>) -> Result<(), SinkError> {
+    /// Counts all rows of a table. `expected_total` is the expected count. If it is `None`, expects
+    /// the number of compared rows that should exist.
+    async fn count_rows(
+        &mut self,
+        table: &TableRef,
+        expected_total: Option<u64>,
+    ) -> Result<(), SinkError> {
         let name = (table.schema.to_string(), table.table.name.clone());
         if !self.check_existence(&name, true).await? {
             return Ok(());
         }
-        let sql = format!("SELECT COUNT(*) FROM {}", self.session.quoted_table_name(&name.0, &name.1));
+        let sql =
+            format!("SELECT COUNT(*) FROM {}", self.session.quoted_table_name(&name.0, &name.1));
         let found = self.session.fetch_number(&sql).await?;
         let table = self.table(&name);
         table.expected_total = Some(expected_total.unwrap_or(table.expected_rows));
@@ -287,8 +307,11 @@ impl ExpectedRow {
         let table = &self.table.table;
         let key = table.key_columns();
         let row = key_text(key.as_deref(), table, &self.row, masks);
-        let problem =
-            if self.copies == 0 { "is there, but should not be" } else { "differs from the binlogs" };
+        let problem = if self.copies == 0 {
+            "is there, but should not be"
+        } else {
+            "differs from the binlogs"
+        };
         format!("{}.{} {row} {problem}", self.table.schema, table.name)
     }
 }

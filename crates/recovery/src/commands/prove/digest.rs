@@ -6,8 +6,8 @@ use sha2::{Digest as _, Sha256};
 
 use crate::reading::counts::RowCounts;
 
-/// The counts and the digest of a table's changes in a range. The same changes give the same digest, whatever source
-/// they come from.
+/// The counts and the digest of a table's changes in a range. The same changes give the same
+/// digest, whatever source they come from.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TableDigest {
     /// Changed rows.
@@ -35,8 +35,8 @@ impl TableDigest {
     }
 }
 
-/// Hashes a row. Each value is hashed as text with its length, and ENUM, SET and BIT as numbers. `tag` tells what
-/// happened to the row.
+/// Hashes a row. Each value is hashed as text with its length, and ENUM, SET and BIT as numbers.
+/// `tag` tells what happened to the row.
 fn hash_row(hash: &mut Sha256, tag: u8, columns: &[Column], row: &Row) {
     hash.update([tag]);
     for (column, value) in columns.iter().zip(row) {

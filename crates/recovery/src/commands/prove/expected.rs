@@ -1,4 +1,5 @@
-//! Collects what a destination should hold after a range: the last image of each row, and which tables exist.
+//! Collects what a destination should hold after a range: the last image of each row, and which
+//! tables exist.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -63,7 +64,11 @@ impl ExpectedContents {
         }
     }
 
-    pub(super) fn add_change(&mut self, commit_ts: CommitTs, change: &RowChange) -> Result<(), Error> {
+    pub(super) fn add_change(
+        &mut self,
+        commit_ts: CommitTs,
+        change: &RowChange,
+    ) -> Result<(), Error> {
         self.tables.add_change(change, true);
         Ok(self.net_changes.add_change(commit_ts, change, true)?)
     }
@@ -109,7 +114,8 @@ impl ExpectedContents {
                 | SchemaChange::AlterTable { .. } => {}
             }
         }
-        // A statement can swap the names of two tables, so add the new names after removing all old ones.
+        // A statement can swap the names of two tables, so add the new names after removing all old
+        // ones.
         for change in &ddl.changes {
             if let SchemaChange::RenameTable { after, .. } = change {
                 self.add_name(after);
@@ -130,8 +136,11 @@ impl ExpectedContents {
 
     /// Notes that no table has this name any more.
     fn remove_name(&mut self, table: &TableRef) {
-        // Do not check views and sequences: not every server supports them, so they may never have existed.
-        if table.table.kind == TableKind::Table && self.filter.allows(&table.schema, &table.table.name) {
+        // Do not check views and sequences: not every server supports them, so they may never have
+        // existed.
+        if table.table.kind == TableKind::Table
+            && self.filter.allows(&table.schema, &table.table.name)
+        {
             self.absent_tables.insert(table_name(table));
         }
     }

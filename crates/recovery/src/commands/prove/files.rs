@@ -1,5 +1,5 @@
-//! Maps rows of binlog files to the tables that the destination has now. The files do not contain keys, so the keys
-//! come from the destination.
+//! Maps rows of binlog files to the tables that the destination has now. The files do not contain
+//! keys, so the keys come from the destination.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -15,7 +15,8 @@ use crate::error::Error;
 /// The maximum number of cached mappings. A full cache is cleared.
 const MAX_MAPPINGS: usize = 4096;
 
-/// Adds an event during the first pass over the files. That pass tracks each table through renames and drops.
+/// Adds an event during the first pass over the files. That pass tracks each table through renames
+/// and drops.
 pub(super) fn add_to_lineage(lineage: &mut Lineage, event: &Event) {
     match event {
         Event::Ddl(ddl) => lineage.add_ddl(ddl),
@@ -41,10 +42,11 @@ pub(super) struct FileMapper {
     final_lineage: Lineage,
     /// The tables at the position of the second pass.
     current_lineage: Lineage,
-    /// The destination's tables, by their number in `final_lineage`. None: the destination lacks the table, or the
-    /// range has dropped it.
+    /// The destination's tables, by their number in `final_lineage`. None: the destination lacks
+    /// the table, or the range has dropped it.
     destination_tables: Vec<Option<DestinationTable>>,
-    /// Cached column mappings, by table number and the memory address of the table's definition from the files.
+    /// Cached column mappings, by table number and the memory address of the table's definition
+    /// from the files.
     mappings: HashMap<(usize, usize), Mapping>,
 }
 
@@ -53,12 +55,14 @@ pub(super) struct FileMapper {
 struct Mapping {
     /// For each column of the destination's table, the index of its value in a row from the files.
     columns: Arc<[Option<usize>]>,
-    /// Keeps the definition alive, because its address is part of the cache key and must not be reused.
+    /// Keeps the definition alive, because its address is part of the cache key and must not be
+    /// reused.
     _definition: Arc<Table>,
 }
 
 impl FileMapper {
-    /// Asks the destination for the definition of each table that should exist at the end of the range.
+    /// Asks the destination for the definition of each table that should exist at the end of the
+    /// range.
     pub(super) async fn open(
         final_lineage: Lineage,
         session: &mut Session,
@@ -103,16 +107,21 @@ impl FileMapper {
         })
     }
 
-    pub(super) fn add_event(&mut self, event: &Event, expected: &mut ExpectedContents) -> Result<(), Error> {
+    pub(super) fn add_event(
+        &mut self,
+        event: &Event,
+        expected: &mut ExpectedContents,
+    ) -> Result<(), Error> {
         match event {
             Event::Ddl(ddl) => {
                 self.current_lineage.add_ddl(ddl);
                 self.mappings.clear();
                 Ok(())
             }
-            Event::Transaction(txn) => {
-                txn.changes.iter().try_for_each(|change| self.add_change(txn.commit_ts, change, expected))
-            }
+            Event::Transaction(txn) => txn
+                .changes
+                .iter()
+                .try_for_each(|change| self.add_change(txn.commit_ts, change, expected)),
         }
     }
 
@@ -122,11 +131,13 @@ impl FileMapper {
         change: &RowChange,
         expected: &mut ExpectedContents,
     ) -> Result<(), Error> {
-        let number = self.current_lineage.table_number(&change.table.schema, &change.table.table.name);
+        let number =
+            self.current_lineage.table_number(&change.table.schema, &change.table.table.name);
         let Some(tracked) = self.final_lineage.table(number) else { return Ok(()) };
         // The range drops this table later, so its rows are not compared.
         let Some((schema, name)) = &tracked.name else { return Ok(()) };
-        let Some(destination_table) = self.destination_tables.get(number).and_then(Option::as_ref) else {
+        let Some(destination_table) = self.destination_tables.get(number).and_then(Option::as_ref)
+        else {
             expected.required_tables.insert((schema.clone(), name.clone()));
             expected.add_uncompared_row(format!("{schema}.{name} is not in the destination"));
             return Ok(());
@@ -155,9 +166,12 @@ impl FileMapper {
                 if self.mappings.len() >= MAX_MAPPINGS {
                     self.mappings.clear();
                 }
-                let columns = map_columns(tracked, destination_table, &change.table.table, commit_ts);
-                let mapping =
-                    Mapping { columns: Arc::clone(&columns), _definition: Arc::clone(&change.table.table) };
+                let columns =
+                    map_columns(tracked, destination_table, &change.table.table, commit_ts);
+                let mapping = Mapping {
+                    columns: Arc::clone(&columns),
+                    _definition: Arc::clone(&change.table.table),
+                };
                 self.mappings.insert(key, mapping);
                 columns
             }
@@ -165,17 +179,26 @@ impl FileMapper {
         let is_missing = |column: &usize| columns.get(*column).is_none_or(Option::is_none);
         match &destination_table.key {
             Some(key) if key.iter().any(is_missing) => {
-                return leave_out(expected, "has rows in the files that lack the columns of its key");
+                return leave_out(
+                    expected,
+                    "has rows in the files that lack the columns of its key",
+                );
             }
-            None if writable_columns(&destination_table.table.table).any(|column| is_missing(&column)) => {
-                let reason =
-                    format!("{schema}.{name} has no key, and its columns changed: its rows are only counted");
+            None if writable_columns(&destination_table.table.table)
+                .any(|column| is_missing(&column)) =>
+            {
+                let reason = format!(
+                    "{schema}.{name} has no key, and its columns changed: its rows are only counted"
+                );
                 expected.countable_tables.insert(table_id(number), reason);
             }
             Some(_) | None => {}
         }
         let map_row = |row: &Row| -> Row {
-            columns.iter().map(|column| column.and_then(|index| row.get(index).cloned().flatten())).collect()
+            columns
+                .iter()
+                .map(|column| column.and_then(|index| row.get(index).cloned().flatten()))
+                .collect()
         };
         let kind = match &change.kind {
             ChangeKind::Insert(row) => ChangeKind::Insert(map_row(row)),
@@ -188,7 +211,8 @@ impl FileMapper {
     }
 }
 
-/// For each column of the destination's table, returns the index of its value in a row committed at `commit_ts`.
+/// For each column of the destination's table, returns the index of its value in a row committed at
+/// `commit_ts`.
 fn map_columns(
     tracked: &TrackedTable,
     destination_table: &DestinationTable,
@@ -196,14 +220,20 @@ fn map_columns(
     commit_ts: CommitTs,
 ) -> Arc<[Option<usize>]> {
     let index = |column: &Column| {
-        let index = file_table.columns.iter().position(|c| c.name.eq_ignore_ascii_case(&column.name))?;
+        let index =
+            file_table.columns.iter().position(|c| c.name.eq_ignore_ascii_case(&column.name))?;
         tracked.keeps_column(&column.name, commit_ts).then_some(index)
     };
     destination_table.table.table.columns.iter().map(index).collect()
 }
 
 fn writable_columns(table: &Table) -> impl Iterator<Item = usize> {
-    table.columns.iter().enumerate().filter(|(_, column)| column.is_writable()).map(|(index, _)| index)
+    table
+        .columns
+        .iter()
+        .enumerate()
+        .filter(|(_, column)| column.is_writable())
+        .map(|(index, _)| index)
 }
 
 /// Returns an id for the table with this number, because the files have none.

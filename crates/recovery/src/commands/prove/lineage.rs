@@ -1,5 +1,5 @@
-//! Tracks the identity of tables in binlog files. The files have table names but no ids, and another table may reuse a
-//! name later.
+//! Tracks the identity of tables in binlog files. The files have table names but no ids, and
+//! another table may reuse a name later.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -19,8 +19,8 @@ pub(super) struct TrackedTable {
     pub(super) created_in_range: bool,
     /// It is not a table but a view or a sequence, which has no rows.
     pub(super) is_rowless: bool,
-    /// The commit_ts of the last DDL that added or removed rows without row binlogs. Only later changes can be
-    /// compared.
+    /// The commit_ts of the last DDL that added or removed rows without row binlogs. Only later
+    /// changes can be compared.
     pub(super) rows_known_after: CommitTs,
     /// Column names that refer to a different column from the given commit_ts on.
     replaced_columns: Vec<(CommitTs, String)>,
@@ -29,7 +29,8 @@ pub(super) struct TrackedTable {
 }
 
 impl TrackedTable {
-    /// Whether the name `column` referred to the same column at `commit_ts` as at the end of the range.
+    /// Whether the name `column` referred to the same column at `commit_ts` as at the end of the
+    /// range.
     pub(super) fn keeps_column(&self, column: &str, commit_ts: CommitTs) -> bool {
         !self
             .replaced_columns
@@ -37,26 +38,25 @@ impl TrackedTable {
             .any(|(changed_at, name)| commit_ts < *changed_at && name.eq_ignore_ascii_case(column))
     }
 
-    /// Whether the table's final key already identified its rows at `commit_ts`. `is_primary` says whether the final
-    /// key is the primary key.
+    /// Whether the table's final key already identified its rows at `commit_ts`. `is_primary` says
+    /// whether the final key is the primary key.
     pub(super) fn keeps_key(&self, is_primary: bool, commit_ts: CommitTs) -> bool {
         // If the table has a primary key, changes of other keys do not matter.
-        !self
-            .changed_keys
-            .iter()
-            .any(|(changed_at, was_primary)| commit_ts < *changed_at && (*was_primary || !is_primary))
+        !self.changed_keys.iter().any(|(changed_at, was_primary)| {
+            commit_ts < *changed_at && (*was_primary || !is_primary)
+        })
     }
 }
 
-/// All tables of the files. A table's number is its index in `tables`. Two passes over the same files give the same
-/// numbers.
+/// All tables of the files. A table's number is its index in `tables`. Two passes over the same
+/// files give the same numbers.
 #[derive(Debug, Default)]
 pub(super) struct Lineage {
     tables: Vec<TrackedTable>,
     /// The number of each table that exists now, by its name in lower case.
     numbers: HashMap<TableName, usize>,
-    /// The old names of dropped and renamed tables, keyed by their lowercase form. Another table may have such a name
-    /// now.
+    /// The old names of dropped and renamed tables, keyed by their lowercase form. Another table
+    /// may have such a name now.
     former_names: HashMap<TableName, TableName>,
 }
 
@@ -70,8 +70,8 @@ impl Lineage {
         let name = (schema.to_owned(), table.to_owned());
         match self.numbers.get(&lowercase(&name)) {
             Some(number) => {
-                // Prefer the spelling in row changes, which is that of CREATE TABLE. Other DDLs may use a different
-                // letter case.
+                // Prefer the spelling in row changes, which is that of CREATE TABLE. Other DDLs may
+                // use a different letter case.
                 if let Some(tracked) = self.tables.get_mut(*number) {
                     tracked.name = Some(name);
                 }
@@ -161,7 +161,8 @@ impl Lineage {
             StatementEffect::Rename { .. } | StatementEffect::CreateDatabase(_) => {}
             StatementEffect::DropDatabase(schema) => {
                 let is_in_schema = |name: &&TableName| name.0 == schema.to_lowercase();
-                let names: Vec<TableName> = self.numbers.keys().filter(is_in_schema).cloned().collect();
+                let names: Vec<TableName> =
+                    self.numbers.keys().filter(is_in_schema).cloned().collect();
                 for name in names {
                     self.drop_table(&name);
                 }
@@ -170,7 +171,10 @@ impl Lineage {
                 self.former_names.retain(|name, _| name.0 != schema.to_lowercase())
             }
             StatementEffect::CreateTable(name) | StatementEffect::Truncate(name) => {
-                self.add(full_name(&name), TrackedTable { created_in_range: true, ..Default::default() });
+                self.add(
+                    full_name(&name),
+                    TrackedTable { created_in_range: true, ..Default::default() },
+                );
             }
             StatementEffect::CreateViewOrSequence(name) => {
                 self.add(full_name(&name), TrackedTable { is_rowless: true, ..Default::default() });
@@ -190,7 +194,9 @@ impl Lineage {
             }
             StatementEffect::ChangeColumns(name, columns) => {
                 if let Some(tracked) = self.table_mut(&full_name(&name)) {
-                    tracked.replaced_columns.extend(columns.into_iter().map(|column| (commit_ts, column)));
+                    tracked
+                        .replaced_columns
+                        .extend(columns.into_iter().map(|column| (commit_ts, column)));
                 }
             }
             StatementEffect::ChangeKeys { table, primary } => {
@@ -208,8 +214,10 @@ impl Lineage {
     }
 
     fn drop_table(&mut self, name: &TableName) {
-        let tracked = self.numbers.get(&lowercase(name)).and_then(|number| self.tables.get(*number));
-        // If the files have not mentioned the name before, assume that it is a table, not a view or a sequence.
+        let tracked =
+            self.numbers.get(&lowercase(name)).and_then(|number| self.tables.get(*number));
+        // If the files have not mentioned the name before, assume that it is a table, not a view or
+        // a sequence.
         if !tracked.is_some_and(|tracked| tracked.is_rowless) {
             let written = tracked.and_then(|tracked| tracked.name.clone());
             self.former_names.insert(lowercase(name), written.unwrap_or_else(|| name.clone()));
@@ -259,8 +267,13 @@ mod tests {
         assert_ne!(old, new);
         let tracked = lineage.table(old).unwrap();
         assert_eq!((tracked.name.clone(), tracked.created_in_range), (name("u"), false));
-        assert!(!tracked.keeps_column("A", CommitTs::new(0)) && tracked.keeps_column("A", CommitTs::new(1)));
-        assert!(!tracked.keeps_key(true, CommitTs::new(0)) && tracked.keeps_key(true, CommitTs::new(1)));
+        assert!(
+            !tracked.keeps_column("A", CommitTs::new(0))
+                && tracked.keeps_column("A", CommitTs::new(1))
+        );
+        assert!(
+            !tracked.keeps_key(true, CommitTs::new(0)) && tracked.keeps_key(true, CommitTs::new(1))
+        );
         assert!(lineage.table(new).unwrap().created_in_range);
         lineage.add_ddl(&ddl(4, "DROP TABLE u, never_seen"));
         assert_eq!(lineage.table(old).unwrap().name, None);
@@ -271,7 +284,8 @@ mod tests {
         lineage.add_ddl(&ddl(6, "TRUNCATE y"));
         let emptied = lineage.table_number("d", "y");
         assert!(
-            lineage.table(emptied).unwrap().created_in_range && lineage.table(new).unwrap().name.is_none()
+            lineage.table(emptied).unwrap().created_in_range
+                && lineage.table(new).unwrap().name.is_none()
         );
         lineage.add_ddl(&ddl(7, "DROP DATABASE d"));
         assert_eq!(lineage.table(emptied).unwrap().name, None);

@@ -2,9 +2,10 @@
 //!
 //! Without a destination, reparo counts the changes of each table, and computes a digest of them.
 //!
-//! With a destination, reparo collects the last image of each row in the range, and asks the server to count the
-//! matching rows. Tables that the range dropped must not exist. Extra rows are only detected in tables that the range
-//! created, because only there are all rows known. The report says which rows could not be compared.
+//! With a destination, reparo collects the last image of each row in the range, and asks the server
+//! to count the matching rows. Tables that the range dropped must not exist. Extra rows are only
+//! detected in tables that the range created, because only there are all rows known. The report
+//! says which rows could not be compared.
 
 mod compare;
 mod digest;
@@ -47,7 +48,8 @@ pub struct ProveSettings {
 /// Reads the range, and compares the destination with it if there is one.
 ///
 /// # Errors
-/// [`Error`] if the range or the destination cannot be read. Differences are not errors: the report lists them.
+/// [`Error`] if the range or the destination cannot be read. Differences are not errors: the report
+/// lists them.
 pub async fn prove(settings: &ProveSettings, context: &Context) -> Result<ProveReport, Error> {
     if let Some(Destination::Sqlite(path)) = &settings.destination
         && !path.is_file()
@@ -61,14 +63,15 @@ pub async fn prove(settings: &ProveSettings, context: &Context) -> Result<ProveR
         read_range(&range, context, &mut report, |_| Ok(())).await?;
         return Ok(report);
     };
-    // With renames, do not filter again: the filter has the old database names, but the events have the new ones. The
-    // reader has already applied the filter.
+    // With renames, do not filter again: the filter has the old database names, but the events have
+    // the new ones. The reader has already applied the filter.
     let has_renames = !settings.range.renames.is_empty();
     let filter = if has_renames { TableFilter::default() } else { settings.range.tables.clone() };
     let mut expected = ExpectedContents::new(range.range, filter.clone(), settings.memory.clone());
     let mut session = Session::open(destination).await.map_err(Error::sink(position))?;
     if settings.range.source.may_lack_definitions() {
-        // Binlog files identify tables only by name. The first pass finds out which name each table has at the end.
+        // Binlog files identify tables only by name. The first pass finds out which name each table
+        // has at the end.
         let mut lineage = Lineage::default();
         let each = |event: &Event| {
             files::add_to_lineage(&mut lineage, event);
@@ -88,8 +91,9 @@ pub async fn prove(settings: &ProveSettings, context: &Context) -> Result<ProveR
             .await
             .map_err(Error::sink(position))?;
         let selected = Doubts::default();
-        let is_selected =
-            |doubt: &Doubt| doubt.database == Doubt::ANY || filter.allows(&doubt.database, &doubt.table);
+        let is_selected = |doubt: &Doubt| {
+            doubt.database == Doubt::ANY || filter.allows(&doubt.database, &doubt.table)
+        };
         saved.list().into_iter().filter(is_selected).for_each(|doubt| selected.add(doubt));
         report.summary.add_doubts(&selected);
     }

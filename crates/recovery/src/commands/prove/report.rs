@@ -15,8 +15,8 @@ pub struct ProveReport {
     pub summary: Summary,
     /// Counts and digests by table, under the name that the table had when its rows changed.
     pub digests: BTreeMap<String, TableDigest>,
-    /// The comparison by table, under the name that the table has at the end of the range. None: no destination was
-    /// given.
+    /// The comparison by table, under the name that the table has at the end of the range. None: no
+    /// destination was given.
     pub comparisons: Option<BTreeMap<String, TableComparison>>,
     /// The number of dropped and renamed tables. The destination must not have them.
     pub dropped_tables: u64,
@@ -33,8 +33,8 @@ impl ProveReport {
         ProveReport { summary, ..ProveReport::default() }
     }
 
-    /// Whether the destination matches the binlogs. False if no row could be compared, or a table is in doubt. True if no destination was
-    /// given.
+    /// Whether the destination matches the binlogs. False if no row could be compared, or a table
+    /// is in doubt. True if no destination was given.
     pub fn matches(&self) -> bool {
         self.comparisons.as_ref().is_none_or(|tables| tables.values().all(TableComparison::matches))
             && !self.compared_nothing()
@@ -52,13 +52,16 @@ impl ProveReport {
 
     /// The result in a sentence.
     pub fn verdict(&self) -> String {
-        let Some(tables) = &self.comparisons else { return "no destination was compared".to_owned() };
+        let Some(tables) = &self.comparisons else {
+            return "no destination was compared".to_owned();
+        };
         let differs = !tables.values().all(TableComparison::matches);
         let verdict = match (differs, self.compared_nothing()) {
             (true, _) => "THE DESTINATION DIFFERS from the binlogs",
             (false, true) => "NOTHING WAS COMPARED",
             (false, false) if !self.matches() => {
-                "THE DESTINATION MAY DIFFER from the source: the binlogs do not have all rows of the tables IN DOUBT"
+                "THE DESTINATION MAY DIFFER from the source: the binlogs do not have all rows of \
+                 the tables IN DOUBT"
             }
             (false, false) => "the destination is as it should be",
         };
@@ -123,7 +126,8 @@ impl fmt::Display for ProveReport {
             let TableComparison { expected_rows, deleted_rows, different_rows, .. } = table;
             write!(
                 f,
-                "{name}: {expected_rows} rows should exist, {deleted_rows} should not; {different_rows} of them differ"
+                "{name}: {expected_rows} rows should exist, {deleted_rows} should not; \
+                 {different_rows} of them differ"
             )?;
             match (table.expected_total, table.found_total) {
                 (Some(expected), Some(found)) => {
@@ -133,7 +137,11 @@ impl fmt::Display for ProveReport {
             }
         }
         if self.dropped_tables > 0 {
-            writeln!(f, "checked whether {} dropped or renamed table(s) still exist", self.dropped_tables)?;
+            writeln!(
+                f,
+                "checked whether {} dropped or renamed table(s) still exist",
+                self.dropped_tables
+            )?;
         }
         for line in &self.differences {
             writeln!(f, "DIFFERENT: {line}")?;

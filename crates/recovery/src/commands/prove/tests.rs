@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use binlog_catalog::{
-    ChangeKind, Chunk, ColumnType, Database, Ddl, Row, RowChange, SchemaChange, TableBuilder, TableFilter,
-    TableRef, TimeKind, Transaction, Value,
+    ChangeKind, Chunk, ColumnType, Database, Ddl, Row, RowChange, SchemaChange, TableBuilder,
+    TableFilter, TableRef, TimeKind, Transaction, Value,
 };
 use binlog_database::MySqlDestination;
 use binlog_sink::{Sink, SinkOptions};
@@ -39,7 +39,8 @@ fn alter(at: u64, query: &str, offset: i32, before: &TableRef, after: &TableRef)
 }
 
 fn txn(at: u64, changes: Vec<(&TableRef, ChangeKind)>) -> Event {
-    let changes = changes.into_iter().map(|(table, kind)| RowChange { table: table.clone(), kind }).collect();
+    let changes =
+        changes.into_iter().map(|(table, kind)| RowChange { table: table.clone(), kind }).collect();
     let start_ts = StartTs::new(at - 1);
     let commit_ts = CommitTs::new(at);
     let schema_version = SchemaVersion(1);
@@ -89,7 +90,8 @@ fn created(tables: &[&TableRef]) -> Event {
     ddl(10, "create", None, changes)
 }
 
-/// Rows of both tables, TIMESTAMPs that a session in +08:00 makes DATETIMEs, more rows, and a column that a session in -05:00 adds.
+/// Rows of both tables, TIMESTAMPs that a session in +08:00 makes DATETIMEs, more rows, and a
+/// column that a session in -05:00 adds.
 fn history() -> Vec<Event> {
     let stamp = ColumnType::timestamp(0);
     let clock = ColumnType::datetime(0);
@@ -108,11 +110,24 @@ fn history() -> Vec<Event> {
     vec![
         created(&[&keyed, &bare]),
         txn(20, vec![(&keyed, insert(before(1))), (&keyed, insert(before(2)))]),
-        txn(30, vec![(&bare, insert(before(1))), (&bare, insert(before(1))), (&bare, insert(before(2)))]),
+        txn(
+            30,
+            vec![
+                (&bare, insert(before(1))),
+                (&bare, insert(before(1))),
+                (&bare, insert(before(2))),
+            ],
+        ),
         alter(40, "ALTER TABLE keyed MODIFY at DATETIME", 28_800, &keyed, &keyed2),
         alter(50, "ALTER TABLE bare MODIFY at DATETIME", 28_800, &bare, &bare2),
         txn(60, vec![(&keyed2, insert(after(3, 1))), (&bare2, insert(after(3, 1)))]),
-        txn(70, vec![(&bare2, ChangeKind::Delete(after(1, 9))), (&bare2, ChangeKind::Delete(after(2, 9)))]),
+        txn(
+            70,
+            vec![
+                (&bare2, ChangeKind::Delete(after(1, 9))),
+                (&bare2, ChangeKind::Delete(after(2, 9))),
+            ],
+        ),
         alter(80, "ALTER TABLE keyed ADD COLUMN more BIGINT DEFAULT 5", -18_000, &keyed2, &keyed3),
         alter(90, "ALTER TABLE bare ADD COLUMN more BIGINT DEFAULT 5", -18_000, &bare2, &bare3),
         txn(100, vec![(&bare3, insert(row(1, &[hour(TimeKind::DateTime, 9), Value::Int(5)])))]),
@@ -135,8 +150,11 @@ fn target(server: &SqlServer) -> Destination {
 async fn applied(events: &[Event]) -> [SqlServer; 2] {
     let servers = SqlServer::both().unwrap();
     for server in &servers {
-        let options =
-            SinkOptions { cluster_id: ClusterId(1), keep_checkpoint: false, ..SinkOptions::default() };
+        let options = SinkOptions {
+            cluster_id: ClusterId(1),
+            keep_checkpoint: false,
+            ..SinkOptions::default()
+        };
         let mut sink = Sink::open(&target(server), options).await.unwrap();
         sink.apply(events.to_vec()).await.unwrap();
         sink.close().await.unwrap();
@@ -167,18 +185,25 @@ async fn prove_on(events: &[Event], server: &SqlServer) -> ProveReport {
 async fn converted_timestamps_use_the_time_zone_of_the_ddl_session() {
     let events = history();
     for server in applied(&events).await {
-        assert_eq!(server.sql("SELECT at FROM d.keyed WHERE id = 1").unwrap().trim(), "2024-01-01 09:00:00");
+        assert_eq!(
+            server.sql("SELECT at FROM d.keyed WHERE id = 1").unwrap().trim(),
+            "2024-01-01 09:00:00"
+        );
         let report = prove_on(&events, &server).await;
         assert!(report.matches() && report.uncompared_rows == 0, "{report:?}");
         let compared = report.comparisons.unwrap();
         // Of the rows without a key, two of (1, 9 o'clock) and one of 3 are left.
         assert_eq!((compared["d.keyed"].expected_rows, compared["d.bare"].expected_rows), (3, 3));
         let bare = &compared["d.bare"];
-        assert_eq!((bare.deleted_rows, bare.expected_total, bare.found_total), (1, Some(3), Some(3)));
+        assert_eq!(
+            (bare.deleted_rows, bare.expected_total, bare.found_total),
+            (1, Some(3), Some(3))
+        );
 
         for damage in [
             "UPDATE d.keyed SET at = '2024-01-01 01:00:00' WHERE id = 1",
-            "UPDATE d.keyed SET at = '2024-01-01 09:00:00' WHERE id = 1; UPDATE d.bare SET more = 6 WHERE id = 1 LIMIT 1",
+            "UPDATE d.keyed SET at = '2024-01-01 09:00:00' WHERE id = 1; UPDATE d.bare SET more = \
+             6 WHERE id = 1 LIMIT 1",
         ] {
             server.sql(damage).unwrap();
             let report = prove_on(&events, &server).await;

@@ -1,4 +1,5 @@
-//! Writes restored events to a database, and saves the progress there, so that the restore can resume after a crash.
+//! Writes restored events to a database, and saves the progress there, so that the restore can
+//! resume after a crash.
 
 use std::time::Duration;
 
@@ -63,11 +64,14 @@ impl DatabaseWriter {
         let start = range.range.after;
         if resume_point.is_resumed && start > range.requested_range.after {
             tracing::info!(
-                "resuming an interrupted restore: everything up to {start} ({}) is already restored (-restart starts anew)",
+                "resuming an interrupted restore: everything up to {start} ({}) is already \
+                 restored (-restart starts anew)",
                 local_time(start.ts())
             );
         } else if resume_point.is_resumed {
-            tracing::info!("resuming an interrupted restore, which had not completed any part of the range");
+            tracing::info!(
+                "resuming an interrupted restore, which had not completed any part of the range"
+            );
         }
         let net_writer = settings
             .writes_net_changes()
@@ -96,8 +100,8 @@ impl DatabaseWriter {
         if changed { self.restore_table.write_row(&self.resume_point.row).await } else { Ok(()) }
     }
 
-    /// Saves the commit_ts of the first event. `-until-next-ddl` needs it: if the restore resumes, it must know whether
-    /// this event is already restored.
+    /// Saves the commit_ts of the first event. `-until-next-ddl` needs it: if the restore resumes,
+    /// it must know whether this event is already restored.
     pub(crate) async fn save_first_event(&mut self, commit_ts: CommitTs) -> Result<(), Error> {
         self.resume_point.row.first_event = Some(commit_ts);
         self.restore_table.write_row(&self.resume_point.row).await
@@ -122,8 +126,13 @@ impl DatabaseWriter {
         }
     }
 
-    /// Applies a batch in the background. Once it is durable, everything at or below `through` is restored.
-    pub(crate) async fn apply(&mut self, mut batch: EventBatch, through: CommitTs) -> Result<(), Error> {
+    /// Applies a batch in the background. Once it is durable, everything at or below `through` is
+    /// restored.
+    pub(crate) async fn apply(
+        &mut self,
+        mut batch: EventBatch,
+        through: CommitTs,
+    ) -> Result<(), Error> {
         self.schema_version = self.schema_version.max(batch.schema_version);
         self.queue.sink.add_remarks(std::mem::take(&mut batch.remarks));
         let events = std::mem::take(&mut batch.events);
@@ -156,20 +165,22 @@ impl DatabaseWriter {
     pub(crate) async fn write_collected_rows(&mut self, position: CommitTs) -> Result<(), Error> {
         match &mut self.net_writer {
             Some(net_writer) => {
-                self.restore_table.keep_lock_during(net_writer.write_all(&mut self.queue, position)).await
+                self.restore_table
+                    .keep_lock_during(net_writer.write_all(&mut self.queue, position))
+                    .await
             }
             None => Ok(()),
         }
     }
 
-    /// Returns the position up to which everything is restored. `None` without a `NetWriter`: then every batch goes
-    /// straight to the sink, and will be durable shortly.
+    /// Returns the position up to which everything is restored. `None` without a `NetWriter`: then
+    /// every batch goes straight to the sink, and will be durable shortly.
     pub(crate) fn restored_through(&self) -> Option<CommitTs> {
         self.net_writer.as_ref().map(|_| self.queue.durable())
     }
 
-    /// Applies events of binlog files. Rows without a definition are mapped to the destination's tables, and a DDL
-    /// without schema changes is executed as text.
+    /// Applies events of binlog files. Rows without a definition are mapped to the destination's
+    /// tables, and a DDL without schema changes is executed as text.
     async fn apply_file_events(
         &mut self,
         events: Vec<Event>,
@@ -180,7 +191,9 @@ impl DatabaseWriter {
         for event in events {
             match event {
                 Event::Transaction(txn) if !txn.changes.iter().all(has_definition) => {
-                    let (Some(mapper), start_ts) = (&mut self.table_mapper, txn.start_ts) else { continue };
+                    let (Some(mapper), start_ts) = (&mut self.table_mapper, txn.start_ts) else {
+                        continue;
+                    };
                     rows.push(Event::Transaction(Transaction {
                         start_ts,
                         ..mapper.map_transaction(txn).await?
@@ -202,8 +215,8 @@ impl DatabaseWriter {
                     self.table_mapper.iter_mut().for_each(TableMapper::forget_tables);
                 }
                 Event::Ddl(ddl) => {
-                    // Save the checkpoint right before and after the DDL. Then a crash leaves at most this statement in
-                    // doubt.
+                    // Save the checkpoint right before and after the DDL. Then a crash leaves at
+                    // most this statement in doubt.
                     let before = ddl.commit_ts.ts().prev().into();
                     sink_queue::submit(
                         &mut self.queue,
@@ -227,7 +240,11 @@ impl DatabaseWriter {
         sink_queue::submit(&mut self.queue, rows, batch, through).await
     }
 
-    async fn save_checkpoint(&mut self, commit_ts: CommitTs, consistent: bool) -> Result<(), Error> {
+    async fn save_checkpoint(
+        &mut self,
+        commit_ts: CommitTs,
+        consistent: bool,
+    ) -> Result<(), Error> {
         self.saved_at = Instant::now();
         let checkpoint = Checkpoint { commit_ts, schema_version: self.schema_version, consistent };
         self.restore_table.keep_lock().await?;
@@ -246,7 +263,8 @@ impl DatabaseWriter {
         self.restore_table.finish(&row).await
     }
 
-    /// Closes the writer after an error. Restored data stays, and running the same command again resumes the restore.
+    /// Closes the writer after an error. Restored data stays, and running the same command again
+    /// resumes the restore.
     pub(crate) async fn abandon(self) {
         if let Err(error) = self.queue.sink.close().await {
             tracing::warn!(%error, "closing the destination failed as well");

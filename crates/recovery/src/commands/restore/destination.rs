@@ -32,7 +32,8 @@ impl RestoreOutput {
         context: &Context,
     ) -> Result<Self, Error> {
         if let Some((state, resume_point)) = database {
-            let writer = Box::pin(DatabaseWriter::open(settings, state, resume_point, range)).await?;
+            let writer =
+                Box::pin(DatabaseWriter::open(settings, state, resume_point, range)).await?;
             return Ok(RestoreOutput::Database(Box::new(writer)));
         }
         let mut writer = match &settings.destination {
@@ -83,9 +84,13 @@ impl RestoreOutput {
         }
     }
 
-    /// Writes a batch. A database writes it in the background. Once it is written, everything at or below `through` is
-    /// restored.
-    pub(crate) async fn apply(&mut self, batch: EventBatch, through: CommitTs) -> Result<(), Error> {
+    /// Writes a batch. A database writes it in the background. Once it is written, everything at or
+    /// below `through` is restored.
+    pub(crate) async fn apply(
+        &mut self,
+        batch: EventBatch,
+        through: CommitTs,
+    ) -> Result<(), Error> {
         match self {
             RestoreOutput::Text(writer, doubts) => {
                 follow_batch(doubts, &batch);
@@ -116,8 +121,8 @@ impl RestoreOutput {
         }
     }
 
-    /// Returns the position up to which everything is restored. `position` is the end of the last batch that was passed
-    /// to `apply`.
+    /// Returns the position up to which everything is restored. `position` is the end of the last
+    /// batch that was passed to `apply`.
     pub(crate) fn restored_through(&self, position: CommitTs) -> CommitTs {
         match self {
             RestoreOutput::Text(..) => position,

@@ -1,7 +1,8 @@
 //! Takes the foreign keys off tables that were restored under another name into the source cluster.
 //!
-//! Users rename such a table back into its database. Its keys would go on pointing at the restored copies, and refuse new
-//! rows. Keys that pointed at the live tables would block or cascade into the copy. So the copy gets none.
+//! Users rename such a table back into its database. Its keys would go on pointing at the restored
+//! copies, and refuse new rows. Keys that pointed at the live tables would block or cascade into
+//! the copy. So the copy gets none.
 
 use binlog_catalog::sql::backtick;
 use binlog_database::{Destination, Session};
@@ -11,13 +12,15 @@ use binlog_types::ClusterId;
 
 use crate::commands::restore::live::is_source;
 
-const QUERY: &str = "SELECT k.table_schema, k.table_name, k.constraint_name, k.referenced_table_schema, k.referenced_table_name, \
-    r.delete_rule, r.update_rule, k.column_name, k.referenced_column_name \
-    FROM information_schema.key_column_usage k JOIN information_schema.referential_constraints r \
-    ON (r.constraint_schema, r.table_name, r.constraint_name) = (k.table_schema, k.table_name, k.constraint_name) \
-    WHERE k.referenced_table_name IS NOT NULL ORDER BY 1, 2, 3, k.ordinal_position";
+const QUERY: &str = "SELECT k.table_schema, k.table_name, k.constraint_name, \
+    k.referenced_table_schema, k.referenced_table_name, r.delete_rule, r.update_rule, \
+    k.column_name, k.referenced_column_name FROM information_schema.key_column_usage k JOIN \
+    information_schema.referential_constraints r ON (r.constraint_schema, r.table_name, \
+    r.constraint_name) = (k.table_schema, k.table_name, k.constraint_name) WHERE \
+    k.referenced_table_name IS NOT NULL ORDER BY 1, 2, 3, k.ordinal_position";
 
-/// Drops the keys. Returns a note for each, with the statement that adds it to the table under its old name.
+/// Drops the keys. Returns a note for each, with the statement that adds it to the table under its
+/// old name.
 pub(super) async fn drop_from_copies(
     destination: &Destination,
     range: &RangeSettings,
@@ -31,23 +34,27 @@ pub(super) async fn drop_from_copies(
         Some(true) => session.fetch_texts(QUERY).await?,
         _ => Vec::new(),
     };
-    let rows = rows
-        .into_iter()
-        .filter_map(|row| <[String; 9]>::try_from(row.into_iter().flatten().collect::<Vec<_>>()).ok());
-    let rows: Vec<[String; 9]> = rows.filter(|[database, ..]| range.renames.is_new_name(database)).collect();
+    let rows = rows.into_iter().filter_map(|row| {
+        <[String; 9]>::try_from(row.into_iter().flatten().collect::<Vec<_>>()).ok()
+    });
+    let rows: Vec<[String; 9]> =
+        rows.filter(|[database, ..]| range.renames.is_new_name(database)).collect();
     let old = |database: &str| backtick(range.renames.old_name(database).unwrap_or(database));
     let mut notes = Vec::new();
     for parts in rows.chunk_by(|a, b| a[..3] == b[..3]) {
-        let Some([database, table, name, parent_database, parent, on_delete, on_update, ..]) = parts.first()
+        let Some([database, table, name, parent_database, parent, on_delete, on_update, ..]) =
+            parts.first()
         else {
             continue;
         };
-        let columns = |at: usize| parts.iter().map(|part| backtick(&part[at])).collect::<Vec<_>>().join(", ");
+        let columns =
+            |at: usize| parts.iter().map(|part| backtick(&part[at])).collect::<Vec<_>>().join(", ");
         let table = backtick(table);
         let name = backtick(name);
         let note = format!(
-            "the copy has no foreign key {name}. After you have renamed the table back: ALTER TABLE {}.{table} ADD CONSTRAINT {name} \
-             FOREIGN KEY ({}) REFERENCES {}.{} ({}) ON DELETE {on_delete} ON UPDATE {on_update};",
+            "the copy has no foreign key {name}. After you have renamed the table back: ALTER \
+             TABLE {}.{table} ADD CONSTRAINT {name} FOREIGN KEY ({}) REFERENCES {}.{} ({}) ON \
+             DELETE {on_delete} ON UPDATE {on_update};",
             old(database),
             columns(7),
             old(parent_database),

@@ -1,6 +1,7 @@
 //! `reparo` without a command: restores a range into a database, or writes it as text.
 //!
-//! The destination database remembers the restore, so the same command resumes it after a crash ([`state`]).
+//! The destination database remembers the restore, so the same command resumes it after a crash
+//! ([`state`]).
 
 pub(crate) mod database;
 pub(crate) mod destination;

@@ -1,14 +1,14 @@
 //! Writes the net changes of a range: each row once, in its last image.
 //!
-//! - Rows of tables with a key are collected. They are written before the next DDL of their own table, at the end of
-//!   the range, and from time to time.
+//! - Rows of tables with a key are collected. They are written before the next DDL of their own
+//!   table, at the end of the range, and from time to time.
 //! - Changes of keyless tables are collected, too. They are written before anything else is.
 //! - DDLs go to the sink in the order of the stream.
 //!
-//! **Invariant:** the checkpoint only advances to a position at which all collected rows were written. After a crash,
-//! the restore reads from the checkpoint and collects all later changes again. It skips whatever must not run twice:
-//! completed DDLs, changes that precede such a DDL on the same table, and changes of keyless tables up to the row
-//! progress.
+//! **Invariant:** the checkpoint only advances to a position at which all collected rows were
+//! written. After a crash, the restore reads from the checkpoint and collects all later changes
+//! again. It skips whatever must not run twice: completed DDLs, changes that precede such a DDL on
+//! the same table, and changes of keyless tables up to the row progress.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -44,8 +44,13 @@ pub(super) struct NetWriter {
 }
 
 impl NetWriter {
-    /// `applied_keyless`: the result of [`Sink::applied_keyless`](binlog_sink::Sink::applied_keyless).
-    pub(super) fn new(limits: MemoryLimits, start: CommitTs, applied_keyless: (RecordId, u64)) -> Self {
+    /// `applied_keyless`: the result of
+    /// [`Sink::applied_keyless`](binlog_sink::Sink::applied_keyless).
+    pub(super) fn new(
+        limits: MemoryLimits,
+        start: CommitTs,
+        applied_keyless: (RecordId, u64),
+    ) -> Self {
         NetWriter {
             images: LastImages::new(limits, applied_keyless),
             pending: Vec::new(),
@@ -58,7 +63,8 @@ impl NetWriter {
         }
     }
 
-    /// Takes over the images that were collected while the destination was checked. Call this before adding any events.
+    /// Takes over the images that were collected while the destination was checked. Call this
+    /// before adding any events.
     pub(super) fn add_range_start(&mut self, images: LastImages) {
         self.images = images;
     }
@@ -67,7 +73,8 @@ impl NetWriter {
         self.recovered_later.extend(tables);
     }
 
-    /// Collects the rows of a batch, and gives the rest of it to the sink. `position` is the end of the batch.
+    /// Collects the rows of a batch, and gives the rest of it to the sink. `position` is the end of
+    /// the batch.
     pub(super) async fn apply(
         &mut self,
         queue: &mut SinkQueue,
@@ -80,8 +87,9 @@ impl NetWriter {
                 Event::Transaction(transaction) => {
                     for step in self.images.add_transaction(transaction)? {
                         match step {
-                            // The next change lacks some values, so the sink applies all rows of that submission one by
-                            // one. The images are not in a valid order for that, so submit them separately.
+                            // The next change lacks some values, so the sink applies all rows of
+                            // that submission one by one. The images are not in a valid order for
+                            // that, so submit them separately.
                             Step::Write(images) => {
                                 if images.change_count() > 0 {
                                     self.write_table(queue, *images).await?;
@@ -130,7 +138,11 @@ impl NetWriter {
     }
 
     /// Writes everything that is collected. `position` is the end of the last batch.
-    pub(super) async fn write_all(&mut self, queue: &mut SinkQueue, position: CommitTs) -> Result<(), Error> {
+    pub(super) async fn write_all(
+        &mut self,
+        queue: &mut SinkQueue,
+        position: CommitTs,
+    ) -> Result<(), Error> {
         let tables = self.images.take_tables(|_| true);
         if !tables.is_empty() {
             let changes: u64 = tables.iter().map(TableImages::change_count).sum();
@@ -155,7 +167,11 @@ impl NetWriter {
         Ok(())
     }
 
-    async fn write_table(&mut self, queue: &mut SinkQueue, images: TableImages) -> Result<(), Error> {
+    async fn write_table(
+        &mut self,
+        queue: &mut SinkQueue,
+        images: TableImages,
+    ) -> Result<(), Error> {
         let mut needs_new_submission = self.has_partial_rows;
         for mut images in images.into_ordered(&self.images.limits().temp_dir) {
             if needs_new_submission {
@@ -180,7 +196,8 @@ impl NetWriter {
         self.pending_rows = 0;
         self.pending_bytes = 0;
         self.has_partial_rows = false;
-        sink_queue::submit(queue, std::mem::take(&mut self.pending), batch, self.submitted_through).await
+        sink_queue::submit(queue, std::mem::take(&mut self.pending), batch, self.submitted_through)
+            .await
     }
 }
 

@@ -14,8 +14,8 @@ impl NextDdlFinder {
         NextDdlFinder { until_next_ddl, has_first_event: false }
     }
 
-    /// Adds the next event. Returns whether the restore stops before it. If the first event is a DDL, the restore
-    /// applies it and goes on.
+    /// Adds the next event. Returns whether the restore stops before it. If the first event is a
+    /// DDL, the restore applies it and goes on.
     pub(crate) fn add_event(&mut self, event: &Event) -> bool {
         match event {
             Event::Ddl(ddl) if ddl.early_index_drop => false,

@@ -1,4 +1,5 @@
-//! `reparo plan`: reads the range of a restore without applying it, and reports what the restore would do.
+//! `reparo plan`: reads the range of a restore without applying it, and reports what the restore
+//! would do.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -47,7 +48,8 @@ pub struct Plan {
     /// Each changed row is written only once.
     writes_net_changes: bool,
     requirements: DestinationRequirements,
-    /// The last transaction, and how many of its rows were counted. A large one arrives in several chunks.
+    /// The last transaction, and how many of its rows were counted. A large one arrives in several
+    /// chunks.
     last_transaction: Option<(RecordId, u64)>,
 }
 
@@ -60,8 +62,8 @@ pub struct TableChanges {
     pub value_bytes: u64,
 }
 
-/// Reads the range and counts its events. Changes nothing. If the restore would be refused, the plan says why, and
-/// still counts the binlogs that exist.
+/// Reads the range and counts its events. Changes nothing. If the restore would be refused, the
+/// plan says why, and still counts the binlogs that exist.
 ///
 /// # Errors
 /// [`Error`] if the source or the destination cannot be read.
@@ -77,7 +79,8 @@ pub async fn plan(settings: &RestoreSettings, context: &Context) -> Result<Plan,
     // Allow gaps, because the plan lists all of them. A restore would stop at the first.
     let range_settings = RangeSettings { allow_gaps: true, ..settings.range_after(start)? };
     let mut checked_range = CheckedRange::open_unchecked(&range_settings).await?;
-    let mut refusals: Vec<String> = settings.check_stop().err().iter().map(Error::to_string).collect();
+    let mut refusals: Vec<String> =
+        settings.check_stop().err().iter().map(Error::to_string).collect();
     let in_place = Box::pin(InPlace::select(settings, &mut checked_range, context)).await;
     let has_refused_selection = in_place.is_err();
     let in_place = in_place.unwrap_or_else(|refusal| {
@@ -115,7 +118,9 @@ pub async fn plan(settings: &RestoreSettings, context: &Context) -> Result<Plan,
         writes_net_changes: settings.writes_net_changes(),
         ..Plan::default()
     };
-    plan.summary.notes.extend(in_place.iter().flat_map(|in_place| in_place.selection.notes.clone()));
+    plan.summary
+        .notes
+        .extend(in_place.iter().flat_map(|in_place| in_place.selection.notes.clone()));
     plan.summary.resumed_after = resumed_after.filter(|after| *after > requested.after);
     if !checked_range.range.is_empty() {
         let mut reader = checked_range.open_reader().await?;
@@ -134,7 +139,8 @@ pub async fn plan(settings: &RestoreSettings, context: &Context) -> Result<Plan,
             }
             Ok(true)
         };
-        let skipped = read_events(checked_range.range, &mut reader, "planning", context, each).await?;
+        let skipped =
+            read_events(checked_range.range, &mut reader, "planning", context, each).await?;
         plan.summary.counts.skipped = skipped;
         if let Some((commit_ts, _)) = &next_ddl {
             plan.summary.range.through = commit_ts.ts().prev().into();
@@ -240,10 +246,15 @@ impl fmt::Display for Plan {
             writeln!(f, "A RESTORE WOULD BE REFUSED: {refusal}")?;
         }
         match self.estimate() {
-            None => write!(f, "reading took {}; writing text takes about as long", seconds(summary.elapsed)),
+            None => write!(
+                f,
+                "reading took {}; writing text takes about as long",
+                seconds(summary.elapsed)
+            ),
             Some(estimate) => write!(
                 f,
-                "reading took {}; restoring takes {} {}, if the destination writes {ASSUMED_ROWS_PER_SECOND} rows per second",
+                "reading took {}; restoring takes {} {}, if the destination writes \
+                 {ASSUMED_ROWS_PER_SECOND} rows per second",
                 seconds(summary.elapsed),
                 if self.writes_net_changes { "at most" } else { "about" },
                 seconds(estimate)

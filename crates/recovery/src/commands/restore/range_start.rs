@@ -1,4 +1,5 @@
-//! Collects rows while reparo compares the range with the destination, so that the restore need not read them again.
+//! Collects rows while reparo compares the range with the destination, so that the restore need not
+//! read them again.
 
 use binlog_catalog::{Event, Remarks};
 use binlog_changes::LastImages;
@@ -8,7 +9,8 @@ use binlog_types::{CommitTs, SchemaVersion, TableId};
 use crate::error::Error;
 use crate::reading::counts::Counts;
 
-/// The net changes of a prefix of the range. The prefix ends before the first DDL, or when the memory is full.
+/// The net changes of a prefix of the range. The prefix ends before the first DDL, or when the
+/// memory is full.
 #[derive(Debug)]
 pub(crate) struct RangeStart {
     pub(super) images: LastImages,
@@ -45,7 +47,8 @@ impl RangeStart {
     pub(super) fn add_batch(&mut self, batch: EventBatch) -> Result<(), Error> {
         let has_ddl = batch.events.iter().any(|event| matches!(event, Event::Ddl(_)));
         let must_write = self.images.has_many_keyless_rows() || self.images.is_full();
-        // Avoid ending in the middle of a transaction, because the restore could not continue from there.
+        // Avoid ending in the middle of a transaction, because the restore could not continue from
+        // there.
         let fills_memory = self.images.has_files() && !self.has_events_above;
         self.is_finished |= has_ddl || self.is_incomplete || must_write || fills_memory;
         if self.is_finished {
@@ -68,7 +71,8 @@ impl RangeStart {
 
     /// Call this after the last batch. `None`: the restore must read the whole range.
     pub(super) fn finish(self) -> Option<Self> {
-        // Events above `through` would be read again, and changes of keyless tables must not be added twice.
+        // Events above `through` would be read again, and changes of keyless tables must not be
+        // added twice.
         (!self.has_events_above && !self.is_incomplete).then_some(self)
     }
 }
@@ -87,8 +91,10 @@ mod tests {
 
     /// A chunk of a transaction with commit_ts 10.
     fn chunk(before: u64, is_last: bool) -> EventBatch {
-        let table = TableBuilder::new(TableId(1), "t", SchemaVersion(1)).column("id", ColumnType::bigint());
-        let table = TableRef { schema: "d".into(), table: Arc::new(table.primary_key(&["id"]).build()) };
+        let table =
+            TableBuilder::new(TableId(1), "t", SchemaVersion(1)).column("id", ColumnType::bigint());
+        let table =
+            TableRef { schema: "d".into(), table: Arc::new(table.primary_key(&["id"]).build()) };
         let kind = ChangeKind::Insert(vec![Some(Value::Int(before as i64))]);
         let mut batch = EventBatch::default();
         batch.complete_through = CommitTs::new(if is_last { 10 } else { 9 });
@@ -107,7 +113,8 @@ mod tests {
     fn the_start_does_not_end_inside_a_transaction() {
         // Every chunk fills the memory.
         let limits = MemoryLimits { max_bytes: 100, ..MemoryLimits::default() };
-        let mut start = RangeStart::new(LastImages::new(limits, Default::default()), CommitTs::new(1));
+        let mut start =
+            RangeStart::new(LastImages::new(limits, Default::default()), CommitTs::new(1));
         for (before, is_last) in [(0, false), (1, false), (2, true), (3, true)] {
             start.add_batch(chunk(before, is_last)).unwrap();
         }

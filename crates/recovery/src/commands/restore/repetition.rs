@@ -1,8 +1,8 @@
 //! Keeps a restore that is complete from running again.
 //!
-//! A restore that is killed after its last commit has not said that it is complete, so its user repeats the command. A
-//! second run would double the rows of keyless tables. But the user may also have emptied the destination. So the
-//! destination decides.
+//! A restore that is killed after its last commit has not said that it is complete, so its user
+//! repeats the command. A second run would double the rows of keyless tables. But the user may also
+//! have emptied the destination. So the destination decides.
 
 use binlog_database::error_class::{MISSING_OBJECT, server_code};
 use binlog_range::CheckedRange;
@@ -15,10 +15,11 @@ use crate::context::Context;
 use crate::error::Error;
 
 /// What the summary says about a restore that [`resume_if_repeated`] has resumed.
-pub(super) const REPETITION_NOTE: &str = "note: the destination had the result of an earlier run, so nothing was written twice; -restart runs it all again";
+pub(super) const REPETITION_NOTE: &str = "note: the destination had the result of an earlier run, \
+    so nothing was written twice; -restart runs it all again";
 
-/// If the destination still has the result of the same restore, lets this run resume at its end. It then restores only
-/// what the range has gained since. Returns whether it does.
+/// If the destination still has the result of the same restore, lets this run resume at its end. It
+/// then restores only what the range has gained since. Returns whether it does.
 ///
 /// # Errors
 /// [`Error::AlreadyRestored`] if the destination does not tell.
@@ -37,19 +38,26 @@ pub(super) async fn resume_if_repeated(
         return Ok(true);
     }
     tracing::warn!(
-        "this restore was completed before, and runs again: rows of keyless tables are duplicated unless the tables are empty; \
-         -continue would start where it ended"
+        "this restore was completed before, and runs again: rows of keyless tables are duplicated \
+         unless the tables are empty; -continue would start where it ended"
     );
     Ok(false)
 }
 
-async fn has_result(settings: &RestoreSettings, end: CommitTs, context: &Context) -> Result<bool, Error> {
+async fn has_result(
+    settings: &RestoreSettings,
+    end: CommitTs,
+    context: &Context,
+) -> Result<bool, Error> {
     let mut range = settings.range.clone();
     range.bounds.through = Some(end);
     // They are logged already.
     range.bounds.notes.clear();
-    let check =
-        ProveSettings { range, destination: settings.database().cloned(), memory: settings.memory.clone() };
+    let check = ProveSettings {
+        range,
+        destination: settings.database().cloned(),
+        memory: settings.memory.clone(),
+    };
     let report = match Box::pin(prove(&check, context)).await {
         // For example, a table was loaded again, and lacks a column that the range adds.
         Err(Error::Sink { source, .. }) if lacks_object(&source) => return Ok(false),
@@ -65,7 +73,9 @@ async fn has_result(settings: &RestoreSettings, end: CommitTs, context: &Context
     let has_rows = tables().any(|table| table.expected_rows > 0);
     // A second exchange of a partition, or swap of two names, would take the first one back.
     if !has_rows && report.summary.counts.ddls > 0 {
-        return Err(Error::AlreadyRestored { why: "no row shows whether its DDL has run".to_owned() });
+        return Err(Error::AlreadyRestored {
+            why: "no row shows whether its DDL has run".to_owned(),
+        });
     }
     Ok(has_rows)
 }

@@ -1,4 +1,5 @@
-//! Checks, for `reparo plan`, that the destination has the tables and privileges that a restore needs. Changes nothing.
+//! Checks, for `reparo plan`, that the destination has the tables and privileges that a restore
+//! needs. Changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +11,8 @@ use binlog_types::CommitTs;
 
 use crate::error::Error;
 
-const PRIVILEGES: [&str; 8] = ["SELECT", "INSERT", "UPDATE", "DELETE", "CREATE", "DROP", "ALTER", "INDEX"];
+const PRIVILEGES: [&str; 8] =
+    ["SELECT", "INSERT", "UPDATE", "DELETE", "CREATE", "DROP", "ALTER", "INDEX"];
 
 /// The tables and privileges that a restore needs. Add the events of the range in their order.
 #[derive(Clone, Debug, Default)]
@@ -32,7 +34,8 @@ impl DestinationRequirements {
 
     pub(crate) fn add_ddl(&mut self, ddl: &Ddl) {
         if ddl.early_index_drop {
-            // The restore drops the index before the DDL itself arrives, so the table must already exist.
+            // The restore drops the index before the DDL itself arrives, so the table must already
+            // exist.
             for change in &ddl.changes {
                 if let SchemaChange::AlterTable { before, .. } = change
                     && !self.ddl_tables.contains(&table_name(before))
@@ -48,13 +51,14 @@ impl DestinationRequirements {
             && let Subject::Tables(tables) = Statement::parse(&ddl.query).subject
         {
             let tables = tables.into_iter();
-            self.ddl_tables
-                .extend(tables.map(|(db, table)| (db.unwrap_or_else(|| ddl.schema.clone()), table)));
+            self.ddl_tables.extend(
+                tables.map(|(db, table)| (db.unwrap_or_else(|| ddl.schema.clone()), table)),
+            );
         }
     }
 
-    /// Returns the errors that a restore into `destination` would hit, and notes about missing privileges. Tables in
-    /// `loaded_tables` count as present, because a backup will supply them.
+    /// Returns the errors that a restore into `destination` would hit, and notes about missing
+    /// privileges. Tables in `loaded_tables` count as present, because a backup will supply them.
     ///
     /// # Errors
     /// [`Error::RestoreTable`] if the database does not answer.
@@ -87,7 +91,8 @@ impl DestinationRequirements {
             "SELECT CONCAT(table_schema, '.', table_name) FROM information_schema.tables"
         };
         let rows = session.fetch_texts(sql).await.map_err(Error::own_table)?;
-        let existing = rows.into_iter().flatten().flatten().map(|name| name.to_lowercase()).collect();
+        let existing =
+            rows.into_iter().flatten().flatten().map(|name| name.to_lowercase()).collect();
         let mut notes = Vec::new();
         if !session.is_sqlite() {
             let rows = session.fetch_texts("SHOW GRANTS").await.map_err(Error::own_table)?;
@@ -101,9 +106,11 @@ impl DestinationRequirements {
     /// Returns notes about privileges that `SHOW GRANTS` does not list. A role may still give them.
     fn missing_privileges(&self, grants: &[String]) -> Vec<String> {
         let tables = self.required_tables.keys().chain(&self.ddl_tables);
-        let schemas: BTreeSet<&str> = tables.map(|(schema, _)| schema.as_str()).chain([SCHEMA]).collect();
+        let schemas: BTreeSet<&str> =
+            tables.map(|(schema, _)| schema.as_str()).chain([SCHEMA]).collect();
         let note = |schema: &str| {
-            let granted: Vec<&str> = grants.iter().filter_map(|grant| privileges(grant, schema)).collect();
+            let granted: Vec<&str> =
+                grants.iter().filter_map(|grant| privileges(grant, schema)).collect();
             let is_granted = |privilege: &str| {
                 let mut granted = granted.iter().flat_map(|list| list.split(',')).map(str::trim);
                 granted.any(|granted| granted == privilege || granted.starts_with("ALL"))
@@ -130,7 +137,8 @@ fn privileges<'a>(grant: &'a str, schema: &str) -> Option<&'a str> {
     let (list, rest) = grant.strip_prefix("GRANT ")?.split_once(" ON ")?;
     let (object, _) = rest.split_once(" TO ")?;
     let pattern = object.trim_start_matches("TABLE ").strip_suffix(".*")?.trim_matches('`');
-    (pattern == "*" || matches_pattern(&pattern.to_lowercase(), &schema.to_lowercase())).then_some(list)
+    (pattern == "*" || matches_pattern(&pattern.to_lowercase(), &schema.to_lowercase()))
+        .then_some(list)
 }
 
 /// Whether a name matches a pattern with `%`, `_` and escapes, as LIKE does.
@@ -165,14 +173,22 @@ mod tests {
         };
         assert!(all("GRANT ALL PRIVILEGES ON *.* TO `a`@`%` WITH GRANT OPTION").is_empty());
         assert!(
-            all("GRANT SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, INDEX, ALTER ON *.* TO 'a'@'%'")
-                .is_empty()
+            all(
+                "GRANT SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, INDEX, ALTER ON *.* TO 'a'@'%'"
+            )
+            .is_empty()
         );
         let some = all("GRANT ALL PRIVILEGES ON `shop\\_%`.* TO `a`@`%`");
         assert_eq!(some.len(), 1, "{some:?}");
-        assert!(some[0].ends_with("in database tidb_binlog_reparo, according to SHOW GRANTS"), "{some:?}");
+        assert!(
+            some[0].ends_with("in database tidb_binlog_reparo, according to SHOW GRANTS"),
+            "{some:?}"
+        );
         let some = all("GRANT SELECT ON *.* TO `a`@`%`");
-        assert!(some[0].contains("may not INSERT, UPDATE, DELETE, CREATE, DROP, ALTER, INDEX"), "{some:?}");
+        assert!(
+            some[0].contains("may not INSERT, UPDATE, DELETE, CREATE, DROP, ALTER, INDEX"),
+            "{some:?}"
+        );
         assert_eq!(all("GRANT `role`@`%` TO `a`@`%`").len(), 2);
     }
 

@@ -27,7 +27,8 @@ use crate::reading::summary::Summary;
 /// Adds an entry to `log` before it changes the destination.
 ///
 /// # Errors
-/// Any [`Error`]. [`Error::Interrupted`] and [`Error::Sink`] say up to which position everything is restored.
+/// Any [`Error`]. [`Error::Interrupted`] and [`Error::Sink`] say up to which position everything is
+/// restored.
 pub async fn restore(
     settings: &RestoreSettings,
     context: &Context,
@@ -41,7 +42,8 @@ pub async fn restore(
         None if settings.continue_last => return Err(Error::ContinueNeedsDatabase),
         None => None,
     };
-    let mut checked_range = Box::pin(CheckedRange::open_unchecked(&settings.range_after(start)?)).await?;
+    let mut checked_range =
+        Box::pin(CheckedRange::open_unchecked(&settings.range_after(start)?)).await?;
     let requested = checked_range.requested_range;
     if requested.is_empty() {
         tracing::warn!("nothing to restore: the range {requested} is empty");
@@ -54,10 +56,14 @@ pub async fn restore(
         Box::pin(LiveDataCheck::open(settings, &checked_range, in_place.as_ref())).await?;
         state = RestoreState::open(settings).await?;
     }
-    // Check again now that the destination is locked, because another restore may have ended there meanwhile.
-    let live_check = Box::pin(LiveDataCheck::open(settings, &checked_range, in_place.as_ref())).await?;
+    // Check again now that the destination is locked, because another restore may have ended there
+    // meanwhile.
+    let live_check =
+        Box::pin(LiveDataCheck::open(settings, &checked_range, in_place.as_ref())).await?;
     let is_repeated = match &mut state {
-        Some(state) => Box::pin(resume_if_repeated(state, settings, &checked_range, context)).await?,
+        Some(state) => {
+            Box::pin(resume_if_repeated(state, settings, &checked_range, context)).await?
+        }
         None => false,
     };
     let database = match state {
@@ -75,7 +81,9 @@ pub async fn restore(
     let earlier_gaps = resume_point.map(|point| point.row.gaps.clone()).unwrap_or_default();
     let first_event_restored = resume_point.is_some_and(ResumePoint::has_first_event);
     // Do not check binlogs that are already restored. They may have been purged since.
-    checked_range.check_and_wait(resumed_after.unwrap_or(requested.after), settings.range.allow_gaps).await?;
+    checked_range
+        .check_and_wait(resumed_after.unwrap_or(requested.after), settings.range.allow_gaps)
+        .await?;
     let mut summary = Summary::new(&checked_range);
     summary.notes.extend(in_place.iter().flat_map(|in_place| in_place.selection.notes.clone()));
     summary.notes.extend(is_repeated.then(|| REPETITION_NOTE.to_owned()));
@@ -90,16 +98,19 @@ pub async fn restore(
     let mut range_start = None;
     match live_check.filter(|_| !range.is_empty()) {
         Some(live_check) if is_repeated => {
-            Box::pin(check_destination(settings, &checked_range, live_check.continuing(), context)).await?;
+            Box::pin(check_destination(settings, &checked_range, live_check.continuing(), context))
+                .await?;
         }
         Some(live_check) if resumed_after.is_none() => {
-            range_start = Box::pin(check_destination(settings, &checked_range, live_check, context)).await?;
+            range_start =
+                Box::pin(check_destination(settings, &checked_range, live_check, context)).await?;
         }
         // An interrupted run may have written values that do not occur in the rest of the range.
         Some(_) | None => {}
     }
     log.begin(summary.range).await;
-    let mut destination = Box::pin(RestoreOutput::open(settings, database, &checked_range, context)).await?;
+    let mut destination =
+        Box::pin(RestoreOutput::open(settings, database, &checked_range, context)).await?;
     if let (Some(in_place), Some(database)) = (&in_place, settings.database()) {
         Box::pin(in_place.selection.save(database)).await?;
         Box::pin(in_place.save_position(Position::Unfinished)).await?;
@@ -124,7 +135,8 @@ pub async fn restore(
     } else {
         let mut reader = checked_range.open_reader().await?;
         let mut progress = ProgressBar::new(range, "restoring");
-        let result = Box::pin(restorer.run(&mut reader, &mut destination, &mut progress, context)).await;
+        let result =
+            Box::pin(restorer.run(&mut reader, &mut destination, &mut progress, context)).await;
         progress.finish();
         summary.gaps.extend_from_slice(reader.gaps());
         result
@@ -134,7 +146,8 @@ pub async fn restore(
     match result {
         Ok(position) => {
             if let Some(in_place) = &in_place {
-                // The last DDLs may give tables other ids. A run that is killed after this step still resumes.
+                // The last DDLs may give tables other ids. A run that is killed after this step
+                // still resumes.
                 while destination.is_writing() {
                     destination.wait_for_progress().await?;
                 }
@@ -144,14 +157,18 @@ pub async fn restore(
             summary.range.through = position;
             summary.add_doubts(&doubts);
             if let Some(database) = settings.database() {
-                let notes =
-                    Box::pin(drop_from_copies(database, &settings.range, checked_range.feed.cluster())).await;
+                let notes = Box::pin(drop_from_copies(
+                    database,
+                    &settings.range,
+                    checked_range.feed.cluster(),
+                ))
+                .await;
                 summary.notes.extend(notes.map_err(|source| Error::Sink { position, source })?);
             }
         }
         Err(error) => {
-            // Return the error that ended the restore, not one from closing the destination. Everything restored so far
-            // stays there.
+            // Return the error that ended the restore, not one from closing the destination.
+            // Everything restored so far stays there.
             Box::pin(destination.abandon()).await;
             return Err(error);
         }
@@ -160,8 +177,9 @@ pub async fn restore(
     Ok(summary)
 }
 
-/// Reads the whole range and compares it with the destination, before anything is restored. Returns an error if the
-/// restore would overwrite live data. Otherwise, returns the rows that it has collected meanwhile.
+/// Reads the whole range and compares it with the destination, before anything is restored. Returns
+/// an error if the restore would overwrite live data. Otherwise, returns the rows that it has
+/// collected meanwhile.
 async fn check_destination(
     settings: &RestoreSettings,
     range: &CheckedRange,
@@ -205,8 +223,8 @@ struct Restorer<'a> {
 }
 
 impl Restorer<'_> {
-    /// Passes batches from `reader` to `destination` until the range ends, or with `-until-next-ddl` until the next
-    /// DDL. Returns the position where it stopped.
+    /// Passes batches from `reader` to `destination` until the range ends, or with
+    /// `-until-next-ddl` until the next DDL. Returns the position where it stopped.
     async fn run(
         &mut self,
         reader: &mut RangeReader,
@@ -271,11 +289,11 @@ impl Restorer<'_> {
         }
     }
 
-    /// Removes the next DDL and everything after it from the batch. Returns the position at which the restore ends,
-    /// just below that DDL.
+    /// Removes the next DDL and everything after it from the batch. Returns the position at which
+    /// the restore ends, just below that DDL.
     ///
-    /// If the restore begins with a DDL, it applies that one and ends before the following one. Early index drops do
-    /// not count as DDLs.
+    /// If the restore begins with a DDL, it applies that one and ends before the following one.
+    /// Early index drops do not count as DDLs.
     fn truncate_at_next_ddl(&mut self, batch: &mut EventBatch) -> Option<CommitTs> {
         if !self.until_next_ddl {
             return None;
@@ -283,7 +301,9 @@ impl Restorer<'_> {
         let mut first_event_restored = self.first_event_restored || self.first_commit_ts.is_some();
         let next_ddl = batch.events.iter().enumerate().find_map(|(index, event)| match event {
             Event::Ddl(ddl) if ddl.early_index_drop => None,
-            Event::Ddl(ddl) if first_event_restored => Some((index, ddl.commit_ts, ddl.query.clone())),
+            Event::Ddl(ddl) if first_event_restored => {
+                Some((index, ddl.commit_ts, ddl.query.clone()))
+            }
             _ => {
                 first_event_restored = true;
                 None
@@ -291,10 +311,13 @@ impl Restorer<'_> {
         });
         let (index, commit_ts, query) = next_ddl?;
         batch.events.truncate(index);
-        // Early index drops right before the DDL belong to it. They are part of the restore that applies the DDL.
-        while batch.events.pop_if(|event| matches!(event, Event::Ddl(ddl) if ddl.early_index_drop)).is_some()
-        {
-        }
+        // Early index drops right before the DDL belong to it. They are part of the restore that
+        // applies the DDL.
+        while batch
+            .events
+            .pop_if(|event| matches!(event, Event::Ddl(ddl) if ddl.early_index_drop))
+            .is_some()
+        {}
         self.next_ddl = Some((commit_ts, query));
         Some(commit_ts.ts().prev().into())
     }

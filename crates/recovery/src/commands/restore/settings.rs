@@ -20,7 +20,8 @@ pub struct RestoreSettings {
     pub destination: DestinationSettings,
     /// Whether the user said where the range ends.
     pub has_stop: bool,
-    /// Start where the last restore into this destination ended, instead of at the start of the range.
+    /// Start where the last restore into this destination ended, instead of at the start of the
+    /// range.
     pub continue_last: bool,
     /// Start from the beginning, even if the destination has an interrupted restore.
     pub restart: bool,
@@ -28,11 +29,11 @@ pub struct RestoreSettings {
     pub until_next_ddl: bool,
     /// Restore even if somebody has changed rows in the destination.
     pub overwrite_live: bool,
-    /// The source cluster ignores collations, and compares strings byte by byte. If this is false and PD's address is
-    /// known, reparo asks the cluster.
+    /// The source cluster ignores collations, and compares strings byte by byte. If this is false
+    /// and PD's address is known, reparo asks the cluster.
     pub old_collations: bool,
-    /// Apply each change of a row, in the order of the stream. Otherwise, a database gets each row once, in its last
-    /// image.
+    /// Apply each change of a row, in the order of the stream. Otherwise, a database gets each row
+    /// once, in its last image.
     pub replay: bool,
     /// Memory for the rows that are collected, and the directory for those that do not fit.
     pub memory: MemoryLimits,
@@ -44,9 +45,11 @@ pub struct RestoreSettings {
     pub backup: Option<BackupToLoad>,
     /// The tables of the destination that come from this backup, as `db.table` in lower case.
     pub loaded_tables: BTreeSet<String>,
-    /// Whether this run has just loaded `loaded_tables`. If so, no earlier restore has changed them.
+    /// Whether this run has just loaded `loaded_tables`. If so, no earlier restore has changed
+    /// them.
     pub is_newly_loaded: bool,
-    /// Describes the table filter and the renames. An interrupted restore only resumes if this text is the same.
+    /// Describes the table filter and the renames. An interrupted restore only resumes if this text
+    /// is the same.
     pub tables_text: String,
 }
 
@@ -98,13 +101,14 @@ impl RestoreSettings {
         }
     }
 
-    /// Whether a database gets only the last image of each row. This needs the keys of the tables, which binlog files
-    /// do not have.
+    /// Whether a database gets only the last image of each row. This needs the keys of the tables,
+    /// which binlog files do not have.
     pub(crate) fn writes_net_changes(&self) -> bool {
         !self.replay && !self.until_next_ddl && !self.range.source.is_files()
     }
 
-    /// Returns the limits for collected rows. Reading and writing need the other half of the memory.
+    /// Returns the limits for collected rows. Reading and writing need the other half of the
+    /// memory.
     pub(crate) fn row_memory(&self) -> MemoryLimits {
         MemoryLimits { max_bytes: self.memory.max_bytes / 2, ..self.memory.clone() }
     }
@@ -117,21 +121,27 @@ impl RestoreSettings {
         }
     }
 
-    /// Checks that the user gave an end for a restore into a database. Without an end, the restore would replay the
-    /// mistake that it should repair. Restores from binlog files need no end, as in the Go version of TiDB Binlog.
+    /// Checks that the user gave an end for a restore into a database. Without an end, the restore
+    /// would replay the mistake that it should repair. Restores from binlog files need no end, as
+    /// in the Go version of TiDB Binlog.
     ///
     /// # Errors
     /// [`Error::NoStop`] if the user gave no stop.
     pub fn check_stop(&self) -> Result<(), Error> {
         let needs_stop = self.database().is_some() && !self.range.source.is_files();
-        if needs_stop && !self.has_stop && !self.until_next_ddl { Err(Error::NoStop) } else { Ok(()) }
+        if needs_stop && !self.has_stop && !self.until_next_ddl {
+            Err(Error::NoStop)
+        } else {
+            Ok(())
+        }
     }
 
     /// Whether the source cluster ignores collations, and compares strings byte by byte.
     pub(crate) async fn source_compares_bytes(&self) -> Result<bool, Error> {
         let cluster = &self.range.cluster;
         Ok(self.old_collations
-            || (!cluster.pd_urls.is_empty() && binlog_cluster::compares_bytes(cluster.pd().await?).await))
+            || (!cluster.pd_urls.is_empty()
+                && binlog_cluster::compares_bytes(cluster.pd().await?).await))
     }
 
     /// Returns the range to read. `start` replaces the start of the range.

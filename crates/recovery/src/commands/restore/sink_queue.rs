@@ -11,7 +11,8 @@ use crate::error::Error;
 /// Keeps each batch until it is durable, and with it the batch's share of the memory budget.
 pub(super) type SinkQueue = binlog_sink::SinkQueue<CommitTs, EventBatch>;
 
-/// Gives events to the sink, and waits while it is full. Once they are durable, everything at or below `through` is restored.
+/// Gives events to the sink, and waits while it is full. Once they are durable, everything at or
+/// below `through` is restored.
 pub(super) async fn submit(
     queue: &mut SinkQueue,
     events: Vec<Event>,

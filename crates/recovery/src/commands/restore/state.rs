@@ -1,4 +1,5 @@
-//! Decides whether to start a new restore or resume an interrupted one, based on the state saved in the destination.
+//! Decides whether to start a new restore or resume an interrupted one, based on the state saved in
+//! the destination.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +14,8 @@ use super::table::{RestoreRow, RestoreTable, Stage};
 use crate::bookkeeping::own_tables::without_backslashes;
 use crate::error::Error;
 
-/// What the last restore saved in the destination database. The database stays locked against other restores.
+/// What the last restore saved in the destination database. The database stays locked against other
+/// restores.
 #[derive(Debug)]
 pub(crate) struct RestoreState {
     pub(crate) destination: Destination,
@@ -36,7 +38,8 @@ pub(crate) struct ResumePoint {
 }
 
 impl RestoreState {
-    /// Connects to the destination database, and locks it against other restores. None: the destination is text.
+    /// Connects to the destination database, and locks it against other restores. None: the
+    /// destination is text.
     pub(crate) async fn open(settings: &RestoreSettings) -> Result<Option<Self>, Error> {
         let Some(destination) = settings.database().cloned() else { return Ok(None) };
         let mut restore_table = RestoreTable::open(&destination).await?;
@@ -47,7 +50,8 @@ impl RestoreState {
         Ok(Some(RestoreState { destination, restore_table, last_restore }))
     }
 
-    /// Where the last restore ended, if it was this one, and is complete, and nothing says that it shall run again.
+    /// Where the last restore ended, if it was this one, and is complete, and nothing says that it
+    /// shall run again.
     pub(crate) fn end_of_same_restore(
         &self,
         settings: &RestoreSettings,
@@ -83,8 +87,14 @@ impl RestoreState {
         };
         let schema_version = SchemaVersion(0);
         let restart = settings.restart;
-        let start_anew =
-            |row| ResumePoint { row, is_resumed: false, after, schema_version, sink: None, restart };
+        let start_anew = |row| ResumePoint {
+            row,
+            is_resumed: false,
+            after,
+            schema_version,
+            sink: None,
+            restart,
+        };
         let Some(last) = &self.last_restore else { return Ok(start_anew(row)) };
         if settings.continue_last {
             // The destination still lacks the changes in the gaps of earlier restores.
@@ -94,11 +104,15 @@ impl RestoreState {
             return Ok(start_anew(row));
         }
         if last.identity != row.identity {
-            return Err(Error::OtherRestore { interrupted: last.identity.clone(), requested: row.identity });
+            return Err(Error::OtherRestore {
+                interrupted: last.identity.clone(),
+                requested: row.identity,
+            });
         }
         let sink = open_sink(&self.destination, settings, range).await?;
         let checkpoint = sink.checkpoint().await.map_err(Error::sink(after))?;
-        let row = RestoreRow { through: through.max(last.through), after: Some(after), ..last.clone() };
+        let row =
+            RestoreRow { through: through.max(last.through), after: Some(after), ..last.clone() };
         Ok(ResumePoint {
             row,
             is_resumed: true,
@@ -110,7 +124,8 @@ impl RestoreState {
     }
 }
 
-/// What the last restore saved in the destination database, for `reparo plan`. Nothing is locked or written.
+/// What the last restore saved in the destination database, for `reparo plan`. Nothing is locked or
+/// written.
 #[derive(Debug)]
 pub(crate) struct RestorePreview {
     destination: Destination,
@@ -118,7 +133,8 @@ pub(crate) struct RestorePreview {
 }
 
 impl RestorePreview {
-    /// Reads what the last restore saved in the destination database. None: the destination is text.
+    /// Reads what the last restore saved in the destination database. None: the destination is
+    /// text.
     pub(crate) async fn open(settings: &RestoreSettings) -> Result<Option<Self>, Error> {
         let Some(destination) = settings.database().cloned() else { return Ok(None) };
         let last_restore = match RestoreTable::read_unlocked(&destination).await {
@@ -128,8 +144,8 @@ impl RestorePreview {
         Ok(Some(RestorePreview { destination, last_restore }))
     }
 
-    /// Returns the position at which an interrupted restore would resume, and the gaps of earlier restores. The
-    /// position is `None` if a new restore would start.
+    /// Returns the position at which an interrupted restore would resume, and the gaps of earlier
+    /// restores. The position is `None` if a new restore would start.
     ///
     /// # Errors
     /// [`Error::OtherRestore`] if another restore was interrupted.
@@ -147,7 +163,8 @@ impl RestorePreview {
         if last.identity != requested {
             return Err(Error::OtherRestore { interrupted: last.identity.clone(), requested });
         }
-        let position = RestoreTable::read_checkpoint(&self.destination, range.feed.cluster()).await?;
+        let position =
+            RestoreTable::read_checkpoint(&self.destination, range.feed.cluster()).await?;
         let after = range.requested_range.after;
         Ok((Some(position.map_or(after, |position| position.max(after))), last.gaps.clone()))
     }
@@ -190,13 +207,17 @@ impl ResumePoint {
     }
 }
 
-/// Returns the position at which `-continue` starts: the end of the last restore. If that restore was interrupted,
-/// returns its start, so that the new run resumes it.
+/// Returns the position at which `-continue` starts: the end of the last restore. If that restore
+/// was interrupted, returns its start, so that the new run resumes it.
 pub(crate) fn continue_after(last_restore: &Option<RestoreRow>) -> Result<CommitTs, Error> {
     match last_restore {
-        None => Err(Error::Config("-continue: nothing was restored into this destination yet".to_owned())),
+        None => Err(Error::Config(
+            "-continue: nothing was restored into this destination yet".to_owned(),
+        )),
         Some(last) if last.stage == Stage::Finished => Ok(last.through),
-        Some(last) => last.after.ok_or_else(|| Error::UnknownStart { interrupted: last.identity.clone() }),
+        Some(last) => {
+            last.after.ok_or_else(|| Error::UnknownStart { interrupted: last.identity.clone() })
+        }
     }
 }
 
@@ -225,11 +246,19 @@ async fn open_sink(
 const NO_STOP: &str = "what there is";
 const REPLAY: &str = ", change by change";
 
-/// Whether an earlier restore read the same source and the same tables. Its range and its method may differ.
-pub(crate) fn has_same_selection(last: &RestoreRow, settings: &RestoreSettings, feed: &RangeFeed) -> bool {
+/// Whether an earlier restore read the same source and the same tables. Its range and its method
+/// may differ.
+pub(crate) fn has_same_selection(
+    last: &RestoreRow,
+    settings: &RestoreSettings,
+    feed: &RangeFeed,
+) -> bool {
     let range = last.identity.strip_prefix(&format!("{}, after ", feed.source_name()));
-    let Some((_, stop)) = range.and_then(|range| range.split_once(", through ")) else { return false };
-    let tables = stop.strip_prefix(NO_STOP).unwrap_or(stop.trim_start_matches(|c: char| c.is_ascii_digit()));
+    let Some((_, stop)) = range.and_then(|range| range.split_once(", through ")) else {
+        return false;
+    };
+    let tables =
+        stop.strip_prefix(NO_STOP).unwrap_or(stop.trim_start_matches(|c: char| c.is_ascii_digit()));
     tables.strip_suffix(REPLAY).unwrap_or(tables) == without_backslashes(&settings.tables_text)
 }
 
@@ -238,8 +267,8 @@ fn identity(settings: &RestoreSettings, range: &CheckedRange) -> String {
     let after = range.requested_range.after;
     let through = range.stop.map_or(NO_STOP.to_owned(), |through| through.to_string());
     let source = range.feed.source_name();
-    // Include the write method: replay and net changes leave different intermediate states, so one cannot resume the
-    // other.
+    // Include the write method: replay and net changes leave different intermediate states, so one
+    // cannot resume the other.
     let is_replay = !settings.writes_net_changes() && !settings.range.source.is_files();
     let method = if is_replay { REPLAY } else { "" };
     // Compare the text in the form in which it is saved.
@@ -267,7 +296,10 @@ mod tests {
         assert_eq!(continue_after(&Some(row(Stage::Finished, Some(5)))).unwrap(), CommitTs::new(9));
         for interrupted in [Stage::Started, Stage::Requested] {
             assert_eq!(continue_after(&Some(row(interrupted, Some(5)))).unwrap(), CommitTs::new(5));
-            assert!(matches!(continue_after(&Some(row(interrupted, None))), Err(Error::UnknownStart { .. })));
+            assert!(matches!(
+                continue_after(&Some(row(interrupted, None))),
+                Err(Error::UnknownStart { .. })
+            ));
         }
     }
 }

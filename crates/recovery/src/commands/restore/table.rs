@@ -1,8 +1,8 @@
-//! The table in the destination that remembers the last restore: what it was, whether it is complete, and which gaps it
-//! had.
+//! The table in the destination that remembers the last restore: what it was, whether it is
+//! complete, and which gaps it had.
 //!
-//! It is in a schema of its own, `tidb_binlog_reparo`, together with the checkpoint of the sink. So an interrupted
-//! restore can resume.
+//! It is in a schema of its own, `tidb_binlog_reparo`, together with the checkpoint of the sink. So
+//! an interrupted restore can resume.
 
 mod row;
 
@@ -26,7 +26,8 @@ pub(crate) use self::row::{RestoreRow, Stage};
 const CHECKPOINT: OwnTable = OwnTable::new(SCHEMA, "checkpoint", "");
 const DOUBTS_TABLE: &str = "checkpoint_doubts";
 
-/// The keep-alive interval of the connection. A proxy may close an idle connection, which would release the lock.
+/// The keep-alive interval of the connection. A proxy may close an idle connection, which would
+/// release the lock.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The table, open and locked while a restore runs.
@@ -48,21 +49,25 @@ impl RestoreTable {
             _ => None,
         };
         let session = Session::open(destination).await.map_err(Error::own_table)?;
-        let mut table = RestoreTable { session, last_used_at: Instant::now(), _file_lock: file_lock };
+        let mut table =
+            RestoreTable { session, last_used_at: Instant::now(), _file_lock: file_lock };
         table.create().await?;
         table.lock(LOCK_TIMEOUT_SECONDS).await?;
         Ok(table)
     }
 
     /// Reads the row without creating or locking anything.
-    pub(crate) async fn read_unlocked(destination: &Destination) -> Result<Option<RestoreRow>, Error> {
+    pub(crate) async fn read_unlocked(
+        destination: &Destination,
+    ) -> Result<Option<RestoreRow>, Error> {
         let Some(mut table) = Self::connect(destination).await? else { return Ok(None) };
         let row = table.read_row().await;
         table.close().await;
         row
     }
 
-    /// Reads the checkpoint of the last restore of this cluster's binlogs, without creating or locking anything.
+    /// Reads the checkpoint of the last restore of this cluster's binlogs, without creating or
+    /// locking anything.
     pub(crate) async fn read_checkpoint(
         destination: &Destination,
         cluster: ClusterId,
@@ -72,7 +77,8 @@ impl RestoreTable {
         let texts = CHECKPOINT.select_column(&mut table.session, "checkPoint", &of_cluster).await;
         table.close().await;
         let Some(text) = texts.map_err(Error::own_table)?.pop() else { return Ok(None) };
-        let checkpoint = binlog_sink::checkpoint_of_row(cluster.0, &text).map_err(Error::own_table)?;
+        let checkpoint =
+            binlog_sink::checkpoint_of_row(cluster.0, &text).map_err(Error::own_table)?;
         Ok(checkpoint.map(|checkpoint| checkpoint.commit_ts))
     }
 
@@ -91,31 +97,47 @@ impl RestoreTable {
         RESTORE.create(&mut self.session).await.map_err(Error::own_table)?;
         let name = RESTORE.quoted(&self.session);
         // A table created by an older reparo lacks these columns.
-        for (column, ty) in [("after_ts", "BIGINT"), ("first_ts", "BIGINT"), ("holes", "MEDIUMTEXT")] {
-            if self.session.fetch_texts(&format!("SELECT COUNT({column}) FROM {name}")).await.is_err() {
+        for (column, ty) in
+            [("after_ts", "BIGINT"), ("first_ts", "BIGINT"), ("holes", "MEDIUMTEXT")]
+        {
+            if self
+                .session
+                .fetch_texts(&format!("SELECT COUNT({column}) FROM {name}"))
+                .await
+                .is_err()
+            {
                 self.execute(&format!("ALTER TABLE {name} ADD COLUMN {column} {ty}")).await?;
             }
         }
         Ok(())
     }
 
-    /// Locks the server against other restores and undos, if this connection does not have the lock yet. [`lock_beside`]
-    /// does this for SQLite files.
+    /// Locks the server against other restores and undos, if this connection does not have the lock
+    /// yet. [`lock_beside`] does this for SQLite files.
     async fn lock(&mut self, timeout_seconds: u32) -> Result<(), Error> {
         self.last_used_at = Instant::now();
-        if self.session.is_sqlite() { Ok(()) } else { lock_server(&mut self.session, timeout_seconds).await }
+        if self.session.is_sqlite() {
+            Ok(())
+        } else {
+            lock_server(&mut self.session, timeout_seconds).await
+        }
     }
 
-    /// Keeps the connection open while the sink uses other connections, and takes the lock again if it was lost. Call
-    /// this often.
+    /// Keeps the connection open while the sink uses other connections, and takes the lock again if
+    /// it was lost. Call this often.
     ///
     /// # Errors
     /// [`Error::RestoreInProgress`] if another restore has taken the lock since.
     pub(crate) async fn keep_lock(&mut self) -> Result<(), Error> {
-        if self.last_used_at.elapsed() < KEEP_ALIVE_INTERVAL { Ok(()) } else { self.renew_lock().await }
+        if self.last_used_at.elapsed() < KEEP_ALIVE_INTERVAL {
+            Ok(())
+        } else {
+            self.renew_lock().await
+        }
     }
 
-    /// Takes the lock again. An outage is no error here, because the statements that write wait for the server.
+    /// Takes the lock again. An outage is no error here, because the statements that write wait for
+    /// the server.
     async fn renew_lock(&mut self) -> Result<(), Error> {
         match self.lock(0).await {
             Err(Error::RestoreTable { source }) if source.is_retryable() => Ok(()),
@@ -142,7 +164,10 @@ impl RestoreTable {
     }
 
     pub(crate) async fn read_row(&mut self) -> Result<Option<RestoreRow>, Error> {
-        let rows = RESTORE.select(&mut self.session, "*", "WHERE id = 1").await.map_err(Error::own_table)?;
+        let rows = RESTORE
+            .select(&mut self.session, "*", "WHERE id = 1")
+            .await
+            .map_err(Error::own_table)?;
         rows.first().map(|row| RestoreRow::from_row(row)).transpose()
     }
 
@@ -152,19 +177,28 @@ impl RestoreTable {
         self.create().await
     }
 
-    /// Records the start of a new restore, and deletes the progress of earlier ones. Writes the row first, so that
-    /// `-continue` still finds the start after a crash between the two steps.
-    pub(crate) async fn save_start(&mut self, row: &mut RestoreRow, keeps_doubts: bool) -> Result<(), Error> {
+    /// Records the start of a new restore, and deletes the progress of earlier ones. Writes the row
+    /// first, so that `-continue` still finds the start after a crash between the two steps.
+    pub(crate) async fn save_start(
+        &mut self,
+        row: &mut RestoreRow,
+        keeps_doubts: bool,
+    ) -> Result<(), Error> {
         self.forget_killed_drill().await?;
         row.stage = Stage::Requested;
         self.write_row(row).await?;
-        self.drop_tables(if keeps_doubts { &[RESTORE.name, DOUBTS_TABLE] } else { &[RESTORE.name] }).await?;
+        self.drop_tables(if keeps_doubts {
+            &[RESTORE.name, DOUBTS_TABLE]
+        } else {
+            &[RESTORE.name]
+        })
+        .await?;
         row.stage = Stage::Started;
         self.write_row(row).await
     }
 
-    /// Drops the list of databases that a killed drill has left. The next drill would otherwise take the progress and
-    /// the databases of this restore for that drill's, and delete them.
+    /// Drops the list of databases that a killed drill has left. The next drill would otherwise
+    /// take the progress and the databases of this restore for that drill's, and delete them.
     pub(crate) async fn forget_killed_drill(&mut self) -> Result<(), Error> {
         let session = &mut self.session;
         if session.is_sqlite() || !DRILL.exists(session).await.map_err(Error::own_table)? {
@@ -187,11 +221,14 @@ impl RestoreTable {
     async fn drop_tables(&mut self, kept: &[&str]) -> Result<(), Error> {
         let sql = if self.session.is_sqlite() {
             format!(
-                "SELECT substr(name, {}) FROM sqlite_master WHERE type = 'table' AND name LIKE '{SCHEMA}.%'",
+                "SELECT substr(name, {}) FROM sqlite_master WHERE type = 'table' AND name LIKE \
+                 '{SCHEMA}.%'",
                 SCHEMA.len() + 2
             )
         } else {
-            format!("SELECT table_name FROM information_schema.tables WHERE table_schema = '{SCHEMA}'")
+            format!(
+                "SELECT table_name FROM information_schema.tables WHERE table_schema = '{SCHEMA}'"
+            )
         };
         let rows = self.session.fetch_texts(&sql).await.map_err(Error::own_table)?;
         for name in rows.into_iter().filter_map(|row| row.into_iter().next().flatten()) {

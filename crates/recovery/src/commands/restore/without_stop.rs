@@ -1,4 +1,5 @@
-//! Decides whether `reparo` without a command may restore without a stop, as it did before it had commands.
+//! Decides whether `reparo` without a command may restore without a stop, as it did before it had
+//! commands.
 
 use binlog_catalog::TableFilter;
 use binlog_database::{Destination, Session};
@@ -11,21 +12,24 @@ use super::table::RestoreTable;
 use crate::commands::restore::live::read_tables;
 use crate::error::Error;
 
-/// Returns settings that restore everything there is, if that can harm no rows: the destination is new, or its last
-/// restore had the same cluster and the same tables. Otherwise, the settings stay as they are, and are refused later.
+/// Returns settings that restore everything there is, if that can harm no rows: the destination is
+/// new, or its last restore had the same cluster and the same tables. Otherwise, the settings stay
+/// as they are, and are refused later.
 pub async fn allow_if_harmless(settings: &RestoreSettings) -> Result<RestoreSettings, Error> {
     let Some(destination) = settings.database().filter(|_| settings.check_stop().is_err()) else {
         return Ok(settings.clone());
     };
     let is_harmless = is_new(destination).await?
         || match RestoreTable::read_unlocked(destination).await? {
-            Some(last) => has_same_selection(&last, settings, &RangeFeed::open(&settings.range).await?),
+            Some(last) => {
+                has_same_selection(&last, settings, &RangeFeed::open(&settings.range).await?)
+            }
             None => false,
         };
     if is_harmless {
         tracing::warn!(
-            "this restore has no stop, so it also repeats a mistake that is in the binlogs. Add -before with the time \
-             of the mistake, or -before latest"
+            "this restore has no stop, so it also repeats a mistake that is in the binlogs. Add \
+             -before with the time of the mistake, or -before latest"
         );
     }
     Ok(RestoreSettings { has_stop: is_harmless, ..settings.clone() })
@@ -36,8 +40,8 @@ async fn is_new(destination: &Destination) -> Result<bool, Error> {
     if matches!(destination, Destination::Sqlite(path) if !path.exists()) {
         return Ok(true);
     }
-    let filter =
-        TableFilter::user_tables(&[], &[], &[], &[]).map_err(|error| Error::Config(error.to_string()))?;
+    let filter = TableFilter::user_tables(&[], &[], &[], &[])
+        .map_err(|error| Error::Config(error.to_string()))?;
     let mut session = Session::open(destination).await.map_err(Error::sink(CommitTs::ZERO))?;
     // `read_tables` sees only those tables of a SQLite file that are named as ours are.
     let is_empty = match session.is_sqlite() {
@@ -48,5 +52,5 @@ async fn is_new(destination: &Destination) -> Result<bool, Error> {
     is_empty.map_err(Error::sink(CommitTs::ZERO))
 }
 
-const OTHER_SQLITE_TABLES: &str =
-    "SELECT COUNT(*) FROM sqlite_master WHERE type = 'table' AND name NOT GLOB 'tidb_binlog_reparo.*'";
+const OTHER_SQLITE_TABLES: &str = "SELECT COUNT(*) FROM sqlite_master WHERE type = 'table' AND \
+    name NOT GLOB 'tidb_binlog_reparo.*'";

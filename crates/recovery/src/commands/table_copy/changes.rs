@@ -4,7 +4,9 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use binlog_catalog::internals::{DdlKind, Object, Verb};
-use binlog_catalog::{Ddl, Event, Row, SchemaChange, TableFilter, TableKind, TableRef, Transaction};
+use binlog_catalog::{
+    Ddl, Event, Row, SchemaChange, TableFilter, TableKind, TableRef, Transaction,
+};
 use binlog_range::{Bounds, CheckedRange, RangeSettings, Renames, RequiredNames};
 use binlog_sink::{Guard, GuardedChange};
 use binlog_snapshot::SnapshotReader;
@@ -59,13 +61,15 @@ impl LaterChanges {
         }
         if !snapshot.is_tidb() {
             tracing::warn!(
-                "the live database is not TiDB. It must have everything up to the newest binlog, or its rows will seem to differ"
+                "the live database is not TiDB. It must have everything up to the newest binlog, \
+                 or its rows will seem to differ"
             );
         }
         let bounds = Bounds { after: moment, through: snapshot.position(), ..Bounds::default() };
         let range_settings = RangeSettings {
             bounds,
-            // Do not require the table names to appear in the binlogs: the caller looks them up in the live database.
+            // Do not require the table names to appear in the binlogs: the caller looks them up in
+            // the live database.
             required_names: RequiredNames::default(),
             renames: Renames::default(),
             ..settings.range.clone()
@@ -75,7 +79,10 @@ impl LaterChanges {
         let cluster = checked_range.feed.cluster();
         let newest = checked_range.feed.newest_commit_ts().ts();
         if moment.ts().physical() > newest.physical() + MAX_AHEAD_MILLIS {
-            return Err(Error::Config(format!("-before is in the future: {}", local_time(moment.ts()))));
+            return Err(Error::Config(format!(
+                "-before is in the future: {}",
+                local_time(moment.ts())
+            )));
         }
         if snapshot.cluster_id().await.is_some_and(|live| cluster.0 != 0 && live != cluster.0) {
             return Err(Error::Config(format!(
@@ -106,7 +113,8 @@ impl LaterChanges {
             read_events(range, &mut reader, "reading the later changes", &context, each).await?;
         }
         if let Some(Replacement { table, cause, commit_ts }) = replacement {
-            let advice = flashback::advice_for_lost_table(&settings.range, &table, cause, commit_ts).await;
+            let advice =
+                flashback::advice_for_lost_table(&settings.range, &table, cause, commit_ts).await;
             return Err(Error::TableReplaced {
                 table,
                 cause,
@@ -120,7 +128,8 @@ impl LaterChanges {
         for note in &report.notes {
             tracing::info!("{note}");
         }
-        let reasons = report.impossible_rows.iter().map(|(reason, rows)| format!("{rows} rows: {reason}"));
+        let reasons =
+            report.impossible_rows.iter().map(|(reason, rows)| format!("{rows} rows: {reason}"));
         let reasons: Vec<String> = reasons.collect();
         if !reasons.is_empty() {
             return Err(Error::NotTakenBack { reasons: reasons.join("; ") });
@@ -137,7 +146,11 @@ impl LaterChanges {
     ///
     /// # Errors
     /// [`Error::LiveTableDiffers`] with some of the rows that differ.
-    pub(super) async fn check(self, snapshot: &mut SnapshotReader, masks: &Masks) -> Result<Self, Error> {
+    pub(super) async fn check(
+        self,
+        snapshot: &mut SnapshotReader,
+        masks: &Masks,
+    ) -> Result<Self, Error> {
         let total = self.count();
         if total > 0 {
             tracing::info!("comparing {total} changed rows with the live tables");
@@ -152,7 +165,13 @@ impl LaterChanges {
             plan.for_each_unchanged_row(|table, row| {
                 let table = table.clone();
                 let wanted = Some(row.clone());
-                each(GuardedChange { table, expected: Some(row), wanted, copies: 1, guard: Guard::Row })
+                each(GuardedChange {
+                    table,
+                    expected: Some(row),
+                    wanted,
+                    copies: 1,
+                    guard: Guard::Row,
+                })
             })?;
             Ok(plan)
         });
@@ -184,7 +203,8 @@ impl LaterChanges {
         Ok(LaterChanges { plan: chunks.finish().await?, ..self })
     }
 
-    /// Returns the changes to apply to the copy. All deletes come first, to avoid duplicate-key errors.
+    /// Returns the changes to apply to the copy. All deletes come first, to avoid duplicate-key
+    /// errors.
     pub(super) fn into_chunks(self) -> ChangeChunks<()> {
         let mut plan = self.plan;
         in_chunks(self.through, move |each| plan.for_each_change(|_, change| each(change)))
@@ -201,8 +221,8 @@ fn without_tables(txn: &Transaction, tables: &HashSet<(String, String)>) -> Tran
     Transaction { changes: changes.cloned().collect(), ..*txn }
 }
 
-/// Returns the first selected table whose earlier rows `ddl` makes unrecoverable. Adds newly created tables to
-/// `created_tables`.
+/// Returns the first selected table whose earlier rows `ddl` makes unrecoverable. Adds newly
+/// created tables to `created_tables`.
 fn find_replacement(
     ddl: &Ddl,
     filter: &TableFilter,
@@ -219,7 +239,8 @@ fn find_replacement(
                 }
                 continue;
             }
-            // If the filter selects only some tables of a dropped database, the event lists them as dropped tables.
+            // If the filter selects only some tables of a dropped database, the event lists them as
+            // dropped tables.
             SchemaChange::DropTable(table) if drops_database(&ddl.query) => {
                 (vec![table], "was dropped with its database")
             }
@@ -239,7 +260,8 @@ fn find_replacement(
             | SchemaChange::AlterTable { .. } => continue,
         };
         // Ignore tables created after the moment, because they are not copied.
-        let mut old_tables = tables.into_iter().filter(|table| !created_tables.contains(&full_name(table)));
+        let mut old_tables =
+            tables.into_iter().filter(|table| !created_tables.contains(&full_name(table)));
         if let Some(table) = old_tables.find(|table| is_selected(table)) {
             let table = flashback::full_name(&table.schema, &table.table.name);
             return Some(Replacement { table, cause, commit_ts: ddl.commit_ts });
@@ -253,15 +275,22 @@ fn drops_database(query: &str) -> bool {
 }
 
 /// Whether every row of `chunk` in the snapshot matches its last image in the binlogs.
-async fn is_in_snapshot(snapshot: &mut SnapshotReader, chunk: &[GuardedChange]) -> Result<bool, Error> {
+async fn is_in_snapshot(
+    snapshot: &mut SnapshotReader,
+    chunk: &[GuardedChange],
+) -> Result<bool, Error> {
     let Some(table) = chunk.first().map(|change| &change.table) else { return Ok(true) };
     let has_key = table.table.key_columns().is_some();
-    let present_rows: Vec<&Row> = chunk.iter().filter_map(|change| change.expected.as_ref()).collect();
+    let present_rows: Vec<&Row> =
+        chunk.iter().filter_map(|change| change.expected.as_ref()).collect();
     if present_rows.is_empty() {
-        // These rows were deleted since the moment. In a keyless table, other copies of them may exist.
+        // These rows were deleted since the moment. In a keyless table, other copies of them may
+        // exist.
         let deleted_rows: Vec<&Row> =
             chunk.iter().filter(|_| has_key).filter_map(|change| change.wanted.as_ref()).collect();
-        return Ok(deleted_rows.is_empty() || snapshot.count_by_key(table, &deleted_rows).await? == 0);
+        return Ok(
+            deleted_rows.is_empty() || snapshot.count_by_key(table, &deleted_rows).await? == 0
+        );
     }
     if has_key {
         let found = snapshot.count_equal(table, &present_rows).await?;

@@ -11,16 +11,20 @@ use crate::reading::producer::Producer;
 
 /// Check this many rows in one query.
 const ROWS_PER_QUERY: usize = 100;
-/// Start a new query when the rows reach this size. The SQL is larger, because it repeats each value several times.
+/// Start a new query when the rows reach this size. The SQL is larger, because it repeats each
+/// value several times.
 const MAX_QUERY_BYTES: usize = 1 << 20;
 
 /// Each chunk belongs to one table.
 pub(super) type ChangeChunks<T> = Producer<Vec<GuardedChange>, T>;
 
-/// `read_all` must pass each change to the callback that it receives. `position` is only used in errors.
+/// `read_all` must pass each change to the callback that it receives. `position` is only used in
+/// errors.
 pub(super) fn in_chunks<T: Send + 'static>(
     position: CommitTs,
-    read_all: impl FnOnce(&mut dyn FnMut(GuardedChange) -> Result<(), Error>) -> Result<T, Error> + Send + 'static,
+    read_all: impl FnOnce(&mut dyn FnMut(GuardedChange) -> Result<(), Error>) -> Result<T, Error>
+    + Send
+    + 'static,
 ) -> ChangeChunks<T> {
     Producer::start(position, move |send| {
         let mut chunk: Vec<GuardedChange> = Vec::new();
@@ -44,5 +48,6 @@ pub(super) fn in_chunks<T: Send + 'static>(
 
 /// Whether one query can check both rows.
 fn fit_one_query(one: &GuardedChange, other: &GuardedChange) -> bool {
-    Arc::ptr_eq(&one.table.table, &other.table.table) && one.expected.is_some() == other.expected.is_some()
+    Arc::ptr_eq(&one.table.table, &other.table.table)
+        && one.expected.is_some() == other.expected.is_some()
 }

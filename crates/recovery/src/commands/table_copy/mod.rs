@@ -1,11 +1,13 @@
-//! `reparo restore -live`: copies tables of a running database as they were at a moment, without a backup.
+//! `reparo restore -live`: copies tables of a running database as they were at a moment, without a
+//! backup.
 //!
 //! - If TiDB still has the row versions of that moment, reparo reads them directly.
-//! - Otherwise, reparo copies the current rows, and uses the binlogs to undo the later changes in the copy. Before
-//!   copying, it checks that each changed row in the live table matches its last image in the binlogs.
+//! - Otherwise, reparo copies the current rows, and uses the binlogs to undo the later changes in
+//!   the copy. Before copying, it checks that each changed row in the live table matches its last
+//!   image in the binlogs.
 //!
-//! The live tables are never modified ([`SnapshotReader`]). A copy is renamed to its final name only when it is
-//! complete.
+//! The live tables are never modified ([`SnapshotReader`]). A copy is renamed to its final name
+//! only when it is complete.
 
 mod changes;
 mod chunks;
@@ -32,12 +34,13 @@ pub use settings::TableCopySettings;
 /// Used to estimate the time. The real speed depends on the servers.
 const ASSUMED_ROWS_PER_SECOND: u64 = 50_000;
 
-/// Copies the selected tables. If a stop interrupts the copy, the next run deletes the incomplete tables.
-/// Adds an entry to `log` before it changes the destination.
+/// Copies the selected tables. If a stop interrupts the copy, the next run deletes the incomplete
+/// tables. Adds an entry to `log` before it changes the destination.
 ///
 /// # Errors
-/// [`Error::TableReplaced`], [`Error::LiveTableDiffers`] and [`Error::NotTakenBack`] if the state at the moment is not known.
-/// [`Error::CopyExists`] if a table of that name exists. Any [`Error`] if a database or the binlogs cannot be read.
+/// [`Error::TableReplaced`], [`Error::LiveTableDiffers`] and [`Error::NotTakenBack`] if the state
+/// at the moment is not known. [`Error::CopyExists`] if a table of that name exists. Any [`Error`]
+/// if a database or the binlogs cannot be read.
 pub async fn copy_tables(
     settings: &TableCopySettings,
     context: &Context,
@@ -122,7 +125,8 @@ async fn copy(
     Ok(report)
 }
 
-/// Copies the rows, and takes `later_changes` back in the copies. Returns the number of rows of each copy.
+/// Copies the rows, and takes `later_changes` back in the copies. Returns the number of rows of
+/// each copy.
 async fn write_copies(
     target: &CopyTarget<'_>,
     tables: &[SourceTable],

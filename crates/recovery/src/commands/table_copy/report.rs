@@ -19,7 +19,8 @@ pub struct CopiedTable {
 /// The copied tables, and how reparo found their rows.
 #[derive(Clone, Debug, Default)]
 pub struct TableCopyReport {
-    /// The copies include all transactions at or below this commit_ts. None: they show the state when reparo started.
+    /// The copies include all transactions at or below this commit_ts. None: they show the state
+    /// when reparo started.
     pub moment: Option<CommitTs>,
     /// Whether the rows were read directly as of `moment`, because TiDB still had those versions.
     pub reads_moment: bool,
@@ -51,8 +52,10 @@ impl fmt::Display for TableCopyReport {
             (Some(_), true) => writeln!(f, "TiDB still has these rows")?,
             (Some(_), false) => writeln!(
                 f,
-                "{} later row changes, by the binlogs; the live tables have these rows as the binlogs left them\n\
-                 if an import has added rows since then, the copy has them, too: imports leave no binlogs",
+                "{} later row changes, by the binlogs; the live tables have these rows as the \
+                 binlogs left them\n\
+                 if an import has added rows since then, the copy has them, too: imports leave no \
+                 binlogs",
                 self.changes_to_take_back
             )?,
             (None, _) => {}

@@ -9,8 +9,9 @@ use binlog_range::{RangeSettings, Source};
 pub struct TableCopySettings {
     /// The running database. It is only read.
     pub live: MySqlDestination,
-    /// Selects the tables and their new database names. The end of the range is the moment to copy; without an end, the
-    /// current state is copied. An empty [`Source::stores`] means that no binlogs are available.
+    /// Selects the tables and their new database names. The end of the range is the moment to copy;
+    /// without an end, the current state is copied. An empty [`Source::stores`] means that no
+    /// binlogs are available.
     pub range: RangeSettings,
     /// Describes the selected tables, for errors.
     pub tables_text: String,

@@ -39,8 +39,8 @@ impl UndoBuilder {
         Self::with(scope, Collector::Histories(RowHistories::new(&limits)))
     }
 
-    /// Keeps only the net change of each row. That takes less space if rows change often, but knows neither columns nor
-    /// later transactions.
+    /// Keeps only the net change of each row. That takes less space if rows change often, but knows
+    /// neither columns nor later transactions.
     pub(crate) fn with_net_changes(scope: UndoScope, limits: MemoryLimits) -> Self {
         Self::with(scope, Collector::Net(NetChangeBuilder::new(limits)))
     }
@@ -88,14 +88,16 @@ impl UndoBuilder {
         self.tables.add_change(change, is_selected);
         match &mut self.rows {
             _ if !self.tables.follows(change.table.table.id) => {}
-            Collector::Histories(rows) => rows.add(record_of(txn), change, role as u8, is_selected)?,
+            Collector::Histories(rows) => {
+                rows.add(record_of(txn), change, role as u8, is_selected)?
+            }
             Collector::Net(rows) => rows.add_change(txn.commit_ts, change, is_selected)?,
         }
         Ok(())
     }
 
-    /// If a range begins with a DROP DATABASE, the reader starts with the schema after it, and does not know the tables.
-    /// They are lost all the same.
+    /// If a range begins with a DROP DATABASE, the reader starts with the schema after it, and does
+    /// not know the tables. They are lost all the same.
     fn add_unknown_losses(&mut self, ddl: &Ddl) {
         let is_first = self.report.selected_changes == 0 && self.report.ddls.is_empty();
         for change in ddl.changes.iter().filter(|_| is_first) {

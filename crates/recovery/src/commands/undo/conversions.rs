@@ -1,7 +1,7 @@
 //! Converts old rows of a table to its present columns, through one DDL after the other.
 //!
-//! The first and the last definition alone are not enough. A column gets a new id when a DDL rewrites its values, and a
-//! new column may take the name of a dropped one.
+//! The first and the last definition alone are not enough. A column gets a new id when a DDL
+//! rewrites its values, and a new column may take the name of a dropped one.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -22,7 +22,12 @@ pub(super) struct Conversions {
 
 impl Conversions {
     pub(super) fn new(first: &Arc<Table>) -> Self {
-        Conversions { present: Arc::clone(first), earlier: Vec::new(), steps: Vec::new(), notes: Vec::new() }
+        Conversions {
+            present: Arc::clone(first),
+            earlier: Vec::new(),
+            steps: Vec::new(),
+            notes: Vec::new(),
+        }
     }
 
     /// Makes `table` the present definition. `ddl` has made it.
@@ -32,7 +37,9 @@ impl Conversions {
         }
         let mut old = std::mem::replace(&mut self.present, Arc::clone(table));
         self.earlier.push((Arc::clone(&old), self.steps.len()));
-        if let Some(new_ids) = ddl.map(|ddl| new_column_ids(&old, table, ddl)).filter(|ids| !ids.is_empty()) {
+        if let Some(new_ids) =
+            ddl.map(|ddl| new_column_ids(&old, table, ddl)).filter(|ids| !ids.is_empty())
+        {
             for column in &mut Arc::make_mut(&mut old).columns {
                 column.id = new_ids.get(&column.id).copied().unwrap_or(column.id);
             }
@@ -41,18 +48,22 @@ impl Conversions {
             Ok(step) if step.is_identity() => {}
             Ok(step) => {
                 for name in step.dropped().map(|column| &column.name) {
-                    self.notes.push(format!("column {name} was dropped; its values cannot be restored"));
+                    self.notes
+                        .push(format!("column {name} was dropped; its values cannot be restored"));
                 }
                 for name in step.added().map(|column| &column.name) {
                     self.notes.push(format!(
-                        "column {name} was added later; rows that are inserted again get its default"
+                        "column {name} was added later; rows that are inserted again get its \
+                         default"
                     ));
                 }
                 self.steps.push(Ok(step.in_zone(ddl.and_then(|ddl| ddl.zone.clone()))));
             }
             Err(error) => {
                 self.notes.push(error.to_string());
-                self.steps.push(Err("a default of the table's present columns cannot be read".to_owned()));
+                self.steps.push(Err(
+                    "a default of the table's present columns cannot be read".to_owned()
+                ));
             }
         }
     }

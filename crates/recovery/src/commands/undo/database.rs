@@ -1,7 +1,8 @@
-//! Undoes changes in a database: in one transaction, or in parts (`-batch`), because TiDB refuses large transactions.
+//! Undoes changes in a database: in one transaction, or in parts (`-batch`), because TiDB refuses
+//! large transactions.
 //!
-//! An interrupted undo in parts saves its range, and reads the same binlogs again when it resumes. So it plans the same
-//! changes, and can skip those that are done.
+//! An interrupted undo in parts saves its range, and reads the same binlogs again when it resumes.
+//! So it plans the same changes, and can skip those that are done.
 
 use std::sync::Arc;
 
@@ -32,7 +33,8 @@ use crate::request::UndoRequest;
 /// What the database knows of the same undo.
 #[derive(Debug, Default)]
 pub(super) struct Past {
-    /// The position up to which the interrupted run checked for conflicts. `None`: no run was interrupted.
+    /// The position up to which the interrupted run checked for conflicts. `None`: no run was
+    /// interrupted.
     pub(super) conflicts_through: Option<CommitTs>,
     /// The interrupted run has version 1 of the digest.
     pub(super) has_first_digest: bool,
@@ -50,19 +52,25 @@ pub(super) struct UndoInDatabase {
     earlier_runs: Vec<UndoProgress>,
     /// The undo that this one takes back, and how many of its changes are done.
     taken_back: Option<(String, u64)>,
-    /// The database's current TSO. Only set if the database is TiDB and this undo takes another one back.
+    /// The database's current TSO. Only set if the database is TiDB and this undo takes another one
+    /// back.
     present_ts: Option<CommitTs>,
-    /// Whether this undo's own changes will appear in the source's binlogs. Only then can it be taken back.
+    /// Whether this undo's own changes will appear in the source's binlogs. Only then can it be
+    /// taken back.
     has_own_binlogs: bool,
 }
 
 impl UndoInDatabase {
-    /// Connects to the database, and looks for earlier undos there. Locks the database, unless this is a dry run.
+    /// Connects to the database, and looks for earlier undos there. Locks the database, unless this
+    /// is a dry run.
     ///
     /// # Errors
-    /// [`UndoError::AlreadyRun`] if the same changes are already undone, and [`UndoError::OtherUndo`] if another undo
-    /// was interrupted.
-    pub(super) async fn open(database: &Destination, settings: &UndoSettings) -> Result<Self, Error> {
+    /// [`UndoError::AlreadyRun`] if the same changes are already undone, and
+    /// [`UndoError::OtherUndo`] if another undo was interrupted.
+    pub(super) async fn open(
+        database: &Destination,
+        settings: &UndoSettings,
+    ) -> Result<Self, Error> {
         let mut table = UndoTable::connect(database).await?;
         if !settings.dry_run {
             table.create_and_lock().await?;
@@ -81,8 +89,8 @@ impl UndoInDatabase {
         let mut taken_back = None;
         let mut present_ts = None;
         if let Some(id) = &settings.undo_id {
-            // Read the progress before the TSO. If the other undo commits more parts afterwards, `save_start` detects
-            // that.
+            // Read the progress before the TSO. If the other undo commits more parts afterwards,
+            // `save_start` detects that.
             taken_back = table.read_done(id).await?.map(|(done, _)| (id.clone(), done));
             if table.session.is_tidb() {
                 present_ts = Some(read_present_ts(&mut table.session).await?);
@@ -112,7 +120,10 @@ impl UndoInDatabase {
     pub(super) fn past(&self) -> Past {
         Past {
             conflicts_through: self.interrupted.as_ref().map(|undo| undo.conflicts_through),
-            has_first_digest: self.interrupted.as_ref().is_some_and(|undo| is_version_1(&undo.plan_digest)),
+            has_first_digest: self
+                .interrupted
+                .as_ref()
+                .is_some_and(|undo| is_version_1(&undo.plan_digest)),
             earlier_runs: self.earlier_runs.iter().map(|undo| undo.id.clone()).collect(),
         }
     }
@@ -127,10 +138,11 @@ impl UndoInDatabase {
 
     /// Finds out whether the binlogs come from the cluster that the undo changes.
     pub(super) async fn compare_clusters(&mut self, source: ClusterId, tls: &TlsConfig) {
-        // If we cannot tell, assume that the database is the source. A wrong guess is harmless: the printed command to
-        // take the undo back just fails.
+        // If we cannot tell, assume that the database is the source. A wrong guess is harmless: the
+        // printed command to take the undo back just fails.
         let session = &mut self.table.session;
-        self.has_own_binlogs = session.is_tidb() && is_source(session, source, tls).await != Some(false);
+        self.has_own_binlogs =
+            session.is_tidb() && is_source(session, source, tls).await != Some(false);
     }
 
     /// Undoes the changes. A dry run only checks the rows.
@@ -150,8 +162,8 @@ impl UndoInDatabase {
         plan.rules.skip_conflicts = settings.skip_conflicts;
         let mut report = plan.report().clone();
         let on_conflict = OnConflict::of(plan.rules);
-        let mut plan =
-            PartPlan::new(plan, settings.batch_rows.is_some()).map_err(|error| self.explain(error))?;
+        let mut plan = PartPlan::new(plan, settings.batch_rows.is_some())
+            .map_err(|error| self.explain(error))?;
         let resumed = self.interrupted.take();
         let is_resumed = resumed.is_some();
         let mut undo = match resumed {
@@ -169,8 +181,11 @@ impl UndoInDatabase {
         let explain = |undo: &UndoProgress, error| undo.explain(error, &rows.rest_text(undo.done));
         let plan = Arc::new(Mutex::new(plan));
 
-        // One transaction needs no check, because it can roll back. With `skip_conflicts`, a check would only be out of date.
-        if undo.total > 0 && (settings.dry_run || settings.batch_rows.is_some() && !settings.skip_conflicts) {
+        // One transaction needs no check, because it can roll back. With `skip_conflicts`, a check
+        // would only be out of date.
+        if undo.total > 0
+            && (settings.dry_run || settings.batch_rows.is_some() && !settings.skip_conflicts)
+        {
             tracing::info!("checking {} rows", undo.total - undo.done);
             // Only a dry run keeps the findings. A copy of the report has the masks for errors.
             let findings = if settings.dry_run { &mut report } else { &mut report.clone() };
@@ -210,7 +225,8 @@ impl UndoInDatabase {
         is_resumed: bool,
         settings: &UndoSettings,
     ) -> Result<(), Error> {
-        // A reconnect since `open` would have released the lock, so another reparo may have run in the meantime.
+        // A reconnect since `open` would have released the lock, so another reparo may have run in
+        // the meantime.
         self.table.lock().await?;
         if is_resumed {
             self.table.settle(undo).await?;
@@ -246,7 +262,8 @@ impl UndoInDatabase {
         let id = ids.into_iter().flatten().flatten().next().unwrap_or_default();
         let take_back = match &settings.database {
             Some(Destination::MySql(server)) if self.has_own_binlogs => {
-                // All commits of the undo come after `conflicts_through`, so the command can start there.
+                // All commits of the undo come after `conflicts_through`, so the command can start
+                // there.
                 let start = report.conflicts_through.ts().next().into();
                 let mut request = UndoRequest {
                     undo_id: Some(id.clone()),
@@ -254,7 +271,12 @@ impl UndoInDatabase {
                     ..UndoRequest::default()
                 };
                 request.options.by_column = by_column;
-                suggestions::take_undo_back(&report.common_flags, start, request, &server.to_string())
+                suggestions::take_undo_back(
+                    &report.common_flags,
+                    start,
+                    request,
+                    &server.to_string(),
+                )
             }
             _ => String::new(),
         };
@@ -303,16 +325,20 @@ async fn find_interrupted(
     }
 }
 
-/// Reads the current TSO of a TiDB cluster. All transactions committed so far have a lower commit_ts.
+/// Reads the current TSO of a TiDB cluster. All transactions committed so far have a lower
+/// commit_ts.
 async fn read_present_ts(session: &mut Session) -> Result<CommitTs, Error> {
     // Send one request, so that a retry repeats all three statements.
     let sql = "START TRANSACTION WITH CONSISTENT SNAPSHOT; SELECT @@tidb_current_ts; ROLLBACK";
-    let ts = session.fetch_number(sql).await.map_err(|source| UndoError::Table { source: source.into() })?;
+    let ts = session
+        .fetch_number(sql)
+        .await
+        .map_err(|source| UndoError::Table { source: source.into() })?;
     Ok(CommitTs::new(ts))
 }
 
-/// Fails if one of `tables` has writable columns that the binlogs lack. The undo deletes and reinserts rows of these
-/// tables, which would lose the values of such columns.
+/// Fails if one of `tables` has writable columns that the binlogs lack. The undo deletes and
+/// reinserts rows of these tables, which would lose the values of such columns.
 async fn check_columns(session: &mut Session, tables: &[TableRef]) -> Result<(), Error> {
     for table in tables {
         let schema = &*table.schema;
@@ -321,12 +347,17 @@ async fn check_columns(session: &mut Session, tables: &[TableRef]) -> Result<(),
             .describe(schema, name)
             .await
             .map_err(|source| UndoError::Table { source: source.into() })?;
-        let is_known = |name: &str| table.table.columns.iter().any(|c| c.name.eq_ignore_ascii_case(name));
-        let columns = found.iter().flat_map(|found| &found.columns).filter(|column| column.is_writable());
-        let unknown: Vec<&str> = columns.map(|c| c.name.as_str()).filter(|name| !is_known(name)).collect();
+        let is_known =
+            |name: &str| table.table.columns.iter().any(|c| c.name.eq_ignore_ascii_case(name));
+        let columns =
+            found.iter().flat_map(|found| &found.columns).filter(|column| column.is_writable());
+        let unknown: Vec<&str> =
+            columns.map(|c| c.name.as_str()).filter(|name| !is_known(name)).collect();
         if !unknown.is_empty() {
             let columns = unknown.join(", ");
-            return Err(UndoError::UnknownColumns { table: format!("{schema}.{name}"), columns }.into());
+            return Err(
+                UndoError::UnknownColumns { table: format!("{schema}.{name}"), columns }.into()
+            );
         }
     }
     Ok(())

@@ -1,7 +1,8 @@
 //! Finds the transactions that `-with-dependents` takes back.
 //!
-//! A value is *tainted* once a selected change has written it. A transaction that changes a tainted value is a dependent,
-//! and all that it writes is tainted, too. Binlogs do not show what a transaction has only read.
+//! A value is *tainted* once a selected change has written it. A transaction that changes a tainted
+//! value is a dependent, and all that it writes is tainted, too. Binlogs do not show what a
+//! transaction has only read.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -50,7 +51,9 @@ impl Values {
 
     fn overlaps(&self, key: &[u8], columns: &Columns) -> bool {
         match (self.rows.get(key), columns) {
-            (Some(Columns::Some(known)), Columns::Some(ids)) => ids.iter().any(|id| known.contains(id)),
+            (Some(Columns::Some(known)), Columns::Some(ids)) => {
+                ids.iter().any(|id| known.contains(id))
+            }
             (known, _) => known.is_some(),
         }
     }
@@ -83,7 +86,16 @@ impl DependentSearch {
     /// Without `by_column`, all values of a row count as one.
     pub(super) fn new(selector: Selector, by_column: bool, max_bytes: usize) -> Self {
         let (versions, first_ids, tainted, open, found) = Default::default();
-        DependentSearch { selector, by_column, max_bytes, versions, first_ids, tainted, open, found }
+        DependentSearch {
+            selector,
+            by_column,
+            max_bytes,
+            versions,
+            first_ids,
+            tainted,
+            open,
+            found,
+        }
     }
 
     /// Adds the next event of the stream.
@@ -93,7 +105,8 @@ impl DependentSearch {
                 for change in &ddl.changes {
                     let SchemaChange::AlterTable { before, after } = change else { continue };
                     for (old, new) in new_column_ids(&before.table, &after.table, ddl) {
-                        self.first_ids.insert((after.table.id, new), self.first_id(&before.table, old));
+                        self.first_ids
+                            .insert((after.table.id, new), self.first_id(&before.table, old));
                     }
                 }
             }
@@ -111,7 +124,9 @@ impl DependentSearch {
         }
         let others = if self.open.is_dependent { self.open.others.bytes } else { 0 };
         if self.tainted.bytes + self.open.selected.bytes + others > self.max_bytes {
-            return Err(UndoError::TooManyDependents { limit: ByteSize(self.max_bytes as u64) }.into());
+            return Err(
+                UndoError::TooManyDependents { limit: ByteSize(self.max_bytes as u64) }.into()
+            );
         }
         Ok(())
     }
@@ -124,7 +139,8 @@ impl DependentSearch {
         let Some(version) = self.versions.get(version) else { return };
         for (key, before, after) in version.changed_rows(&change.kind) {
             let columns = self.columns(&change.table.table, before, after);
-            // In a keyless table, a delete depends on an insert of the same row, and the other way round.
+            // In a keyless table, a delete depends on an insert of the same row, and the other way
+            // round.
             let [written, needed] = [after.is_some(), after.is_none()]
                 .map(|exists| [&key[..], &[u8::from(exists && version.key.is_none())]].concat());
             match role {
@@ -141,8 +157,11 @@ impl DependentSearch {
     }
 
     fn columns(&self, table: &Table, before: Option<&Row>, after: Option<&Row>) -> Columns {
-        let Some((before, after)) = before.zip(after).filter(|_| self.by_column) else { return Columns::All };
-        let changed = changed_columns(table, before, after).filter(|(_, column)| !column.updates_itself());
+        let Some((before, after)) = before.zip(after).filter(|_| self.by_column) else {
+            return Columns::All;
+        };
+        let changed =
+            changed_columns(table, before, after).filter(|(_, column)| !column.updates_itself());
         Columns::Some(changed.map(|(_, column)| self.first_id(table, column.id)).collect())
     }
 
@@ -151,7 +170,8 @@ impl DependentSearch {
     }
 
     fn end_transaction(&mut self) {
-        let OpenTransaction { record, selected, others, is_dependent } = std::mem::take(&mut self.open);
+        let OpenTransaction { record, selected, others, is_dependent } =
+            std::mem::take(&mut self.open);
         self.found.extend(is_dependent.then_some(record));
         for (key, columns) in
             selected.rows.into_iter().chain(others.rows.into_iter().filter(|_| is_dependent))

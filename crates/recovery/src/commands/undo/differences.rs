@@ -21,7 +21,8 @@ pub(super) enum Reading {
     Locking,
 }
 
-/// Returns the indexes of the changes whose rows are not in `state`. In a keyless table, these are all.
+/// Returns the indexes of the changes whose rows are not in `state`. In a keyless table, these are
+/// all.
 pub(super) async fn rows_not_in(
     session: &mut Session,
     group: &GuardedGroup,
@@ -44,7 +45,8 @@ pub(super) async fn rows_not_in(
     Ok(all.filter(|index| bits >> index & 1 == 1).collect())
 }
 
-/// Returns the indexes of the changes that cannot happen, each with the number of rows that it finds. Locks nothing.
+/// Returns the indexes of the changes that cannot happen, each with the number of rows that it
+/// finds. Locks nothing.
 pub(super) async fn find_differences(
     session: &mut Session,
     group: &GuardedGroup,
@@ -58,7 +60,8 @@ pub(super) async fn find_differences(
     }
     // Inserts into a keyless table have no expected rows, and cannot conflict.
     let is_enough = |index: usize, found: u64| found >= changes[index].copies;
-    let counts = row_counts::count_keyless(session, table, &rows, is_enough).await.map_err(failed)?;
+    let counts =
+        row_counts::count_keyless(session, table, &rows, is_enough).await.map_err(failed)?;
     Ok(counts.into_iter().enumerate().filter(|(index, found)| !is_enough(*index, *found)).collect())
 }
 

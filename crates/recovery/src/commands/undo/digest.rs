@@ -1,4 +1,5 @@
-//! Identifies the changes of an undo and their order. An interrupted undo resumes only if its digest is the same.
+//! Identifies the changes of an undo and their order. An interrupted undo resumes only if its
+//! digest is the same.
 //!
 //! | version | text | order of the rows |
 //! |---|---|---|

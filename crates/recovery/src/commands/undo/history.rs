@@ -42,7 +42,8 @@ pub(super) struct ColumnHistory {
 #[derive(Debug, Default)]
 pub(super) struct RowHistory {
     pub(super) net: NetChange,
-    /// Ordered by position. `None`: the row has no columns to follow, for example because it was inserted or deleted.
+    /// Ordered by position. `None`: the row has no columns to follow, for example because it was
+    /// inserted or deleted.
     pub(super) columns: Option<Vec<ColumnHistory>>,
     pub(super) later: LaterTransactions,
     /// An earlier run of the undo has brought the row back.
@@ -50,7 +51,8 @@ pub(super) struct RowHistory {
 }
 
 impl RowHistory {
-    /// Adds the next change. `is_selection_fixed` is false if this run may select changes that earlier runs did not.
+    /// Adds the next change. `is_selection_fixed` is false if this run may select changes that
+    /// earlier runs did not.
     pub(super) fn add(
         &mut self,
         versions: &TableVersions,
@@ -62,8 +64,11 @@ impl RowHistory {
         if is_first && entry.tag != Role::Selected as u8 {
             return;
         }
-        let version =
-            entry.after.as_ref().or(entry.before.as_ref()).and_then(|image| versions.get(image.version));
+        let version = entry
+            .after
+            .as_ref()
+            .or(entry.before.as_ref())
+            .and_then(|image| versions.get(image.version));
         let has_key = version.is_some_and(|version| version.key.is_some());
         if entry.tag == Role::EarlierRun as u8 && has_key && is_selection_fixed {
             *self = RowHistory { came_back: true, ..RowHistory::default() };
@@ -75,8 +80,8 @@ impl RowHistory {
             self.later.add(entry.record);
         }
         let columns = if is_first { Some(Vec::new()) } else { self.columns.take() };
-        self.columns =
-            columns.and_then(|columns| follow_columns(columns, versions, tables, &entry, is_selected));
+        self.columns = columns
+            .and_then(|columns| follow_columns(columns, versions, tables, &entry, is_selected));
 
         let HistoryEntry { record, before, after, .. } = entry;
         let copies = i64::from(after.is_some()) - i64::from(before.is_some());
@@ -95,7 +100,8 @@ fn follow_columns(
     let before = entry.before.as_ref()?;
     let after = entry.after.as_ref()?;
     let table = tables.present_version(versions.table(before.version)?.id).ok()?;
-    let [before, after] = [before, after].map(|image| tables.present_row(versions, image, false).ok());
+    let [before, after] =
+        [before, after].map(|image| tables.present_row(versions, image, false).ok());
     let before = before?;
     let after = after?;
     for (offset, _) in changed_columns(&table.table, &before, &after) {
@@ -103,7 +109,10 @@ fn follow_columns(
             Ok(index) if !is_selected => columns[index].later.add(entry.record),
             Err(index) if is_selected => {
                 let before = before.get(offset)?.clone()?;
-                columns.insert(index, ColumnHistory { offset, before, later: LaterTransactions::default() });
+                columns.insert(
+                    index,
+                    ColumnHistory { offset, before, later: LaterTransactions::default() },
+                );
             }
             _ => {}
         }
@@ -118,5 +127,7 @@ pub(super) fn changed_columns<'a>(
     after: &'a Row,
 ) -> impl Iterator<Item = (usize, &'a Column)> {
     let columns = table.columns.iter().enumerate();
-    columns.filter(|(offset, column)| column.is_writable() && before.get(*offset) != after.get(*offset))
+    columns.filter(|(offset, column)| {
+        column.is_writable() && before.get(*offset) != after.get(*offset)
+    })
 }

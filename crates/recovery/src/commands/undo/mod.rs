@@ -1,12 +1,12 @@
 //! `reparo undo`: undoes changes that the user selects by range, table, transaction or condition.
 //!
-//! Each affected row is reset to its values before the first selected change. Reparo also reads the binlogs after the
-//! range. A row that changed again there is a conflict: the report lists it, and by default the row is left unchanged.
-//! Every statement is guarded by the row's expected current values, so it never overwrites a change that the binlogs do
-//! not show.
+//! Each affected row is reset to its values before the first selected change. Reparo also reads the
+//! binlogs after the range. A row that changed again there is a conflict: the report lists it, and
+//! by default the row is left unchanged. Every statement is guarded by the row's expected current
+//! values, so it never overwrites a change that the binlogs do not show.
 //!
-//! `selector` and `builder` collect the changes. `history`, `rows` and `plan` decide about each row. `script` writes the
-//! plan as SQL, and `database` runs it.
+//! `selector` and `builder` collect the changes. `history`, `rows` and `plan` decide about each
+//! row. `script` writes the plan as SQL, and `database` runs it.
 
 mod builder;
 mod conversions;
@@ -68,13 +68,13 @@ pub async fn plan_undo(settings: &UndoSettings, context: &Context) -> Result<Und
     Ok(read_changes(settings, &settings.range, &Past::default(), context).await?.plan)
 }
 
-/// Reads the selected changes and all later ones. Then writes SQL that undoes the selected ones, or undoes them in a
-/// database.
-/// Adds an entry to `log` before it changes the destination.
+/// Reads the selected changes and all later ones. Then writes SQL that undoes the selected ones, or
+/// undoes them in a database. Adds an entry to `log` before it changes the destination.
 ///
 /// # Errors
-/// [`Error`] if the binlogs cannot be read. An undo in a database always fails with an [`UndoError`] that says what has
-/// changed. When writing a SQL script, conflicts are not errors: they only appear in the report.
+/// [`Error`] if the binlogs cannot be read. An undo in a database always fails with an
+/// [`UndoError`] that says what has changed. When writing a SQL script, conflicts are not errors:
+/// they only appear in the report.
 pub async fn undo(
     settings: &UndoSettings,
     context: &Context,
@@ -91,11 +91,13 @@ pub async fn undo(
         }
         return Ok(plan.report().clone());
     };
-    let mut undo = Box::pin(UndoInDatabase::open(database, settings)).await.map_err(nothing_changed)?;
+    let mut undo =
+        Box::pin(UndoInDatabase::open(database, settings)).await.map_err(nothing_changed)?;
     let past = undo.past();
     let range_settings = undo.range(&settings.range);
     let selected = read_changes(settings, &range_settings, &past, context);
-    let SelectedChanges { plan, range, cluster } = Box::pin(selected).await.map_err(|e| undo.explain(e))?;
+    let SelectedChanges { plan, range, cluster } =
+        Box::pin(selected).await.map_err(|e| undo.explain(e))?;
     undo.compare_clusters(cluster, &settings.range.cluster.tls).await;
     // When resuming, the user already accepted the conflicts at the start of the interrupted run.
     let accepts_conflicts = settings.skip_conflicts || past.conflicts_through.is_some();
@@ -115,8 +117,8 @@ struct SelectedChanges {
     cluster: ClusterId,
 }
 
-/// Reads the range of `range_settings`, and all later binlogs: as far as an interrupted run did, or up to
-/// `settings.conflicts_through`, or else up to the newest one.
+/// Reads the range of `range_settings`, and all later binlogs: as far as an interrupted run did, or
+/// up to `settings.conflicts_through`, or else up to the newest one.
 async fn read_changes(
     settings: &UndoSettings,
     range_settings: &RangeSettings,
@@ -128,17 +130,19 @@ async fn read_changes(
         return Err(UndoError::PlanChanged.into());
     }
     // A dependent may have changed any table.
-    let tables = if with_dependents { TableFilter::default() } else { settings.range.tables.clone() };
+    let tables =
+        if with_dependents { TableFilter::default() } else { settings.range.tables.clone() };
     let checked_range =
-        CheckedRange::open(&RangeSettings { tables: tables.clone(), ..range_settings.clone() }).await?;
+        CheckedRange::open(&RangeSettings { tables: tables.clone(), ..range_settings.clone() })
+            .await?;
     let feed = &checked_range.feed;
     let through = past
         .conflicts_through
         .or(settings.conflicts_through)
         .unwrap_or_else(|| feed.newest_commit_ts())
         .max(checked_range.range.through);
-    // If binlogs at the start are purged, `checked_range.range` begins later. Check from the requested start, so that
-    // the report lists them as a gap.
+    // If binlogs at the start are purged, `checked_range.range` begins later. Check from the
+    // requested start, so that the report lists them as a gap.
     let after = checked_range.requested_range.after.min(checked_range.range.after);
     let (range, gaps) = feed.check(Range { after, through }, settings.range.allow_gaps)?;
     feed.wait_for_watermark(range.through).await?;
@@ -150,7 +154,8 @@ async fn read_changes(
         undo_id: settings.undo_id.clone(),
         overwrite_conflicts: settings.overwrite_conflicts,
     };
-    let builder = if past.has_first_digest { UndoBuilder::with_net_changes } else { UndoBuilder::new };
+    let builder =
+        if past.has_first_digest { UndoBuilder::with_net_changes } else { UndoBuilder::new };
     let mut undo = builder(scope(), settings.memory.clone());
     undo.rules.options = context.undo;
     undo.rules.skip_conflicts = settings.skip_conflicts;
@@ -174,14 +179,18 @@ async fn read_changes(
     let plan = undo.finish(range.through, &context.masks)?;
     let UndoReport { selected_changes, ddls, losses, .. } = plan.report();
     let is_empty = *selected_changes == 0 && ddls.is_empty() && losses.is_empty();
-    match (&settings.undo_id, unseen.or(settings.transactions.first().copied().filter(|_| is_empty))) {
+    match (
+        &settings.undo_id,
+        unseen.or(settings.transactions.first().copied().filter(|_| is_empty)),
+    ) {
         (Some(id), _) if is_empty => Err(UndoError::Unknown { id: id.clone() }.into()),
         (None, Some(ts)) => Err(UndoError::UnknownTransaction { ts }.into()),
         _ => Ok(SelectedChanges { plan, range: checked_range.range, cluster: feed.cluster() }),
     }
 }
 
-/// Reads the tables that had one of the selected names at any time, because a table may get another name later.
+/// Reads the tables that had one of the selected names at any time, because a table may get another
+/// name later.
 async fn read(
     source: &CheckedRange,
     range: Range,
@@ -191,7 +200,8 @@ async fn read(
     mut each: impl FnMut(&Event) -> Result<(), Error>,
 ) -> Result<(), Error> {
     let selection = Selection { tables: tables.clone(), ..Selection::default() };
-    let mut reader = source.feed.open_selective_reader(range, TableFilter::default(), selection).await?;
+    let mut reader =
+        source.feed.open_selective_reader(range, TableFilter::default(), selection).await?;
     match read_events(range, &mut reader, verb, context, |event| each(event).map(|()| true)).await {
         Err(Error::Interrupted { .. }) => Err(UndoError::Signal.into()),
         result => result.map(drop),

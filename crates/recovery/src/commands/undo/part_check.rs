@@ -16,11 +16,13 @@ use super::unique_values::unique_value_changes;
 use crate::error::Error;
 use crate::error::undo::UndoError;
 
-/// Checks the rows whose changes are not done yet. Adds the rows that the undo would leave to the report.
+/// Checks the rows whose changes are not done yet. Adds the rows that the undo would leave to the
+/// report.
 ///
 /// # Errors
-/// Unless it may skip them, fails with [`UndoError::RowChanged`] at the first row that somebody has changed, or with
-/// [`UndoError::UniqueValueTaken`] at the first row that needs a unique value held by another row.
+/// Unless it may skip them, fails with [`UndoError::RowChanged`] at the first row that somebody has
+/// changed, or with [`UndoError::UniqueValueTaken`] at the first row that needs a unique value held
+/// by another row.
 pub(super) async fn check_plan(
     plan: &SharedPlan,
     session: &mut Session,
@@ -58,7 +60,9 @@ pub(super) async fn check_plan(
             let index = change.table.table.indexes.get(taken.index).map_or("", |index| &index.name);
             let history = format!("another row has its value in the unique index {index} now");
             if on_conflict != OnConflict::Skip {
-                return Err(Conflict::of_change(&change, &history, &report.masks).into_error().into());
+                return Err(Conflict::of_change(&change, &history, &report.masks)
+                    .into_error()
+                    .into());
             }
             report.skip(&change, &history);
         }
@@ -92,17 +96,19 @@ async fn check_group<'a>(
     Ok(possible.into_iter().flatten().collect())
 }
 
-/// Finds the unique values that rows of `chunk` need but other rows hold, and adds their hashes to `taken_values`.
+/// Finds the unique values that rows of `chunk` need but other rows hold, and adds their hashes to
+/// `taken_values`.
 async fn add_taken_values(
     session: &mut Session,
     chunk: &[&GuardedChange],
     taken_values: &mut HashSet<u64>,
 ) -> Result<(), Error> {
     let Some(table) = chunk.first().map(|change| &change.table) else { return Ok(()) };
-    let changes: Vec<_> = chunk.iter().map(|change| (change, unique_value_changes(change))).collect();
+    let changes: Vec<_> =
+        chunk.iter().map(|change| (change, unique_value_changes(change))).collect();
     for (position, index) in table.table.indexes.iter().enumerate() {
-        // Skip prefix indexes, because the check would need a full table scan. The server reports such a conflict
-        // later, when the undo changes the row.
+        // Skip prefix indexes, because the check would need a full table scan. The server reports
+        // such a conflict later, when the undo changes the row.
         if index.columns.iter().any(|column| column.prefix.is_some()) {
             continue;
         }
@@ -117,8 +123,9 @@ async fn add_taken_values(
         let offsets: Vec<usize> = index.columns.iter().map(|column| column.offset).collect();
         let counts = row_counts::count_by_columns(session, table, &offsets, &rows).await;
         let counts = counts.map_err(|source| UndoError::StatementFailed { source })?;
-        taken_values
-            .extend(hashes.into_iter().zip(counts).filter(|(_, count)| *count > 0).map(|(hash, _)| hash));
+        taken_values.extend(
+            hashes.into_iter().zip(counts).filter(|(_, count)| *count > 0).map(|(hash, _)| hash),
+        );
     }
     Ok(())
 }

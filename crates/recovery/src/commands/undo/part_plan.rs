@@ -1,9 +1,9 @@
-//! The order in which an undo in parts (`-batch`) changes the rows. The order is deterministic, so the count of
-//! finished rows is enough to resume.
+//! The order in which an undo in parts (`-batch`) changes the rows. The order is deterministic, so
+//! the count of finished rows is enough to resume.
 //!
-//! Each row changes once, in one transaction. So at any moment, a row is either fully undone or untouched. A row is
-//! identified by its key. If the mistake changed a key, the undo deletes the row with the new key, and inserts the row
-//! with the old key in its last step.
+//! Each row changes once, in one transaction. So at any moment, a row is either fully undone or
+//! untouched. A row is identified by its key. If the mistake changed a key, the undo deletes the
+//! row with the new key, and inserts the row with the old key in its last step.
 
 use binlog_catalog::TableRef;
 use binlog_sink::GuardedChange;
@@ -18,21 +18,22 @@ use crate::error::undo::UndoError;
 /// Rows that exchange unique values must fit into memory, and into one transaction.
 const MAX_EXCHANGE_BYTES: usize = 32 << 20;
 
-/// The steps of an undo in parts, in their order. The deletes come first, so that their unique values are free for the
-/// other rows.
+/// The steps of an undo in parts, in their order. The deletes come first, so that their unique
+/// values are free for the other rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     Delete,
     Update,
-    /// Updates that need a unique value which another update must free first, for example if two rows swap their
-    /// values. One transaction deletes all these rows and then reinserts them.
+    /// Updates that need a unique value which another update must free first, for example if two
+    /// rows swap their values. One transaction deletes all these rows and then reinserts them.
     Exchange,
     Insert,
 }
 
 const STEPS: [Step; 4] = [Step::Delete, Step::Update, Step::Exchange, Step::Insert];
 
-/// The number of rows that each step changes, in the order of [`STEPS`]. Each copy of a keyless row counts.
+/// The number of rows that each step changes, in the order of [`STEPS`]. Each copy of a keyless row
+/// counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct StepRows([u64; STEPS.len()]);
 
@@ -41,7 +42,8 @@ impl StepRows {
         self.0.iter().sum()
     }
 
-    /// Returns a sentence about the changes that remain after `done` rows, or an empty string if none remain.
+    /// Returns a sentence about the changes that remain after `done` rows, or an empty string if
+    /// none remain.
     pub(super) fn rest_text(&self, done: u64) -> String {
         let mut done_left = done;
         let [deletes, updates, exchanges, inserts] = self.0.map(|rows| {
@@ -49,9 +51,15 @@ impl StepRows {
             done_left -= done_here;
             rows - done_here
         });
-        let rest = [(deletes, "to delete"), (updates + exchanges, "to update"), (inserts, "to insert again")];
-        let texts =
-            rest.into_iter().filter(|(rows, _)| *rows > 0).map(|(rows, verb)| format!("{rows} {verb}"));
+        let rest = [
+            (deletes, "to delete"),
+            (updates + exchanges, "to update"),
+            (inserts, "to insert again"),
+        ];
+        let texts = rest
+            .into_iter()
+            .filter(|(rows, _)| *rows > 0)
+            .map(|(rows, verb)| format!("{rows} {verb}"));
         let texts: Vec<String> = texts.collect();
         if texts.is_empty() {
             return String::new();
@@ -59,7 +67,8 @@ impl StepRows {
         // The deleted rows may be those that the undo inserts again with another key.
         let has_gaps = done > 0 && self.0.first().is_some_and(|rows| *rows > 0) && inserts > 0;
         let gaps = if has_gaps {
-            ". Until then, a row may be missing if the mistake has changed its key, or if its table has none"
+            ". Until then, a row may be missing if the mistake has changed its key, or if its \
+             table has none"
         } else {
             ""
         };
@@ -83,7 +92,8 @@ impl PartPlan {
     /// Assigns each change of the plan to a step.
     ///
     /// # Errors
-    /// [`UndoError::TooManyExchanges`] if the undo `has_parts`, and the rows of [`Step::Exchange`] do not fit into one.
+    /// [`UndoError::TooManyExchanges`] if the undo `has_parts`, and the rows of [`Step::Exchange`]
+    /// do not fit into one.
     pub(super) fn new(mut plan: UndoPlan, has_parts: bool) -> Result<Self, Error> {
         let mut exchanges = 0;
         let mut exchange_bytes = 0;
@@ -107,7 +117,8 @@ impl PartPlan {
                     }
                     .into());
                 }
-                let is_reinserted = is_exchange || !has_parts && is_reinserted_anyway(&change, rules);
+                let is_reinserted =
+                    is_exchange || !has_parts && is_reinserted_anyway(&change, rules);
                 if is_reinserted
                     && reinserted_tables.iter().all(|known| known.table.id != change.table.table.id)
                 {
@@ -116,8 +127,14 @@ impl PartPlan {
                 Ok(())
             })?;
         }
-        let rows = StepRows([plan.size.deletes, plan.size.updates - exchanges, exchanges, plan.size.inserts]);
-        let digest = plan.digest.clone().or(first_digest.map(FirstDigest::finish)).unwrap_or_default();
+        let rows = StepRows([
+            plan.size.deletes,
+            plan.size.updates - exchanges,
+            exchanges,
+            plan.size.inserts,
+        ]);
+        let digest =
+            plan.digest.clone().or(first_digest.map(FirstDigest::finish)).unwrap_or_default();
         Ok(PartPlan {
             plan,
             reinserted_tables,

@@ -1,5 +1,5 @@
-//! Commits an undo, in one transaction or in parts. Each transaction also saves the progress, so it is never lost or
-//! repeated.
+//! Commits an undo, in one transaction or in parts. Each transaction also saves the progress, so it
+//! is never lost or repeated.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -18,7 +18,8 @@ use crate::context::Context;
 use crate::error::Error;
 use crate::error::undo::UndoError;
 
-/// The maximum number of attempts to commit a transaction. An attempt can fail because of a deadlock, for example.
+/// The maximum number of attempts to commit a transaction. An attempt can fail because of a
+/// deadlock, for example.
 const MAX_ATTEMPTS: u32 = 10;
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const MAX_PAUSE: Duration = Duration::from_millis(500);
@@ -32,8 +33,8 @@ pub(super) struct PartWriter {
 }
 
 impl PartWriter {
-    /// Commits the remaining changes. Stops early if the task is stopped. On return, `self.undo` reflects what is
-    /// committed, even after an error.
+    /// Commits the remaining changes. Stops early if the task is stopped. On return, `self.undo`
+    /// reflects what is committed, even after an error.
     pub(super) async fn write_all(
         &mut self,
         rows_per_part: Option<usize>,
@@ -42,7 +43,9 @@ impl PartWriter {
         let written = async {
             let row_ids = RowIds::read(&self.plan, &mut self.table.session, self.undo.done).await;
             match rows_per_part {
-                Some(rows) => self.commit_parts(rows as u64, context.undo.rows_per_second, &row_ids).await,
+                Some(rows) => {
+                    self.commit_parts(rows as u64, context.undo.rows_per_second, &row_ids).await
+                }
                 None => self.commit(None, &row_ids).await,
             }
         };
@@ -60,23 +63,24 @@ impl PartWriter {
         row_ids: &RowIds,
     ) -> Result<(), Error> {
         let UndoProgress { done, total, .. } = self.undo;
-        let mut parts = parts(&self.plan, self.table.session.kind(), Purpose::Commit { done, rows });
+        let mut parts =
+            parts(&self.plan, self.table.session.kind(), Purpose::Commit { done, rows });
         let mut progress = Progress::start(done, total);
         let mut next_start = None;
         while let Some(part) = parts.next().await {
             if let Some(start) = next_start {
                 sleep_until(start).await;
             }
-            next_start =
-                rows_per_second.map(|rate| Instant::now() + Duration::from_secs(part.rows) / rate.get());
+            next_start = rows_per_second
+                .map(|rate| Instant::now() + Duration::from_secs(part.rows) / rate.get());
             self.commit(Some(&part), row_ids).await?;
             show(&mut progress, self.undo.done, total, "undone");
         }
         parts.finish().await
     }
 
-    /// Commits a part, or else the whole plan. Tries again after errors such as a deadlock. This is safe, because the same
-    /// transaction saves the progress.
+    /// Commits a part, or else the whole plan. Tries again after errors such as a deadlock. This is
+    /// safe, because the same transaction saves the progress.
     async fn commit(&mut self, part: Option<&Part>, row_ids: &RowIds) -> Result<(), Error> {
         let before = self.undo.done;
         let done = part.map_or(self.undo.total, |part| before + part.rows);
@@ -109,11 +113,17 @@ impl PartWriter {
         }
     }
 
-    async fn try_commit(&mut self, part: Option<&Part>, done: u64, row_ids: &RowIds) -> Result<(), Error> {
+    async fn try_commit(
+        &mut self,
+        part: Option<&Part>,
+        done: u64,
+        row_ids: &RowIds,
+    ) -> Result<(), Error> {
         let mut after = UndoProgress { done, ..self.undo.clone() };
         let conflicts_before = self.report.conflict_count;
         self.table.begin_part(&self.undo, &after).await?;
-        let mut writer = RowWriter { session: &mut self.table.session, row_ids, report: &mut self.report };
+        let mut writer =
+            RowWriter { session: &mut self.table.session, row_ids, report: &mut self.report };
         if let Some(part) = part {
             writer.write(part, self.on_conflict).await?;
         } else {

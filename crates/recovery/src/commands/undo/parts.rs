@@ -34,7 +34,8 @@ pub(super) struct Part {
 pub(super) enum Purpose {
     /// Look at the changes after the first `done` rows.
     Check { done: u64 },
-    /// Commit the changes after the first `done` rows, with at most so many `rows` in a transaction.
+    /// Commit the changes after the first `done` rows, with at most so many `rows` in a
+    /// transaction.
     Commit { done: u64, rows: u64 },
     /// Write all changes in one transaction.
     OneTransaction,
@@ -66,7 +67,9 @@ pub(super) fn parts(plan: &SharedPlan, server: DbKind, purpose: Purpose) -> Prod
                 cutter.add((None, may_skip && is_half(net, &change)), change)
             })?;
         } else {
-            plan.for_each(done, |step, change| cutter.add((writes.then_some(step), false), change))?;
+            plan.for_each(done, |step, change| {
+                cutter.add((writes.then_some(step), false), change)
+            })?;
         }
         cutter.end_part()
     })
@@ -120,7 +123,10 @@ impl Cutter<'_> {
     }
 }
 
-pub(super) fn grouped(server: DbKind, changes: impl IntoIterator<Item = GuardedChange>) -> Vec<GuardedGroup> {
+pub(super) fn grouped(
+    server: DbKind,
+    changes: impl IntoIterator<Item = GuardedChange>,
+) -> Vec<GuardedGroup> {
     let mut open = GuardedGroups::new(Some(server));
     let mut groups = Vec::new();
     for change in changes {

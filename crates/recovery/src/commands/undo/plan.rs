@@ -102,7 +102,8 @@ impl UndoPlan {
                 inserts_keyless_rows |= keyless.is_some() && change.wanted.is_some();
                 changes_unique_values |= can_reinsert(change);
                 if Phase::of(change) == Phase::Update {
-                    lost_values.extend(unique_value_changes(change).iter().filter_map(|value| value.lost));
+                    lost_values
+                        .extend(unique_value_changes(change).iter().filter_map(|value| value.lost));
                 }
             }
             add_action(&mut report, action);
@@ -117,9 +118,9 @@ impl UndoPlan {
                     "{schema}.{name} has no key, so only the first run of this undo changes it"
                 ));
             } else if rules.options.by_column {
-                report
-                    .notes
-                    .push(format!("{schema}.{name} has no key, so -by-column takes back whole rows there"));
+                report.notes.push(format!(
+                    "{schema}.{name} has no key, so -by-column takes back whole rows there"
+                ));
             }
         }
         let digest = digest.map(PlanDigest::finish);
@@ -150,8 +151,8 @@ impl UndoPlan {
         self.size.warning()
     }
 
-    /// Calls `each` once for every row that changes, in the same order each time. The last argument says whether the row
-    /// needs a unique value that another update frees.
+    /// Calls `each` once for every row that changes, in the same order each time. The last argument
+    /// says whether the row needs a unique value that another update frees.
     pub(super) fn for_each_row(
         &mut self,
         mut each: impl FnMut(&NetChange, GuardedChange, bool) -> Result<(), Error>,
@@ -160,13 +161,16 @@ impl UndoPlan {
         self.rows.for_each(&self.tables, self.rules, &self.report.masks, |_, net, action| {
             let Action::Undo(change) = action else { return Ok(()) };
             let is_exchange = can_reinsert(&change)
-                && unique_value_changes(&change).iter().any(|value| value.gained.is_some_and(is_lost));
+                && unique_value_changes(&change)
+                    .iter()
+                    .any(|value| value.gained.is_some_and(is_lost));
             each(net, change, is_exchange)
         })
     }
 
-    /// Calls `each` for every change of a row: first the deletes, then the updates, then the inserts. So no row gets a
-    /// key that another row still has. A row that may need another one's unique value is deleted and inserted again.
+    /// Calls `each` for every change of a row: first the deletes, then the updates, then the
+    /// inserts. So no row gets a key that another row still has. A row that may need another one's
+    /// unique value is deleted and inserted again.
     pub(crate) fn for_each_change(
         &mut self,
         mut each: impl FnMut(&NetChange, GuardedChange) -> Result<(), Error>,
@@ -191,8 +195,8 @@ impl UndoPlan {
         Ok(())
     }
 
-    /// Calls `each` for every row of a keyed table whose changes cancel out, and that still exists. The undo does not
-    /// touch these rows.
+    /// Calls `each` for every row of a keyed table whose changes cancel out, and that still exists.
+    /// The undo does not touch these rows.
     pub(crate) fn for_each_unchanged_row(
         &mut self,
         mut each: impl FnMut(&TableRef, Row) -> Result<(), Error>,
@@ -200,7 +204,8 @@ impl UndoPlan {
         let tables = &self.tables;
         self.rows.for_each(tables, self.rules, &self.report.masks, |versions, net, action| {
             let (Some(image), Action::Keep) = (&net.after, action) else { return Ok(()) };
-            let Some(version) = versions.get(image.version).filter(|version| version.key.is_some()) else {
+            let Some(version) = versions.get(image.version).filter(|version| version.key.is_some())
+            else {
                 return Ok(());
             };
             match (
@@ -219,13 +224,18 @@ fn can_reinsert(change: &GuardedChange) -> bool {
     rows.is_some_and(|(expected, wanted)| changes_unique_key(&change.table.table, expected, wanted))
 }
 
-/// Whether [`UndoPlan::for_each_change`] deletes and inserts a row, although it knows no other row with its unique value.
-/// It cannot know that of generated columns. But the delete would fail if somebody changed any column of the row.
+/// Whether [`UndoPlan::for_each_change`] deletes and inserts a row, although it knows no other row
+/// with its unique value. It cannot know that of generated columns. But the delete would fail if
+/// somebody changed any column of the row.
 pub(super) fn is_reinserted_anyway(change: &GuardedChange, rules: Rules) -> bool {
-    change.guard == Guard::Row && !rules.skip_conflicts && !rules.has_unseen_run && can_reinsert(change)
+    change.guard == Guard::Row
+        && !rules.skip_conflicts
+        && !rules.has_unseen_run
+        && can_reinsert(change)
 }
 
-/// Whether a change of [`UndoPlan::for_each_change`] is one half of an update. Skipping it could lose the row.
+/// Whether a change of [`UndoPlan::for_each_change`] is one half of an update. Skipping it could
+/// lose the row.
 pub(super) fn is_half(net: &NetChange, change: &GuardedChange) -> bool {
     net.before.is_some() && net.after.is_some() && Phase::of(change) != Phase::Update
 }

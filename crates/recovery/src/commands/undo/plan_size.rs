@@ -38,9 +38,9 @@ impl PlanSize {
     pub(super) fn warning(&self) -> Option<String> {
         (self.changes() > LARGE_CHANGES || self.bytes > LARGE_BYTES).then(|| {
             format!(
-                "the undo changes {} rows (about {}) in one transaction, which may be too large: by default, TiDB refuses more than 1 GiB, \
-                 and before version 6.5 more than 100 MiB. \
-                 With -into mysql://… and -batch 5000, reparo commits it in parts",
+                "the undo changes {} rows (about {}) in one transaction, which may be too large: \
+                 by default, TiDB refuses more than 1 GiB, and before version 6.5 more than 100 \
+                 MiB. With -into mysql://… and -batch 5000, reparo commits it in parts",
                 self.changes(),
                 ByteSize(self.bytes)
             )

@@ -26,7 +26,8 @@ pub(super) struct UndoProgress {
     pub(super) done: u64,
     /// How many of them are skipped, because somebody else changed these rows while the undo ran.
     pub(super) skipped: u64,
-    /// The command that takes this undo back. Empty: the pumps do not receive the binlogs of this database.
+    /// The command that takes this undo back. Empty: the pumps do not receive the binlogs of this
+    /// database.
     pub(super) take_back: String,
     /// The number of rows whose COMMIT was sent but not confirmed. Not stored in the undo table.
     pub(super) unconfirmed: u64,
@@ -41,8 +42,8 @@ impl UndoProgress {
         self.done == self.total
     }
 
-    /// Returns the end of an error message: `conjunction`, and then how to take the undo back. Empty if it cannot be
-    /// taken back.
+    /// Returns the end of an error message: `conjunction`, and then how to take the undo back.
+    /// Empty if it cannot be taken back.
     pub(super) fn take_back_text(&self, conjunction: &str) -> String {
         if self.take_back.is_empty() {
             return String::new();
@@ -50,8 +51,8 @@ impl UndoProgress {
         format!("{conjunction} take back what is done: {}", self.take_back)
     }
 
-    /// Wraps `error` with a description of what the undo has changed. `rest` is a sentence about the remaining changes,
-    /// or empty.
+    /// Wraps `error` with a description of what the undo has changed. `rest` is a sentence about
+    /// the remaining changes, or empty.
     pub(super) fn explain(&self, error: Error, rest: &str) -> Error {
         if self.done == 0 && self.unconfirmed == 0 {
             return nothing_changed(error);
@@ -63,7 +64,8 @@ impl UndoProgress {
         if self.unconfirmed > 0 {
             let _ = write!(
                 details,
-                ". Perhaps {} more are committed, too: the database did not answer. The same command finds out",
+                ". Perhaps {} more are committed, too: the database did not answer. The same \
+                 command finds out",
                 self.unconfirmed
             );
         }
@@ -114,7 +116,10 @@ mod tests {
     fn a_selection_is_shown_with_times() {
         let start = Ts::compose(1_700_000_000_000, 0);
         let stop = Ts::compose(1_700_000_060_000, 0);
-        let text = selection_text(&format!("after {}, through {stop}, where a = 5, through 7", start.prev()));
+        let text = selection_text(&format!(
+            "after {}, through {stop}, where a = 5, through 7",
+            start.prev()
+        ));
         assert_eq!(
             text,
             "from 2023-11-14T22:13:20.000Z, to 2023-11-14T22:14:20.000Z, where a = 5, through 7"
@@ -126,16 +131,25 @@ mod tests {
     #[test]
     fn an_error_says_what_has_changed() {
         let text = |done, skipped, unconfirmed| {
-            let undo = UndoProgress { total: 9, done, skipped, unconfirmed, ..UndoProgress::default() };
+            let undo =
+                UndoProgress { total: 9, done, skipped, unconfirmed, ..UndoProgress::default() };
             undo.explain(UndoError::Signal.into(), "Not done yet: 1 row to update").to_string()
         };
         assert_eq!(text(0, 0, 0), "nothing was changed");
-        assert!(text(8, 0, 0).contains("8 of 9 changes are committed. Not done yet"), "{}", text(8, 0, 0));
+        assert!(
+            text(8, 0, 0).contains("8 of 9 changes are committed. Not done yet"),
+            "{}",
+            text(8, 0, 0)
+        );
         assert!(
             text(8, 2, 0).contains("6 of 9 changes are committed, and 2 are skipped."),
             "{}",
             text(8, 2, 0)
         );
-        assert!(text(0, 0, 5).contains("0 of 9 changes are committed. Perhaps 5 more"), "{}", text(0, 0, 5));
+        assert!(
+            text(0, 0, 5).contains("0 of 9 changes are committed. Perhaps 5 more"),
+            "{}",
+            text(0, 0, 5)
+        );
     }
 }

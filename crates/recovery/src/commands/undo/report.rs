@@ -17,8 +17,8 @@ use crate::reading::counts::RowCounts;
 
 pub(super) const MAX_LINES: usize = 100;
 
-/// A row that cannot be undone safely: other transactions changed it later, or another row holds a unique value that it
-/// needs.
+/// A row that cannot be undone safely: other transactions changed it later, or another row holds a
+/// unique value that it needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Conflict {
     /// The table and the key.
@@ -33,8 +33,12 @@ impl Conflict {
         let table = &change.table;
         let row = change.expected.as_ref().or(change.wanted.as_ref());
         let key = table.table.key_columns();
-        let key = row.map(|row| key_text(key.as_deref(), &table.table, row, masks)).unwrap_or_default();
-        Conflict { row: format!("{}.{} {key}", table.schema, table.table.name), history: history.to_owned() }
+        let key =
+            row.map(|row| key_text(key.as_deref(), &table.table, row, masks)).unwrap_or_default();
+        Conflict {
+            row: format!("{}.{} {key}", table.schema, table.table.name),
+            history: history.to_owned(),
+        }
     }
 
     /// Converts the conflict to an error. Use this only if another row holds a needed unique value.
@@ -48,7 +52,8 @@ impl Conflict {
 pub struct UndoReport {
     /// The range with the changes to undo.
     pub range: Range,
-    /// Accepted gaps between the start of the range and `conflicts_through`. Changes in them are not known.
+    /// Accepted gaps between the start of the range and `conflicts_through`. Changes in them are
+    /// not known.
     pub gaps: Vec<SourceGap>,
     /// Later changes were checked for conflicts up to this commit_ts.
     pub conflicts_through: CommitTs,
@@ -58,11 +63,11 @@ pub struct UndoReport {
     pub first_selected: Option<CommitTs>,
     /// The commit_ts of the last selected change.
     pub last_selected: CommitTs,
-    /// The rows that the undo inserts, updates and deletes, by `db.table`. After an undo in a database, the rows that
-    /// it has changed.
+    /// The rows that the undo inserts, updates and deletes, by `db.table`. After an undo in a
+    /// database, the rows that it has changed.
     pub tables: BTreeMap<String, RowCounts>,
-    /// The number of rows in `tables` that were skipped before the undo was interrupted, because somebody else had
-    /// changed them.
+    /// The number of rows in `tables` that were skipped before the undo was interrupted, because
+    /// somebody else had changed them.
     pub skipped_before: u64,
     /// The number of rows that already have their earlier values.
     pub unchanged_rows: u64,
@@ -86,8 +91,8 @@ pub struct UndoReport {
     pub ddls: Vec<String>,
     /// Further notes.
     pub notes: Vec<String>,
-    /// Rows that the undo cannot bring back need a restore to just before this TSO. `None` if the time of the mistake
-    /// is unknown.
+    /// Rows that the undo cannot bring back need a restore to just before this TSO. `None` if the
+    /// time of the mistake is unknown.
     pub restore_before: Option<CommitTs>,
     /// The command that takes this undo back. Only set after an undo in the source cluster.
     pub take_back: Option<String>,
@@ -135,8 +140,10 @@ impl UndoReport {
 
     /// Returns the count of the rows of the same table that change in the same way.
     pub(super) fn rows_like(&mut self, change: &GuardedChange) -> &mut u64 {
-        let rows =
-            self.tables.entry([&*change.table.schema, ".", &change.table.table.name].concat()).or_default();
+        let rows = self
+            .tables
+            .entry([&*change.table.schema, ".", &change.table.table.name].concat())
+            .or_default();
         match (&change.expected, &change.wanted) {
             (None, _) => &mut rows.inserted,
             (_, None) => &mut rows.deleted,
@@ -159,7 +166,8 @@ impl UndoReport {
         )
     }
 
-    /// One line for each transaction that the undo takes back because it depends on the selected changes.
+    /// One line for each transaction that the undo takes back because it depends on the selected
+    /// changes.
     pub(super) fn included_lines(&self) -> impl Iterator<Item = String> {
         self.included_dependents
             .iter()
@@ -171,27 +179,31 @@ impl UndoReport {
         self.tables.values().map(RowCounts::total).sum()
     }
 
-    /// Records that the undo skips this row: removes it from the row counts, and lists it as a conflict.
+    /// Records that the undo skips this row: removes it from the row counts, and lists it as a
+    /// conflict.
     pub(super) fn skip(&mut self, change: &GuardedChange, reason: &str) {
         let count = self.rows_like(change);
         *count = count.saturating_sub(change.copies);
         self.add_conflict(Conflict::of_change(change, reason, &self.masks));
     }
 
-    /// Records that so many rows like this one needed no change, because they have their earlier values.
+    /// Records that so many rows like this one needed no change, because they have their earlier
+    /// values.
     pub(super) fn add_unchanged(&mut self, change: &GuardedChange, rows: u64) {
         let count = self.rows_like(change);
         *count = count.saturating_sub(rows);
         self.unchanged_rows += rows;
     }
 
-    /// Records how many rows the interrupted run skipped. Only their number was saved, not their tables.
+    /// Records how many rows the interrupted run skipped. Only their number was saved, not their
+    /// tables.
     pub(super) fn add_skipped_before(&mut self, rows: u64) {
         self.skipped_before = rows;
         self.conflict_count += rows;
     }
 
-    /// Marks the undo as committed. `take_back` is the command that takes it back, or empty if there is none.
+    /// Marks the undo as committed. `take_back` is the command that takes it back, or empty if
+    /// there is none.
     pub(super) fn finish(&mut self, take_back: String) {
         self.is_committed = true;
         self.take_back = Some(take_back).filter(|command| !command.is_empty());
@@ -201,13 +213,21 @@ impl UndoReport {
     pub fn advice_for(&self, loss: &Loss) -> (String, Option<String>) {
         let common = &self.common_flags;
         match self.restore_before {
-            _ if common.is_tikv => ("Use TiDB's FLASHBACK, before TiKV deletes them".to_owned(), None),
-            Some(moment) => {
-                ("Restore it".to_owned(), Some(suggestions::restore(common, moment, Some(&loss.table))))
+            _ if common.is_tikv => {
+                ("Use TiDB's FLASHBACK, before TiKV deletes them".to_owned(), None)
             }
+            Some(moment) => (
+                "Restore it".to_owned(),
+                Some(suggestions::restore(common, moment, Some(&loss.table))),
+            ),
             None => {
                 let activity = suggestions::activity(common, &loss.table);
-                (format!("Restore it to the moment before the mistake, which `{activity}` shows"), None)
+                (
+                    format!(
+                        "Restore it to the moment before the mistake, which `{activity}` shows"
+                    ),
+                    None,
+                )
             }
         }
     }
@@ -228,7 +248,10 @@ fn transaction_text(RecordId { commit_ts, start_ts }: &RecordId) -> String {
 impl fmt::Display for UndoReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let verb = if self.is_committed { "selected" } else { "to undo" };
-        match self.first_selected.map(|first| (local_time(first.ts()), local_time(self.last_selected.ts()))) {
+        match self
+            .first_selected
+            .map(|first| (local_time(first.ts()), local_time(self.last_selected.ts())))
+        {
             Some((first, last)) if first == last => {
                 writeln!(f, "{} change(s) {verb}, of {first}", self.selected_changes)?;
             }
@@ -240,26 +263,33 @@ impl fmt::Display for UndoReport {
                     CommitTs::ZERO => "the beginning".to_owned(),
                     after => local_time(after.ts().next()),
                 };
-                writeln!(f, "no changes to undo from {start} to {}", local_time(self.range.through.ts()))?;
+                writeln!(
+                    f,
+                    "no changes to undo from {start} to {}",
+                    local_time(self.range.through.ts())
+                )?;
             }
         }
         for (table, RowCounts { inserted, updated, deleted }) in &self.tables {
             if self.is_committed {
                 writeln!(
                     f,
-                    "  {table}: {deleted} rows deleted, {updated} updated, {inserted} inserted again"
+                    "  {table}: {deleted} rows deleted, {updated} updated, {inserted} inserted \
+                     again"
                 )?;
             } else {
                 writeln!(
                     f,
-                    "  {table}: {deleted} rows to delete, {updated} to update, {inserted} to insert again"
+                    "  {table}: {deleted} rows to delete, {updated} to update, {inserted} to \
+                     insert again"
                 )?;
             }
         }
         if self.skipped_before > 0 {
             writeln!(
                 f,
-                "  of these, {} rows were skipped before the undo was interrupted: somebody else had changed them",
+                "  of these, {} rows were skipped before the undo was interrupted: somebody else \
+                 had changed them",
                 self.skipped_before
             )?;
         }
@@ -303,13 +333,15 @@ impl fmt::Display for UndoReport {
             let more = if self.has_more_dependents { " and more" } else { "" };
             writeln!(
                 f,
-                "these{more} later transactions caused the conflicts; -with-dependents takes them back, too"
+                "these{more} later transactions caused the conflicts; -with-dependents takes them \
+                 back, too"
             )?;
         }
         if let count @ 1.. = self.conflicts_in_other_columns {
             writeln!(
                 f,
-                "in {count} of these rows, only other columns have changed since; -by-column undoes them, and keeps those changes"
+                "in {count} of these rows, only other columns have changed since; -by-column \
+                 undoes them, and keeps those changes"
             )?;
         }
         if let Some(command) = &self.take_back {
@@ -321,8 +353,13 @@ impl fmt::Display for UndoReport {
                 "no conflicts with later changes, up to {}",
                 local_time(self.conflicts_through.ts())
             ),
-            count if self.is_committed => write!(f, "{count} conflict(s): these rows are not undone"),
-            count => write!(f, "{count} conflict(s): these rows are not undone; -overwrite undoes them, too"),
+            count if self.is_committed => {
+                write!(f, "{count} conflict(s): these rows are not undone")
+            }
+            count => write!(
+                f,
+                "{count} conflict(s): these rows are not undone; -overwrite undoes them, too"
+            ),
         }
     }
 }

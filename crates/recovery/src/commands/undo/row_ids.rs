@@ -1,4 +1,5 @@
-//! Remembers where the rows of keyless tables are in TiDB, so that an undo in parts does not search again for each part.
+//! Remembers where the rows of keyless tables are in TiDB, so that an undo in parts does not search
+//! again for each part.
 //!
 //! TiDB has the hidden key `_tidb_rowid` for such tables. MySQL and MariaDB do not show theirs.
 

@@ -1,7 +1,7 @@
 //! Changes rows in an open transaction, and finds out which ones somebody else has changed.
 //!
-//! A statement changes only the rows that are as expected. If it changes too few, a query tells which are left. So the
-//! transaction goes on after a conflict, however busy the table is.
+//! A statement changes only the rows that are as expected. If it changes too few, a query tells
+//! which are left. So the transaction goes on after a conflict, however busy the table is.
 
 use std::collections::HashSet;
 
@@ -47,17 +47,26 @@ pub(super) struct RowWriter<'a> {
 }
 
 impl RowWriter<'_> {
-    pub(super) async fn write(&mut self, part: &Part, on_conflict: OnConflict) -> Result<(), Error> {
+    pub(super) async fn write(
+        &mut self,
+        part: &Part,
+        on_conflict: OnConflict,
+    ) -> Result<(), Error> {
         if part.is_exchange {
             return Box::pin(self.exchange(&part.groups, on_conflict)).await;
         }
         for group in &part.groups {
-            self.write_group(group, if part.has_halves { OnConflict::Stop } else { on_conflict }).await?;
+            self.write_group(group, if part.has_halves { OnConflict::Stop } else { on_conflict })
+                .await?;
         }
         Ok(())
     }
 
-    async fn write_group(&mut self, group: &GuardedGroup, on_conflict: OnConflict) -> Result<(), Error> {
+    async fn write_group(
+        &mut self,
+        group: &GuardedGroup,
+        on_conflict: OnConflict,
+    ) -> Result<(), Error> {
         let singles = if group.is_search() {
             self.delete_by_fingerprints(group).await?
         } else if let Some(changed) = self.execute(group).await? {
@@ -74,7 +83,8 @@ impl RowWriter<'_> {
         Ok(())
     }
 
-    /// Returns the number of changed rows. `None`: a key or a unique value is taken, so the statement has changed nothing.
+    /// Returns the number of changed rows. `None`: a key or a unique value is taken, so the
+    /// statement has changed nothing.
     async fn execute(&mut self, group: &GuardedGroup) -> Result<Option<u64>, Error> {
         match self.session.execute(group.statement()).await {
             Err(error) if error.is_duplicate_key() => Ok(None),
@@ -82,9 +92,15 @@ impl RowWriter<'_> {
         }
     }
 
-    fn value_is_taken(&mut self, change: &GuardedChange, on_conflict: OnConflict) -> Result<(), Error> {
+    fn value_is_taken(
+        &mut self,
+        change: &GuardedChange,
+        on_conflict: OnConflict,
+    ) -> Result<(), Error> {
         if on_conflict != OnConflict::Skip {
-            return Err(Conflict::of_change(change, VALUE_TAKEN, &self.report.masks).into_error().into());
+            return Err(Conflict::of_change(change, VALUE_TAKEN, &self.report.masks)
+                .into_error()
+                .into());
         }
         self.report.skip(change, VALUE_TAKEN);
         Ok(())
@@ -127,7 +143,8 @@ impl RowWriter<'_> {
         }
     }
 
-    /// Returns the indexes of the rows that are left after the group's statement has changed so many.
+    /// Returns the indexes of the rows that are left after the group's statement has changed so
+    /// many.
     async fn without_undone(
         &mut self,
         group: &GuardedGroup,
@@ -139,7 +156,10 @@ impl RowWriter<'_> {
             return Ok((0..changes.len()).collect());
         }
         let left = rows_not_in(self.session, group, RowState::Wanted, Reading::Locking).await?;
-        self.report.add_unchanged(&changes[0], ((changes.len() - left.len()) as u64).saturating_sub(changed));
+        self.report.add_unchanged(
+            &changes[0],
+            ((changes.len() - left.len()) as u64).saturating_sub(changed),
+        );
         Ok(left)
     }
 
@@ -149,13 +169,19 @@ impl RowWriter<'_> {
         let copies = group.changes()[0].copies;
         let Some(mut prints) = group.fingerprints() else { return Ok(all.collect()) };
         self.row_ids.limit(group, &mut prints);
-        let counts = self.session.fetch_in_transaction(&format!("{} FOR UPDATE", prints.count_query())).await;
+        let counts = self
+            .session
+            .fetch_in_transaction(&format!("{} FOR UPDATE", prints.count_query()))
+            .await;
         let counts = prints.counts(&counts.map_err(failed)?);
         let is_whole = |index: usize| counts[index] == Some(copies);
         let (whole, others): (Vec<usize>, _) = all.partition(|index| is_whole(*index));
         if !whole.is_empty() {
-            let deleted =
-                self.session.execute(&format!("DELETE {}", prints.source(is_whole))).await.map_err(failed)?;
+            let deleted = self
+                .session
+                .execute(&format!("DELETE {}", prints.source(is_whole)))
+                .await
+                .map_err(failed)?;
             if deleted != whole.len() as u64 * copies {
                 return Err(self.first_difference(group).await);
             }
@@ -164,7 +190,11 @@ impl RowWriter<'_> {
     }
 
     /// Deletes rows that need each other's unique values, and inserts them again.
-    async fn exchange(&mut self, groups: &[GuardedGroup], on_conflict: OnConflict) -> Result<(), Error> {
+    async fn exchange(
+        &mut self,
+        groups: &[GuardedGroup],
+        on_conflict: OnConflict,
+    ) -> Result<(), Error> {
         let server = self.session.kind();
         let whole_rows = groups
             .iter()
@@ -172,7 +202,8 @@ impl RowWriter<'_> {
             .map(|change| GuardedChange { guard: Guard::Row, ..change.clone() });
         let mut locked = Vec::new();
         for group in grouped(server, whole_rows) {
-            let different = rows_not_in(self.session, &group, RowState::Expected, Reading::Locking).await?;
+            let different =
+                rows_not_in(self.session, &group, RowState::Expected, Reading::Locking).await?;
             for (index, change) in group.changes().iter().enumerate() {
                 match different.contains(&index) {
                     true => self.check_count(&group.only(index), 0, on_conflict).await?,
@@ -193,7 +224,8 @@ impl RowWriter<'_> {
                 }
             }
         }
-        // A refused row stays as it was. So the rows that have just taken its values must give them back.
+        // A refused row stays as it was. So the rows that have just taken its values must give them
+        // back.
         let mut deletions = Vec::new();
         let mut insertions = Vec::new();
         for index in with_rows_that_wait(&locked, refused.clone()) {

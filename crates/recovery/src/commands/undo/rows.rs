@@ -14,8 +14,8 @@ use crate::output::masks::Masks;
 use crate::output::row_text::key_text;
 use crate::selection::undo_options::UndoOptions;
 
-/// The kinds of statements, in the order in which they run. Deletes come first, so that their keys are free for the
-/// others.
+/// The kinds of statements, in the order in which they run. Deletes come first, so that their keys
+/// are free for the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
     Delete,
@@ -72,10 +72,11 @@ pub(super) fn action(
     let net = &history.net;
     let Some(image) = net.after.as_ref().or(net.before.as_ref()) else { return Action::Keep };
     let Some(version) = versions.get(image.version) else { return Action::Keep };
-    let action = tables.present_version(version.table.table.id).map_err(str::to_owned).and_then(|table| {
-        let row = ChangedRow { versions, tables, table, image, history, rules, masks };
-        if version.key.is_some() { row.keyed() } else { row.keyless() }
-    });
+    let action =
+        tables.present_version(version.table.table.id).map_err(str::to_owned).and_then(|table| {
+            let row = ChangedRow { versions, tables, table, image, history, rules, masks };
+            if version.key.is_some() { row.keyed() } else { row.keyless() }
+        });
     action.unwrap_or_else(Action::Impossible)
 }
 
@@ -95,8 +96,8 @@ impl ChangedRow<'_> {
     fn keyless(&self) -> Result<Action, String> {
         let NetChange { added_copies, later_unselected, .. } = self.history.net;
         let row = Some(self.tables.convert_image(self.versions, self.image, added_copies > 0)?);
-        // Copies are indistinguishable. Later deletes may have removed the very copies that the undo would delete, and
-        // later inserts may have brought the deleted ones back.
+        // Copies are indistinguishable. Later deletes may have removed the very copies that the
+        // undo would delete, and later inserts may have brought the deleted ones back.
         let is_conflict = added_copies.signum() * later_unselected.copies.signum() < 0;
         if is_conflict && !self.rules.overwrite_conflicts {
             let verb = if added_copies > 0 { "deleted" } else { "inserted" };
@@ -109,7 +110,8 @@ impl ChangedRow<'_> {
         {
             let TableRef { schema, table } = self.table;
             return Err(format!(
-                "{schema}.{} has no key, and the binlogs do not show what this undo has done there before",
+                "{schema}.{} has no key, and the binlogs do not show what this undo has done there \
+                 before",
                 table.name
             ));
         }
@@ -125,7 +127,10 @@ impl ChangedRow<'_> {
     fn keyed(&self) -> Result<Action, String> {
         let net = &self.history.net;
         let convert = |image: &Option<Image>, exists: bool| {
-            image.as_ref().map(|image| self.tables.convert_image(self.versions, image, exists)).transpose()
+            image
+                .as_ref()
+                .map(|image| self.tables.convert_image(self.versions, image, exists))
+                .transpose()
         };
         let expected = match (convert(&net.after, true)?, &self.history.columns) {
             (Some(present), Some(columns)) if self.rules.options.by_column => {
@@ -135,8 +140,11 @@ impl ChangedRow<'_> {
         };
         let mut wanted = convert(&net.before, false)?;
         // Columns that were added later keep their values.
-        for (old, now) in
-            wanted.iter_mut().flatten().zip(expected.iter().flatten()).filter(|(old, _)| old.is_none())
+        for (old, now) in wanted
+            .iter_mut()
+            .flatten()
+            .zip(expected.iter().flatten())
+            .filter(|(old, _)| old.is_none())
         {
             old.clone_from(now);
         }
@@ -190,7 +198,8 @@ impl ChangedRow<'_> {
                 let names = names.join(", ");
                 let time = local_time(commit_ts.ts());
                 let what = format!(
-                    "{names} changed by other transactions since, first at {time} (commit_ts {commit_ts})"
+                    "{names} changed by other transactions since, first at {time} (commit_ts \
+                     {commit_ts})"
                 );
                 self.conflict(&what, dependents, false)
             }
@@ -199,17 +208,33 @@ impl ChangedRow<'_> {
         }
     }
 
-    fn undo(&self, expected: Option<Row>, wanted: Option<Row>, copies: u64, guard: Guard) -> Action {
+    fn undo(
+        &self,
+        expected: Option<Row>,
+        wanted: Option<Row>,
+        copies: u64,
+        guard: Guard,
+    ) -> Action {
         Action::Undo(GuardedChange { table: self.table.clone(), expected, wanted, copies, guard })
     }
 
-    fn conflict(&self, later_changes: &str, dependents: Vec<RecordId>, is_in_other_columns: bool) -> Action {
+    fn conflict(
+        &self,
+        later_changes: &str,
+        dependents: Vec<RecordId>,
+        is_in_other_columns: bool,
+    ) -> Action {
         let version = self.versions.get(self.image.version);
         let key = version.map(|version| {
             key_text(version.key.as_deref(), &version.table.table, &self.image.row, self.masks)
         });
         let conflict = Conflict {
-            row: format!("{}.{} {}", self.table.schema, self.table.table.name, key.unwrap_or_default()),
+            row: format!(
+                "{}.{} {}",
+                self.table.schema,
+                self.table.table.name,
+                key.unwrap_or_default()
+            ),
             history: format!(
                 "{later_changes}. The change to undo is of {}",
                 local_time(self.history.net.last_commit_ts.ts())
@@ -234,11 +259,13 @@ pub(super) fn halves(change: GuardedChange) -> [GuardedChange; 2] {
 
 /// About how much memory the rows of a change take, with all their copies.
 pub(super) fn change_size(change: &GuardedChange) -> usize {
-    change.expected.iter().chain(&change.wanted).map(row_size).sum::<usize>() * change.copies as usize
+    change.expected.iter().chain(&change.wanted).map(row_size).sum::<usize>()
+        * change.copies as usize
 }
 
-/// Whether a unique value other than the primary key differs between two images of a row. False if some values of
-/// `expected` are not known, because then the row cannot be deleted and inserted again.
+/// Whether a unique value other than the primary key differs between two images of a row. False if
+/// some values of `expected` are not known, because then the row cannot be deleted and inserted
+/// again.
 pub(crate) fn changes_unique_key(table: &Table, expected: &Row, wanted: &Row) -> bool {
     let is_known = |(column, definition): (usize, &Column)| {
         !definition.is_writable() || expected.get(column).is_some_and(Option::is_some)
@@ -254,11 +281,12 @@ pub(crate) fn changes_unique_key(table: &Table, expected: &Row, wanted: &Row) ->
     unique_columns.any(changes) && table.columns.iter().enumerate().all(is_known)
 }
 
-/// The approximate size limit for an INSERT of many copies of a row. Servers reject statements that are too long.
+/// The approximate size limit for an INSERT of many copies of a row. Servers reject statements that
+/// are too long.
 const MAX_INSERT_BYTES: usize = 512 << 10;
 
-/// Splits `change` into pieces of at most `max_copies` copies that each fit into one statement. Calls `each` for every
-/// piece.
+/// Splits `change` into pieces of at most `max_copies` copies that each fit into one statement.
+/// Calls `each` for every piece.
 pub(super) fn split_copies(
     mut change: GuardedChange,
     max_copies: u64,

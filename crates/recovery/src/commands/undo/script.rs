@@ -1,9 +1,10 @@
 //! Writes an undo as a SQL script for MySQL, MariaDB and TiDB.
 //!
-//! The script must commit only if every statement found its row. This must hold even if the client continues after
-//! errors, as `source` does in an interactive `mysql`. A conditional COMMIT needs a stored procedure, and TiDB has
-//! none. So the script commits with `SET autocommit = 'ON'`. If a row was missing, it assigns an error text to
-//! `autocommit` instead. Every server rejects that value, and quotes it in its error message.
+//! The script must commit only if every statement found its row. This must hold even if the client
+//! continues after errors, as `source` does in an interactive `mysql`. A conditional COMMIT needs a
+//! stored procedure, and TiDB has none. So the script commits with `SET autocommit = 'ON'`. If a
+//! row was missing, it assigns an error text to `autocommit` instead. Every server rejects that
+//! value, and quotes it in its error message.
 
 use std::io::{self, Write};
 
@@ -19,7 +20,8 @@ use super::rows::{change_size, split_copies};
 use crate::error::Error;
 use crate::output::masks::Masks;
 
-/// The error text before and after the name of the missing row. Servers show at most 200 characters of the whole text.
+/// The error text before and after the name of the missing row. Servers show at most 200 characters
+/// of the whole text.
 const EXPLANATION: [&str; 2] = [
     "Nothing was changed: ",
     " is not as in the binlogs. Run reparo undo again, or read the first lines of this script",
@@ -29,7 +31,8 @@ const MAX_ROW_NAME: usize = 80;
 /// Up to this many rows, each has a statement of its own, which is easier to read and to edit.
 const MAX_SINGLE_ROWS: u64 = 20;
 
-/// The rows that the last statement has changed, or -1 if it has failed. TiDB also counts the rows of a failed statement.
+/// The rows that the last statement has changed, or -1 if it has failed. TiDB also counts the rows
+/// of a failed statement.
 const CHANGED_ROWS: &str = "IF(@@error_count = 0, ROW_COUNT(), -1)";
 
 /// Writes the script to `out`. `path` is only used in errors.
@@ -42,7 +45,8 @@ pub fn write(plan: &mut UndoPlan, out: &mut dyn Write, path: &str) -> Result<(),
     let skips = plan.rules.skip_conflicts;
     let is_small = plan.report().changed_rows() <= MAX_SINGLE_ROWS;
     let masks = plan.report().masks.clone();
-    let mut script = Script { out, masks: &masks, groups: GuardedGroups::new(None), skips, rows: 0 };
+    let mut script =
+        Script { out, masks: &masks, groups: GuardedGroups::new(None), skips, rows: 0 };
     plan.for_each_change(|net, change| {
         let may_skip = skips && !is_half(net, &change);
         if is_small || may_skip != script.skips {
@@ -68,28 +72,33 @@ fn write_header(plan: &UndoPlan, out: &mut dyn Write) -> io::Result<()> {
     };
     let conflicts = match plan.rules.skip_conflicts {
         true => {
-            "If a row has other values, the script names it and goes on. It stops and changes nothing if a statement fails, or if the row\n\
-                 -- exchanges a unique value with another one."
+            "If a row has other values, the script names it and goes on. It stops and changes \
+             nothing if a statement fails, or if the row\n\
+             -- exchanges a unique value with another one."
         }
         false => {
-            "If a row has other values, the script ends with an error that names it, and changes nothing. Then run reparo undo again\n\
-                  -- with -leave-conflicts: that script skips such rows."
+            "If a row has other values, the script ends with an error that names it, and changes \
+             nothing. Then run reparo undo again\n\
+             -- with -leave-conflicts: that script skips such rows."
         }
     };
     writeln!(
         out,
         "--\n-- {values}\n-- {conflicts}\n\
-         -- Foreign keys are not checked. Run the script in a new session, because it changes settings of the session."
+         -- Foreign keys are not checked. Run the script in a new session, because it changes \
+         settings of the session."
     )?;
     if plan.inserts_keyless_rows {
         writeln!(
             out,
-            "-- RUN THIS ONLY ONCE: it inserts rows into tables without a key, which accept them again each time."
+            "-- RUN THIS ONLY ONCE: it inserts rows into tables without a key, which accept them \
+             again each time."
         )?;
     }
     writeln!(
         out,
-        "{SESSION_SQL}SET autocommit = 0, @undo_missing = '', @undo_unchanged = 0, @undo_left = 0;\n{BEGIN_SQL};"
+        "{SESSION_SQL}SET autocommit = 0, @undo_missing = '', @undo_unchanged = 0, @undo_left = \
+         0;\n{BEGIN_SQL};"
     )
 }
 
@@ -139,7 +148,9 @@ impl Script<'_> {
             let query = (changes.len() > 1 && changes[0].expected.is_some())
                 .then(|| group.state_query(RowState::Wanted))
                 .flatten();
-            let Some(query) = query else { return self.require(&format!("{CHANGED_ROWS} = {count}"), &name) };
+            let Some(query) = query else {
+                return self.require(&format!("{CHANGED_ROWS} = {count}"), &name);
+            };
             writeln!(
                 self.out,
                 "SET @undo_rows = {CHANGED_ROWS}, @undo_bits = 0;\nSET @undo_bits = ({query});"
@@ -161,7 +172,8 @@ impl Script<'_> {
         writeln!(
             self.out,
             "SET @undo_missing = IF(@undo_rows >= 0 AND @@error_count = 0, @undo_missing, {name}), \
-             @undo_unchanged = @undo_unchanged + {count} - @undo_rows, @undo_left = @undo_left + IF(@undo_rows < {count}, {left}, 0);\n\
+             @undo_unchanged = @undo_unchanged + {count} - @undo_rows, @undo_left = @undo_left + \
+             IF(@undo_rows < {count}, {left}, 0);\n\
              SELECT {names} AS skipped FROM DUAL WHERE @undo_rows < {count} AND {left} > 0;"
         )
     }
@@ -171,8 +183,9 @@ impl Script<'_> {
         writeln!(self.out, "SET @undo_missing = IF({condition}, @undo_missing, {name});")
     }
 
-    /// Deletes rows of a keyless table. One statement deletes those of which all copies must go. Each row also has a
-    /// statement of its own, which reads the table only if the row was not among them.
+    /// Deletes rows of a keyless table. One statement deletes those of which all copies must go.
+    /// Each row also has a statement of its own, which reads the table only if the row was not
+    /// among them.
     fn write_search(&mut self, group: &GuardedGroup) -> io::Result<()> {
         let prints = group.fingerprints();
         let copies = group.changes()[0].copies;
@@ -195,15 +208,23 @@ impl Script<'_> {
     }
 
     /// Leaves the hashes of the deleted rows in `@undo_deleted`, or NULL if these are all.
-    fn delete_by_fingerprints(&mut self, group: &GuardedGroup, prints: &Fingerprints) -> io::Result<()> {
+    fn delete_by_fingerprints(
+        &mut self,
+        group: &GuardedGroup,
+        prints: &Fingerprints,
+    ) -> io::Result<()> {
         let copies = group.changes()[0].copies;
         let name = group_name(group, self.masks);
         let width = Fingerprints::HASH_DIGITS + 1;
-        let length = (0..group.changes().len()).filter_map(|index| prints.hash(index)).count() * width;
-        let hashes = |test: &str| format!("IFNULL(GROUP_CONCAT(IF(copies {test} {copies}, hash, NULL)), '')");
+        let length =
+            (0..group.changes().len()).filter_map(|index| prints.hash(index)).count() * width;
+        let hashes = |test: &str| {
+            format!("IFNULL(GROUP_CONCAT(IF(copies {test} {copies}, hash, NULL)), '')")
+        };
         writeln!(
             self.out,
-            "SET group_concat_max_len = {length};\nSET @undo_found = (SELECT CONCAT({}, '/', {}) FROM ({}) AS found);",
+            "SET group_concat_max_len = {length};\nSET @undo_found = (SELECT CONCAT({}, '/', {}) \
+             FROM ({}) AS found);",
             hashes("="),
             hashes("<>"),
             prints.count_query()
@@ -211,12 +232,16 @@ impl Script<'_> {
         self.require("@@error_count = 0", &name)?;
         writeln!(
             self.out,
-            "SET @undo_deleted = SUBSTRING_INDEX(@undo_found, '/', 1), @undo_others = SUBSTRING_INDEX(@undo_found, '/', -1);\n\
+            "SET @undo_deleted = SUBSTRING_INDEX(@undo_found, '/', 1), @undo_others = \
+             SUBSTRING_INDEX(@undo_found, '/', -1);\n\
              DELETE {} AND LOCATE({}, @undo_others) = 0;",
             prints.source(|_| true),
             prints.hash_sql()
         )?;
-        self.require(&format!("{CHANGED_ROWS} = (LENGTH(@undo_deleted) + 1) DIV {width} * {copies}"), &name)?;
+        self.require(
+            &format!("{CHANGED_ROWS} = (LENGTH(@undo_deleted) + 1) DIV {width} * {copies}"),
+            &name,
+        )?;
         writeln!(
             self.out,
             "SET @undo_deleted = IF(LENGTH(@undo_deleted) + 1 = {length}, NULL, @undo_deleted);"
@@ -231,14 +256,16 @@ impl Script<'_> {
         let result = match plan.rules.skip_conflicts {
             false => format!("IF(@undo_missing = '', {rows}, 0) AS changed_rows"),
             true => format!(
-                "IF(@undo_missing = '', {rows} - @undo_unchanged, 0) AS changed_rows, IF(@undo_missing = '', \
-                 CONCAT({planned} - @undo_unchanged, ' rows came back, ', {left} + @undo_left, ' are left'), 'Nothing was changed') AS result"
+                "IF(@undo_missing = '', {rows} - @undo_unchanged, 0) AS changed_rows, \
+                 IF(@undo_missing = '', CONCAT({planned} - @undo_unchanged, ' rows came back, ', \
+                 {left} + @undo_left, ' are left'), 'Nothing was changed') AS result"
             ),
         };
         writeln!(
             self.out,
             "-- This commits if no row was missing.\n\
-             SET autocommit = IF(@undo_missing = '', 'ON', CONCAT('{before}', LEFT(@undo_missing, {MAX_ROW_NAME}), '{after}'));\n\
+             SET autocommit = IF(@undo_missing = '', 'ON', CONCAT('{before}', LEFT(@undo_missing, \
+             {MAX_ROW_NAME}), '{after}'));\n\
              ROLLBACK;\n\
              SET autocommit = 1;\n\
              SELECT {result};"

@@ -69,8 +69,11 @@ impl Selector {
         if txn.chunk.before > 0 {
             return;
         }
-        let earlier_run =
-            self.unseen_runs.iter().enumerate().find_map(|(index, id)| Some((index, part_of_undo(txn, id)?)));
+        let earlier_run = self
+            .unseen_runs
+            .iter()
+            .enumerate()
+            .find_map(|(index, id)| Some((index, part_of_undo(txn, id)?)));
         self.role = match earlier_run {
             Some((index, part)) => {
                 if part.is_last {
@@ -79,7 +82,11 @@ impl Selector {
                 Some(Role::EarlierRun)
             }
             None if self.dependents.contains(&record_of(txn)) => Some(Role::Selected),
-            None => self.undo_id.as_ref().filter(|id| part_of_undo(txn, id).is_none()).map(|_| Role::Other),
+            None => self
+                .undo_id
+                .as_ref()
+                .filter(|id| part_of_undo(txn, id).is_none())
+                .map(|_| Role::Other),
         };
     }
 

@@ -33,7 +33,8 @@ pub struct UndoSettings {
     pub conflicts_through: Option<CommitTs>,
     /// Commit in the database after this many rows. None: one transaction.
     pub batch_rows: Option<usize>,
-    /// Start even if the database has an incomplete undo, or if the same undo has already run there.
+    /// Start even if the database has an incomplete undo, or if the same undo has already run
+    /// there.
     pub restart: bool,
     /// Undo only the changes that the undo with this id made in the database.
     pub undo_id: Option<String>,

@@ -32,8 +32,8 @@ pub(crate) struct FollowedTables {
 }
 
 impl FollowedTables {
-    /// Creates an instance that keeps following a keyless table after its columns change. The caller must convert such
-    /// rows to the current version before it counts their copies.
+    /// Creates an instance that keeps following a keyless table after its columns change. The
+    /// caller must convert such rows to the current version before it counts their copies.
     pub(crate) fn with_keyless_rows() -> Self {
         FollowedTables { follows_altered_keyless: true, ..FollowedTables::default() }
     }
@@ -63,7 +63,10 @@ impl FollowedTables {
 
     /// Returns the current version of each followed table that has no `loss_reason`.
     pub(crate) fn existing(&self) -> impl Iterator<Item = &TableRef> {
-        self.tables.values().filter(|table| table.loss_reason.is_none()).map(|table| &table.present_version)
+        self.tables
+            .values()
+            .filter(|table| table.loss_reason.is_none())
+            .map(|table| &table.present_version)
     }
 
     /// Adds a DDL. `is_in_range` says whether the DDL lies in the range to undo.
@@ -78,20 +81,26 @@ impl FollowedTables {
         let mut note_loss = |tables: &mut Self, table: &TableRef, cause: &'static str| {
             let name = crate::advice::flashback::full_name(&table.schema, &table.table.name);
             let followed = tables.tables.get_mut(&table.table.id);
-            if followed.is_some() || is_in_range && filter.allows(&table.schema, &table.table.name) {
+            if followed.is_some() || is_in_range && filter.allows(&table.schema, &table.table.name)
+            {
                 report.losses.push(Loss { table: name.clone(), cause, commit_ts });
             }
             if let Some(followed) = followed {
-                followed.loss_reason = Some(format!("{name} {cause} at {}", local_time(commit_ts.ts())));
+                followed.loss_reason =
+                    Some(format!("{name} {cause} at {}", local_time(commit_ts.ts())));
             }
         };
         for change in &ddl.changes {
             match change {
                 SchemaChange::DropTable(table) => note_loss(self, table, "was dropped"),
                 SchemaChange::DropDatabase { tables, .. } => {
-                    tables.iter().for_each(|table| note_loss(self, table, "was dropped with its database"));
+                    tables
+                        .iter()
+                        .for_each(|table| note_loss(self, table, "was dropped with its database"));
                 }
-                SchemaChange::TruncateTable { before, .. } => note_loss(self, before, "was truncated"),
+                SchemaChange::TruncateTable { before, .. } => {
+                    note_loss(self, before, "was truncated")
+                }
                 SchemaChange::DropPartitions { before, after } => {
                     note_loss(self, before, "lost partitions");
                     self.set_present_version(after);
@@ -130,8 +139,8 @@ impl FollowedTables {
         }
     }
 
-    /// Marks the rows of `plain` as lost after EXCHANGE PARTITION. `plain` now has the id of the partition, and its
-    /// former rows belong to the partitioned table.
+    /// Marks the rows of `plain` as lost after EXCHANGE PARTITION. `plain` now has the id of the
+    /// partition, and its former rows belong to the partitioned table.
     fn note_exchange(&mut self, plain: &TableRef, commit_ts: CommitTs) {
         let schema = &plain.schema;
         let name = &plain.table.name;
@@ -158,7 +167,9 @@ impl FollowedTables {
             if first_name != name {
                 report.notes.push(format!("{first_name} is now called {name}"));
             }
-            report.notes.extend(followed.conversions.notes.iter().map(|note| format!("{name}: {note}")));
+            report
+                .notes
+                .extend(followed.conversions.notes.iter().map(|note| format!("{name}: {note}")));
         }
         report.notes.sort();
     }
@@ -176,8 +187,9 @@ impl FollowedTables {
         }
     }
 
-    /// Converts an image to a row of the table's current version. If `exists` is true, the row is in the table now, so
-    /// columns that were added later get values, too. Otherwise these columns have no value.
+    /// Converts an image to a row of the table's current version. If `exists` is true, the row is
+    /// in the table now, so columns that were added later get values, too. Otherwise these columns
+    /// have no value.
     pub(crate) fn convert_image(
         &self,
         versions: &TableVersions,
@@ -200,8 +212,9 @@ impl FollowedTables {
 }
 
 impl FollowedTable {
-    /// Sets the current version. If its identifying columns differ from those of `first_version`, marks the rows as
-    /// impossible to undo, except in a keyless table with `follows_altered_keyless`.
+    /// Sets the current version. If its identifying columns differ from those of `first_version`,
+    /// marks the rows as impossible to undo, except in a keyless table with
+    /// `follows_altered_keyless`.
     fn set_present_version(&mut self, table: &TableRef, follows_altered_keyless: bool) {
         if Arc::ptr_eq(&self.present_version.table, &table.table)
             && self.present_version.schema == table.schema
@@ -215,11 +228,13 @@ impl FollowedTable {
             return;
         }
         let name = format!("{}.{}", table.schema, table.table.name);
-        let hint = if follows_altered_keyless { "" } else { "; only changes after that can be undone" };
+        let hint =
+            if follows_altered_keyless { "" } else { "; only changes after that can be undone" };
         self.loss_reason = match (&self.first_version.key, &present.key) {
             (None, None) if follows_altered_keyless => None,
             (None, None) => Some(format!(
-                "{name} has no key, and its columns changed, so its rows cannot be found again{hint}"
+                "{name} has no key, and its columns changed, so its rows cannot be found \
+                 again{hint}"
             )),
             _ => {
                 let from = self.first_version.key_text();

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use binlog_catalog::meta::{job_history_range, objects_of_job};
 use binlog_catalog::{
-    ChangeKind, Chunk, ColumnType, Event, Interpreted, Interpreter, Row, RowChange, Start, TableBuilder,
-    TableRef, Transaction, Value,
+    ChangeKind, Chunk, ColumnType, Event, Interpreted, Interpreter, Row, RowChange, Start,
+    TableBuilder, TableRef, Transaction, Value,
 };
 use binlog_changes::MemoryLimits;
 use binlog_database::{Destination, MySqlDestination, Session};
@@ -30,7 +30,8 @@ use crate::selection::condition::Condition;
 
 pub(super) fn events(name: &str) -> Vec<Event> {
     let (start, end) = job_history_range();
-    let jobs = fixtures::meta(name).unwrap().into_iter().filter(|(key, _)| (&start..&end).contains(&key));
+    let jobs =
+        fixtures::meta(name).unwrap().into_iter().filter(|(key, _)| (&start..&end).contains(&key));
     let objects: Vec<_> = jobs.flat_map(|(_, json)| objects_of_job(&json).unwrap()).collect();
     let complete = objects.iter().map(|o| o.schema_version).max().unwrap_or(0);
     let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(0)));
@@ -59,7 +60,9 @@ pub(super) fn events(name: &str) -> Vec<Event> {
     for (commit_ts, start_ts, body) in records {
         let start_ts = StartTs::new(start_ts as u64);
         let commit_ts = CommitTs::new(commit_ts as u64);
-        if let Interpreted::Event(event) = interpreter.interpret(start_ts, commit_ts, &body).unwrap() {
+        if let Interpreted::Event(event) =
+            interpreter.interpret(start_ts, commit_ts, &body).unwrap()
+        {
             events.extend(binlog_pull::filter_event(event, &filter));
         }
     }
@@ -75,7 +78,12 @@ pub(super) fn scope(after: CommitTs, through: CommitTs) -> UndoScope {
     UndoScope { range: Range { after, through }, filter, ..UndoScope::default() }
 }
 
-pub(super) fn undo_of(events: &[Event], scope: UndoScope, seen: CommitTs, limits: MemoryLimits) -> UndoPlan {
+pub(super) fn undo_of(
+    events: &[Event],
+    scope: UndoScope,
+    seen: CommitTs,
+    limits: MemoryLimits,
+) -> UndoPlan {
     let after = scope.range.after;
     let mut undo = UndoBuilder::new(scope, limits);
     for event in events.iter().filter(|e| e.commit_ts() > after && e.commit_ts() <= seen) {
@@ -133,15 +141,23 @@ fn run(server: &SqlServer, sql: &str) {
 }
 
 /// Tables and columns that both have, for DDL is not undone; tables that came since must be empty.
-pub(super) fn common(expected: &DatabaseContents, mut actual: DatabaseContents) -> DatabaseContents {
+pub(super) fn common(
+    expected: &DatabaseContents,
+    mut actual: DatabaseContents,
+) -> DatabaseContents {
     actual.tables.retain(|name, table| {
         let known = expected.tables.contains_key(name);
         assert!(known || table.rows.is_empty(), "{name:?} has rows that were to go");
         if let Some(old) = expected.tables.get(name) {
-            let place = |column: &String| table.columns.iter().position(|c| c == column).expect("the column");
+            let place = |column: &String| {
+                table.columns.iter().position(|c| c == column).expect("the column")
+            };
             let kept: Vec<usize> = old.columns.iter().map(place).collect();
-            let rows =
-                table.rows.iter().map(|row| kept.iter().map(|at| row[*at].clone()).collect()).collect();
+            let rows = table
+                .rows
+                .iter()
+                .map(|row| kept.iter().map(|at| row[*at].clone()).collect())
+                .collect();
             *table = TableContents::new(old.columns.clone(), rows);
         }
         known
@@ -188,7 +204,8 @@ async fn rows_of_every_type_are_undone() {
     let mut expected = fixtures::contents("types", "mid").unwrap();
     expected.tables.retain(|(schema, _), _| schema == "types");
     // MySQL writes JSON as another text than TiDB.
-    let comparison = Comparison::with_mariadb().numeric("types", "floats", "d").json("types", "jsons", "j");
+    let comparison =
+        Comparison::with_mariadb().numeric("types", "floats", "d").json("types", "jsons", "j");
     for server in servers(&events, through).await {
         run(&server, &sql_of(&mut plan));
         let mut actual = server.dump_all().unwrap();
@@ -199,8 +216,9 @@ async fn rows_of_every_type_are_undone() {
 
 /// The transaction of the mistaken DELETE of the capture.
 fn mistake(events: &[Event]) -> (&Transaction, usize) {
-    let deletes =
-        |txn: &Transaction| txn.changes.iter().filter(|c| matches!(c.kind, ChangeKind::Delete(_))).count();
+    let deletes = |txn: &Transaction| {
+        txn.changes.iter().filter(|c| matches!(c.kind, ChangeKind::Delete(_))).count()
+    };
     let txns = events.iter().filter_map(|e| match e {
         Event::Transaction(txn)
             if txn.commit_ts > mark("seed", "before_delete")
@@ -226,7 +244,9 @@ async fn a_single_transaction_is_undone() {
     for server in servers(&events, before_drop).await {
         let schema = &txn.changes[0].table;
         let count = || {
-            server.sql(&format!("SELECT COUNT(*) FROM `{}`.`{}`", schema.schema, schema.table.name)).unwrap()
+            server
+                .sql(&format!("SELECT COUNT(*) FROM `{}`.`{}`", schema.schema, schema.table.name))
+                .unwrap()
         };
         let without = count();
         let sql = sql_of(&mut plan);
@@ -274,7 +294,10 @@ async fn unexpected_rows_stop_the_whole_undo() {
             error.contains("Nothing was changed: ") && error.contains(" is not as in the binlogs"),
             "{error}"
         );
-        assert!(error.contains("the first lines of this script'"), "the explanation is cut off: {error}");
+        assert!(
+            error.contains("the first lines of this script'"),
+            "the explanation is cut off: {error}"
+        );
         assert_same(&before, &server.dump_all().unwrap(), &Comparison::exact());
     }
 }
@@ -291,7 +314,13 @@ async fn a_client_that_continues_after_an_error_changes_nothing() {
     for server in servers(&events, through).await {
         let mut session = Session::open(&destination(&server)).await.unwrap();
         let table = plan.report().tables.keys().next().unwrap();
-        assert!(session.execute(&format!("DELETE FROM {table} ORDER BY id DESC LIMIT 1")).await.unwrap() > 0);
+        assert!(
+            session
+                .execute(&format!("DELETE FROM {table} ORDER BY id DESC LIMIT 1"))
+                .await
+                .unwrap()
+                > 0
+        );
         let before = server.dump_all().unwrap();
         let mut errors = 0;
         for statement in sql.split_inclusive(";\n") {
@@ -342,13 +371,17 @@ fn a_condition_selects_rows() {
     let through = mark("txn", "t006");
     let only = |condition: &str| {
         let mut scope = scope(after, through);
-        scope.filter = TableFilter::new(&[], &[("bank".into(), "accounts".into())], &[], &[]).unwrap();
+        scope.filter =
+            TableFilter::new(&[], &[("bank".into(), "accounts".into())], &[], &[]).unwrap();
         scope.condition = Some(Condition::parse(condition).unwrap());
         undo_of(&events, scope, through, MemoryLimits::default()).report().clone()
     };
     let all = only("id > 0");
     let one = only("id = 1");
-    assert!(all.selected_changes > one.selected_changes && one.selected_changes > 0, "{all}\n{one}");
+    assert!(
+        all.selected_changes > one.selected_changes && one.selected_changes > 0,
+        "{all}\n{one}"
+    );
     let rows: u64 = one.tables.values().map(RowCounts::total).sum();
     assert!(rows <= 1, "{one}");
 }
@@ -373,8 +406,9 @@ fn a_script_has_the_settings_that_its_literals_need() {
 
 #[test]
 fn keyless_rows_that_came_back_are_conflicts() {
-    let table =
-        TableBuilder::new(TableId(1), "log", SchemaVersion(1)).column("id", ColumnType::int()).build();
+    let table = TableBuilder::new(TableId(1), "log", SchemaVersion(1))
+        .column("id", ColumnType::int())
+        .build();
     let table = TableRef { schema: "shop".into(), table: Arc::new(table) };
     let transaction = |commit_ts, kind: fn(Row) -> ChangeKind| {
         Event::Transaction(Transaction {
@@ -382,7 +416,10 @@ fn keyless_rows_that_came_back_are_conflicts() {
             commit_ts: CommitTs::new(commit_ts),
             schema_version: SchemaVersion(1),
             chunk: Chunk::WHOLE,
-            changes: vec![RowChange { table: table.clone(), kind: kind(vec![Some(Value::Int(1))]) }],
+            changes: vec![RowChange {
+                table: table.clone(),
+                kind: kind(vec![Some(Value::Int(1))]),
+            }],
         })
     };
     let events = [transaction(10, ChangeKind::Delete), transaction(20, ChangeKind::Insert)];
@@ -398,7 +435,8 @@ fn keyless_rows_that_came_back_are_conflicts() {
 #[tokio::test]
 async fn purged_binlogs_are_a_gap_in_the_report() {
     let dir = tempfile::tempdir().unwrap();
-    let mut options = Options::new(ClusterId(7), NodeId::new("pump-1").unwrap(), SystemClock::handle());
+    let mut options =
+        Options::new(ClusterId(7), NodeId::new("pump-1").unwrap(), SystemClock::handle());
     options.oracle_ts = CommitTs::MAX;
     let store = Store::open(dir.path(), options).unwrap();
     store.write(Write::Fake(CommitTs::new(100))).unwrap();
@@ -430,9 +468,13 @@ async fn purged_binlogs_are_a_gap_in_the_report() {
     assert!(matches!(unknown, Error::Undo(UndoError::Unknown { .. })), "{unknown}");
     let of_transaction =
         UndoSettings { transactions: vec![crate::TransactionId::Either(7)], ..settings.clone() };
-    let unknown = undo(&of_transaction, &Context::default(), &mut ActionLog::new(None)).await.unwrap_err();
+    let unknown =
+        undo(&of_transaction, &Context::default(), &mut ActionLog::new(None)).await.unwrap_err();
     assert!(
-        matches!(unknown, Error::Undo(UndoError::UnknownTransaction { ts: crate::TransactionId::Either(7) })),
+        matches!(
+            unknown,
+            Error::Undo(UndoError::UnknownTransaction { ts: crate::TransactionId::Either(7) })
+        ),
         "{unknown}"
     );
 

@@ -1,8 +1,9 @@
-//! The undo table, which records each undo in the destination. Every transaction of an undo also updates the progress
-//! in this table. So after a crash or a lost connection, reparo knows exactly what is done.
+//! The undo table, which records each undo in the destination. Every transaction of an undo also
+//! updates the progress in this table. So after a crash or a lost connection, reparo knows exactly
+//! what is done.
 //!
-//! The pumps receive the binlogs of these transactions, too. Each one begins with the update of the undo table, which
-//! contains the undo's id. That is how `-of-undo` finds all changes of an undo.
+//! The pumps receive the binlogs of these transactions, too. Each one begins with the update of the
+//! undo table, which contains the undo's id. That is how `-of-undo` finds all changes of an undo.
 
 use std::time::Duration;
 
@@ -29,7 +30,8 @@ pub(super) struct UndoPart {
     pub(super) is_last: bool,
 }
 
-/// `None`: the transaction is no part of the undo with this id. `txn` must be the first chunk of the transaction.
+/// `None`: the transaction is no part of the undo with this id. `txn` must be the first chunk of
+/// the transaction.
 pub(super) fn part_of_undo(txn: &Transaction, id: &str) -> Option<UndoPart> {
     txn.changes.iter().find_map(|change| {
         let (ChangeKind::Update { after: row, .. } | ChangeKind::Insert(row) | ChangeKind::Delete(row)) = &change.kind;
@@ -81,45 +83,52 @@ impl UndoTable {
         UNDO.exists(&mut self.session).await.map_err(table_error)
     }
 
-    /// Returns the undos that are incomplete, but have committed some of their parts. The newest one comes first.
+    /// Returns the undos that are incomplete, but have committed some of their parts. The newest
+    /// one comes first.
     pub(super) async fn read_unfinished(&mut self) -> Result<Vec<UndoProgress>, Error> {
         self.read("WHERE state = 'running' AND done_changes > 0 ORDER BY started_utc DESC").await
     }
 
     /// Returns the runs of an undo that have come to their end, but have left some rows.
-    pub(super) async fn read_runs_with_rest(&mut self, selection: &str) -> Result<Vec<UndoProgress>, Error> {
+    pub(super) async fn read_runs_with_rest(
+        &mut self,
+        selection: &str,
+    ) -> Result<Vec<UndoProgress>, Error> {
         self.read(&format!("WHERE {HAS_REST} AND {}", equals_selection(selection))).await
     }
 
     async fn read(&mut self, clauses: &str) -> Result<Vec<UndoProgress>, Error> {
-        let columns = "id, selection, through_ts, conflicts_through_ts, plan_digest, total_changes, done_changes, \
-                       skipped_changes, take_back";
+        let columns = "id, selection, through_ts, conflicts_through_ts, plan_digest, \
+                       total_changes, done_changes, skipped_changes, take_back";
         let rows = UNDO.select(&mut self.session, columns, clauses).await.map_err(table_error)?;
         let unreadable = |row| UndoError::TableUnreadable { row: format!("{row:?}") }.into();
         rows.iter().map(|row| progress_of_row(row).ok_or_else(|| unreadable(row))).collect()
     }
 
-    /// Whether an undo of these changes has changed rows, and is complete, interrupted or taken back.
+    /// Whether an undo of these changes has changed rows, and is complete, interrupted or taken
+    /// back.
     pub(super) async fn has_changed_rows(&mut self, selection: &str) -> Result<bool, Error> {
         if !self.exists().await? {
             return Ok(false);
         }
-        let condition = format!("done_changes > 0 AND NOT ({HAS_REST}) AND {}", equals_selection(selection));
+        let condition =
+            format!("done_changes > 0 AND NOT ({HAS_REST}) AND {}", equals_selection(selection));
         let sql = format!("SELECT COUNT(*) FROM {} WHERE {condition}", self.name);
         Ok(self.session.fetch_number(&sql).await.map_err(table_error)? > 0)
     }
 
-    /// Returns how many changes of an undo are done, and how many of them are skipped. None: the table does not know
-    /// the undo.
+    /// Returns how many changes of an undo are done, and how many of them are skipped. None: the
+    /// table does not know the undo.
     ///
-    /// Uses a locking read, because a transaction of a lost connection may still commit. Sends one request, so that a
-    /// retry repeats all statements.
+    /// Uses a locking read, because a transaction of a lost connection may still commit. Sends one
+    /// request, so that a retry repeats all statements.
     pub(super) async fn read_done(&mut self, id: &str) -> Result<Option<(u64, u64)>, Error> {
         if !self.exists().await? {
             return Ok(None);
         }
         let sql = format!(
-            "{BEGIN_SQL}; SELECT done_changes, skipped_changes FROM {} WHERE id = {} FOR UPDATE; COMMIT",
+            "{BEGIN_SQL}; SELECT done_changes, skipped_changes FROM {} WHERE id = {} FOR UPDATE; \
+             COMMIT",
             self.name,
             self.session.text_literal(id)
         );
@@ -132,16 +141,17 @@ impl UndoTable {
         }
     }
 
-    /// Records the start of an undo. Marks these running undos as abandoned, so that they cannot resume: those that
-    /// have changed nothing, the one in `taken_back`, and with `may_repeat` those with the same selection. `taken_back`
-    /// has the id of the undo to take back, and its count of done changes when we last read it.
+    /// Records the start of an undo. Marks these running undos as abandoned, so that they cannot
+    /// resume: those that have changed nothing, the one in `taken_back`, and with `may_repeat`
+    /// those with the same selection. `taken_back` has the id of the undo to take back, and its
+    /// count of done changes when we last read it.
     ///
-    /// Some servers lack `GET_LOCK`, so two undos may run this concurrently. Each inserts its own row before it looks
-    /// for others, so at least one of them sees the other.
+    /// Some servers lack `GET_LOCK`, so two undos may run this concurrently. Each inserts its own
+    /// row before it looks for others, so at least one of them sees the other.
     ///
     /// # Errors
-    /// [`UndoError::AlreadyRun`] if the same undo has already changed rows and `may_repeat` is false.
-    /// [`UndoError::TakenOver`] if the undo to take back has made progress since.
+    /// [`UndoError::AlreadyRun`] if the same undo has already changed rows and `may_repeat` is
+    /// false. [`UndoError::TakenOver`] if the undo to take back has made progress since.
     pub(super) async fn save_start(
         &mut self,
         undo: &UndoProgress,
@@ -152,15 +162,16 @@ impl UndoTable {
         let selection = text_literal(&undo.selection);
         let take_back = text_literal(&undo.take_back);
         let sql = format!(
-            "INSERT INTO {} VALUES ('{id}', 'running', USER(), UTC_TIMESTAMP(), {selection}, {through}, {conflicts_through}, '{plan_digest}', \
-             {total}, 0, 0, {take_back})",
+            "INSERT INTO {} VALUES ('{id}', 'running', USER(), UTC_TIMESTAMP(), {selection}, \
+             {through}, {conflicts_through}, '{plan_digest}', {total}, 0, 0, {take_back})",
             self.name
         );
         self.execute(&sql).await?;
         let result = self.end_other_undos(undo, taken_back, may_repeat).await;
         if result.is_err() {
             // If this fails, too, the next undo marks the row as abandoned.
-            let sql = format!("ROLLBACK; UPDATE {} SET state = 'abandoned' WHERE id = '{id}'", self.name);
+            let sql =
+                format!("ROLLBACK; UPDATE {} SET state = 'abandoned' WHERE id = '{id}'", self.name);
             let _ = self.session.execute(&sql).await;
         }
         result
@@ -176,27 +187,34 @@ impl UndoTable {
         let own_id = &undo.id;
         let selection = equals_selection(&undo.selection);
         self.execute(BEGIN_SQL).await?;
-        // If another undo is committing its first part, this UPDATE waits for it. So it must run before the check
-        // below.
+        // If another undo is committing its first part, this UPDATE waits for it. So it must run
+        // before the check below.
         self.execute(&format!(
-            "UPDATE {name} SET state = 'abandoned' WHERE state = 'running' AND done_changes = 0 AND id <> '{own_id}'"
+            "UPDATE {name} SET state = 'abandoned' WHERE state = 'running' AND done_changes = 0 \
+             AND id <> '{own_id}'"
         ))
         .await?;
         if may_repeat {
             let sql = format!(
-                "UPDATE {name} SET state = 'abandoned' WHERE (state = 'running' OR {HAS_REST}) AND id <> '{own_id}' AND {selection}"
+                "UPDATE {name} SET state = 'abandoned' WHERE (state = 'running' OR {HAS_REST}) AND \
+                 id <> '{own_id}' AND {selection}"
             );
             self.execute(&sql).await?;
         } else {
-            // A no-op UPDATE counts the latest committed rows. A SELECT could read the transaction's older snapshot.
-            let sql = format!("UPDATE {name} SET state = state WHERE done_changes > 0 AND {selection}");
+            // A no-op UPDATE counts the latest committed rows. A SELECT could read the
+            // transaction's older snapshot.
+            let sql =
+                format!("UPDATE {name} SET state = state WHERE done_changes > 0 AND {selection}");
             if self.execute(&sql).await? > undo.earlier_runs.len() as u64 {
-                return Err(UndoError::AlreadyRun { selection: selection_text(&undo.selection) }.into());
+                return Err(
+                    UndoError::AlreadyRun { selection: selection_text(&undo.selection) }.into()
+                );
             }
         }
         if let Some((id, done)) = taken_back {
             let sql = format!(
-                "UPDATE {name} SET state = IF(state = 'running' OR {HAS_REST}, 'abandoned', state) WHERE id = {} AND done_changes = {done}",
+                "UPDATE {name} SET state = IF(state = 'running' OR {HAS_REST}, 'abandoned', state) \
+                 WHERE id = {} AND done_changes = {done}",
                 self.session.text_literal(id)
             );
             if self.execute(&sql).await? == 0 {
@@ -209,8 +227,8 @@ impl UndoTable {
     /// Begins a transaction of the undo, and writes the progress `after` as its first change.
     ///
     /// # Errors
-    /// [`UndoError::TakenOver`] if the saved progress differs from `before`, or the undo is no longer marked as
-    /// running.
+    /// [`UndoError::TakenOver`] if the saved progress differs from `before`, or the undo is no
+    /// longer marked as running.
     pub(super) async fn begin_part(
         &mut self,
         before: &UndoProgress,
@@ -219,7 +237,8 @@ impl UndoTable {
         self.execute(BEGIN_SQL).await?;
         let state = if after.is_finished() { "finished" } else { "running" };
         let sql = format!(
-            "UPDATE {} SET state = '{state}', done_changes = {} WHERE id = {} AND state = 'running' AND done_changes = {}",
+            "UPDATE {} SET state = '{state}', done_changes = {} WHERE id = {} AND state = \
+             'running' AND done_changes = {}",
             self.name,
             after.done,
             self.session.text_literal(&before.id),
@@ -240,8 +259,11 @@ impl UndoTable {
         let skipped = after.skipped + if after.is_finished() { after.left_out } else { 0 };
         if skipped != undo.skipped {
             let id = self.session.text_literal(&undo.id);
-            self.execute(&format!("UPDATE {} SET skipped_changes = {skipped} WHERE id = {id}", self.name))
-                .await?;
+            self.execute(&format!(
+                "UPDATE {} SET skipped_changes = {skipped} WHERE id = {id}",
+                self.name
+            ))
+            .await?;
         }
         undo.unconfirmed = after.done - undo.done;
         self.execute("COMMIT").await?;
@@ -249,11 +271,11 @@ impl UndoTable {
         Ok(())
     }
 
-    /// Rolls back after an error, and reloads the progress into `undo`. The transaction may have committed despite the
-    /// error.
+    /// Rolls back after an error, and reloads the progress into `undo`. The transaction may have
+    /// committed despite the error.
     pub(super) async fn settle(&mut self, undo: &mut UndoProgress) -> Result<(), Error> {
-        // Ignore errors: if the connection is lost, the next statement reconnects, and the server ends the old
-        // connection first.
+        // Ignore errors: if the connection is lost, the next statement reconnects, and the server
+        // ends the old connection first.
         let _ = self.session.execute("ROLLBACK").await;
         let (done, skipped) = self.read_done(&undo.id).await?.ok_or(UndoError::TakenOver)?;
         undo.done = done;
@@ -262,14 +284,18 @@ impl UndoTable {
         Ok(())
     }
 
-    /// Like [`UndoTable::settle`], after a signal. The connection may be in the middle of a statement.
+    /// Like [`UndoTable::settle`], after a signal. The connection may be in the middle of a
+    /// statement.
     ///
     /// # Errors
     /// [`UndoError::Signal`] if the undo is not complete.
-    pub(super) async fn settle_after_signal(&mut self, undo: &mut UndoProgress) -> Result<(), Error> {
+    pub(super) async fn settle_after_signal(
+        &mut self,
+        undo: &mut UndoProgress,
+    ) -> Result<(), Error> {
         self.session.abandon_statement();
-        // If `settle` fails after COMMIT was sent, `undo.unconfirmed` stays set. If COMMIT was not sent, the server
-        // rolls back.
+        // If `settle` fails after COMMIT was sent, `undo.unconfirmed` stays set. If COMMIT was not
+        // sent, the server rolls back.
         let _ = timeout(SETTLE_TIMEOUT, self.settle(undo)).await;
         if undo.is_finished() { Ok(()) } else { Err(UndoError::Signal.into()) }
     }
@@ -277,7 +303,8 @@ impl UndoTable {
 
 /// Reads a row of the table, with the columns in the order of [`UndoTable::read`].
 fn progress_of_row(row: &[Option<String>]) -> Option<UndoProgress> {
-    let [id, selection, through, conflicts_through, plan_digest, total, done, skipped, take_back] = row
+    let [id, selection, through, conflicts_through, plan_digest, total, done, skipped, take_back] =
+        row
     else {
         return None;
     };
@@ -320,13 +347,20 @@ mod fuzz {
 
     fn undo_row(data: &[u8]) {
         let Some(undo) = progress_of_row(&row_of(data)) else { return };
-        assert!(undo.total.checked_sub(undo.done).is_some(), "a resumed undo counts its remaining changes");
-        let _ = (selection_text(&undo.selection), undo.explain(UndoError::Signal.into(), "").to_string());
+        assert!(
+            undo.total.checked_sub(undo.done).is_some(),
+            "a resumed undo counts its remaining changes"
+        );
+        let _ = (
+            selection_text(&undo.selection),
+            undo.explain(UndoError::Signal.into(), "").to_string(),
+        );
     }
 
     #[test]
     fn no_row_of_the_undo_table_makes_reparo_panic() {
-        let real = b"a1\tafter 471404056896339968, through 471404056896339999, tables a.b\t9\t10\tf0\t30\t20\t1\treparo undo";
+        let real = b"a1\tafter 471404056896339968, through 471404056896339999, tables \
+                    a.b\t9\t10\tf0\t30\t20\t1\treparo undo";
         assert!(progress_of_row(&row_of(real)).is_some());
         drive::drive(&[("undo_row", undo_row)], &[real.to_vec()]);
     }

@@ -1,4 +1,5 @@
-//! Tracks the values of rows in unique indexes. The undo can only restore such a value while no other row holds it.
+//! Tracks the values of rows in unique indexes. The undo can only restore such a value while no
+//! other row holds it.
 
 use std::collections::{HashMap, HashSet};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -18,8 +19,9 @@ pub(super) struct UniqueValueChange {
     pub(super) gained: Option<u64>,
 }
 
-/// Returns the old and the new value for each unique index that `change` affects. Skips the row's key, which never
-/// changes. Also skips indexes on generated columns, whose values are not in the binlogs.
+/// Returns the old and the new value for each unique index that `change` affects. Skips the row's
+/// key, which never changes. Also skips indexes on generated columns, whose values are not in the
+/// binlogs.
 pub(super) fn unique_value_changes(change: &GuardedChange) -> Vec<UniqueValueChange> {
     let table = &*change.table.table;
     if table.indexes.iter().all(|index| index.primary || !index.unique) {
@@ -27,7 +29,8 @@ pub(super) fn unique_value_changes(change: &GuardedChange) -> Vec<UniqueValueCha
     }
     let key = table.key_columns();
     let is_key = |index: &Index| {
-        key.as_ref().is_some_and(|key| key.iter().eq(index.columns.iter().map(|column| &column.offset)))
+        key.as_ref()
+            .is_some_and(|key| key.iter().eq(index.columns.iter().map(|column| &column.offset)))
     };
     let unique_indexes = table
         .indexes
@@ -36,7 +39,11 @@ pub(super) fn unique_value_changes(change: &GuardedChange) -> Vec<UniqueValueCha
         .filter(|(_, index)| index.unique && !index.primary && !is_key(index));
     let changes = unique_indexes.map(|(position, index)| {
         let hash = |row: &Option<Row>| row.as_ref().and_then(|row| hash_of(table, index, row));
-        UniqueValueChange { index: position, lost: hash(&change.expected), gained: hash(&change.wanted) }
+        UniqueValueChange {
+            index: position,
+            lost: hash(&change.expected),
+            gained: hash(&change.wanted),
+        }
     });
     changes.filter(|change| change.lost != change.gained).collect()
 }
@@ -46,7 +53,8 @@ fn hash_of(table: &Table, index: &Index, row: &Row) -> Option<u64> {
     let mut hasher = DefaultHasher::new();
     (table.id.0, index.id).hash(&mut hasher);
     for index_column in &index.columns {
-        let column = table.columns.get(index_column.offset).filter(|column| !column.is_generated())?;
+        let column =
+            table.columns.get(index_column.offset).filter(|column| !column.is_generated())?;
         let prefix = index_column.prefix.map_or(usize::MAX, |length| length as usize);
         match row.get(index_column.offset)?.as_ref()? {
             Value::Null => return None,
@@ -70,9 +78,12 @@ fn hash_of(table: &Table, index: &Index, row: &Row) -> Option<u64> {
     Some(hasher.finish())
 }
 
-/// Extends `blocked` with all rows that need a unique value of a blocked row, transitively. A blocked row is not
-/// changed, so it never frees its values.
-pub(super) fn with_rows_that_wait(changes: &[GuardedChange], mut blocked: HashSet<usize>) -> HashSet<usize> {
+/// Extends `blocked` with all rows that need a unique value of a blocked row, transitively. A
+/// blocked row is not changed, so it never frees its values.
+pub(super) fn with_rows_that_wait(
+    changes: &[GuardedChange],
+    mut blocked: HashSet<usize>,
+) -> HashSet<usize> {
     let values: Vec<_> = changes.iter().map(unique_value_changes).collect();
     let mut waiting_rows: HashMap<u64, usize> = HashMap::new();
     for (index, values) in values.iter().enumerate() {
@@ -128,7 +139,9 @@ mod tests {
             panic!("one index changes")
         };
         assert_eq!((change.index, change.lost == change.gained), (1, false));
-        let [inserted] = changes(&table, None, row("x", None))[..] else { panic!("NULL is not unique") };
+        let [inserted] = changes(&table, None, row("x", None))[..] else {
+            panic!("NULL is not unique")
+        };
         assert_eq!((inserted.lost, inserted.gained), (None, change.lost));
         assert_eq!(changes(&table, row("x", Some(1)), row("x ", Some(1))), []);
         assert_eq!(changes(&table, row("x", None), row("X", None)).len(), 1);

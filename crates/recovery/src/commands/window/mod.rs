@@ -1,5 +1,5 @@
-//! `reparo window`: shows what can be restored. Lists each pump's binlogs and gaps, and how far each full backup can be
-//! rolled forward.
+//! `reparo window`: shows what can be restored. Lists each pump's binlogs and gaps, and how far
+//! each full backup can be rolled forward.
 
 mod report;
 
@@ -14,26 +14,29 @@ use crate::error::Error;
 
 pub use report::{BackupWindow, Window};
 
-/// Compares the ranges that the pumps hold with the positions of the backups. Changes nothing. A path is a
-/// backup, or a directory with several.
+/// Compares the ranges that the pumps hold with the positions of the backups. Changes nothing. A
+/// path is a backup, or a directory with several.
 ///
 /// # Errors
 /// [`Error`] if the source cannot be read, or if a path neither is a backup nor contains one.
 pub async fn window(range: &RangeSettings, backups: &[PathBuf]) -> Result<Window, Error> {
     let source = CommonFlags::of_report(range).source;
     let names_backups = !backups.is_empty();
-    // Report an unreachable pump instead of failing. For stores, see `CheckedRange::open_with_gaps`.
+    // Report an unreachable pump instead of failing. For stores, see
+    // `CheckedRange::open_with_gaps`.
     let allow_gaps = range.allow_gaps || !range.source.has_stores();
     let range = RangeSettings { allow_gaps, ..range.clone() };
     let feed = RangeFeed::open(&range).await?;
     let paths = backups.to_vec();
     let backups = tokio::task::spawn_blocking(move || read_backups(&paths)).await;
-    let backups = backups.map_err(|_| Error::ReaderPanicked { position: feed.newest_commit_ts() })??;
+    let backups =
+        backups.map_err(|_| Error::ReaderPanicked { position: feed.newest_commit_ts() })??;
     let complete_ranges = feed.complete_ranges();
     let through = complete_ranges.last().map_or(feed.newest_commit_ts(), |range| range.through);
     let mut notes = feed.notes(Range { after: through, through });
     if let RangeFeed::Pumps(pumps) = &feed {
-        // A pump that does not answer has no holding, so say why the ranges are incomplete. Replicas have this note already.
+        // A pump that does not answer has no holding, so say why the ranges are incomplete.
+        // Replicas have this note already.
         for UnreachablePump { host, message, .. } in &pumps.unreachable {
             let note = format!("note: pump {host} is not read: {message}");
             if !notes.contains(&note) {
@@ -45,7 +48,9 @@ pub async fn window(range: &RangeSettings, backups: &[PathBuf]) -> Result<Window
         .into_iter()
         .map(|(path, backup)| match backup {
             Ok(backup) => connect(path, backup, &feed),
-            Err(error) => BackupWindow { path, backup: None, range: None, problem: Some(error.to_string()) },
+            Err(error) => {
+                BackupWindow { path, backup: None, range: None, problem: Some(error.to_string()) }
+            }
         })
         .collect();
     windows.sort_by_key(|window| window.backup.as_ref().map(|backup| backup.tso));
@@ -92,9 +97,9 @@ fn connect(path: PathBuf, backup: Backup, feed: &RangeFeed) -> BackupWindow {
     let problem = |text: String| (None, Some(text));
     let cluster = feed.cluster();
     let (range, problem) = match (&backup.cluster, &backup.kind) {
-        (Some(other), _) if cluster.0 != 0 && *other != cluster => {
-            problem(format!("it is a backup of cluster {other}, but the binlogs are from cluster {cluster}"))
-        }
+        (Some(other), _) if cluster.0 != 0 && *other != cluster => problem(format!(
+            "it is a backup of cluster {other}, but the binlogs are from cluster {cluster}"
+        )),
         (_, BackupKind::Br { is_incremental: true, .. }) => {
             problem("it is incremental. Name the full backup that it continues".to_owned())
         }
@@ -102,7 +107,8 @@ fn connect(path: PathBuf, backup: Backup, feed: &RangeFeed) -> BackupWindow {
             let (range, error) = feed.complete_after(backup.tso);
             let text = error.map(|error| error.to_string());
             if range.is_empty() {
-                let newer = "it is newer than all binlogs, so it can only be restored as it is".to_owned();
+                let newer =
+                    "it is newer than all binlogs, so it can only be restored as it is".to_owned();
                 problem(text.unwrap_or(newer))
             } else {
                 (Some(range), text)

@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 use crate::advice::common_flags::CommonFlags;
 use crate::advice::suggestions;
 
-/// A range reaches the present if it ends within this time of the newest binlog. Some lag is normal, because an idle
-/// pump advances only every few seconds.
+/// A range reaches the present if it ends within this time of the newest binlog. Some lag is
+/// normal, because an idle pump advances only every few seconds.
 const MAX_LAG_MILLIS: u64 = 60_000;
 
 /// What can be restored.
@@ -48,11 +48,12 @@ pub struct BackupWindow {
 }
 
 impl Window {
-    /// Whether a restore up to the present is possible from one of the named backups. If none was named, assumes that a
-    /// suitable backup exists.
+    /// Whether a restore up to the present is possible from one of the named backups. If none was
+    /// named, assumes that a suitable backup exists.
     pub fn reaches_present(&self) -> bool {
-        let is_present =
-            |range: &Range| range.through.ts().physical() + MAX_LAG_MILLIS >= self.newest.ts().physical();
+        let is_present = |range: &Range| {
+            range.through.ts().physical() + MAX_LAG_MILLIS >= self.newest.ts().physical()
+        };
         if self.names_backups {
             self.backups.iter().filter_map(|backup| backup.range.as_ref()).any(is_present)
         } else {
@@ -69,7 +70,8 @@ impl Window {
         }
     }
 
-    /// The command that restores from the newest backup that the binlogs continue. None: there is no such backup.
+    /// The command that restores from the newest backup that the binlogs continue. None: there is
+    /// no such backup.
     pub fn restore_command(&self) -> Option<String> {
         let newest = self.backups.iter().rfind(|backup| backup.range.is_some())?;
         let common = CommonFlags { source: self.source.clone(), ..CommonFlags::default() };
@@ -92,7 +94,8 @@ impl Window {
         };
         let holdings = self.holdings.iter().map(|holding| {
             let gaps = holding.gaps.iter();
-            let gaps = gaps.map(|gap| with(range(&gap.range), "reason", gap.reason.to_string().into()));
+            let gaps =
+                gaps.map(|gap| with(range(&gap.range), "reason", gap.reason.to_string().into()));
             let object = with(range(&holding.range), "name", holding.name.clone().into());
             with(object, "gaps", gaps.collect())
         });
@@ -118,8 +121,11 @@ impl Window {
 }
 
 fn range_text(range: &Range) -> String {
-    let start =
-        if range.after == CommitTs::ZERO { "the beginning".to_owned() } else { local_time(range.after.ts()) };
+    let start = if range.after == CommitTs::ZERO {
+        "the beginning".to_owned()
+    } else {
+        local_time(range.after.ts())
+    };
     format!("{start} to {}", local_time(range.through.ts()))
 }
 
@@ -143,8 +149,8 @@ impl fmt::Display for Window {
             writeln!(f, "  nothing")?;
         }
         if self.backups.is_empty() {
-            let hint =
-                "a restore needs a full backup from one of these ranges. -full-backup DIR checks yours";
+            let hint = "a restore needs a full backup from one of these ranges. -full-backup DIR \
+                        checks yours";
             writeln!(f, "{hint}")?;
         } else {
             writeln!(f, "backups:")?;

@@ -8,7 +8,14 @@ use super::writer::{ChangeWriter, Rows};
 use crate::error::Error;
 use crate::output::masks::Masks;
 
-pub(super) fn open(_: &Path, _: Rows, _: Range, _: &Path, _: &Masks) -> Result<Box<dyn ChangeWriter>, Error> {
-    let text = "this reparo cannot write Parquet: it was built without the feature parquet, as the demo is. Use a full build";
+pub(super) fn open(
+    _: &Path,
+    _: Rows,
+    _: Range,
+    _: &Path,
+    _: &Masks,
+) -> Result<Box<dyn ChangeWriter>, Error> {
+    let text = "this reparo cannot write Parquet: it was built without the feature parquet, as the \
+                demo is. Use a full build";
     Err(Error::Config(text.to_owned()))
 }

@@ -34,7 +34,8 @@ pub(crate) struct TextWriter {
     output_name: String,
     out: Box<dyn Write + Send>,
     mask: EventMask,
-    /// The transaction whose BEGIN is written, but whose COMMIT is not, because more chunks may follow.
+    /// The transaction whose BEGIN is written, but whose COMMIT is not, because more chunks may
+    /// follow.
     open_transaction: Option<RecordId>,
 }
 
@@ -77,7 +78,9 @@ impl TextWriter {
                     binlog_render::write_spreadsheet_csv(&mut self.out, event)
                 }
                 Format::Csv => binlog_render::Format::Csv.write(&mut self.out, event),
-                Format::Sql(dialect) => write_sql(&mut self.out, event, dialect, &mut self.open_transaction),
+                Format::Sql(dialect) => {
+                    write_sql(&mut self.out, event, dialect, &mut self.open_transaction)
+                }
                 Format::Nothing => Ok(()),
             };
             result.map_err(|source| self.output_error(source))?;
@@ -96,12 +99,13 @@ impl TextWriter {
 
     /// Ends the last transaction, and writes what is still in the buffer.
     pub(crate) fn finish(&mut self) -> Result<(), Error> {
-        let result =
-            end_transaction(&mut self.out, &mut self.open_transaction).and_then(|()| self.out.flush());
+        let result = end_transaction(&mut self.out, &mut self.open_transaction)
+            .and_then(|()| self.out.flush());
         result.map_err(|source| self.output_error(source))
     }
 
-    /// Ends the output after an error. Writes ROLLBACK if a SQL transaction is open, because it may be incomplete.
+    /// Ends the output after an error. Writes ROLLBACK if a SQL transaction is open, because it may
+    /// be incomplete.
     pub(crate) fn abandon(&mut self) -> Result<(), Error> {
         let result = match self.open_transaction.take() {
             Some(_) => writeln!(self.out, "ROLLBACK;"),
@@ -118,16 +122,23 @@ impl TextWriter {
 /// Opens a new file, or stdout if `path` is empty. Returns the output and its name.
 ///
 /// # Errors
-/// [`Error::Output`]. A file that exists is not overwritten, because it may be the only copy of an earlier restore.
+/// [`Error::Output`]. A file that exists is not overwritten, because it may be the only copy of an
+/// earlier restore.
 pub fn open(path: &Path) -> Result<(Box<dyn Write + Send>, String), Error> {
     if path.as_os_str().is_empty() {
-        return Ok((Box::new(BufWriter::with_capacity(1 << 16, io::stdout())), "stdout".to_owned()));
+        return Ok((
+            Box::new(BufWriter::with_capacity(1 << 16, io::stdout())),
+            "stdout".to_owned(),
+        ));
     }
     let name = path.display().to_string();
     if binlog_bucket::is_url(&name) {
-        return Err(Error::Config("-out must be a local file for this output, but it is a URL".to_owned()));
+        return Err(Error::Config(
+            "-out must be a local file for this output, but it is a URL".to_owned(),
+        ));
     }
-    let file = File::create_new(path).map_err(|source| Error::Output { path: name.clone(), source })?;
+    let file =
+        File::create_new(path).map_err(|source| Error::Output { path: name.clone(), source })?;
     Ok((Box::new(BufWriter::with_capacity(1 << 16, file)), name))
 }
 
@@ -138,7 +149,8 @@ fn end_transaction(out: &mut dyn Write, open_transaction: &mut Option<RecordId>)
     }
 }
 
-/// Writes an event as SQL. `open_transaction` tracks the transaction whose COMMIT is not written yet.
+/// Writes an event as SQL. `open_transaction` tracks the transaction whose COMMIT is not written
+/// yet.
 fn write_sql(
     out: &mut dyn Write,
     event: &Event,
@@ -150,7 +162,11 @@ fn write_sql(
         && *open_transaction == Some(RecordId { commit_ts, start_ts: txn.start_ts })
     {
         render_dml_sql(txn, dialect).iter().try_for_each(|line| writeln!(out, "{line}"))?;
-        return if txn.chunk.through.is_none() { end_transaction(out, open_transaction) } else { Ok(()) };
+        return if txn.chunk.through.is_none() {
+            end_transaction(out, open_transaction)
+        } else {
+            Ok(())
+        };
     }
     end_transaction(out, open_transaction)?;
     writeln!(out, "-- commit_ts {commit_ts}, {}", utc(commit_ts.ts()))?;
@@ -159,12 +175,18 @@ fn write_sql(
         Event::Ddl(ddl) if ddl.job_id == JobId(0) && !ddl.early_index_drop => {
             writeln!(out, "{};", ddl.query.trim_end().trim_end_matches(';'))
         }
-        Event::Ddl(ddl) => render_ddl_sql(ddl, dialect).iter().try_for_each(|line| writeln!(out, "{line}")),
+        Event::Ddl(ddl) => {
+            render_ddl_sql(ddl, dialect).iter().try_for_each(|line| writeln!(out, "{line}"))
+        }
         Event::Transaction(txn) => {
             writeln!(out, "BEGIN;")?;
             render_dml_sql(txn, dialect).iter().try_for_each(|line| writeln!(out, "{line}"))?;
             *open_transaction = Some(RecordId { commit_ts, start_ts: txn.start_ts });
-            if txn.chunk.through.is_none() { end_transaction(out, open_transaction) } else { Ok(()) }
+            if txn.chunk.through.is_none() {
+                end_transaction(out, open_transaction)
+            } else {
+                Ok(())
+            }
         }
     }
 }

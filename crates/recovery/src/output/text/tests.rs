@@ -51,7 +51,9 @@ async fn a_corrupt_record_is_skipped_only_with_allow_gaps() {
     let error = format!("{:#}", anyhow::Error::from(print(false).await.unwrap_err()));
     assert!(error.contains("is corrupt"), "{error}");
     let summary = print(true).await.unwrap();
-    let [SourceGap { gap: Gap { range, .. }, .. }] = summary.gaps.as_slice() else { panic!("{summary}") };
+    let [SourceGap { gap: Gap { range, .. }, .. }] = summary.gaps.as_slice() else {
+        panic!("{summary}")
+    };
     assert!(range.after < range.through && range.through < summary.range.through, "{range}");
     assert!(summary.to_string().contains("GAP: "), "{summary}");
     let whole = binlog_testkit::fixtures::reparo_print("txn").unwrap();
@@ -66,7 +68,12 @@ async fn files_print_byte_for_byte_as_the_original_prints_them() {
         let expected = binlog_testkit::fixtures::reparo_print(name).unwrap();
         let found = printed_files(name).await;
         let at = found.iter().zip(expected.iter()).position(|(a, b)| a != b);
-        assert!(found == expected, "{name} differs at byte {at:?} of {} and {}", found.len(), expected.len());
+        assert!(
+            found == expected,
+            "{name} differs at byte {at:?} of {} and {}",
+            found.len(),
+            expected.len()
+        );
     }
 }
 
@@ -91,9 +98,16 @@ fn sql_commits_only_whole_transactions() {
         std::fs::read_to_string(path).unwrap()
     };
     let whole = sql("whole.sql", &[chunk(0, Some(1)), chunk(1, None)], TextWriter::finish);
-    assert_eq!((whole.matches("BEGIN;").count(), whole.matches("COMMIT;").count()), (1, 1), "{whole}");
+    assert_eq!(
+        (whole.matches("BEGIN;").count(), whole.matches("COMMIT;").count()),
+        (1, 1),
+        "{whole}"
+    );
     let interrupted = sql("interrupted.sql", &[chunk(0, Some(1))], TextWriter::abandon);
-    assert!(interrupted.ends_with("ROLLBACK;\n") && !interrupted.contains("COMMIT;"), "{interrupted}");
+    assert!(
+        interrupted.ends_with("ROLLBACK;\n") && !interrupted.contains("COMMIT;"),
+        "{interrupted}"
+    );
 }
 
 #[test]

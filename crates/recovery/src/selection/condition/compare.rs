@@ -43,7 +43,9 @@ impl<'a> Operand<'a> {
             Value::Double(v) => Operand::Double(*v),
             Value::Decimal(text) => Operand::Number(Cow::Borrowed(text)),
             Value::Text(bytes) => Operand::Text { bytes: Cow::Borrowed(bytes), ignores_case },
-            Value::Bytes(bytes) => Operand::Text { bytes: Cow::Borrowed(bytes), ignores_case: false },
+            Value::Bytes(bytes) => {
+                Operand::Text { bytes: Cow::Borrowed(bytes), ignores_case: false }
+            }
             Value::Time { .. } => match value.to_text(column).and_then(|text| parse_time(&text)) {
                 Some(time) => Operand::Time(time),
                 None => Operand::Null,
@@ -79,9 +81,12 @@ impl<'a> Operand<'a> {
         match self {
             Operand::Number(text) => Some(Cow::Borrowed(text)),
             Operand::Literal(Literal::Number(text)) => Some(Cow::Borrowed(text)),
-            // As in MySQL, '5' converts to the number 5. A non-numeric string cannot be compared with a number.
+            // As in MySQL, '5' converts to the number 5. A non-numeric string cannot be compared
+            // with a number.
             Operand::Literal(Literal::Text(text)) => Some(Cow::Borrowed(text.trim())),
-            Operand::Text { bytes, .. } => std::str::from_utf8(bytes).ok().map(|t| Cow::Borrowed(t.trim())),
+            Operand::Text { bytes, .. } => {
+                std::str::from_utf8(bytes).ok().map(|t| Cow::Borrowed(t.trim()))
+            }
             _ => None,
         }
     }
@@ -96,7 +101,9 @@ impl<'a> Operand<'a> {
     fn text(&self) -> Option<Cow<'_, [u8]>> {
         Some(match self {
             Operand::Text { bytes, .. } => Cow::Borrowed(bytes),
-            Operand::Literal(Literal::Text(text) | Literal::Number(text)) => Cow::Borrowed(text.as_bytes()),
+            Operand::Literal(Literal::Text(text) | Literal::Number(text)) => {
+                Cow::Borrowed(text.as_bytes())
+            }
             Operand::Literal(Literal::Bytes(bytes)) => Cow::Borrowed(bytes),
             Operand::Number(text) => Cow::Borrowed(text.as_bytes()),
             Operand::Double(number) => Cow::Owned(number.to_string().into_bytes()),
@@ -162,8 +169,8 @@ fn lowercase(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).to_lowercase()
 }
 
-/// Evaluates LIKE. `%` matches any sequence of characters, `_` matches one character, and `\` escapes the next
-/// character.
+/// Evaluates LIKE. `%` matches any sequence of characters, `_` matches one character, and `\`
+/// escapes the next character.
 pub(super) fn like(operand: &Operand<'_>, pattern: &str) -> Option<bool> {
     let text = if operand.is_null() { return None } else { operand.text()? };
     let text = String::from_utf8_lossy(&text);
@@ -173,14 +180,16 @@ pub(super) fn like(operand: &Operand<'_>, pattern: &str) -> Option<bool> {
     };
     let text: Vec<char> = text.chars().collect();
     let pattern: Vec<char> = pattern.chars().collect();
-    // On a mismatch, backtrack only to the last `%`, and let it consume one more character. This bounds the time by
-    // O(text length * pattern length).
+    // On a mismatch, backtrack only to the last `%`, and let it consume one more character. This
+    // bounds the time by O(text length * pattern length).
     let mut text_index = 0;
     let mut pattern_index = 0;
-    // `last_percent` holds the pattern index after the last `%`, and the text index where its match ends.
+    // `last_percent` holds the pattern index after the last `%`, and the text index where its match
+    // ends.
     let mut last_percent: Option<(usize, usize)> = None;
     while text_index < text.len() {
-        let is_escaped = pattern.get(pattern_index) == Some(&'\\') && pattern_index + 1 < pattern.len();
+        let is_escaped =
+            pattern.get(pattern_index) == Some(&'\\') && pattern_index + 1 < pattern.len();
         let expected = pattern.get(pattern_index + usize::from(is_escaped));
         let matches_any = !is_escaped && expected == Some(&'_');
         if !is_escaped && expected == Some(&'%') {
@@ -204,8 +213,8 @@ pub(super) fn like(operand: &Operand<'_>, pattern: &str) -> Option<bool> {
 #[derive(Debug, PartialEq, Eq)]
 struct Decimal {
     is_negative: bool,
-    /// The decimal exponent of the first significant digit, and the digits without leading or trailing zeros. `None`:
-    /// the number is zero.
+    /// The decimal exponent of the first significant digit, and the digits without leading or
+    /// trailing zeros. `None`: the number is zero.
     digits: Option<(i64, Vec<u8>)>,
 }
 
@@ -278,7 +287,8 @@ fn parse_duration(text: &str) -> Option<i64> {
         if unit_seconds == 0 {
             return None;
         }
-        seconds = seconds.checked_add(i64::from(part.parse::<u32>().ok()?).checked_mul(unit_seconds)?)?;
+        seconds =
+            seconds.checked_add(i64::from(part.parse::<u32>().ok()?).checked_mul(unit_seconds)?)?;
         unit_seconds /= 60;
     }
     if fraction.len() > 9 || !fraction.bytes().all(|b| b.is_ascii_digit()) {

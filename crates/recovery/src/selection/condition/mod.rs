@@ -1,10 +1,11 @@
 //! Evaluates the conditions of `-where` for the images of a row.
 //!
-//! A condition is an SQL expression with columns, literals, `=` `<>` `<` `<=` `>` `>=` `<=>`, `AND` `OR` `NOT`, `IN (…)`, `BETWEEN`, `LIKE`
-//! and `IS NULL`. As in SQL, its result can be true, false or unknown.
+//! A condition is an SQL expression with columns, literals, `=` `<>` `<` `<=` `>` `>=` `<=>`, `AND`
+//! `OR` `NOT`, `IN (…)`, `BETWEEN`, `LIKE` and `IS NULL`. As in SQL, its result can be true, false
+//! or unknown.
 //!
-//! - `old.c` is column `c` before the change, and `new.c` is `c` after the change. With a plain `c`, the condition
-//!   matches if it is true for either image.
+//! - `old.c` is column `c` before the change, and `new.c` is `c` after the change. With a plain
+//!   `c`, the condition matches if it is true for either image.
 //! - Numbers are compared exactly.
 //! - Dates and times are compared chronologically. TIMESTAMP values are in UTC.
 //! - Strings are compared byte for byte, unless the column's collation ends in `_ci`.
@@ -70,7 +71,8 @@ impl Condition {
         let mut root = self.root.clone();
         let mut missing = None;
         root.for_each_reference(&mut |reference| {
-            let index = table.columns.iter().position(|c| c.name.eq_ignore_ascii_case(&reference.name));
+            let index =
+                table.columns.iter().position(|c| c.name.eq_ignore_ascii_case(&reference.name));
             match index {
                 Some(index) => reference.index = index,
                 None => {
@@ -134,7 +136,8 @@ struct Images<'a> {
 }
 
 impl<'a> Images<'a> {
-    /// Evaluates an expression. Columns without `old.` or `new.` are read from `row`. `None`: the result is unknown.
+    /// Evaluates an expression. Columns without `old.` or `new.` are read from `row`. `None`: the
+    /// result is unknown.
     fn evaluate(&self, node: &'a Node, row: &'a Row) -> Option<bool> {
         match node {
             Node::All(nodes) => combine(nodes.iter().map(|n| self.evaluate(n, row)), false),
@@ -176,8 +179,8 @@ impl<'a> Images<'a> {
     }
 }
 
-/// Evaluates AND or OR in three-valued logic, where `None` is unknown. `decisive` is the short-circuit value: false for
-/// AND, true for OR.
+/// Evaluates AND or OR in three-valued logic, where `None` is unknown. `decisive` is the
+/// short-circuit value: false for AND, true for OR.
 fn combine(results: impl Iterator<Item = Option<bool>>, decisive: bool) -> Option<bool> {
     let mut combined = Some(!decisive);
     for result in results {

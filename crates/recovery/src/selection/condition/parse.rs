@@ -13,7 +13,8 @@ use super::expression::{ColumnReference, Image, Node, Operand, Operator};
 /// Longer conditions are rejected, because parsing them could overflow the stack.
 const MAX_TEXT_BYTES: usize = 16 << 10;
 const MAX_DEPTH: usize = 64;
-/// The parser's limit does not cover a chain such as `1+1+1`. Showing one in an error takes a stack frame for each operator.
+/// The parser's limit does not cover a chain such as `1+1+1`. Showing one in an error takes a stack
+/// frame for each operator.
 const STACK_BYTES: usize = 256 << 20;
 
 pub(super) fn parse(text: &str) -> Result<Node, String> {
@@ -21,7 +22,8 @@ pub(super) fn parse(text: &str) -> Result<Node, String> {
         return Err(format!("it is longer than {MAX_TEXT_BYTES} bytes"));
     }
     thread::scope(|scope| {
-        let parser = thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, || parse_text(text));
+        let parser =
+            thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, || parse_text(text));
         let parser = parser.map_err(|error| format!("cannot start a thread for it: {error}"))?;
         parser.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     })
@@ -47,7 +49,8 @@ fn parse_node(expr: &Expr, depth: usize) -> Result<Node, String> {
     Ok(match expr {
         Expr::Nested(inner) => parse_inner(inner)?,
         Expr::BinaryOp { op: op @ (BinaryOperator::And | BinaryOperator::Or), .. } => {
-            let nodes = chain_operands(expr, op).into_iter().map(parse_inner).collect::<Result<_, _>>()?;
+            let nodes =
+                chain_operands(expr, op).into_iter().map(parse_inner).collect::<Result<_, _>>()?;
             if *op == BinaryOperator::And { Node::All(nodes) } else { Node::Any(nodes) }
         }
         Expr::BinaryOp { left, op, right } => {
@@ -61,17 +64,20 @@ fn parse_node(expr: &Expr, depth: usize) -> Result<Node, String> {
             negate(*negated, Node::In(parse_operand(expr)?, list))
         }
         Expr::Between { expr, negated, low, high } => {
-            let low = Node::Compare(Operator::GreaterEqual, parse_operand(expr)?, parse_operand(low)?);
-            let high = Node::Compare(Operator::LessEqual, parse_operand(expr)?, parse_operand(high)?);
+            let low =
+                Node::Compare(Operator::GreaterEqual, parse_operand(expr)?, parse_operand(low)?);
+            let high =
+                Node::Compare(Operator::LessEqual, parse_operand(expr)?, parse_operand(high)?);
             negate(*negated, Node::All(vec![low, high]))
         }
-        Expr::Like { negated, any: false, expr, pattern, escape_char: None } => match parse_operand(pattern)?
-        {
-            Operand::Literal(Literal::Text(pattern)) => {
-                negate(*negated, Node::Like(parse_operand(expr)?, pattern))
+        Expr::Like { negated, any: false, expr, pattern, escape_char: None } => {
+            match parse_operand(pattern)? {
+                Operand::Literal(Literal::Text(pattern)) => {
+                    negate(*negated, Node::Like(parse_operand(expr)?, pattern))
+                }
+                _ => return Err(format!("LIKE needs a text, not {pattern}")),
             }
-            _ => return Err(format!("LIKE needs a text, not {pattern}")),
-        },
+        }
         Expr::IsNull(expr) => Node::IsNull(parse_operand(expr)?),
         Expr::IsNotNull(expr) => Node::Not(Box::new(Node::IsNull(parse_operand(expr)?))),
         Expr::IsTrue(expr) => is_true_or_false(parse_inner(expr)?, true),
@@ -92,7 +98,8 @@ fn is_true_or_false(node: Node, expected: bool) -> Node {
     Node::IsTrue(Box::new(node))
 }
 
-/// Returns the operands of a chain such as `a AND b AND c`. Works without recursion, because chains may be long.
+/// Returns the operands of a chain such as `a AND b AND c`. Works without recursion, because chains
+/// may be long.
 fn chain_operands<'a>(expr: &'a Expr, chain_operator: &BinaryOperator) -> Vec<&'a Expr> {
     let mut operands = Vec::new();
     let mut rest = expr;
@@ -126,8 +133,12 @@ fn parse_operand(expr: &Expr) -> Result<Operand, String> {
         Expr::Nested(inner) if !matches!(**inner, Expr::Nested(_)) => parse_operand(inner),
         Expr::Identifier(name) => Ok(column(Image::Any, name)),
         Expr::CompoundIdentifier(parts) => match parts.as_slice() {
-            [image, name] if image.value.eq_ignore_ascii_case("old") => Ok(column(Image::Old, name)),
-            [image, name] if image.value.eq_ignore_ascii_case("new") => Ok(column(Image::New, name)),
+            [image, name] if image.value.eq_ignore_ascii_case("old") => {
+                Ok(column(Image::Old, name))
+            }
+            [image, name] if image.value.eq_ignore_ascii_case("new") => {
+                Ok(column(Image::New, name))
+            }
             _ => Err(format!("{expr}: only old. and new. may stand before a column")),
         },
         Expr::UnaryOp { op: op @ (UnaryOperator::Minus | UnaryOperator::Plus), expr: inner } => {
@@ -145,7 +156,9 @@ fn parse_operand(expr: &Expr) -> Result<Operand, String> {
         }
         Expr::Value(value) => Ok(Operand::Literal(match &value.value {
             Value::Number(number, _) => Literal::Number(number.clone()),
-            Value::SingleQuotedString(text) | Value::DoubleQuotedString(text) => Literal::Text(text.clone()),
+            Value::SingleQuotedString(text) | Value::DoubleQuotedString(text) => {
+                Literal::Text(text.clone())
+            }
             Value::HexStringLiteral(digits) => Literal::Bytes(parse_hex(digits)?),
             Value::Boolean(truth) => Literal::Number(u8::from(*truth).to_string()),
             Value::Null => Literal::Null,

@@ -37,7 +37,8 @@ fn row(id: i64, name: &'static str, amount: &str, state: u64) -> Row {
 
 fn holds(text: &str, change: &ChangeKind) -> bool {
     let table = table();
-    let bound = Condition::parse(text).and_then(|c| c.bind("d", &table)).unwrap_or_else(|e| panic!("{e}"));
+    let bound =
+        Condition::parse(text).and_then(|c| c.bind("d", &table)).unwrap_or_else(|e| panic!("{e}"));
     bound.matches(&table, change)
 }
 
@@ -90,7 +91,8 @@ fn conditions_hold_as_in_sql() {
 
 #[test]
 fn an_update_matches_by_either_image() {
-    let update = ChangeKind::Update { before: row(1, "a", "5.00", 1), after: row(1, "b", "-5.00", 2) };
+    let update =
+        ChangeKind::Update { before: row(1, "a", "5.00", 1), after: row(1, "b", "-5.00", 2) };
     for (text, expected) in [
         ("amount < 0", true),
         ("amount > 0", true),
@@ -122,7 +124,10 @@ fn unsupported_conditions_are_refused() {
     assert!(Condition::parse(&"(".repeat(10_000)).is_err());
     assert!(Condition::parse(&vec!["id = 1"; 100_000].join(" or ")).is_err());
     let missing = Condition::parse("nothing = 1").unwrap().bind("d", &table()).unwrap_err();
-    assert_eq!(missing.to_string(), "the condition names column nothing, which table d.t does not have");
+    assert_eq!(
+        missing.to_string(),
+        "the condition names column nothing, which table d.t does not have"
+    );
 }
 
 proptest! {

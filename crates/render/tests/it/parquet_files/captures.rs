@@ -5,7 +5,9 @@ use std::fs;
 use std::path::Path;
 
 use binlog_catalog::meta::{job_history_range, objects_of_job};
-use binlog_catalog::{ChangeKind, Column, Event, Interpreted, Interpreter, Start, Transaction, Value, tp};
+use binlog_catalog::{
+    ChangeKind, Column, Event, Interpreted, Interpreter, Start, Transaction, Value, tp,
+};
 use binlog_formats::files::{Archive, Decoder};
 use binlog_proto::binlog::{Binlog, BinlogType};
 use binlog_proto::prewrite_body;
@@ -21,7 +23,10 @@ use crate::parquet_files::support::{run, settings};
 /// The transactions of a capture, as reparo reads them from pumps.
 fn from_pumps(capture: &str) -> Vec<Transaction> {
     let (start, end) = job_history_range();
-    let jobs = fixtures::meta(capture).unwrap().into_iter().filter(|(key, _)| (&start..&end).contains(&key));
+    let jobs = fixtures::meta(capture)
+        .unwrap()
+        .into_iter()
+        .filter(|(key, _)| (&start..&end).contains(&key));
     let objects: Vec<_> = jobs.flat_map(|(_, json)| objects_of_job(&json).unwrap()).collect();
     let complete = objects.iter().map(|object| object.schema_version).max().unwrap_or(0);
     let mut interpreter = Interpreter::new(Start::Version(SchemaVersion(0)));
@@ -111,7 +116,8 @@ fn the_history_of_all_types_leads_to_the_tables_of_tidb() {
         }
     }
     // Binlogs do not have virtual columns.
-    let mut comparison = Comparison::with_mariadb().ignore("types", "gens", "c").ignore("types", "gens", "k");
+    let mut comparison =
+        Comparison::with_mariadb().ignore("types", "gens", "c").ignore("types", "gens", "k");
     comparison = comparison.numeric("types", "pk_year_enum", "y");
     for database in ["types", "types_v1"] {
         for (table, column) in [("floats", "d"), ("floats", "ud"), ("times", "y")] {
@@ -147,7 +153,11 @@ fn columns_have_proper_types() {
         ("charsets", "new_bin_", "BYTE_ARRAY"),
         ("jsons", "new_j", text),
     ] {
-        assert_eq!(types(&dir.path().join("types").join(table))[column], expected, "{table}.{column}");
+        assert_eq!(
+            types(&dir.path().join("types").join(table))[column],
+            expected,
+            "{table}.{column}"
+        );
     }
     // Only zero dates need `other_values`.
     for row in rows(dir.path()) {
@@ -157,7 +167,8 @@ fn columns_have_proper_types() {
     }
 }
 
-/// Checks that the files have each change once, with all its values, and that no column has two types.
+/// Checks that the files have each change once, with all its values, and that no column has two
+/// types.
 fn assert_has_all_changes(dir: &Path, transactions: &[Transaction]) {
     let text = |value: &Value, column: &Column| match value {
         Value::Bytes(bytes) => Some(hex(bytes)),
@@ -178,9 +189,13 @@ fn assert_has_all_changes(dir: &Path, transactions: &[Transaction]) {
             ChangeKind::Delete(row) => ("delete", &row[..], &[][..]),
         };
         let row = found.next().unwrap();
-        assert_eq!((&*row["operation"], &row["commit_ts"]), (operation, &txn.commit_ts.to_string()));
+        assert_eq!(
+            (&*row["operation"], &row["commit_ts"]),
+            (operation, &txn.commit_ts.to_string())
+        );
         for (prefix, values) in [("old_", old), ("new_", new)] {
-            let columns = change.table.table.columns.iter().zip(values).filter(|(column, _)| !column.hidden);
+            let columns =
+                change.table.table.columns.iter().zip(values).filter(|(column, _)| !column.hidden);
             let expected: Row = columns
                 .filter_map(|(column, value)| {
                     Some((plain_name(&column.name), text(value.as_ref()?, column)?))
@@ -191,7 +206,9 @@ fn assert_has_all_changes(dir: &Path, transactions: &[Transaction]) {
     }
     assert_eq!(found.next(), None);
     for database in fs::read_dir(dir).unwrap() {
-        fs::read_dir(database.unwrap().path()).unwrap().for_each(|table| drop(types(&table.unwrap().path())));
+        fs::read_dir(database.unwrap().path())
+            .unwrap()
+            .for_each(|table| drop(types(&table.unwrap().path())));
     }
 }
 

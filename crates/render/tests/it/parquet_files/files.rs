@@ -12,8 +12,11 @@ use crate::parquet_files::support::{column, insert, insert_id, run, settings};
 fn a_day_ends_at_midnight_in_utc() {
     let dir = tempfile::tempdir().unwrap();
     let midnight = Ts::compose(1_795_305_600_000, 0).raw();
-    let transactions =
-        [insert_id(midnight, "t", 1), insert_id(midnight - 1, "t", 2), insert_id(midnight + 1, "t", 3)];
+    let transactions = [
+        insert_id(midnight, "t", 1),
+        insert_id(midnight - 1, "t", 2),
+        insert_id(midnight + 1, "t", 3),
+    ];
     let written = run(&settings(&dir, 0, midnight + 1), &transactions).unwrap();
     assert_eq!((written.files, written.rows), (2, 3));
     assert_eq!(column(&dir.path().join("d/t/day=2026-11-21"), "time"), ["2026-11-21 23:59:59.999"]);
@@ -47,7 +50,10 @@ fn rows_do_not_wait_beyond_the_limits() {
         }
         assert!(rows(dir.path()).len() > 30, "{limits:?}");
         writer.finish().unwrap();
-        assert_eq!(column(&dir.path().join("d/t5"), "new_id"), ["5", "11", "17", "23", "29", "35", "41"]);
+        assert_eq!(
+            column(&dir.path().join("d/t5"), "new_id"),
+            ["5", "11", "17", "23", "29", "35", "41"]
+        );
     }
 }
 

@@ -33,7 +33,10 @@ pub(crate) fn open(file: &Path) -> SerializedFileReader<File> {
 /// Returns the rows of all files below `folder`, in the order of the files.
 pub(crate) fn rows(folder: &Path) -> Vec<Row> {
     let row = |row: parquet::record::Row| {
-        row.into_columns().into_iter().filter_map(|(name, field)| Some((name, text(field)?))).collect()
+        row.into_columns()
+            .into_iter()
+            .filter_map(|(name, field)| Some((name, text(field)?)))
+            .collect()
     };
     files(folder).iter().flat_map(|file| open(file)).map(Result::unwrap).map(row).collect()
 }
@@ -48,7 +51,9 @@ pub(crate) fn history(folder: &Path) -> Vec<Row> {
         }
     }
     let number = |row: &Row, name| row.get(name).map(|text| text.parse::<u64>().unwrap());
-    rows.sort_by_cached_key(|row| ["commit_ts", "start_ts", "sequence"].map(|name| number(row, name)));
+    rows.sort_by_cached_key(|row| {
+        ["commit_ts", "start_ts", "sequence"].map(|name| number(row, name))
+    });
     rows
 }
 
@@ -59,16 +64,23 @@ pub(crate) fn types(folder: &Path) -> BTreeMap<String, String> {
         for column in open(&file).metadata().file_metadata().schema().get_fields() {
             let mut text = Vec::new();
             print_schema(&mut text, column);
-            let text = String::from_utf8(text).unwrap().replacen(&format!(" {}", column.name()), "", 1);
+            let text =
+                String::from_utf8(text).unwrap().replacen(&format!(" {}", column.name()), "", 1);
             let text = text.trim().trim_start_matches("OPTIONAL ").trim_end_matches(';').to_owned();
             let earlier = types.insert(column.name().to_owned(), text.clone());
-            assert!(earlier.is_none_or(|earlier| earlier == text), "{} in {}", column.name(), file.display());
+            assert!(
+                earlier.is_none_or(|earlier| earlier == text),
+                "{} in {}",
+                column.name(),
+                file.display()
+            );
         }
     }
     types
 }
 
-/// Removes the zeros at the end of a datetime's fraction. The files do not tell how many digits the column shows.
+/// Removes the zeros at the end of a datetime's fraction. The files do not tell how many digits the
+/// column shows.
 pub(crate) fn without_zero_fraction(text: String) -> String {
     let has = |at: usize, byte: u8| text.as_bytes().get(at) == Some(&byte);
     if has(4, b'-') && has(13, b':') && has(19, b'.') {
@@ -91,7 +103,9 @@ fn text(field: Field) -> Option<String> {
         Field::Decimal(_) => field.to_string().trim_end_matches('.').to_owned(),
         Field::Str(text) => text,
         Field::Bytes(bytes) => hex(bytes.data()),
-        Field::Date(days) => time(SignedDuration::from_hours(i64::from(days) * 24)).date().to_string(),
+        Field::Date(days) => {
+            time(SignedDuration::from_hours(i64::from(days) * 24)).date().to_string()
+        }
         Field::TimestampMicros(micros) => {
             time(SignedDuration::from_micros(micros)).to_string().replace('T', " ")
         }

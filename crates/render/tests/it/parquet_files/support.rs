@@ -3,7 +3,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use binlog_catalog::{ChangeKind, Chunk, ColumnType, RowChange, TableBuilder, TableRef, Transaction, Value};
+use binlog_catalog::{
+    ChangeKind, Chunk, ColumnType, RowChange, TableBuilder, TableRef, Transaction, Value,
+};
 use binlog_render::parquet::{Content, Error, Limits, Settings, Writer, Written};
 use binlog_types::{CommitTs, Range, SchemaVersion, StartTs, TableId};
 
@@ -28,7 +30,11 @@ pub(crate) fn run(settings: &Settings, transactions: &[Transaction]) -> Result<W
 }
 
 /// A transaction that inserts one row into the table `d.NAME`, which has these columns.
-pub(crate) fn insert(commit_ts: u64, name: &str, columns: &[(&str, ColumnType, Value)]) -> Transaction {
+pub(crate) fn insert(
+    commit_ts: u64,
+    name: &str,
+    columns: &[(&str, ColumnType, Value)],
+) -> Transaction {
     let table = TableBuilder::new(TableId(1), name, SchemaVersion(1));
     let table = columns.iter().fold(table, |table, (name, ty, _)| table.column(*name, ty.clone()));
     let table = TableRef { schema: "d".into(), table: Arc::new(table.build()) };
@@ -48,5 +54,8 @@ pub(crate) fn insert_id(commit_ts: u64, name: &str, id: i64) -> Transaction {
 
 /// Returns the values of a column below `folder`, in the order of the files. Leaves out NULLs.
 pub(crate) fn column(folder: &Path, name: &str) -> Vec<String> {
-    crate::parquet_files::reader::rows(folder).into_iter().filter_map(|mut row| row.remove(name)).collect()
+    crate::parquet_files::reader::rows(folder)
+        .into_iter()
+        .filter_map(|mut row| row.remove(name))
+        .collect()
 }

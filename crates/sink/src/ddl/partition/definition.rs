@@ -72,7 +72,9 @@ pub(crate) struct PartitionText {
 
 impl PartitionText {
     pub(crate) fn of(table: &Table) -> Vec<Self> {
-        let Some(info) = PartitionInfo::of(table).filter(|_| table.partitioned) else { return Vec::new() };
+        let Some(info) = PartitionInfo::of(table).filter(|_| table.partitioned) else {
+            return Vec::new();
+        };
         let text = |definition: &PartitionDefinition| {
             let listed = definition.in_values.iter().flatten().flatten();
             let values: Vec<&str> =
@@ -88,13 +90,15 @@ impl PartitionText {
     }
 }
 
-/// Writes ` PARTITION BY …` for a TiDB. `None`: the table has no partitions, or they are of an unknown kind.
+/// Writes ` PARTITION BY …` for a TiDB. `None`: the table has no partitions, or they are of an
+/// unknown kind.
 ///
 /// The JSON has each value as SQL: see `AppendPartitionDefs` in
 /// <https://github.com/pingcap/tidb/blob/ad01574a71b3/ddl/partition.go>.
 pub(crate) fn partition_clause(table: &Table) -> Option<String> {
     let info = PartitionInfo::of(table).filter(|_| table.partitioned)?;
-    let columns: Vec<String> = info.columns.iter().flatten().map(|name| backtick(&name.original)).collect();
+    let columns: Vec<String> =
+        info.columns.iter().flatten().map(|name| backtick(&name.original)).collect();
     let method = match info.kind {
         RANGE if columns.is_empty() => "RANGE",
         RANGE => "RANGE COLUMNS",
@@ -119,7 +123,10 @@ impl PartitionDefinition {
         let listed: Vec<String> = self.in_values.iter().flatten().map(tuple).collect();
         let values = match kind {
             RANGE => {
-                format!(" VALUES LESS THAN ({})", self.less_than.as_deref().unwrap_or_default().join(","))
+                format!(
+                    " VALUES LESS THAN ({})",
+                    self.less_than.as_deref().unwrap_or_default().join(",")
+                )
             }
             LIST if listed.is_empty() => " DEFAULT".to_owned(),
             LIST => format!(" VALUES IN ({})", listed.join(",")),

@@ -54,8 +54,9 @@ fn sqlite_does_not_guess_the_rows_of_a_collation() {
             json: json.into(),
             ..TableBuilder::new(TableId(1), "p", SchemaVersion(1)).column("b", ty).build()
         };
-        let condition =
-            |sqlite| PartitionInfo::of(&table).unwrap().partition_condition(&table, 0, sqlite).is_some();
+        let condition = |sqlite| {
+            PartitionInfo::of(&table).unwrap().partition_condition(&table, 0, sqlite).is_some()
+        };
         assert_eq!((condition(false), condition(true)), (true, is_known));
     }
 }
@@ -96,7 +97,10 @@ fn rows_of_a_default_hash_or_key_partition() {
         "(MOD(CRC32(CONCAT(COALESCE(CAST(`a` + 0 AS CHAR), CHAR(0)))), 2) = 1)"
     );
     assert_eq!((rows(&key("a"), true), rows(&key("b"), false)), (None, None));
-    assert_eq!(rows(r#""type":3,"expr":"`a`""#, false).unwrap(), "((`a`) NOT IN (1) OR (`a`) IS NULL)");
+    assert_eq!(
+        rows(r#""type":3,"expr":"`a`""#, false).unwrap(),
+        "((`a`) NOT IN (1) OR (`a`) IS NULL)"
+    );
 }
 
 #[test]

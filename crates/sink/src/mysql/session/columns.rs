@@ -1,8 +1,9 @@
 //! Tracks which columns the destination's tables have. These may differ from the source's columns.
 //!
-//! The sink reads the columns of each table once. Afterwards, it computes how each DDL changes them, because reading
-//! them would have to wait for the DDL. It reads a table again if it does not know the result of a DDL: the DDL was
-//! skipped, an earlier run may have applied it, or it dropped a database.
+//! The sink reads the columns of each table once. Afterwards, it computes how each DDL changes
+//! them, because reading them would have to wait for the DDL. It reads a table again if it does not
+//! know the result of a DDL: the DDL was skipped, an earlier run may have applied it, or it dropped
+//! a database.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -21,14 +22,15 @@ use crate::mysql::work::pipeline::Pipeline;
 use crate::sql::layout::TableDifferences;
 use crate::{Doubts, Error};
 
-/// How often to reread the definition of a table that lacks columns, in case somebody has added them.
+/// How often to reread the definition of a table that lacks columns, in case somebody has added
+/// them.
 const REREAD_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The columns that a table has in the destination.
 #[derive(Debug, Default)]
 struct TableColumns {
-    /// Maps each lowercase column name to whether the column is writable (not generated). Empty: the table does not
-    /// exist, and the first statement for it will fail.
+    /// Maps each lowercase column name to whether the column is writable (not generated). Empty:
+    /// the table does not exist, and the first statement for it will fail.
     is_writable: HashMap<String, bool>,
     /// When the sink noticed that columns of the source are missing.
     missing_since: Option<Instant>,
@@ -39,8 +41,9 @@ struct TableColumns {
 impl TableColumns {
     fn of(table: &Table) -> Self {
         let visible = table.columns.iter().filter(|c| c.is_visible());
-        let is_writable =
-            visible.map(|c| (c.name.to_lowercase(), c.is_writable() || is_zoned(table, c))).collect();
+        let is_writable = visible
+            .map(|c| (c.name.to_lowercase(), c.is_writable() || is_zoned(table, c)))
+            .collect();
         TableColumns { is_writable, ..TableColumns::default() }
     }
 
@@ -64,7 +67,8 @@ impl TableColumns {
 #[derive(Debug, Default)]
 pub(crate) struct DestinationColumns {
     tables_by_schema: HashMap<Arc<str>, HashMap<String, TableColumns>>,
-    /// The sink reads a table's definition only after the events up to this ticket are applied (see [`crate::Ticket`]).
+    /// The sink reads a table's definition only after the events up to this ticket are applied (see
+    /// [`crate::Ticket`]).
     readable_after: u64,
     last_ddl_ticket: u64,
     /// How many tables were read since all were forgotten.
@@ -91,7 +95,8 @@ impl DestinationColumns {
         self.tables_by_schema.get_mut(&table.schema)?.remove(&table.table.name)
     }
 
-    /// Forgets all tables. The sink reads each one again before its next event, after all submitted DDLs are done.
+    /// Forgets all tables. The sink reads each one again before its next event, after all submitted
+    /// DDLs are done.
     pub(crate) fn forget_all(&mut self) {
         self.tables_by_schema.clear();
         self.read_count = 0;
@@ -137,18 +142,24 @@ impl DestinationColumns {
         Ok(())
     }
 
-    /// Puts a table in doubt, once in a run, if the destination computes columns that depend on the writer's time zone.
+    /// Puts a table in doubt, once in a run, if the destination computes columns that depend on the
+    /// writer's time zone.
     fn doubt_zoned_columns(&mut self, doubts: &Doubts, table: &TableRef, commit_ts: CommitTs) {
-        let known =
-            self.tables_by_schema.get_mut(&table.schema).and_then(|tables| tables.get_mut(&table.table.name));
+        let known = self
+            .tables_by_schema
+            .get_mut(&table.schema)
+            .and_then(|tables| tables.get_mut(&table.table.name));
         let Some(columns) = known.filter(|columns| !columns.has_rows) else { return };
         columns.has_rows = true;
-        let is_computed = |c: &&Column| columns.is_writable.get(&c.name.to_lowercase()) == Some(&false);
-        let zoned = table.table.columns.iter().filter(|c| is_zoned(&table.table, c)).filter(is_computed);
+        let is_computed =
+            |c: &&Column| columns.is_writable.get(&c.name.to_lowercase()) == Some(&false);
+        let zoned =
+            table.table.columns.iter().filter(|c| is_zoned(&table.table, c)).filter(is_computed);
         let names: Vec<&str> = zoned.map(|column| column.name.as_str()).collect();
         if !names.is_empty() {
             let reason = format!(
-                "the destination computes {} in UTC, and the source in the time zone of each writer. Make them plain columns there",
+                "the destination computes {} in UTC, and the source in the time zone of each \
+                 writer. Make them plain columns there",
                 names.join(", ")
             );
             doubts.add(doubt_about(table, commit_ts, DoubtCause::Value, reason));
@@ -162,7 +173,10 @@ impl DestinationColumns {
         table: &TableRef,
     ) -> Result<(), Error> {
         if let Some(columns) = self.get(table) {
-            if columns.missing_since.is_none_or(|missing_since| missing_since.elapsed() < REREAD_INTERVAL) {
+            if columns
+                .missing_since
+                .is_none_or(|missing_since| missing_since.elapsed() < REREAD_INTERVAL)
+            {
                 return Ok(());
             }
             self.readable_after = self.last_ddl_ticket;
@@ -174,11 +188,13 @@ impl DestinationColumns {
         Ok(())
     }
 
-    /// Computes how the DDL of `ticket` changes the columns. `may_be_applied`: an earlier run may have applied it.
+    /// Computes how the DDL of `ticket` changes the columns. `may_be_applied`: an earlier run may
+    /// have applied it.
     pub(crate) fn apply_ddl(&mut self, ddl: &Ddl, may_be_applied: bool, ticket: u64) {
         self.last_ddl_ticket = ticket;
         if ddl.changes.is_empty() {
-            // The DDL was skipped, and an operator may have made the change by hand. So reread all table definitions.
+            // The DDL was skipped, and an operator may have made the change by hand. So reread all
+            // table definitions.
             return self.forget_all();
         }
         let mut renamed = Vec::new();
@@ -230,14 +246,18 @@ impl DestinationColumns {
         self.readable_after = ticket;
     }
 
-    /// Returns how the destination's columns differ from those in this version of the source's table.
+    /// Returns how the destination's columns differ from those in this version of the source's
+    /// table.
     pub(crate) fn differences(&self, table: &TableRef) -> TableDifferences {
-        let Some(columns) = self.get(table).filter(|columns| !columns.is_writable.is_empty()) else {
+        let Some(columns) = self.get(table).filter(|columns| !columns.is_writable.is_empty())
+        else {
             return TableDifferences::default();
         };
         let mut differences = TableDifferences::default();
         let mut written = 0;
-        for (offset, column) in table.table.columns.iter().enumerate().filter(|(_, c)| c.is_writable()) {
+        for (offset, column) in
+            table.table.columns.iter().enumerate().filter(|(_, c)| c.is_writable())
+        {
             match columns.is_writable.get(&column.name.to_lowercase()) {
                 Some(true) => written += 1,
                 Some(false) => differences.unwritable_columns.push(offset),
@@ -302,11 +322,14 @@ async fn read_columns(
         }
     }
     if skip_missing_columns && !missing.is_empty() {
-        tracing::warn!(schema, table = name, columns = ?missing, "the destination lacks columns: their values are skipped");
+        tracing::warn!(schema, table = name, columns = ?missing, "the destination lacks columns: \
+            their values are skipped");
         columns.missing_since = Some(Instant::now());
     }
     if !too_small.is_empty() {
-        tracing::warn!(schema, table = name, columns = ?too_small, "columns are smaller in the destination than in the source: longer values will be cut, or refused if sql-mode is strict");
+        tracing::warn!(schema, table = name, columns = ?too_small, "columns are smaller in the \
+            destination than in the source: longer values will be cut, or refused if sql-mode is \
+            strict");
     }
     Ok(columns)
 }

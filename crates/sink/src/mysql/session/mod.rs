@@ -1,4 +1,5 @@
-//! The sink's connections to a server, and what it knows of the server's properties and table definitions.
+//! The sink's connections to a server, and what it knows of the server's properties and table
+//! definitions.
 
 pub(crate) mod columns;
 pub(crate) mod free_connections;

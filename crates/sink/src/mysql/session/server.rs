@@ -28,7 +28,10 @@ impl Server {
         connection.open().await?;
         let sink_error = Error::cannot("ask the server for its version");
         let rows = connection
-            .fetch(&format!("SELECT {}, @@max_allowed_packet, @@global.time_zone", binlog_database::VERSION))
+            .fetch(&format!(
+                "SELECT {}, @@max_allowed_packet, @@global.time_zone",
+                binlog_database::VERSION
+            ))
             .await
             .map_err(&sink_error)?;
         let row = rows.first().ok_or_else(|| sink_error(sqlx::Error::RowNotFound))?;
@@ -41,8 +44,10 @@ impl Server {
         // Only FULL_COLLATION_NAME has the names of MariaDB's newer collations.
         let queries: &[&str] = if kind == DbKind::MariaDb {
             &[
-                "SELECT COLLATION_NAME FROM information_schema.COLLATION_CHARACTER_SET_APPLICABILITY",
-                "SELECT FULL_COLLATION_NAME FROM information_schema.COLLATION_CHARACTER_SET_APPLICABILITY",
+                "SELECT COLLATION_NAME FROM \
+                 information_schema.COLLATION_CHARACTER_SET_APPLICABILITY",
+                "SELECT FULL_COLLATION_NAME FROM \
+                 information_schema.COLLATION_CHARACTER_SET_APPLICABILITY",
             ]
         } else {
             &["SELECT COLLATION_NAME FROM information_schema.COLLATIONS"]
@@ -72,7 +77,8 @@ impl Server {
 /// Whether the server refuses tables without a primary key, or adds a hidden one to them.
 async fn needs_hidden_keys(connection: &mut Connection) -> Result<bool, Error> {
     let sink_error = Error::cannot("read the server's settings");
-    let settings = "SHOW VARIABLES WHERE Variable_name IN ('sql_require_primary_key', 'sql_generate_invisible_primary_key')";
+    let settings = "SHOW VARIABLES WHERE Variable_name IN ('sql_require_primary_key', \
+                    'sql_generate_invisible_primary_key')";
     let mut requires_keys = false;
     let mut supports_hidden_keys = false;
     for row in connection.fetch(settings).await.map_err(&sink_error)? {
@@ -82,8 +88,9 @@ async fn needs_hidden_keys(connection: &mut Connection) -> Result<bool, Error> {
     }
     if requires_keys && !supports_hidden_keys {
         tracing::warn!(
-            "the server refuses tables without a primary key (sql_require_primary_key), and is too old for invisible keys: \
-             replication will stop at the first such table. Turn the setting off"
+            "the server refuses tables without a primary key (sql_require_primary_key), and is too \
+             old for invisible keys: replication will stop at the first such table. Turn the \
+             setting off"
         );
     }
     Ok(requires_keys && supports_hidden_keys)

@@ -21,9 +21,12 @@ impl Connection {
         Connection { inner: connection::Connection::new(destination), doubts: Doubts::default() }
     }
 
-    /// Puts a table in doubt if the last statement, which wrote its rows, has stored a value changed.
+    /// Puts a table in doubt if the last statement, which wrote its rows, has stored a value
+    /// changed.
     pub(crate) async fn doubt_changed_value(&mut self, location: &ErrorLocation) {
-        if let Some(warning) = self.inner.take_changed_value(&location.schema, &location.table).await {
+        if let Some(warning) =
+            self.inner.take_changed_value(&location.schema, &location.table).await
+        {
             let reason = format!("the destination cannot store a value unchanged: {warning}");
             self.doubts.add_at(location, DoubtCause::Value, reason);
         }

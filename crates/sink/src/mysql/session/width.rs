@@ -12,8 +12,8 @@ pub(crate) struct DestinationType {
     pub(crate) max_length: Option<u64>,
 }
 
-/// Whether the destination's column is too small for some values of the source's column. False if they have different
-/// kinds of types, such as a number and a string.
+/// Whether the destination's column is too small for some values of the source's column. False if
+/// they have different kinds of types, such as a number and a string.
 pub(crate) fn is_narrower(destination: &DestinationType, source: &Column) -> bool {
     let (name, arguments) = name_and_arguments(&destination.column_type);
     let numbers: Vec<i64> = arguments.split(',').filter_map(|n| n.trim().parse().ok()).collect();
@@ -22,7 +22,9 @@ pub(crate) fn is_narrower(destination: &DestinationType, source: &Column) -> boo
     match ty.tp {
         tp::TINY | tp::SHORT | tp::INT24 | tp::LONG | tp::LONGLONG => {
             let unsigned = destination.column_type.contains(" unsigned");
-            let (Some(bits), Some(source_bits)) = (integer_bits(type_code(name)), integer_bits(ty.tp)) else {
+            let (Some(bits), Some(source_bits)) =
+                (integer_bits(type_code(name)), integer_bits(ty.tp))
+            else {
                 return false;
             };
             match (ty.is_unsigned(), unsigned) {
@@ -36,13 +38,15 @@ pub(crate) fn is_narrower(destination: &DestinationType, source: &Column) -> boo
             let scale = numbers.get(1).copied().unwrap_or(0);
             scale < ty.decimal.max(0) || digits - scale < ty.flen - ty.decimal.max(0)
         }
-        tp::DATETIME | tp::TIMESTAMP | tp::DURATION if matches!(name, "datetime" | "timestamp" | "time") => {
+        tp::DATETIME | tp::TIMESTAMP | tp::DURATION
+            if matches!(name, "datetime" | "timestamp" | "time") =>
+        {
             let date_only = name == "time" && ty.tp != tp::DURATION;
             date_only || first_number.unwrap_or(0) < i64::from(ty.fsp())
         }
         tp::ENUM | tp::SET if matches!(name, "enum" | "set") => {
-            // The sink writes ENUM and SET values as numbers, so the destination must have the same labels in the same
-            // order.
+            // The sink writes ENUM and SET values as numbers, so the destination must have the same
+            // labels in the same order.
             let (_, names) = type_arguments(&destination.column_type);
             let is_same = |(name, elem): (&String, &String)| *name == elem.to_lowercase();
             names.len() < ty.elems.len() || !names.iter().zip(&ty.elems).all(is_same)
@@ -93,7 +97,10 @@ mod tests {
 
     fn narrower(column_type: &str, characters: Option<u64>, ty: ColumnType) -> bool {
         let column = Column { ty, ..Column::default() };
-        is_narrower(&DestinationType { column_type: column_type.to_owned(), max_length: characters }, &column)
+        is_narrower(
+            &DestinationType { column_type: column_type.to_owned(), max_length: characters },
+            &column,
+        )
     }
 
     #[test]
@@ -104,9 +111,14 @@ mod tests {
         assert!(narrower("int(11)", None, int().unsigned()));
         assert!(!narrower("bigint", None, int().unsigned()));
         let text = || ColumnType::varchar(20);
-        assert!(narrower("varchar(10)", Some(10), text()) && !narrower("text", Some(65_535), text()));
-        let decimal = || ColumnType { tp: tp::NEW_DECIMAL, flen: 10, decimal: 2, ..ColumnType::default() };
-        assert!(narrower("decimal(10,3)", None, decimal()) && narrower("decimal(9,1)", None, decimal()));
+        assert!(
+            narrower("varchar(10)", Some(10), text()) && !narrower("text", Some(65_535), text())
+        );
+        let decimal =
+            || ColumnType { tp: tp::NEW_DECIMAL, flen: 10, decimal: 2, ..ColumnType::default() };
+        assert!(
+            narrower("decimal(10,3)", None, decimal()) && narrower("decimal(9,1)", None, decimal())
+        );
         assert!(!narrower("decimal(12,2)", None, decimal()));
         assert!(narrower("datetime", None, ColumnType::datetime(3)));
         assert!(!narrower("datetime(6)", None, ColumnType::datetime(3)));

@@ -1,10 +1,12 @@
-//! Reads and writes the checkpoint table, in the format of the Go version of TiDB Binlog (the *original*).
+//! Reads and writes the checkpoint table, in the format of the Go version of TiDB Binlog (the
+//! *original*).
 //!
-//! If two drainers of the same cluster use one checkpoint table by mistake, each would continue from the other's
-//! checkpoint. So the sink overwrites the checkpoint only if it is unchanged since the sink last read or wrote it.
-//! Otherwise, the sink stops with an error.
+//! If two drainers of the same cluster use one checkpoint table by mistake, each would continue
+//! from the other's checkpoint. So the sink overwrites the checkpoint only if it is unchanged since
+//! the sink last read or wrote it. Otherwise, the sink stops with an error.
 //!
-//! The table `checkpoint_history` has earlier checkpoints and two special rows: [`ID_SLOT`] and [`LAST_SAVED_SLOT`].
+//! The table `checkpoint_history` has earlier checkpoints and two special rows: [`ID_SLOT`] and
+//! [`LAST_SAVED_SLOT`].
 
 use std::time::Duration;
 
@@ -24,16 +26,18 @@ const DEFAULT_TABLE: &str = "checkpoint";
 const MAX_HISTORY_ROWS: u64 = 120;
 /// Time between two checkpoints in the history.
 const HISTORY_INTERVAL: Duration = Duration::from_secs(60);
-/// How often to record a TiDB destination's current timestamp in the checkpoint. The original uses the same interval.
+/// How often to record a TiDB destination's current timestamp in the checkpoint. The original uses
+/// the same interval.
 const DESTINATION_TIME_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The history row that stores the ID of the checkpoint table. The default checkpoint table has no ID.
+/// The history row that stores the ID of the checkpoint table. The default checkpoint table has no
+/// ID.
 const ID_SLOT: i32 = -1;
-/// The history row that stores the checkpoint that this program saved last. If the checkpoint table has a higher one,
-/// another drainer has written it.
+/// The history row that stores the checkpoint that this program saved last. If the checkpoint table
+/// has a higher one, another drainer has written it.
 const LAST_SAVED_SLOT: i32 = -2;
-/// How far beyond its checkpoint a killed original drainer may have applied events. The original saves a checkpoint
-/// every three seconds, and may be applying another batch at that moment.
+/// How far beyond its checkpoint a killed original drainer may have applied events. The original
+/// saves a checkpoint every three seconds, and may be applying another batch at that moment.
 const MAX_ORIGINAL_LAG_MILLIS: u64 = 10_000;
 
 /// Contents of [`LAST_SAVED_SLOT`].
@@ -47,7 +51,10 @@ struct LastSaved {
 impl LastSaved {
     fn parse(text: &str) -> Option<Self> {
         let (commit_ts, unsure_through) = text.split_once(' ')?;
-        Some(LastSaved { commit_ts: commit_ts.parse().ok()?, unsure_through: unsure_through.parse().ok()? })
+        Some(LastSaved {
+            commit_ts: commit_ts.parse().ok()?,
+            unsure_through: unsure_through.parse().ok()?,
+        })
     }
 
     fn text(self) -> String {
@@ -83,7 +90,10 @@ impl CheckpointTable {
             cluster: options.cluster_id,
             topic: options.checkpoint_topic.clone(),
             table: format!("{schema}.{}", backtick(&options.checkpoint_table)),
-            history_table: format!("{schema}.{}", backtick(&format!("{}_history", options.checkpoint_table))),
+            history_table: format!(
+                "{schema}.{}",
+                backtick(&format!("{}_history", options.checkpoint_table))
+            ),
             schema,
             separate_connection: options.checkpoint_destination.as_ref().map(Connection::new),
             stored_text: None,
@@ -96,7 +106,8 @@ impl CheckpointTable {
         }
     }
 
-    /// Creates the tables. Returns the ID of the checkpoint table, which is empty for the default table.
+    /// Creates the tables. Returns the ID of the checkpoint table, which is empty for the default
+    /// table.
     pub(crate) async fn create_tables(&mut self, main: &mut Connection) -> Result<String, Error> {
         let connection = self.separate_connection.as_mut().unwrap_or(main);
         connection.open().await?;
@@ -109,8 +120,9 @@ impl CheckpointTable {
             format!("create schema if not exists {}", self.schema),
             format!("create table if not exists {}({columns})", self.table),
             format!(
-                "create table if not exists {}(clusterID bigint unsigned not null, slot int not null, checkPoint mediumtext, \
-                 saved_at timestamp not null default current_timestamp, primary key (clusterID, slot))",
+                "create table if not exists {}(clusterID bigint unsigned not null, slot int not \
+                 null, checkPoint mediumtext, saved_at timestamp not null default \
+                 current_timestamp, primary key (clusterID, slot))",
                 self.history_table
             ),
         ] {
@@ -120,7 +132,8 @@ impl CheckpointTable {
             return Ok(String::new());
         }
         let sql = format!(
-            "insert ignore into {} (clusterID, slot, checkPoint) values({}, {ID_SLOT}, replace(uuid(), '-', ''))",
+            "insert ignore into {} (clusterID, slot, checkPoint) values({}, {ID_SLOT}, \
+             replace(uuid(), '-', ''))",
             self.history_table, self.cluster
         );
         connection.execute(&sql).await.map_err(&sink_error)?;
@@ -128,7 +141,11 @@ impl CheckpointTable {
         Ok(id.chars().filter(char::is_ascii_alphanumeric).take(32).collect())
     }
 
-    async fn read_history_slot(&mut self, main: &mut Connection, slot: i32) -> Result<Option<String>, Error> {
+    async fn read_history_slot(
+        &mut self,
+        main: &mut Connection,
+        slot: i32,
+    ) -> Result<Option<String>, Error> {
         let sink_error = Error::cannot("read the checkpoint's history");
         let sql = format!(
             "select checkPoint from {} where clusterID = {} and slot = {slot}",
@@ -139,12 +156,14 @@ impl CheckpointTable {
         rows.first().map_or(Ok(None), |row| row.try_get(0).map_err(&sink_error))
     }
 
-    /// Returns the commit_ts up to which another drainer may have applied events after `checkpoint`.
+    /// Returns the commit_ts up to which another drainer may have applied events after
+    /// `checkpoint`.
     pub(crate) fn unsure_through(&self, checkpoint: Option<Checkpoint>) -> CommitTs {
         match (checkpoint, self.last_saved) {
             (Some(checkpoint), last_saved)
                 if !checkpoint.consistent
-                    && last_saved.is_none_or(|saved| saved.commit_ts < checkpoint.commit_ts.raw()) =>
+                    && last_saved
+                        .is_none_or(|saved| saved.commit_ts < checkpoint.commit_ts.raw()) =>
             {
                 CommitTs::new(checkpoint.commit_ts.raw() + (MAX_ORIGINAL_LAG_MILLIS << 18))
             }
@@ -152,33 +171,43 @@ impl CheckpointTable {
         }
     }
 
-    /// Makes later statements fail if the separate server of the checkpoint table may have lost commits.
+    /// Makes later statements fail if the separate server of the checkpoint table may have lost
+    /// commits.
     pub(super) async fn pin_separate_server(&mut self) -> Result<(), Error> {
         let Some(connection) = &mut self.separate_connection else { return Ok(()) };
         connection.pin_server(true).await.map_err(Error::cannot("identify the server")).map(drop)
     }
 
-    /// Whether the checkpoint differs from its copy in the destination because one of the servers has lost commits.
-    /// Otherwise an operator or another drainer has changed the checkpoint, and it counts.
+    /// Whether the checkpoint differs from its copy in the destination because one of the servers
+    /// has lost commits. Otherwise an operator or another drainer has changed the checkpoint, and
+    /// it counts.
     pub(super) fn is_contradicted(&self, checkpoint: CommitTs, copy: CommitTs) -> bool {
         let last_saved = CommitTs::new(self.last_saved.unwrap_or_default().commit_ts);
         checkpoint <= last_saved && (copy < checkpoint || copy > last_saved)
     }
 
     /// Reads the checkpoint. `None`: nothing was applied yet.
-    pub(crate) async fn load(&mut self, main: &mut Connection) -> Result<(Option<Checkpoint>, TsMap), Error> {
-        self.last_saved =
-            self.read_history_slot(main, LAST_SAVED_SLOT).await?.as_deref().and_then(LastSaved::parse);
+    pub(crate) async fn load(
+        &mut self,
+        main: &mut Connection,
+    ) -> Result<(Option<Checkpoint>, TsMap), Error> {
+        self.last_saved = self
+            .read_history_slot(main, LAST_SAVED_SLOT)
+            .await?
+            .as_deref()
+            .and_then(LastSaved::parse);
         let connection = self.separate_connection.as_mut().unwrap_or(main);
         let sink_error = Error::cannot("read the checkpoint");
         let sql = format!(
-            "select slot from {} where clusterID = {} and slot >= 0 order by saved_at desc, slot desc limit 1",
+            "select slot from {} where clusterID = {} and slot >= 0 order by saved_at desc, slot \
+             desc limit 1",
             self.history_table, self.cluster
         );
-        let last_slot: Option<i64> = match connection.fetch(&sql).await.map_err(&sink_error)?.first() {
-            Some(row) => Some(row.try_get::<i32, _>(0).map_err(&sink_error)?.into()),
-            None => None,
-        };
+        let last_slot: Option<i64> =
+            match connection.fetch(&sql).await.map_err(&sink_error)?.first() {
+                Some(row) => Some(row.try_get::<i32, _>(0).map_err(&sink_error)?.into()),
+                None => None,
+            };
         self.next_history_slot =
             last_slot.and_then(|slot| u64::try_from(slot + 1).ok()).unwrap_or(0) % MAX_HISTORY_ROWS;
         self.stored_text = self.read_text(main).await?;
@@ -196,7 +225,9 @@ impl CheckpointTable {
         let sink_error = Error::cannot("read the checkpoint");
         let sql = match &self.topic {
             Some(topic) => topic_row::select(&self.table, topic),
-            None => format!("select checkPoint from {} where clusterID = {}", self.table, self.cluster),
+            None => {
+                format!("select checkPoint from {} where clusterID = {}", self.table, self.cluster)
+            }
         };
         let connection = self.separate_connection.as_mut().unwrap_or(main);
         let rows = connection.fetch(&sql).await.map_err(&sink_error)?;
@@ -235,10 +266,11 @@ impl CheckpointTable {
             commit_ts: checkpoint.commit_ts.raw(),
             unsure_through: if is_still_unsure { unsure_through.raw() } else { 0 },
         };
-        // Write this row before the checkpoint. Otherwise, after a crash between the two writes, the checkpoint would
-        // seem to come from another drainer.
+        // Write this row before the checkpoint. Otherwise, after a crash between the two writes,
+        // the checkpoint would seem to come from another drainer.
         let sql = format!(
-            "replace into {} (clusterID, slot, checkPoint, saved_at) values({}, {LAST_SAVED_SLOT}, {}, current_timestamp)",
+            "replace into {} (clusterID, slot, checkPoint, saved_at) values({}, {LAST_SAVED_SLOT}, \
+             {}, current_timestamp)",
             self.history_table,
             self.cluster,
             literal::text(&last_saved.text())
@@ -261,20 +293,26 @@ impl CheckpointTable {
         let cluster = self.cluster;
         let new_text = literal::text(&json);
         let sql = match (&self.topic, &self.stored_text) {
-            (Some(topic), old_text) => topic_row::save(&table, topic, old_text.as_deref(), checkpoint),
+            (Some(topic), old_text) => {
+                topic_row::save(&table, topic, old_text.as_deref(), checkpoint)
+            }
             (None, Some(old_text)) => format!(
-                "update {table} set checkPoint = {new_text} where clusterID = {cluster} and checkPoint = {}",
+                "update {table} set checkPoint = {new_text} where clusterID = {cluster} and \
+                 checkPoint = {}",
                 literal::text(old_text)
             ),
             // If the row already exists, overwrite it only if its checkpoint is NULL.
             (None, None) => format!(
-                "insert into {table} values({cluster}, {new_text}) on duplicate key update checkPoint = ifnull(checkPoint, values(checkPoint))"
+                "insert into {table} values({cluster}, {new_text}) on duplicate key update \
+                 checkPoint = ifnull(checkPoint, values(checkPoint))"
             ),
         };
         let connection = self.separate_connection.as_mut().unwrap_or(main);
-        let changed_rows = connection.execute(&sql).await.map_err(Error::cannot("save the checkpoint"))?;
-        // The affected-row count is not conclusive. It is 0 if the statement was retried after a lost connection, and
-        // servers differ in what they report for an INSERT. So read the row back.
+        let changed_rows =
+            connection.execute(&sql).await.map_err(Error::cannot("save the checkpoint"))?;
+        // The affected-row count is not conclusive. It is 0 if the statement was retried after a
+        // lost connection, and servers differ in what they report for an INSERT. So read the row
+        // back.
         if changed_rows != 1 || self.stored_text.is_none() {
             let stored_text = self.read_text(main).await?;
             if stored_text.as_ref() != Some(&json) {
@@ -295,7 +333,8 @@ impl CheckpointTable {
             return Ok(());
         }
         let sql = format!(
-            "replace into {} (clusterID, slot, checkPoint, saved_at) values({}, {}, {}, current_timestamp)",
+            "replace into {} (clusterID, slot, checkPoint, saved_at) values({}, {}, {}, \
+             current_timestamp)",
             self.history_table,
             self.cluster,
             self.next_history_slot,

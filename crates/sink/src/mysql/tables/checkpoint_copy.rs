@@ -1,7 +1,7 @@
 //! Keeps a copy of the checkpoint in the destination, if the checkpoint table is on another server.
 //!
-//! Either server can lose its last commits in a failover. The copy is lost together with the rows, so it says what the
-//! destination really has. The sink writes it before each checkpoint.
+//! Either server can lose its last commits in a failover. The copy is lost together with the rows,
+//! so it says what the destination really has. The sink writes it before each checkpoint.
 
 use binlog_database::literal;
 use binlog_database::names::mysql_table;
@@ -22,7 +22,10 @@ pub(super) struct CheckpointCopy {
 impl CheckpointCopy {
     /// `checkpoint_id` is the ID of the checkpoint table.
     pub(super) fn new(schema: &str, cluster: ClusterId, checkpoint_id: &str) -> Self {
-        CheckpointCopy { table: mysql_table(schema, &format!("checkpoint_copy_{checkpoint_id}")), cluster }
+        CheckpointCopy {
+            table: mysql_table(schema, &format!("checkpoint_copy_{checkpoint_id}")),
+            cluster,
+        }
     }
 
     /// Creates the table, and reads the copy. `None`: there is none yet.
@@ -34,15 +37,16 @@ impl CheckpointCopy {
         let cluster = self.cluster;
         let sink_error = Error::cannot("read the copy of the checkpoint");
         let sql = format!(
-            "create table if not exists {table}(clusterID bigint unsigned primary key, checkPoint mediumtext not null)"
+            "create table if not exists {table}(clusterID bigint unsigned primary key, checkPoint \
+             mediumtext not null)"
         );
         destination.execute(&sql).await.map_err(&sink_error)?;
         let sql = format!("select checkPoint from {table} where clusterID = {cluster}");
         let rows = destination.fetch(&sql).await.map_err(&sink_error)?;
         let Some(row) = rows.first() else { return Ok(None) };
         let text: String = row.try_get(0).map_err(&sink_error)?;
-        let (checkpoint, ts_map) =
-            parse_checkpoint(&text).map_err(|reason| sink_error(sqlx::Error::Decode(reason.into())))?;
+        let (checkpoint, ts_map) = parse_checkpoint(&text)
+            .map_err(|reason| sink_error(sqlx::Error::Decode(reason.into())))?;
         Ok(checkpoint.map(|checkpoint| (checkpoint, ts_map)))
     }
 
@@ -54,6 +58,10 @@ impl CheckpointCopy {
     ) -> Result<(), Error> {
         let text = literal::text(&checkpoint_json(checkpoint, ts_map));
         let sql = format!("replace into {} values({}, {text})", self.table, self.cluster);
-        destination.execute(&sql).await.map(drop).map_err(Error::cannot("save the copy of the checkpoint"))
+        destination
+            .execute(&sql)
+            .await
+            .map(drop)
+            .map_err(Error::cannot("save the copy of the checkpoint"))
     }
 }

@@ -1,7 +1,8 @@
 //! Marks the sink's transactions, for two clusters that replicate to each other.
 //!
-//! The first statement of each transaction updates a row of the mark table. The drainer in the other direction sees
-//! this row change in the destination's binlogs, and skips the transaction. DDL has no mark.
+//! The first statement of each transaction updates a row of the mark table. The drainer in the
+//! other direction sees this row change in the destination's binlogs, and skips the transaction.
+//! DDL has no mark.
 
 use crate::mysql::session::sink_connection::Connection;
 use crate::{Error, LoopbackMarks};
@@ -15,7 +16,8 @@ fn mark_table() -> String {
     format!("{LOOPBACK_MARK_SCHEMA}.{LOOPBACK_MARK_TABLE}")
 }
 
-/// Returns the statement that marks the transactions of one connection. Each connection has its own row.
+/// Returns the statement that marks the transactions of one connection. Each connection has its own
+/// row.
 pub(crate) fn update_mark_statement(marks: LoopbackMarks, id: usize) -> String {
     let table = mark_table();
     let channel = marks.channel;
@@ -33,8 +35,9 @@ pub(crate) async fn create_mark_table(
     for sql in [
         format!("create database IF NOT EXISTS {LOOPBACK_MARK_SCHEMA}"),
         format!(
-            "CREATE TABLE If Not Exists {table}(id bigint not null, channel_id bigint not null DEFAULT 0, \
-             val bigint DEFAULT 0, channel_info varchar(64), PRIMARY KEY (id,channel_id))"
+            "CREATE TABLE If Not Exists {table}(id bigint not null, channel_id bigint not null \
+             DEFAULT 0, val bigint DEFAULT 0, channel_info varchar(64), PRIMARY KEY \
+             (id,channel_id))"
         ),
         format!("REPLACE INTO {table}(id,channel_id,val,channel_info) VALUES {}", rows.join(",")),
     ] {
@@ -48,6 +51,7 @@ pub(crate) async fn create_mark_table(
 pub(crate) async fn delete_marks(connection: &mut Connection, marks: LoopbackMarks) {
     let sql = format!("delete from {} where channel_id = {}", mark_table(), marks.channel);
     if let Err(error) = connection.execute(&sql).await {
-        tracing::warn!(%error, "cannot delete this channel's rows from the mark table of loopback-control");
+        tracing::warn!(%error, "cannot delete this channel's rows from the mark table of \
+            loopback-control");
     }
 }

@@ -1,4 +1,5 @@
-//! The tables that the sink keeps for itself in the destination: checkpoint, progress, DDL intents, loopback marks.
+//! The tables that the sink keeps for itself in the destination: checkpoint, progress, DDL intents,
+//! loopback marks.
 
 pub(crate) mod checkpoint;
 mod checkpoint_copy;

@@ -8,7 +8,8 @@ use crate::mysql::session::server::Server;
 use crate::mysql::session::sink_connection::Connection;
 use crate::{Error, RecycleBin};
 
-/// Lists the tables in the recycle bin. Not needed for TiDB, which can recover dropped tables itself.
+/// Lists the tables in the recycle bin. Not needed for TiDB, which can recover dropped tables
+/// itself.
 pub(crate) async fn open(
     connection: &mut Connection,
     server: &Server,

@@ -1,5 +1,5 @@
-//! Accesses the two tables that track work beyond the checkpoint: the *row progress* of keyless tables, and the
-//! *intents* of DDLs.
+//! Accesses the two tables that track work beyond the checkpoint: the *row progress* of keyless
+//! tables, and the *intents* of DDLs.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -23,7 +23,8 @@ pub(crate) struct SinkTables {
     /// Quoted name of the table that names the sink that may write.
     pub(crate) writer_table: String,
     pub(crate) cluster: ClusterId,
-    /// A comment in each row statement. If this run crashes, the next one finds its statements by the comment.
+    /// A comment in each row statement. If this run crashes, the next one finds its statements by
+    /// the comment.
     pub(crate) run_comment: String,
     /// commit_ts of the last saved checkpoint. It is also saved in each row of the two tables.
     checkpoint_ts: AtomicU64,
@@ -42,11 +43,14 @@ pub(crate) struct Intent {
 }
 
 impl SinkTables {
-    /// Several drainers of a cluster may write to one destination, if each has its own checkpoint table. So the names
-    /// of the tables end with `checkpoint_id`, the ID of the checkpoint table. It is empty for the default table.
+    /// Several drainers of a cluster may write to one destination, if each has its own checkpoint
+    /// table. So the names of the tables end with `checkpoint_id`, the ID of the checkpoint table.
+    /// It is empty for the default table.
     pub(crate) fn new(schema: &str, cluster: ClusterId, checkpoint_id: &str) -> Self {
-        let suffix = if checkpoint_id.is_empty() { String::new() } else { format!("_{checkpoint_id}") };
-        let schema_word: String = schema.chars().filter(|c| c.is_alphanumeric() || *c == '_').collect();
+        let suffix =
+            if checkpoint_id.is_empty() { String::new() } else { format!("_{checkpoint_id}") };
+        let schema_word: String =
+            schema.chars().filter(|c| c.is_alphanumeric() || *c == '_').collect();
         SinkTables {
             progress_table: mysql_table(schema, &format!("progress{suffix}")),
             intent_table: mysql_table(schema, &format!("ddl_intent{suffix}")),
@@ -70,8 +74,9 @@ impl SinkTables {
         *self.stored_progress.lock().unwrap_or_else(PoisonError::into_inner) = progress;
     }
 
-    /// Returns the statement that saves the row progress. Run it in the transaction of the row changes. If the
-    /// statement matches no row, the server has lost transactions, including the last saved progress.
+    /// Returns the statement that saves the row progress. Run it in the transaction of the row
+    /// changes. If the statement matches no row, the server has lost transactions, including the
+    /// last saved progress.
     pub(crate) fn save_progress_statement(&self, new: RowProgress) -> String {
         let old = *self.stored_progress.lock().unwrap_or_else(PoisonError::into_inner);
         if old != RowProgress::default() {
@@ -100,21 +105,23 @@ impl SinkTables {
         )
     }
 
-    /// Reads the row progress, and the checkpoint that was current when the progress was saved. Waits for any
-    /// transaction that is saving the progress right now.
+    /// Reads the row progress, and the checkpoint that was current when the progress was saved.
+    /// Waits for any transaction that is saving the progress right now.
     pub(crate) async fn read_progress(
         &self,
         connection: &mut Connection,
     ) -> Result<(RowProgress, u64), Error> {
         let sink_error = Error::cannot("read the row progress");
         let sql = format!(
-            "select commit_ts, start_ts, sequence, checkpoint_ts from {} where clusterID = {} for update",
+            "select commit_ts, start_ts, sequence, checkpoint_ts from {} where clusterID = {} for \
+             update",
             self.progress_table, self.cluster
         );
         let rows = connection.fetch(&sql).await.map_err(&sink_error)?;
         let Some(row) = rows.first() else { return Ok(Default::default()) };
         let field = |column: usize| row.try_get::<u64, _>(column).map_err(&sink_error);
-        let record = RecordId { commit_ts: CommitTs::new(field(0)?), start_ts: StartTs::new(field(1)?) };
+        let record =
+            RecordId { commit_ts: CommitTs::new(field(0)?), start_ts: StartTs::new(field(1)?) };
         Ok((RowProgress { record, applied_changes: field(2)? }, field(3)?))
     }
 

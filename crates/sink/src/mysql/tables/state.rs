@@ -4,9 +4,9 @@
 //! - `progress`: how many row changes after the checkpoint are applied in keyless tables
 //! - `ddl_intent`: the DDLs that were started after the checkpoint
 //!
-//! Each row of `progress` and `ddl_intent` also records the checkpoint that was current when the row was written. If
-//! the stored checkpoint is lower, somebody has rewound it on purpose. The sink then ignores the row, and logs a
-//! warning.
+//! Each row of `progress` and `ddl_intent` also records the checkpoint that was current when the
+//! row was written. If the stored checkpoint is lower, somebody has rewound it on purpose. The sink
+//! then ignores the row, and logs a warning.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -48,28 +48,38 @@ pub(crate) struct SavedState {
 }
 
 impl SavedState {
-    pub(crate) async fn open(connection: &mut Connection, options: &SinkOptions) -> Result<Self, Error> {
+    pub(crate) async fn open(
+        connection: &mut Connection,
+        options: &SinkOptions,
+    ) -> Result<Self, Error> {
         let schema = backtick(&options.checkpoint_schema);
         let sink_error = Error::cannot("create the checkpoint tables");
-        connection.execute(&format!("create schema if not exists {schema}")).await.map_err(&sink_error)?;
+        connection
+            .execute(&format!("create schema if not exists {schema}"))
+            .await
+            .map_err(&sink_error)?;
         let mut checkpoint_table = CheckpointTable::new(options);
         let checkpoint_id = checkpoint_table.create_tables(connection).await?;
-        let sink_tables = SinkTables::new(&options.checkpoint_schema, options.cluster_id, &checkpoint_id);
+        let sink_tables =
+            SinkTables::new(&options.checkpoint_schema, options.cluster_id, &checkpoint_id);
         for sql in [
             format!(
-                "create table if not exists {}(clusterID bigint unsigned primary key, commit_ts bigint unsigned not null, \
-                 start_ts bigint unsigned not null, sequence bigint unsigned not null, checkpoint_ts bigint unsigned not null)",
+                "create table if not exists {}(clusterID bigint unsigned primary key, commit_ts \
+                 bigint unsigned not null, start_ts bigint unsigned not null, sequence bigint \
+                 unsigned not null, checkpoint_ts bigint unsigned not null)",
                 sink_tables.progress_table
             ),
             format!(
-                "create table if not exists {}(clusterID bigint unsigned not null, commit_ts bigint unsigned not null, \
-                 start_ts bigint unsigned not null, job_id bigint not null, step bigint unsigned not null, done tinyint not null, \
-                 checkpoint_ts bigint unsigned not null, query mediumtext, scope mediumtext, \
-                 primary key(clusterID, commit_ts, start_ts)) default charset utf8mb4",
+                "create table if not exists {}(clusterID bigint unsigned not null, commit_ts \
+                 bigint unsigned not null, start_ts bigint unsigned not null, job_id bigint not \
+                 null, step bigint unsigned not null, done tinyint not null, checkpoint_ts bigint \
+                 unsigned not null, query mediumtext, scope mediumtext, primary key(clusterID, \
+                 commit_ts, start_ts)) default charset utf8mb4",
                 sink_tables.intent_table
             ),
             format!(
-                "create table if not exists {}(clusterID bigint unsigned primary key, id varchar(64) not null)",
+                "create table if not exists {}(clusterID bigint unsigned primary key, id \
+                 varchar(64) not null)",
                 sink_tables.writer_table
             ),
         ] {
@@ -83,10 +93,9 @@ impl SavedState {
         checkpoint_table.pin_separate_server().await?;
         let (mut checkpoint, mut ts_map) = checkpoint_table.load(connection).await?;
         let unsure_through = checkpoint_table.unsure_through(checkpoint);
-        let checkpoint_copy = options
-            .checkpoint_destination
-            .is_some()
-            .then(|| CheckpointCopy::new(&options.checkpoint_schema, options.cluster_id, &checkpoint_id));
+        let checkpoint_copy = options.checkpoint_destination.is_some().then(|| {
+            CheckpointCopy::new(&options.checkpoint_schema, options.cluster_id, &checkpoint_id)
+        });
         if let Some(checkpoint_copy) = &checkpoint_copy
             && let Some((copy, copied_ts_map)) = checkpoint_copy.load(connection).await?
             && let Some(stored) = checkpoint
@@ -94,11 +103,13 @@ impl SavedState {
         {
             tracing::warn!(
                 checkpoint = %stored.commit_ts, copy = %copy.commit_ts,
-                "the destination or the server of the checkpoint has lost commits: continuing from the copy of the checkpoint in the destination"
+                "the destination or the server of the checkpoint has lost commits: continuing from \
+                 the copy of the checkpoint in the destination"
             );
             let json = checkpoint_json(&copy, &copied_ts_map);
             if copy.commit_ts < stored.commit_ts {
-                // Keep the note of the last saved checkpoint. After a crash, a higher checkpoint would look foreign.
+                // Keep the note of the last saved checkpoint. After a crash, a higher checkpoint
+                // would look foreign.
                 checkpoint_table.replace(connection, &copy, json).await?;
             } else {
                 checkpoint_table.save(connection, &copy, &copied_ts_map, unsure_through).await?;
@@ -112,7 +123,8 @@ impl SavedState {
         {
             tracing::warn!(
                 checkpoint = %checkpoint.commit_ts, through = %unsure_through,
-                "another drainer wrote the checkpoint and was killed: events up to `through` may already be applied"
+                "another drainer wrote the checkpoint and was killed: events up to `through` may \
+                 already be applied"
             );
         }
         let mut state = SavedState {
@@ -138,7 +150,8 @@ impl SavedState {
         Ok(state)
     }
 
-    /// Whether a row that was written after the checkpoint `checkpoint_then` is still valid. Logs a warning if not.
+    /// Whether a row that was written after the checkpoint `checkpoint_then` is still valid. Logs a
+    /// warning if not.
     fn is_valid(&self, checkpoint_then: u64, table: &str) -> bool {
         let checkpoint_now = self.checkpoint_ts();
         if checkpoint_then > checkpoint_now {
@@ -171,8 +184,9 @@ impl SavedState {
         self.checkpoint_table.wants_destination_time()
     }
 
-    /// Saves the checkpoint. `equals_source`: the destination is TiDB, and has exactly the events up to `checkpoint`.
-    /// In that case, the destination's current timestamp is saved, too, at most once a minute.
+    /// Saves the checkpoint. `equals_source`: the destination is TiDB, and has exactly the events
+    /// up to `checkpoint`. In that case, the destination's current timestamp is saved, too, at most
+    /// once a minute.
     pub(crate) async fn save(
         &mut self,
         connection: &mut Connection,
@@ -191,7 +205,9 @@ impl SavedState {
         if let Some(copy) = &self.checkpoint_copy {
             copy.save(connection, &checkpoint, &self.ts_map).await?;
         }
-        self.checkpoint_table.save(connection, &checkpoint, &self.ts_map, self.unsure_through).await?;
+        self.checkpoint_table
+            .save(connection, &checkpoint, &self.ts_map, self.unsure_through)
+            .await?;
         self.checkpoint = Some(checkpoint);
         self.sink_tables.set_checkpoint_ts(checkpoint.commit_ts);
         if std::mem::take(&mut self.may_have_obsolete_intents) {
@@ -199,7 +215,10 @@ impl SavedState {
                 "delete from {} where clusterID = {} and commit_ts <= {}",
                 self.sink_tables.intent_table, self.sink_tables.cluster, checkpoint.commit_ts
             );
-            connection.execute(&sql).await.map_err(Error::cannot("delete the intents of finished DDLs"))?;
+            connection
+                .execute(&sql)
+                .await
+                .map_err(Error::cannot("delete the intents of finished DDLs"))?;
         }
         Ok(())
     }
@@ -211,18 +230,20 @@ impl SavedState {
     async fn load_intents(&mut self, connection: &mut Connection) -> Result<(), Error> {
         let sink_error = Error::cannot("read the intents of DDLs");
         let sql = format!(
-            "select commit_ts, start_ts, step, cast(done as unsigned), checkpoint_ts, scope from {} where clusterID = {}",
+            "select commit_ts, start_ts, step, cast(done as unsigned), checkpoint_ts, scope from \
+             {} where clusterID = {}",
             self.sink_tables.intent_table, self.sink_tables.cluster
         );
         for row in connection.fetch(&sql).await.map_err(&sink_error)? {
             let field = |column: usize| row.try_get::<u64, _>(column).map_err(&sink_error);
-            let record = RecordId { commit_ts: CommitTs::new(field(0)?), start_ts: StartTs::new(field(1)?) };
+            let record =
+                RecordId { commit_ts: CommitTs::new(field(0)?), start_ts: StartTs::new(field(1)?) };
             if !self.is_valid(field(4)?, "ddl_intent") {
                 continue;
             }
             let scope: String = row.try_get(5).map_err(&sink_error)?;
-            let scope: DdlScope =
-                serde_json::from_str(&scope).map_err(|e| sink_error(sqlx::Error::Decode(e.into())))?;
+            let scope: DdlScope = serde_json::from_str(&scope)
+                .map_err(|e| sink_error(sqlx::Error::Decode(e.into())))?;
             self.applied_before.add(&scope, record);
             let intent = Intent { record, finished_statements: field(2)?, is_done: field(3)? != 0 };
             if intent.is_done {
@@ -234,8 +255,8 @@ impl SavedState {
     }
 }
 
-/// Reads the current timestamp of a TiDB destination. Returns 0 if that fails, for example for lack of privileges. This
-/// is harmless, because nothing in TiDB Binlog needs the timestamp.
+/// Reads the current timestamp of a TiDB destination. Returns 0 if that fails, for example for lack
+/// of privileges. This is harmless, because nothing in TiDB Binlog needs the timestamp.
 async fn destination_timestamp(connection: &mut Connection) -> u64 {
     let rows = connection.fetch("SHOW MASTER STATUS").await;
     let position = rows.ok().and_then(|rows| {

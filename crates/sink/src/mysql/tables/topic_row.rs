@@ -1,11 +1,12 @@
-//! The statements for a checkpoint in the format of the original's arbiter: a row for each Kafka topic, with the
-//! commit_ts, and a status that is 0 after a clean stop.
+//! The statements for a checkpoint in the format of the original's arbiter: a row for each Kafka
+//! topic, with the commit_ts, and a status that is 0 after a clean stop.
 
 use binlog_database::literal;
 
 use crate::Checkpoint;
 
-/// SQL that builds the JSON of a drainer's checkpoint from the row. So all other code handles only that format.
+/// SQL that builds the JSON of a drainer's checkpoint from the row. So all other code handles only
+/// that format.
 const AS_TEXT: &str = r#"concat('{"consistent":', if(status = 0, 'true', 'false'), ',"commitTS":', ts, ',"ts-map":{},"schema-version":0}')"#;
 
 pub(super) const COLUMNS: &str =
@@ -23,11 +24,15 @@ pub(super) fn save(table: &str, topic: &str, old_text: Option<&str>, new: &Check
     match old_text.map(literal::text) {
         Some(old) => {
             format!(
-                "update {table} set ts = {ts}, status = {status} where topic_name = {topic} and {AS_TEXT} = {old}"
+                "update {table} set ts = {ts}, status = {status} where topic_name = {topic} and \
+                 {AS_TEXT} = {old}"
             )
         }
         None => {
-            format!("insert ignore into {table} (topic_name, ts, status) values({topic}, {ts}, {status})")
+            format!(
+                "insert ignore into {table} (topic_name, ts, status) values({topic}, {ts}, \
+                 {status})"
+            )
         }
     }
 }

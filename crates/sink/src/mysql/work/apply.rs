@@ -1,4 +1,5 @@
-//! Writes the statements for the row changes of tables with a key. Records which rows each one changes (its *claim*).
+//! Writes the statements for the row changes of tables with a key. Records which rows each one
+//! changes (its *claim*).
 
 use std::sync::Arc;
 
@@ -13,7 +14,9 @@ use crate::dml::placeholder::with_placeholders;
 use crate::dml::statement;
 use crate::mysql::session::server::Server;
 use crate::mysql::work::job::{Job, PlannedJob};
-use crate::mysql::work::row_statement::{OnDuplicate, RowStatement, SingleRowStatement, check_length};
+use crate::mysql::work::row_statement::{
+    OnDuplicate, RowStatement, SingleRowStatement, check_length,
+};
 use crate::schedule::Claim;
 use crate::sql::layout::Layout;
 use crate::sql::names::TableName;
@@ -26,7 +29,8 @@ pub(crate) struct StatementWriter<'a> {
     pub(crate) max_rows: usize,
     /// A comment to write into each statement, by which a later run finds it. May be empty.
     pub(crate) run_comment: &'a str,
-    /// Whether the caller has netted the changes, so that a delete may be all that is left of a new row.
+    /// Whether the caller has netted the changes, so that a delete may be all that is left of a new
+    /// row.
     pub(crate) gets_net_changes: bool,
 }
 
@@ -37,7 +41,8 @@ enum WriteMode {
     Insert,
     /// REPLACE, which deletes all rows with the same value in a unique key.
     Replace,
-    /// INSERT … ON DUPLICATE KEY UPDATE, which keeps the values of columns that only the destination has.
+    /// INSERT … ON DUPLICATE KEY UPDATE, which keeps the values of columns that only the
+    /// destination has.
     Upsert,
 }
 
@@ -70,13 +75,22 @@ impl<'a> OpenStatement<'a> {
         self.rows = self.rows + 1;
         let row = change.final_row.unwrap_or(change.key_row);
         let is_written = change.final_row.is_some();
-        layout.unique_keys.push_conflict_keys(&layout.table.table, row, is_written, &mut self.conflict_keys)
+        layout.unique_keys.push_conflict_keys(
+            &layout.table.table,
+            row,
+            is_written,
+            &mut self.conflict_keys,
+        )
     }
 }
 
 impl StatementWriter<'_> {
     /// Appends the jobs for one table.
-    pub(crate) fn plan_table(&self, table: &KeyedTable<'_>, jobs: &mut Vec<PlannedJob>) -> Result<(), Error> {
+    pub(crate) fn plan_table(
+        &self,
+        table: &KeyedTable<'_>,
+        jobs: &mut Vec<PlannedJob>,
+    ) -> Result<(), Error> {
         match table {
             KeyedTable::NetChanges(changes) => self.plan_net_changes(changes, jobs),
             KeyedTable::OneByOne(changes) => {
@@ -90,11 +104,16 @@ impl StatementWriter<'_> {
         }
     }
 
-    fn plan_net_changes(&self, changes: &NetChanges<'_>, jobs: &mut Vec<PlannedJob>) -> Result<(), Error> {
+    fn plan_net_changes(
+        &self,
+        changes: &NetChanges<'_>,
+        jobs: &mut Vec<PlannedJob>,
+    ) -> Result<(), Error> {
         let layout = &*changes.layout;
         self.plan_highest_id(changes, jobs)?;
         let first_delete = jobs.len();
-        let (new_rows, existing_rows): (Vec<_>, Vec<_>) = changes.puts.iter().partition(|put| put.is_new);
+        let (new_rows, existing_rows): (Vec<_>, Vec<_>) =
+            changes.puts.iter().partition(|put| put.is_new);
         let (upserts, replaces): (Vec<&NetChange<'_>>, Vec<_>) =
             existing_rows.into_iter().partition(|put| put.only_updated && layout.has_extra_columns);
         let mut all_have_keys = self.plan_deletes(layout, &changes.deletes, jobs)?;
@@ -103,9 +122,9 @@ impl StatementWriter<'_> {
         all_have_keys &= self.plan_puts(layout, &replaces, WriteMode::Replace, jobs)?;
         all_have_keys &= self.plan_puts(layout, &new_rows, WriteMode::Insert, jobs)?;
         if !all_have_keys {
-            // Without conflict keys, the scheduler cannot tell which rows must stay in order. So put fences between
-            // four groups: the table's earlier changes, these deletes, these puts, and the table's later changes.
-            // Within a group, the order does not matter.
+            // Without conflict keys, the scheduler cannot tell which rows must stay in order. So
+            // put fences between four groups: the table's earlier changes, these deletes, these
+            // puts, and the table's later changes. Within a group, the order does not matter.
             let name = TableName::of(&layout.table);
             let fence = || (Job::Fence, Claim::Tables(vec![name.clone()]));
             for (_, claim) in jobs.iter_mut().skip(first_delete) {
@@ -118,21 +137,32 @@ impl StatementWriter<'_> {
         Ok(())
     }
 
-    /// Writes the row with the highest AUTO_INCREMENT value, although it is deleted again. Otherwise the destination's
-    /// counter would stay below that value, and hand it out once more. Only changed rows can conflict with this row.
-    fn plan_highest_id(&self, changes: &NetChanges<'_>, jobs: &mut Vec<PlannedJob>) -> Result<(), Error> {
+    /// Writes the row with the highest AUTO_INCREMENT value, although it is deleted again.
+    /// Otherwise the destination's counter would stay below that value, and hand it out once more.
+    /// Only changed rows can conflict with this row.
+    fn plan_highest_id(
+        &self,
+        changes: &NetChanges<'_>,
+        jobs: &mut Vec<PlannedJob>,
+    ) -> Result<(), Error> {
         let layout = &*changes.layout;
         let has_counter = |column: &Column| column.ty.flag & flag::AUTO_INCREMENT != 0;
-        let Some(offset) = layout.table.table.columns.iter().position(has_counter) else { return Ok(()) };
+        let Some(offset) = layout.table.table.columns.iter().position(has_counter) else {
+            return Ok(());
+        };
         let id = |row: &Row| match row.get(offset) {
             Some(Some(Value::Int(id))) => i128::from(*id),
             Some(Some(Value::UInt(id))) => i128::from(*id),
             _ => 0,
         };
-        let unwritten = changes.deletes.iter().filter(|delete| delete.is_new || self.gets_net_changes);
+        let unwritten =
+            changes.deletes.iter().filter(|delete| delete.is_new || self.gets_net_changes);
         let Some(delete) = unwritten.max_by_key(|delete| id(delete.key_row)) else { return Ok(()) };
-        let written = changes.puts.iter().filter_map(|put| put.final_row).map(id).max().unwrap_or(0);
-        if id(delete.key_row) > written && !layout.has_extra_columns && layout.has_all_values(delete.key_row)
+        let written =
+            changes.puts.iter().filter_map(|put| put.final_row).map(id).max().unwrap_or(0);
+        if id(delete.key_row) > written
+            && !layout.has_extra_columns
+            && layout.has_all_values(delete.key_row)
         {
             let put = NetChange { final_row: Some(delete.key_row), ..delete.clone() };
             if !self.plan_puts(layout, &[&put], WriteMode::Replace, jobs)?
@@ -178,7 +208,12 @@ impl StatementWriter<'_> {
         layout: &Layout,
         open: Option<(OpenStatement<'_>, KeyList)>,
     ) -> Result<Option<PlannedJob>, Error> {
-        self.finish(layout, open.map(|(statement, _)| statement), KeyList::CLOSING, OnDuplicate::Error)
+        self.finish(
+            layout,
+            open.map(|(statement, _)| statement),
+            KeyList::CLOSING,
+            OnDuplicate::Error,
+        )
     }
 
     /// Plans inserts or replaces. Returns whether all rows have conflict keys.
@@ -198,11 +233,13 @@ impl StatementWriter<'_> {
             let columns = layout.columns_with_value(row);
             values.clear();
             statement::push_row(&mut values, layout, &columns, row);
-            if open.as_ref().is_some_and(|o| o.columns != columns || self.is_full(o, values.len())) {
+            if open.as_ref().is_some_and(|o| o.columns != columns || self.is_full(o, values.len()))
+            {
                 jobs.extend(self.finish_put(layout, open.take(), mode)?);
             }
             let statement = open.get_or_insert_with(|| {
-                let sql = statement::insert_head_with_comment(verb, self.run_comment, layout, &columns);
+                let sql =
+                    statement::insert_head_with_comment(verb, self.run_comment, layout, &columns);
                 OpenStatement::new(sql, columns, put)
             });
             if statement.rows > 0 {
@@ -216,7 +253,8 @@ impl StatementWriter<'_> {
     }
 
     fn is_full(&self, statement: &OpenStatement<'_>, more_bytes: usize) -> bool {
-        statement.rows >= self.max_rows || statement.sql.len() + more_bytes >= self.server.max_statement_bytes
+        statement.rows >= self.max_rows
+            || statement.sql.len() + more_bytes >= self.server.max_statement_bytes
     }
 
     fn finish_put(
@@ -230,7 +268,9 @@ impl StatementWriter<'_> {
         let (end, on_duplicate) = match mode {
             WriteMode::Replace => ("", OnDuplicate::Error),
             WriteMode::Upsert => (&*update_clause, OnDuplicate::Error),
-            WriteMode::Insert if layout.has_extra_columns && !layout.unique_keys.has_more_than_row_key() => {
+            WriteMode::Insert
+                if layout.has_extra_columns && !layout.unique_keys.has_more_than_row_key() =>
+            {
                 ("", OnDuplicate::Update(Arc::from(&*update_clause)))
             }
             WriteMode::Insert => ("", OnDuplicate::Replace),
@@ -249,47 +289,72 @@ impl StatementWriter<'_> {
         open.sql.push_str(end);
         let location = layout.location_at(open.last_change.commit_ts);
         check_length(&open.sql, &location, self.server.max_packet_bytes)?;
-        let statement =
-            RowStatement { sql: Arc::new(open.sql), location, on_duplicate, deleted_rows: open.deleted_rows };
-        Ok(Some((Job::Rows(statement), Claim::Rows(TableName::of(&layout.table), open.conflict_keys))))
+        let statement = RowStatement {
+            sql: Arc::new(open.sql),
+            location,
+            on_duplicate,
+            deleted_rows: open.deleted_rows,
+        };
+        Ok(Some((
+            Job::Rows(statement),
+            Claim::Rows(TableName::of(&layout.table), open.conflict_keys),
+        )))
     }
 
-    /// Writes the condition that finds a row by its key, or by all its values if a key value is missing.
+    /// Writes the condition that finds a row by its key, or by all its values if a key value is
+    /// missing.
     fn row_condition(&self, layout: &Layout, row: &Row) -> String {
         if layout.has_key_values(row) {
             return statement::key_condition(layout, row);
         }
         let all_values = statement::equal_row_condition(layout, row);
-        if all_values.is_empty() { "TRUE LIMIT 1".to_owned() } else { format!("{all_values} LIMIT 1") }
+        if all_values.is_empty() {
+            "TRUE LIMIT 1".to_owned()
+        } else {
+            format!("{all_values} LIMIT 1")
+        }
     }
 
-    /// Writes the statement for one change. It keeps the values of columns that only the destination has.
+    /// Writes the statement for one change. It keeps the values of columns that only the
+    /// destination has.
     fn plan_single_change(&self, change: &OrderedChange<'_>) -> Result<SingleRowStatement, Error> {
         let layout = &*change.layout;
         let table = statement::quoted_table(layout);
         let upsert = |row: &Row| {
             let assignments = statement::assignments(layout, row);
-            format!("{} ON DUPLICATE KEY UPDATE {assignments}", statement::insert_row("INSERT", layout, row))
+            format!(
+                "{} ON DUPLICATE KEY UPDATE {assignments}",
+                statement::insert_row("INSERT", layout, row)
+            )
         };
         let (sql, if_no_row_changed, delete_conflicting_rows) = match change.kind {
             ChangeKind::Insert(row) => {
                 let row = with_placeholders(layout, row, change.progress_after);
                 match layout.has_extra_columns {
-                    true => (upsert(&row), None, statement::delete_conflicting_rows(layout, &row, &row)),
+                    true => {
+                        (upsert(&row), None, statement::delete_conflicting_rows(layout, &row, &row))
+                    }
                     false => (statement::insert_row("REPLACE", layout, &row), None, None),
                 }
             }
-            ChangeKind::Delete(row) => {
-                (format!("DELETE FROM {table} WHERE {}", self.row_condition(layout, row)), None, None)
-            }
+            ChangeKind::Delete(row) => (
+                format!("DELETE FROM {table} WHERE {}", self.row_condition(layout, row)),
+                None,
+                None,
+            ),
             ChangeKind::Update { before, after } => {
                 let assignments = statement::assignments(layout, after);
                 let condition = self.row_condition(layout, before);
                 let update = format!("UPDATE {table} SET {assignments} WHERE {condition}");
                 if layout.has_key_values(before) {
-                    // If the sink repeats this update after a crash, a later change may have deleted the row or changed
-                    // its key. In that case, insert the row. The sink will repeat the later change, too.
-                    (update, Some(upsert(after)), statement::delete_conflicting_rows(layout, before, after))
+                    // If the sink repeats this update after a crash, a later change may have
+                    // deleted the row or changed its key. In that case, insert the row. The sink
+                    // will repeat the later change, too.
+                    (
+                        update,
+                        Some(upsert(after)),
+                        statement::delete_conflicting_rows(layout, before, after),
+                    )
                 } else {
                     (update, None, None)
                 }

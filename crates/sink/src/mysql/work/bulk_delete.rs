@@ -1,8 +1,9 @@
-//! Deletes many rows of a keyless table in a few passes over the table, instead of one pass for each row.
+//! Deletes many rows of a keyless table in a few passes over the table, instead of one pass for
+//! each row.
 //!
-//! A condition finds all copies of a row, but often only some of them must be deleted. So the sink first counts the
-//! copies, in the same transaction. A single DELETE then removes the rows whose copies must all be deleted. Each
-//! remaining row gets its own DELETE with a LIMIT.
+//! A condition finds all copies of a row, but often only some of them must be deleted. So the sink
+//! first counts the copies, in the same transaction. A single DELETE then removes the rows whose
+//! copies must all be deleted. Each remaining row gets its own DELETE with a LIMIT.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -70,7 +71,10 @@ fn plan_group<'a>(
         deletes.push(PlannedDelete::Bulk(BulkDelete::new(layout, rows)));
     } else {
         for (row, condition) in rows {
-            deletes.push(PlannedDelete::Single(row, condition + &json::order_by_types(layout, row.row)));
+            deletes.push(PlannedDelete::Single(
+                row,
+                condition + &json::order_by_types(layout, row.row),
+            ));
         }
     }
 }
@@ -97,16 +101,25 @@ pub(crate) struct BulkDelete {
 
 impl BulkDelete {
     fn new(layout: &Arc<Layout>, rows: Vec<(&CopyCount<'_>, String)>) -> Self {
-        let prefilter =
-            prefilter(layout, &rows.iter().map(|(row, _)| *row).collect::<Vec<_>>(), MAX_PREFILTER_COLUMNS);
-        let location = layout.location_at(rows.last().map_or(CommitTs::ZERO, |(row, _)| row.commit_ts));
+        let prefilter = prefilter(
+            layout,
+            &rows.iter().map(|(row, _)| *row).collect::<Vec<_>>(),
+            MAX_PREFILTER_COLUMNS,
+        );
+        let location =
+            layout.location_at(rows.last().map_or(CommitTs::ZERO, |(row, _)| row.commit_ts));
         let rows = rows.into_iter().map(|(row, condition)| RowToDelete {
             condition,
             order: json::order_by_types(layout, row.row),
             copies: row.difference.unsigned_abs(),
             location: layout.location_at(row.commit_ts),
         });
-        BulkDelete { table: statement::quoted_table(layout), prefilter, rows: rows.collect(), location }
+        BulkDelete {
+            table: statement::quoted_table(layout),
+            prefilter,
+            rows: rows.collect(),
+            location,
+        }
     }
 
     /// Deletes the rows. Must run in a transaction.
@@ -121,7 +134,8 @@ impl BulkDelete {
             }
             let RowToDelete { condition, order, copies, .. } = row;
             let sql = format!("DELETE FROM {} WHERE {condition}{order} LIMIT {copies}", self.table);
-            // The copies may have been counted for another row that differs only in the types inside its JSON.
+            // The copies may have been counted for another row that differs only in the types
+            // inside its JSON.
             let is_missing = found < *copies && order.is_empty();
             let deleted = if is_missing { found } else { self.delete(connection, &sql).await? };
             connection
@@ -149,9 +163,11 @@ impl BulkDelete {
         let with_statement = |source| RowError::sql(&self.location, &sql)(source);
         let mut copies = vec![0; self.rows.len()];
         for row in connection.fetch_long(&sql).await.map_err(with_statement)? {
-            let field = |column: usize| row.try_get::<Option<u64>, _>(column).map_err(with_statement);
+            let field =
+                |column: usize| row.try_get::<Option<u64>, _>(column).map_err(with_statement);
             if let (Some(index), Some(count)) = (field(0)?, field(1)?)
-                && let Some(copies) = usize::try_from(index).ok().and_then(|index| copies.get_mut(index))
+                && let Some(copies) =
+                    usize::try_from(index).ok().and_then(|index| copies.get_mut(index))
             {
                 *copies = count;
             }
@@ -165,14 +181,15 @@ impl BulkDelete {
     }
 
     fn any_row_condition(&self, rows: &[&RowToDelete]) -> String {
-        let conditions: Vec<String> = rows.iter().map(|row| format!("({})", row.condition)).collect();
+        let conditions: Vec<String> =
+            rows.iter().map(|row| format!("({})", row.condition)).collect();
         format!("{}({})", self.prefilter, conditions.join(" OR "))
     }
 }
 
-/// Writes `` `a` IN (…) AND `b` IN (…) AND `` from the values of `rows`, for the columns with the most distinct values.
-/// This cheap test rejects most other rows of the table, so the server rarely evaluates the long condition that
-/// follows.
+/// Writes `` `a` IN (…) AND `b` IN (…) AND `` from the values of `rows`, for the columns with the
+/// most distinct values. This cheap test rejects most other rows of the table, so the server rarely
+/// evaluates the long condition that follows.
 pub(crate) fn prefilter(layout: &Layout, rows: &[&CopyCount<'_>], max_columns: usize) -> String {
     // Allow only values for which servers evaluate IN exactly like `=`.
     let is_allowed = |value: &Value, column: &Column| match value {
@@ -202,7 +219,12 @@ pub(crate) fn prefilter(layout: &Layout, rows: &[&CopyCount<'_>], max_columns: u
     let mut out = String::new();
     for (offset, literals) in columns {
         let literals: Vec<String> = literals.into_iter().collect();
-        let _ = write!(out, "{} IN ({}) AND ", statement::quoted_column(layout, offset), literals.join(","));
+        let _ = write!(
+            out,
+            "{} IN ({}) AND ",
+            statement::quoted_column(layout, offset),
+            literals.join(",")
+        );
     }
     out
 }

@@ -1,4 +1,5 @@
-//! Applies a DDL to a server. Records each finished statement, so that a later run can continue after a crash.
+//! Applies a DDL to a server. Records each finished statement, so that a later run can continue
+//! after a crash.
 
 use binlog_catalog::{SchemaChange, TableKind, doubt_about};
 use binlog_database::connection::Retries;
@@ -17,8 +18,9 @@ use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::tables::sink_tables::{Intent, SinkTables};
 use crate::{Error, ErrorLocation};
 
-/// A DDL to apply. If an earlier run started it, the statements recorded as finished are skipped. The next statement
-/// may also have finished without being recorded. The server's error then reveals that.
+/// A DDL to apply. If an earlier run started it, the statements recorded as finished are skipped.
+/// The next statement may also have finished without being recorded. The server's error then
+/// reveals that.
 #[derive(Debug)]
 pub(crate) struct DdlRun {
     pub(crate) record: RecordId,
@@ -46,7 +48,8 @@ impl DdlRun {
         sink_tables: Option<&SinkTables>,
     ) -> Result<(), Error> {
         let finished = self.earlier_intent.map_or(0, |intent| intent.finished_statements);
-        let mut intent = Intent { record: self.record, finished_statements: finished, is_done: false };
+        let mut intent =
+            Intent { record: self.record, finished_statements: finished, is_done: false };
         if finished == 0 {
             self.look_for_misplaced_rows(connection).await?;
         }
@@ -54,7 +57,9 @@ impl DdlRun {
             && let Some(sink_tables) = sink_tables
         {
             // After a crash, the intent means that all earlier rows of these tables are applied.
-            sink_tables.save_intent(connection, intent, self.job_id, &self.query, &self.scope).await?;
+            sink_tables
+                .save_intent(connection, intent, self.job_id, &self.query, &self.scope)
+                .await?;
         }
         for (number, statement) in (0u64..).zip(&self.statements) {
             if number < finished {
@@ -74,7 +79,9 @@ impl DdlRun {
             intent.finished_statements = number + 1;
             intent.is_done = number + 1 == self.statements.len() as u64;
             if let Some(sink_tables) = sink_tables {
-                sink_tables.save_intent(connection, intent, self.job_id, &self.query, &self.scope).await?;
+                sink_tables
+                    .save_intent(connection, intent, self.job_id, &self.query, &self.scope)
+                    .await?;
             }
         }
         Ok(())
@@ -82,7 +89,8 @@ impl DdlRun {
 
     /// Does the validation that the source has left out of an exchange.
     async fn look_for_misplaced_rows(&self, connection: &mut Connection) -> Result<(), Error> {
-        let Some(UncheckedExchange { partitioned, query: Some(query) }) = &self.unchecked_exchange else {
+        let Some(UncheckedExchange { partitioned, query: Some(query) }) = &self.unchecked_exchange
+        else {
             return Ok(());
         };
         let may_have_some = match connection.fetch(query).await {
@@ -144,8 +152,8 @@ impl DdlRun {
         let with_statement = |source| Error::statement(&statement.location, &statement.sql, source);
         let mut retries = Retries::default();
         let mut refusals = Refusals::default();
-        let marked =
-            MarkedDdl::new(&statement.sql, &self.changes, self.record.commit_ts).filter(|_| self.is_for_tidb);
+        let marked = MarkedDdl::new(&statement.sql, &self.changes, self.record.commit_ts)
+            .filter(|_| self.is_for_tidb);
         let mut sql = marked.as_ref().map_or(statement.sql.as_str(), |marked| &marked.sql);
         let ignoring_duplicates = sql.replacen("; INSERT INTO ", "; INSERT IGNORE INTO ", 1);
         loop {
@@ -154,9 +162,14 @@ impl DdlRun {
                     Ok(true) => return Ok(true),
                     Ok(false) => {}
                     Err(error) if classify(&error) == ErrorClass::Permanent => {
-                        self.doubt(connection, "the destination does not say whether a DDL has run twice");
+                        self.doubt(
+                            connection,
+                            "the destination does not say whether a DDL has run twice",
+                        );
                     }
-                    Err(error) => return Err(Error::cannot("read the destination's DDL jobs")(error)),
+                    Err(error) => {
+                        return Err(Error::cannot("read the destination's DDL jobs")(error));
+                    }
                 }
             }
             let mut result = match &statement.time_zone {
@@ -167,8 +180,9 @@ impl DdlRun {
                 result = connection.add_sql_modes(&statement.sql_modes).await;
             }
             if let Some(schema) = statement.default_schema.as_ref().filter(|_| result.is_ok()) {
-                result =
-                    connection.execute(&format!("USE {}", binlog_database::names::backtick(schema))).await;
+                result = connection
+                    .execute(&format!("USE {}", binlog_database::names::backtick(schema)))
+                    .await;
             }
             if result.is_ok() {
                 result = connection.execute_ddl(sql).await;
@@ -180,7 +194,8 @@ impl DdlRun {
                 && let Some(added) = &statement.primary_key
             {
                 let key_columns = read_primary_key(connection, &statement.location).await?;
-                if matches!(&key_columns[..], [name] if name == binlog_database::describe::HIDDEN_KEY) {
+                if matches!(&key_columns[..], [name] if name == binlog_database::describe::HIDDEN_KEY)
+                {
                     sql = &added.replace_hidden_key;
                     continue;
                 }
@@ -189,7 +204,8 @@ impl DdlRun {
                     return Err(with_statement(error));
                 }
             }
-            // Partitions of the source can have the same key now. The table is in doubt, and keeps one of these rows.
+            // Partitions of the source can have the same key now. The table is in doubt, and keeps
+            // one of these rows.
             if code == Some(DUPLICATE_ENTRY)
                 && self.unchecked_exchange.is_some()
                 && sql != ignoring_duplicates
@@ -197,7 +213,9 @@ impl DdlRun {
                 sql = &ignoring_duplicates;
                 continue;
             }
-            if statement.creates_view && !code_in(&ALREADY_DONE) && classify(&error) == ErrorClass::Permanent
+            if statement.creates_view
+                && !code_in(&ALREADY_DONE)
+                && classify(&error) == ErrorClass::Permanent
             {
                 let why = server_message_without_values(&error.to_string()).to_string();
                 let reason = format!("the destination refuses to create this view: {why}");
@@ -205,12 +223,15 @@ impl DdlRun {
                 return Ok(false);
             }
             if code_in(&MISSING_OBJECT) && !statement.fallback.is_empty() {
-                tracing::warn!(location = %statement.location, statement = statement.sql, %error, "creating a table from its definition, without constraints, expression indexes and TiDB's table options");
+                tracing::warn!(location = %statement.location, statement = statement.sql, %error, "creating \
+                    a table from its definition, without constraints, expression indexes and \
+                    TiDB's table options");
                 // The next session has none of this statement's settings.
                 connection.close_session().await;
                 let mut have_all_run = true;
                 for creation in &statement.fallback {
-                    have_all_run &= Box::pin(self.run_statement(connection, creation, unsure)).await?;
+                    have_all_run &=
+                        Box::pin(self.run_statement(connection, creation, unsure)).await?;
                 }
                 return Ok(have_all_run);
             }
@@ -228,17 +249,20 @@ impl DdlRun {
                 return Ok(false);
             }
             if self.skip_missing_objects && code_in(&MISSING_OBJECT) {
-                tracing::warn!(location = %statement.location, statement = statement.sql, %error, "skipped a DDL: the destination does not have the object that it changes");
+                tracing::warn!(location = %statement.location, statement = statement.sql, %error, "skipped \
+                    a DDL: the destination does not have the object that it changes");
                 connection.report_not_applied(NotApplied::Ddl);
                 self.doubt(
                     connection,
-                    "a DDL was skipped, because the destination does not have the object that it changes",
+                    "a DDL was skipped, because the destination does not have the object that it \
+                     changes",
                 );
                 return Ok(false);
             }
             if classify(&error) == ErrorClass::Permanent {
                 if statement.skip_if_refused {
-                    tracing::warn!(location = %statement.location, statement = self.query, %error, "skipped a DDL that the server does not support");
+                    tracing::warn!(location = %statement.location, statement = self.query, %error, "skipped \
+                        a DDL that the server does not support");
                     let location = &statement.location;
                     let why = server_message_without_values(&error.to_string()).to_string();
                     connection.doubts.add_omission(format!(
@@ -250,9 +274,11 @@ impl DdlRun {
                 if code == Some(UNKNOWN_TIME_ZONE) {
                     return Err(Error::Unsupported {
                         location: statement.location.clone(),
-                        feature: "the time zone of the statement's session, which converts TIMESTAMPs",
+                        feature: "the time zone of the statement's session, which converts \
+                                  TIMESTAMPs",
                         destination: "this server",
-                        advice: "Load the time zone tables with mysql_tzinfo_to_sql, then start again",
+                        advice: "Load the time zone tables with mysql_tzinfo_to_sql, then start \
+                                 again",
                         query: shorten_sql(&self.query),
                     });
                 }
@@ -263,8 +289,9 @@ impl DdlRun {
                 let commit_ts = statement.location.commit_ts;
                 tracing::error!(
                     location = %statement.location, statement = statement.sql, %error,
-                    "the destination keeps refusing this DDL. If it never accepts it, make the change by hand, and let a drainer \
-                     skip it: binlogctl skip -node-id ID -commit-ts {commit_ts}"
+                    "the destination keeps refusing this DDL. If it never accepts it, make the \
+                     change by hand, and let a drainer skip it: binlogctl skip -node-id ID \
+                     -commit-ts {commit_ts}"
                 );
             }
             if !retries.wait(&error).await {
@@ -279,7 +306,8 @@ const DUPLICATE_ENTRY: u32 = 1062;
 /// Error codes of MySQL: a text is no JSON, or bytes cannot become JSON.
 const INVALID_JSON: [u32; 2] = [3140, 3144];
 
-/// Counts equal answers with the error 1105. TiDB uses it for passing faults, and for statements that it never accepts.
+/// Counts equal answers with the error 1105. TiDB uses it for passing faults, and for statements
+/// that it never accepts.
 #[derive(Debug, Default)]
 struct Refusals {
     message: String,
@@ -305,8 +333,8 @@ async fn read_primary_key(
 ) -> Result<Vec<String>, Error> {
     let read_error = Error::cannot("read the destination's primary key");
     let sql = format!(
-        "SELECT column_name FROM information_schema.statistics WHERE table_schema = {} AND table_name = {} AND \
-         index_name = 'PRIMARY' ORDER BY seq_in_index",
+        "SELECT column_name FROM information_schema.statistics WHERE table_schema = {} AND \
+         table_name = {} AND index_name = 'PRIMARY' ORDER BY seq_in_index",
         literal::text(&location.schema),
         literal::text(&location.table)
     );

@@ -1,8 +1,9 @@
 //! Asks a TiDB whether it has run a DDL whose answer was lost.
 //!
-//! Most DDLs can run twice, or say that they are done. Those on partitions cannot: a second exchange takes the first one
-//! back, and a second DROP or ADD PARTITION fails. So they get a comment with their commit_ts, which TiDB keeps with the
-//! job: <https://docs.pingcap.com/tidb/stable/information-schema-ddl-jobs/>.
+//! Most DDLs can run twice, or say that they are done. Those on partitions cannot: a second
+//! exchange takes the first one back, and a second DROP or ADD PARTITION fails. So they get a
+//! comment with their commit_ts, which TiDB keeps with the job:
+//! <https://docs.pingcap.com/tidb/stable/information-schema-ddl-jobs/>.
 
 use std::time::Duration;
 
@@ -40,16 +41,20 @@ impl MarkedDdl {
             return None;
         }
         let names = |part: fn(&TableRef) -> &str| {
-            let names: Vec<String> =
-                change.tables().into_iter().map(|table| literal::text(&part(table).to_lowercase())).collect();
+            let names: Vec<String> = change
+                .tables()
+                .into_iter()
+                .map(|table| literal::text(&part(table).to_lowercase()))
+                .collect();
             names.join(", ")
         };
         let mark = format!("/* commit_ts {commit_ts} */");
-        // An older job with this comment is from an earlier restore, into tables that were dropped since.
+        // An older job with this comment is from an earlier restore, into tables that were dropped
+        // since.
         let state_query = format!(
             "SELECT IF(LOCATE('{mark}', query), state, NULL) FROM information_schema.ddl_jobs \
-             WHERE LOWER(db_name) IN ({}) AND (LOWER(table_name) IN ({}) OR job_type = 'create tables') \
-             ORDER BY job_id DESC LIMIT 1",
+             WHERE LOWER(db_name) IN ({}) AND (LOWER(table_name) IN ({}) OR job_type = 'create \
+             tables') ORDER BY job_id DESC LIMIT 1",
             names(|table| &table.schema),
             names(|table| &table.table.name)
         );
@@ -60,11 +65,14 @@ impl MarkedDdl {
     pub(super) async fn has_run(&self, connection: &mut Connection) -> sqlx::Result<bool> {
         loop {
             let rows = connection.fetch(&self.state_query).await?;
-            let state: Option<String> = rows.first().map_or(Ok(None), |row| row.try_get_unchecked(0))?;
+            let state: Option<String> =
+                rows.first().map_or(Ok(None), |row| row.try_get_unchecked(0))?;
             match state.as_deref() {
                 Some("synced") => return Ok(true),
                 None | Some("cancelled" | "rollback done") => return Ok(false),
-                Some(state) => tracing::info!(state, "waiting for a DDL that the destination has begun"),
+                Some(state) => {
+                    tracing::info!(state, "waiting for a DDL that the destination has begun")
+                }
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }

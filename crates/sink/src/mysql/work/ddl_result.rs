@@ -1,7 +1,7 @@
 //! Compares the definition that a DDL's text has made in a TiDB with that of the source.
 //!
-//! The destination reads the text in another session, with other defaults and perhaps another SQL mode. So the same text
-//! can make another table.
+//! The destination reads the text in another session, with other defaults and perhaps another SQL
+//! mode. So the same text can make another table.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -17,7 +17,8 @@ use crate::ddl::partition::PartitionText;
 use crate::ddl::zoned_columns::is_zoned;
 use crate::mysql::session::sink_connection::Connection;
 
-/// Says how the parts that a change has created or redefined differ in the destination. `None`: they do not.
+/// Says how the parts that a change has created or redefined differ in the destination. `None`:
+/// they do not.
 pub(super) async fn difference(
     connection: &mut Connection,
     change: &SchemaChange,
@@ -64,7 +65,8 @@ impl Destination<'_> {
         for row in self.connection.fetch(&sql).await.map_err(&read_error)? {
             let mut texts = [const { String::new() }; N];
             for (position, text) in texts.iter_mut().enumerate() {
-                let bytes: Option<Vec<u8>> = row.try_get_unchecked(position).map_err(&read_error)?;
+                let bytes: Option<Vec<u8>> =
+                    row.try_get_unchecked(position).map_err(&read_error)?;
                 *text = String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned();
             }
             found.push(texts);
@@ -81,8 +83,15 @@ impl Destination<'_> {
             self.read("columns", FoundColumn::FIELDS).await?
         {
             let is_not_null = is_nullable == "NO";
-            let column =
-                FoundColumn { data_type, column_type, collation, is_not_null, default, expression, comment };
+            let column = FoundColumn {
+                data_type,
+                column_type,
+                collation,
+                is_not_null,
+                default,
+                expression,
+                comment,
+            };
             found.insert(name.to_lowercase(), column);
         }
         for column in columns.iter().filter(|column| column.is_visible()) {
@@ -96,13 +105,18 @@ impl Destination<'_> {
         Ok(None)
     }
 
-    /// Compares the columns of new indexes. Their names may differ, because the server chooses those that the text lacks.
+    /// Compares the columns of new indexes. Their names may differ, because the server chooses
+    /// those that the text lacks.
     async fn index_difference(&mut self, before: Option<&Table>) -> Result<Option<String>, Error> {
         let table = &self.table.table;
-        let is_new =
-            |index: &&Index| before.is_none_or(|before| before.indexes.iter().all(|old| old.id != index.id));
+        let is_new = |index: &&Index| {
+            before.is_none_or(|before| before.indexes.iter().all(|old| old.id != index.id))
+        };
         let has_plain_columns = |index: &&Index| {
-            index.columns.iter().all(|part| table.columns.get(part.offset).is_some_and(Column::is_visible))
+            index
+                .columns
+                .iter()
+                .all(|part| table.columns.get(part.offset).is_some_and(Column::is_visible))
         };
         let indexes: Vec<&Index> = table
             .indexes
@@ -127,10 +141,16 @@ impl Destination<'_> {
                 index.columns.iter().map(|part| part.name.to_lowercase()).collect();
             !unique_keys.values().any(|found| *found == columns)
         };
-        Ok(indexes.iter().find(is_missing).map(|index| format!("lacks the unique index `{}`", index.name)))
+        Ok(indexes
+            .iter()
+            .find(is_missing)
+            .map(|index| format!("lacks the unique index `{}`", index.name)))
     }
 
-    async fn partition_difference(&mut self, before: Option<&Table>) -> Result<Option<String>, Error> {
+    async fn partition_difference(
+        &mut self,
+        before: Option<&Table>,
+    ) -> Result<Option<String>, Error> {
         let old: BTreeSet<i64> =
             before.into_iter().flat_map(PartitionText::of).map(|partition| partition.id).collect();
         let mut partitions = PartitionText::of(&self.table.table);
@@ -186,9 +206,12 @@ impl FoundColumn {
     fn other_part(&self, table: &Table, column: &Column) -> Option<&'static str> {
         let ty = &column.ty;
         let has_members = matches!(ty.tp, tp::ENUM | tp::SET);
-        // Only the default of a text depends on how its string is read. The server shows other ones in its own form.
-        let text_default =
-            column.default.as_deref().filter(|_| (ty.is_text() || has_members) && !column.default_is_expr);
+        // Only the default of a text depends on how its string is read. The server shows other ones
+        // in its own form.
+        let text_default = column
+            .default
+            .as_deref()
+            .filter(|_| (ty.is_text() || has_members) && !column.default_is_expr);
         // The sink makes such a column a plain one.
         let became_plain = is_zoned(table, column) && self.expression.is_empty();
         [
@@ -196,22 +219,35 @@ impl FoundColumn {
             ("list of values", has_members && !self.has_members(&ty.elems)),
             (
                 "collation",
-                ty.is_text() && !ty.collate.is_empty() && !self.collation.eq_ignore_ascii_case(&ty.collate),
+                ty.is_text()
+                    && !ty.collate.is_empty()
+                    && !self.collation.eq_ignore_ascii_case(&ty.collate),
             ),
             ("rule for NULL", self.is_not_null != ty.is_not_null()),
-            ("default", text_default.is_some_and(|default| String::from_utf8_lossy(default) != self.default)),
-            ("expression", !became_plain && meaning(&self.expression) != meaning(&column.generated_expr)),
+            (
+                "default",
+                text_default
+                    .is_some_and(|default| String::from_utf8_lossy(default) != self.default),
+            ),
+            (
+                "expression",
+                !became_plain && meaning(&self.expression) != meaning(&column.generated_expr),
+            ),
             ("comment", self.comment != column.comment),
         ]
         .into_iter()
         .find_map(|(part, differs)| differs.then_some(part))
     }
 
-    /// Only newer versions escape the backslashes here: <https://github.com/pingcap/tidb/issues/28908>.
+    /// Only newer versions escape the backslashes here:
+    /// <https://github.com/pingcap/tidb/issues/28908>.
     fn has_members(&self, members: &[String]) -> bool {
         let unescaped = |member: &String| {
-            let shown =
-                member.replace('\'', "''").replace('\0', "\\0").replace('\n', "\\n").replace('\r', "\\r");
+            let shown = member
+                .replace('\'', "''")
+                .replace('\0', "\\0")
+                .replace('\n', "\\n")
+                .replace('\r', "\\r");
             format!("'{shown}'")
         };
         let list: Vec<String> = members.iter().map(unescaped).collect();
@@ -220,8 +256,8 @@ impl FoundColumn {
     }
 }
 
-/// The names, words and values of an expression. Versions of TiDB differ in its brackets, quotes and letter case, and
-/// in whether they name the character set of a string.
+/// The names, words and values of an expression. Versions of TiDB differ in its brackets, quotes
+/// and letter case, and in whether they name the character set of a string.
 fn meaning(expression: &str) -> Vec<String> {
     let part = |token: Token<'_>| match token.kind {
         TokenKind::Text => Some(format!("'{}'", unquoted_text(token.text))),
@@ -260,7 +296,10 @@ mod tests {
     #[test]
     fn another_meaning_counts_and_another_spelling_does_not() {
         assert_eq!(other_part(|_| ()), None);
-        assert_eq!(other_part(|found| found.column_type = r"enum('a\\b','it''s')".to_owned()), None);
+        assert_eq!(
+            other_part(|found| found.column_type = r"enum('a\\b','it''s')".to_owned()),
+            None
+        );
         assert_eq!(
             other_part(|found| found.column_type = "enum('a\u{8}','it''s')".to_owned()),
             Some("list of values")

@@ -41,9 +41,10 @@ impl Job {
         }
     }
 
-    /// TiDB removes a row from the partition where its values belong. If an exchange without validation has put the row
-    /// into another one, TiDB's assertion fails. That must not stop the other tables, so this runs the job without
-    /// assertions. If no doubt explains the `failure`, the destination may be corrupt, and the job fails.
+    /// TiDB removes a row from the partition where its values belong. If an exchange without
+    /// validation has put the row into another one, TiDB's assertion fails. That must not stop the
+    /// other tables, so this runs the job without assertions. If no doubt explains the `failure`,
+    /// the destination may be corrupt, and the job fails.
     async fn run_despite_misplaced_rows(
         &self,
         connection: &mut Connection,
@@ -56,7 +57,8 @@ impl Job {
             return Err(failure);
         }
         for table in &tables {
-            let reason = "the destination has not found a row in the partition where its values belong";
+            let reason =
+                "the destination has not found a row in the partition where its values belong";
             connection.doubts.add_at(table, DoubtCause::MisplacedRows, reason.to_owned());
         }
         let turned_off = connection.execute("SET SESSION tidb_txn_assertion_level = 'OFF'").await;

@@ -1,7 +1,8 @@
-//! Deletes thousands of rows of a keyless table in two passes over it: one counts their copies, and one deletes them.
+//! Deletes thousands of rows of a keyless table in two passes over it: one counts their copies, and
+//! one deletes them.
 //!
-//! The server looks the [`Fingerprints`] up in a sorted list, so a longer list costs hardly more. The rows that a
-//! fingerprint does not find are left to [`bulk_delete`](super::bulk_delete).
+//! The server looks the [`Fingerprints`] up in a sorted list, so a longer list costs hardly more.
+//! The rows that a fingerprint does not find are left to [`bulk_delete`](super::bulk_delete).
 
 use std::sync::Arc;
 
@@ -19,7 +20,8 @@ use crate::sql::layout::Layout;
 
 /// The longest statement. The server needs many times as much memory for it.
 const MAX_BYTES: usize = 8 << 20;
-/// If a row keeps at most so many copies, it is cheaper to delete all and insert these again than to search for it.
+/// If a row keeps at most so many copies, it is cheaper to delete all and insert these again than
+/// to search for it.
 const MAX_REINSERTED: u64 = 100;
 
 #[derive(Debug)]
@@ -39,44 +41,54 @@ impl MassDelete {
         limits: Limits,
         rest: &mut Vec<&'a CopyCount<'a>>,
     ) -> Vec<Self> {
-        let values = (rows.len() > MAX_ROWS).then(|| Vec::from_iter(rows.iter().map(|row| row.row)));
-        let Some(mut fingerprints) = values.and_then(|values| Fingerprints::new(layout, &values)) else {
+        let values =
+            (rows.len() > MAX_ROWS).then(|| Vec::from_iter(rows.iter().map(|row| row.row)));
+        let Some(mut fingerprints) = values.and_then(|values| Fingerprints::new(layout, &values))
+        else {
             rest.extend(rows);
             return Vec::new();
         };
         fingerprints.scope = prefilter(layout, rows, 1);
-        let parts = fingerprints.count_query().len().div_ceil(MAX_BYTES.min(limits.max_packet_bytes / 2));
+        let parts =
+            fingerprints.count_query().len().div_ceil(MAX_BYTES.min(limits.max_packet_bytes / 2));
         if parts > 1 {
             return rows
                 .chunks(rows.len().div_ceil(parts))
                 .flat_map(|rows| Self::plan(layout, rows, limits, rest))
                 .collect();
         }
-        let rows =
-            rows.iter().map(|row| (row.row.clone(), row.difference.unsigned_abs(), row.commit_ts)).collect();
+        let rows = rows
+            .iter()
+            .map(|row| (row.row.clone(), row.difference.unsigned_abs(), row.commit_ts))
+            .collect();
         vec![MassDelete { layout: Arc::clone(layout), rows, fingerprints, limits }]
     }
 
     /// Must run in a transaction. Returns what is left to do, deletes first.
-    pub(crate) async fn run(&self, connection: &mut Connection) -> Result<Vec<CopyCount<'_>>, RowError> {
+    pub(crate) async fn run(
+        &self,
+        connection: &mut Connection,
+    ) -> Result<Vec<CopyCount<'_>>, RowError> {
         let layout = &self.layout;
         let location = self.location();
         let sql = self.fingerprints.count_query();
         let result = connection.fetch_long(&sql).await.and_then(|rows| {
-            let pairs = rows
-                .iter()
-                .map(|row| Ok(vec![row.try_get_unchecked(0)?, Some(row.try_get::<i64, _>(1)?.to_string())]));
+            let pairs = rows.iter().map(|row| {
+                Ok(vec![row.try_get_unchecked(0)?, Some(row.try_get::<i64, _>(1)?.to_string())])
+            });
             pairs.collect::<sqlx::Result<Vec<_>>>()
         });
         let counts = self.fingerprints.counts(&result.map_err(RowError::sql(&location, &sql))?);
-        // A new copy must equal the deleted one. A fingerprint shows neither further columns nor the types inside JSON.
-        let can_reinsert =
-            !layout.has_extra_columns && layout.table.table.columns.iter().all(|c| c.ty.tp != tp::JSON);
+        // A new copy must equal the deleted one. A fingerprint shows neither further columns nor
+        // the types inside JSON.
+        let can_reinsert = !layout.has_extra_columns
+            && layout.table.table.columns.iter().all(|c| c.ty.tp != tp::JSON);
         let max_surplus = if can_reinsert { MAX_REINSERTED } else { 0 };
         let mut deleted = Vec::new();
         let mut rest = Vec::new();
         for ((row, copies, commit_ts), found) in self.rows.iter().zip(counts) {
-            let found = found.filter(|found| (*copies..=copies + max_surplus).contains(found)).unwrap_or(0);
+            let found =
+                found.filter(|found| (*copies..=copies + max_surplus).contains(found)).unwrap_or(0);
             deleted.push(found);
             let difference = found.cast_signed() - copies.cast_signed();
             rest.extend((difference != 0).then(|| CopyCount {
@@ -88,8 +100,12 @@ impl MassDelete {
         }
         let expected = deleted.iter().sum();
         if expected > 0 {
-            let sql = Arc::new(format!("DELETE {}", self.fingerprints.source(|index| deleted[index] > 0)));
-            let found = connection.execute_search(&sql).await.map_err(RowError::sql(&location, &sql))?;
+            let sql = Arc::new(format!(
+                "DELETE {}",
+                self.fingerprints.source(|index| deleted[index] > 0)
+            ));
+            let found =
+                connection.execute_search(&sql).await.map_err(RowError::sql(&location, &sql))?;
             connection
                 .doubts
                 .check_copies(&location, "delete", (expected, found), &sql)

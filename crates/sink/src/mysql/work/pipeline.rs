@@ -11,9 +11,11 @@ use crate::mysql::tables::sink_tables::SinkTables;
 use crate::mysql::work::job::{Job, PlannedJob};
 use crate::schedule::Scheduler;
 
-/// Maximum number of waiting jobs for each connection. They keep it busy while the sink plans the next events.
+/// Maximum number of waiting jobs for each connection. They keep it busy while the sink plans the
+/// next events.
 const MAX_JOBS_PER_CONNECTION: usize = 6;
-/// Maximum number of unfinished tickets (groups of jobs). Usually reached only while a slow DDL runs.
+/// Maximum number of unfinished tickets (groups of jobs). Usually reached only while a slow DDL
+/// runs.
 const MAX_UNFINISHED_TICKETS: usize = 4096;
 
 #[derive(Debug)]
@@ -91,8 +93,8 @@ impl Pipeline {
         Ok(ticket)
     }
 
-    /// Waits until another ticket is done. Also returns if the pipeline was full and now has room. Returns the last
-    /// ticket that is done. Cancel safe.
+    /// Waits until another ticket is done. Also returns if the pipeline was full and now has room.
+    /// Returns the last ticket that is done. Cancel safe.
     pub(crate) async fn wait_for_progress(&mut self) -> Result<u64, Error> {
         let was_full = !self.has_room();
         loop {
@@ -101,7 +103,8 @@ impl Pipeline {
             job_finished.as_mut().enable();
             {
                 let mut state = self.shared.lock();
-                // After an error, the caller may repeat the events. So wait first until no job is running.
+                // After an error, the caller may repeat the events. So wait first until no job is
+                // running.
                 if state.stopped && state.running_jobs == 0 {
                     return Err(state.first_error.take().unwrap_or(Error::Stopped));
                 }
@@ -127,7 +130,8 @@ impl Pipeline {
             job_finished.as_mut().enable();
             {
                 let state = self.shared.lock();
-                if state.scheduler.last_done_ticket() >= ticket || (state.stopped && state.running_jobs == 0)
+                if state.scheduler.last_done_ticket() >= ticket
+                    || (state.stopped && state.running_jobs == 0)
                 {
                     return;
                 }
@@ -145,7 +149,11 @@ impl Pipeline {
 }
 
 /// Runs jobs on one connection until the pipeline stops.
-async fn run_jobs(shared: Arc<Shared>, mut connection: Connection, sink_tables: Option<Arc<SinkTables>>) {
+async fn run_jobs(
+    shared: Arc<Shared>,
+    mut connection: Connection,
+    sink_tables: Option<Arc<SinkTables>>,
+) {
     loop {
         let job_ready = shared.job_ready.notified();
         tokio::pin!(job_ready);

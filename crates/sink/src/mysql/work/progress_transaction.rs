@@ -21,21 +21,23 @@ use crate::mysql::tables::sink_tables::SinkTables;
 use crate::mysql::work::bulk_delete::{BulkDelete, PlannedDelete, plan_deletes};
 use crate::mysql::work::mass_delete::MassDelete;
 use crate::mysql::work::row_statement::{
-    Limits, RowError, RowStatement, SingleRowStatement, check_length, is_duplicate, without_unplaced_rows,
+    Limits, RowError, RowStatement, SingleRowStatement, check_length, is_duplicate,
+    without_unplaced_rows,
 };
 use crate::position::RowProgress;
 use crate::sql::layout::Layout;
 use crate::{Error, ErrorLocation};
 
-/// About how many bytes of keyless rows one transaction changes. Does not apply with `keep_transactions_whole` or
-/// `late_rows`. Each transaction may read its tables twice, and TiDB refuses one above 100 MB.
+/// About how many bytes of keyless rows one transaction changes. Does not apply with
+/// `keep_transactions_whole` or `late_rows`. Each transaction may read its tables twice, and TiDB
+/// refuses one above 100 MB.
 pub(crate) const MAX_KEYLESS_BYTES: usize = 32 << 20;
 
 /// A step of a [`ProgressTransaction`].
 #[derive(Debug)]
 pub(crate) enum TxnPart {
-    /// Any statement. `expected_rows` holds the verb for error messages, and the number of rows that the statement must
-    /// change. `None`: the count is not checked.
+    /// Any statement. `expected_rows` holds the verb for error messages, and the number of rows
+    /// that the statement must change. `None`: the count is not checked.
     Sql {
         sql: Arc<String>,
         location: ErrorLocation,
@@ -59,7 +61,8 @@ pub(crate) struct ProgressTransaction {
     pub(crate) parts: Vec<TxnPart>,
     /// Location of the last row.
     pub(crate) location: ErrorLocation,
-    /// The row progress to save. `None`: the transaction changes no keyless table, and may run twice.
+    /// The row progress to save. `None`: the transaction changes no keyless table, and may run
+    /// twice.
     pub(crate) progress_after: Option<RowProgress>,
 }
 
@@ -87,19 +90,26 @@ impl ProgressTransaction {
                     overwrite_duplicates = true;
                     continue;
                 }
-                RowError::Sql { source, .. } if classify(&source) != ErrorClass::Permanent => source,
+                RowError::Sql { source, .. } if classify(&source) != ErrorClass::Permanent => {
+                    source
+                }
                 other => return Err(other.into_error()),
             };
             if commit_sent && let Some(after) = self.progress_after {
                 match sink_tables {
-                    // The COMMIT may still be running on the server. If so, `read_progress` blocks on the row lock
-                    // until it ends.
-                    Some(sink_tables) if sink_tables.read_progress(connection).await?.0 >= after => {
+                    // The COMMIT may still be running on the server. If so, `read_progress` blocks
+                    // on the row lock until it ends.
+                    Some(sink_tables)
+                        if sink_tables.read_progress(connection).await?.0 >= after =>
+                    {
                         self.record_progress(Some(sink_tables));
                         return Ok(());
                     }
                     None if classify(&source) == ErrorClass::ConnectionLost => {
-                        return Err(Error::OutcomeUnknown { location: self.location.clone(), source });
+                        return Err(Error::OutcomeUnknown {
+                            location: self.location.clone(),
+                            source,
+                        });
                     }
                     Some(_) | None => {}
                 }
@@ -116,8 +126,8 @@ impl ProgressTransaction {
         }
     }
 
-    /// Runs the transaction once. The flag in the error says whether the COMMIT was sent. `overwrite_duplicates`: an
-    /// INSERT overwrites existing rows.
+    /// Runs the transaction once. The flag in the error says whether the COMMIT was sent.
+    /// `overwrite_duplicates`: an INSERT overwrites existing rows.
     async fn run_once(
         &self,
         connection: &mut Connection,
@@ -125,7 +135,8 @@ impl ProgressTransaction {
         overwrite_duplicates: bool,
     ) -> Result<(), (RowError, bool)> {
         let before_commit = |error| (error, false);
-        let begun = connection.begin().await.map_err(RowError::sql(&self.location, "START TRANSACTION"));
+        let begun =
+            connection.begin().await.map_err(RowError::sql(&self.location, "START TRANSACTION"));
         begun.map_err(before_commit)?;
         for part in &self.parts {
             part.run(connection, overwrite_duplicates).await.map_err(before_commit)?;
@@ -140,8 +151,9 @@ impl ProgressTransaction {
                 })
             })?;
             if changed_rows == 0 {
-                let lost =
-                    LostCommits::error("the row progress is not the one that the sink wrote last".to_owned());
+                let lost = LostCommits::error(
+                    "the row progress is not the one that the sink wrote last".to_owned(),
+                );
                 return Err(before_commit(RowError::Permanent(progress_error(lost))));
             }
         }
@@ -163,7 +175,11 @@ impl TxnPart {
     }
 
     /// Runs the part in the open transaction.
-    async fn run(&self, connection: &mut Connection, overwrite_duplicates: bool) -> Result<(), RowError> {
+    async fn run(
+        &self,
+        connection: &mut Connection,
+        overwrite_duplicates: bool,
+    ) -> Result<(), RowError> {
         match self {
             TxnPart::Sql { sql, location, expected_rows } => {
                 let mut result = connection.execute_in_transaction(sql).await;
@@ -186,12 +202,14 @@ impl TxnPart {
                 };
                 connection.doubt_changed_value(location).await;
                 if changed_rows == 0 {
-                    tracing::warn!(%location, action, statement = shorten_sql(sql), "skipped a change: another drainer most likely applied it before it was killed");
+                    tracing::warn!(%location, action, statement = shorten_sql(sql), "skipped a \
+                        change: another drainer most likely applied it before it was killed");
                     connection.report_not_applied(NotApplied::Row);
                 }
             }
             TxnPart::Insert(statement) => {
-                let overwriting = if overwrite_duplicates { statement.overwriting_sql() } else { None };
+                let overwriting =
+                    if overwrite_duplicates { statement.overwriting_sql() } else { None };
                 let sql = overwriting.as_ref().unwrap_or(&statement.sql);
                 let mut result = connection.execute_in_transaction(sql).await;
                 if result.as_ref().is_err_and(is_duplicate)
@@ -199,7 +217,9 @@ impl TxnPart {
                 {
                     result = connection.execute_in_transaction(&sql).await;
                 }
-                if let Some(sql) = without_unplaced_rows(connection, &statement.location, sql, &result) {
+                if let Some(sql) =
+                    without_unplaced_rows(connection, &statement.location, sql, &result)
+                {
                     result = connection.execute_in_transaction(&sql).await;
                 }
                 result.map_err(RowError::sql(&statement.location, &statement.sql))?;
@@ -222,13 +242,18 @@ impl TxnPart {
 ///
 /// # Errors
 /// If the statement for a single row exceeds `max_allowed_packet`.
-pub(crate) fn plan_parts(chunk: &[OrderedChange<'_>], limits: Limits) -> Result<Vec<TxnPart>, Error> {
+pub(crate) fn plan_parts(
+    chunk: &[OrderedChange<'_>],
+    limits: Limits,
+) -> Result<Vec<TxnPart>, Error> {
     let (unsure, certain) =
         chunk.split_at(chunk.partition_point(|row| row.commit_ts <= limits.unsure_through));
-    // Another drainer may have applied some of these changes. Apply them one by one, to find out which.
+    // Another drainer may have applied some of these changes. Apply them one by one, to find out
+    // which.
     let mut parts = plan_one_by_one(unsure, limits, true);
-    // Net changes turn an update into a DELETE and an INSERT, which would lose the values of destination-only columns.
-    // So if a table has both such columns and updates, apply its changes one by one.
+    // Net changes turn an update into a DELETE and an INSERT, which would lose the values of
+    // destination-only columns. So if a table has both such columns and updates, apply its changes
+    // one by one.
     let is_unsafe_update = |row: &&OrderedChange<'_>| {
         row.layout.has_extra_columns && matches!(row.kind, ChangeKind::Update { .. })
     };
@@ -283,7 +308,8 @@ impl PartsBuilder {
                 self.finish_insert();
                 let sql = statement::insert_head("INSERT", layout, &columns) + &values;
                 let location = layout.location_at(commit_ts);
-                self.open_insert = Some(OpenInsert { layout: Arc::as_ptr(layout), columns, sql, location });
+                self.open_insert =
+                    Some(OpenInsert { layout: Arc::as_ptr(layout), columns, sql, location });
             }
         }
     }
@@ -306,7 +332,11 @@ impl PartsBuilder {
 }
 
 /// Plans deletes and then inserts.
-fn plan_net_changes(counts: &[CopyCount<'_>], limits: Limits, uses_fingerprints: bool) -> Vec<TxnPart> {
+fn plan_net_changes(
+    counts: &[CopyCount<'_>],
+    limits: Limits,
+    uses_fingerprints: bool,
+) -> Vec<TxnPart> {
     let mut parts = PartsBuilder::default();
     let (removed, added) = counts.split_at(counts.partition_point(|count| count.difference < 0));
     let mut tables: Vec<(&Arc<Layout>, Vec<&CopyCount<'_>>)> = Vec::new();
@@ -329,7 +359,11 @@ fn plan_net_changes(counts: &[CopyCount<'_>], limits: Limits, uses_fingerprints:
                     let copies = row.difference.unsigned_abs();
                     let sql = Arc::new(statement::delete_where(layout, &condition, copies));
                     let location = layout.location_at(row.commit_ts);
-                    parts.push(TxnPart::Sql { sql, location, expected_rows: Some(("delete", copies)) });
+                    parts.push(TxnPart::Sql {
+                        sql,
+                        location,
+                        expected_rows: Some(("delete", copies)),
+                    });
                 }
             }
         }
@@ -342,7 +376,8 @@ fn plan_net_changes(counts: &[CopyCount<'_>], limits: Limits, uses_fingerprints:
     parts.finish()
 }
 
-/// Plans the changes one by one, in their order. `unsure`: another drainer may have applied some of them.
+/// Plans the changes one by one, in their order. `unsure`: another drainer may have applied some of
+/// them.
 fn plan_one_by_one<'r, 'a: 'r>(
     rows: impl IntoIterator<Item = &'r OrderedChange<'a>>,
     limits: Limits,

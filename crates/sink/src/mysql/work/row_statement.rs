@@ -1,4 +1,5 @@
-//! Runs statements that write rows, and resolves conflicts with rows that the destination has already.
+//! Runs statements that write rows, and resolves conflicts with rows that the destination has
+//! already.
 
 use std::sync::Arc;
 
@@ -28,15 +29,16 @@ pub(crate) struct RowStatement {
     pub(crate) deleted_rows: u64,
 }
 
-/// What to do if an INSERT conflicts with an existing row. That row was either written before a crash, or is an
-/// outdated image.
+/// What to do if an INSERT conflicts with an existing row. That row was either written before a
+/// crash, or is an outdated image.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum OnDuplicate {
     /// Return the error.
     Error,
     /// Repeat the statement as REPLACE.
     Replace,
-    /// Repeat the INSERT with this clause at its end. It keeps the values of columns that only the destination has.
+    /// Repeat the INSERT with this clause at its end. It keeps the values of columns that only the
+    /// destination has.
     Update(Arc<str>),
 }
 
@@ -47,8 +49,9 @@ pub(crate) struct SingleRowStatement {
     pub(crate) location: ErrorLocation,
     /// The fallback statement if `sql` matched no row.
     pub(crate) if_no_row_changed: Option<Arc<String>>,
-    /// Runs if `sql` fails with a duplicate key, before `sql` is retried. The conflicting rows are newer images written
-    /// before a crash. Deleting them is safe, because the sink will apply their changes again.
+    /// Runs if `sql` fails with a duplicate key, before `sql` is retried. The conflicting rows are
+    /// newer images written before a crash. Deleting them is safe, because the sink will apply
+    /// their changes again.
     pub(crate) delete_conflicting_rows: Option<Arc<String>>,
     /// Whether to log that the change displaces other rows. See [`crate::ChangeFilter`].
     pub(crate) logs_displaced_rows: bool,
@@ -81,8 +84,9 @@ pub(crate) fn is_duplicate(error: &sqlx::Error) -> bool {
     server_code(error) == Some(1062)
 }
 
-/// Returns the statement to run instead, if `sql` has failed because a TiDB has no partition for a row of a table in
-/// doubt. Such a row was written while its partition was dropped, so the source does not have it either.
+/// Returns the statement to run instead, if `sql` has failed because a TiDB has no partition for a
+/// row of a table in doubt. Such a row was written while its partition was dropped, so the source
+/// does not have it either.
 pub(crate) fn without_unplaced_rows<T>(
     connection: &Connection,
     location: &ErrorLocation,
@@ -176,7 +180,8 @@ impl SingleRowStatement {
         }
         connection.doubt_changed_value(&self.location).await;
         if self.logs_displaced_rows && displaces {
-            tracing::warn!(location = %self.location, "a row has replaced one with the same unique value, which a filter has kept from being changed");
+            tracing::warn!(location = %self.location, "a row has replaced one with the same unique \
+                value, which a filter has kept from being changed");
         }
         result.map_err(RowError::sql(&self.location, sql))
     }

@@ -1,4 +1,5 @@
-//! Plans the jobs that run as transactions: the changes of keyless tables, and transactions that must stay whole.
+//! Plans the jobs that run as transactions: the changes of keyless tables, and transactions that
+//! must stay whole.
 
 use super::job::{Job, PlannedJob};
 use super::progress_transaction::{self, ProgressTransaction, TxnPart};
@@ -49,7 +50,8 @@ pub(crate) fn merge_into_transaction(
                 parts.push(TxnPart::Insert(statement));
             }
             Job::SingleRows(statements) => {
-                location = statements.last().map(|statement| statement.location.clone()).or(location);
+                location =
+                    statements.last().map(|statement| statement.location.clone()).or(location);
                 parts.extend(statements.into_iter().map(TxnPart::SingleRow));
             }
             Job::Fence | Job::ProgressTransaction(_) | Job::Ddl(_) => {}
@@ -60,6 +62,7 @@ pub(crate) fn merge_into_transaction(
         parts.extend(progress_transaction::plan_parts(keyless, limits)?);
         location = Some(last_change.layout.location_at(last_change.commit_ts));
     }
-    let transaction = location.map(|location| ProgressTransaction { parts, location, progress_after });
+    let transaction =
+        location.map(|location| ProgressTransaction { parts, location, progress_after });
     Ok(transaction.map(|transaction| (Job::ProgressTransaction(transaction), Claim::Everything)))
 }

@@ -60,11 +60,21 @@ fn matrix() -> Vec<(ColumnType, &'static [&'static str], Vec<ColumnType>)> {
             &["2.5", "-3.75"],
             vec![int_type.clone(), cents.clone(), text.clone(), number(tp::FLOAT, 12, -1)],
         ),
-        (text.clone(), &["7", "-12.5", " 1e2 "], vec![int_type.clone(), cents, double, ColumnType::char(3)]),
+        (
+            text.clone(),
+            &["7", "-12.5", " 1e2 "],
+            vec![int_type.clone(), cents, double, ColumnType::char(3)],
+        ),
         (
             text.clone(),
             &["y"],
-            vec![names.clone(), set.clone(), ColumnType::varbinary(20), binary(4), ColumnType::text()],
+            vec![
+                names.clone(),
+                set.clone(),
+                ColumnType::varbinary(20),
+                binary(4),
+                ColumnType::text(),
+            ],
         ),
         (
             text.clone(),
@@ -127,8 +137,9 @@ async fn sqlite_converts_values_as_tidb_does() {
             for (id, text) in (1..).zip(values) {
                 rows.push(vec![int(id), Some(Value::from_text(text.as_bytes(), from).unwrap())]);
             }
-            let projection =
-                Projection::new(before.table.clone(), after.table.clone()).unwrap().in_zone(zone.clone());
+            let projection = Projection::new(before.table.clone(), after.table.clone())
+                .unwrap()
+                .in_zone(zone.clone());
             let expected: Vec<String> = (0..)
                 .zip(&rows)
                 .map(|(id, row)| {
@@ -158,7 +169,11 @@ async fn servers_convert_values_as_tidb_does() {
     matrix.extend([
         (text.clone(), &["1.5", "-2.5", "1e3", "1.4"][..], vec![bigint.clone()]),
         (ColumnType::datetime(3), &["2020-12-31 23:59:59.678"], vec![bigint.clone(), json.clone()]),
-        (number(tp::DURATION, 13, 2), &["12:34:56.78", "-100:00:00.50"], vec![bigint, json.clone()]),
+        (
+            number(tp::DURATION, 13, 2),
+            &["12:34:56.78", "-100:00:00.50"],
+            vec![bigint, json.clone()],
+        ),
         (float.clone(), &["1.1", "1e20", "123456789", "-0.3"], vec![text.clone()]),
         (ColumnType::double(), &["1e20", "1.5e-20", "-1234567890123456.7", "0.1"], vec![text]),
         (ColumnType::date(), &["2020-01-02"], vec![json.clone()]),
@@ -169,11 +184,17 @@ async fn servers_convert_values_as_tidb_does() {
             &["\"12\"", "true", "\"2.5\"", "2.5"],
             vec![ColumnType::int(), ColumnType::decimal(10, 2), ColumnType::double()],
         ),
-        (ColumnType::json(), &["false", "\" -7 \"", "-3.5", "9007199254740993"], vec![ColumnType::bigint()]),
+        (
+            ColumnType::json(),
+            &["false", "\" -7 \"", "-3.5", "9007199254740993"],
+            vec![ColumnType::bigint()],
+        ),
     ]);
     // A column for each pair of types, and a row for each value.
-    let pairs: Vec<_> =
-        matrix.iter().flat_map(|(old, values, new)| new.iter().map(move |new| (old, *values, new))).collect();
+    let pairs: Vec<_> = matrix
+        .iter()
+        .flat_map(|(old, values, new)| new.iter().map(move |new| (old, *values, new)))
+        .collect();
     let mut table = builder(1, "t").column("id", ColumnType::int());
     for (at, (old, ..)) in pairs.iter().enumerate() {
         table = table.column(format!("c{at}"), (*old).clone());
@@ -198,7 +219,9 @@ async fn servers_convert_values_as_tidb_does() {
     for database in Database::servers() {
         let mut sink = database.open().await;
         let fill = txn(110, rows.iter().map(|row| insert(&before, row.clone())).collect());
-        sink.apply(vec![created(100, &[&before]), fill, alter(&before, &after, None)]).await.unwrap();
+        sink.apply(vec![created(100, &[&before]), fill, alter(&before, &after, None)])
+            .await
+            .unwrap();
         let found = database.contents().await;
         let found = &found.tables[&("d".to_owned(), "t".to_owned())].rows;
         for (row, found) in rows.iter().zip(found) {

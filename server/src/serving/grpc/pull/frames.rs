@@ -1,8 +1,9 @@
 //! Encodes the messages of `PullBinlogs` from the store's fragments.
 //!
-//! `PullBinlogs` sends a transaction as one message, whatever its size. If it has several fragments, the pump sends them while it reads
-//! them: first the length of the whole message, then fragment by fragment. So at most one batch is in memory. Such a message is not
-//! compressed, because its length comes first and would not be known yet.
+//! `PullBinlogs` sends a transaction as one message, whatever its size. If it has several
+//! fragments, the pump sends them while it reads them: first the length of the whole message, then
+//! fragment by fragment. So at most one batch is in memory. Such a message is not compressed,
+//! because its length comes first and would not be known yet.
 
 use std::collections::VecDeque;
 use std::io::Write as _;
@@ -120,19 +121,22 @@ impl MessageEncoder {
         fragments.into_iter().map(with_length).collect()
     }
 
-    /// Warns about a second record with the same commit_ts. A drainer of TiDB Binlog's Go version skips it, because it looks like a repetition.
+    /// Warns about a second record with the same commit_ts. A drainer of TiDB Binlog's Go version
+    /// skips it, because it looks like a repetition.
     fn warn_if_skipped(&mut self, fragment: &Fragment) {
         let Fragment { commit_ts, start_ts, .. } = *fragment;
         if fragment.sequence == 0 && !fragment.fake && commit_ts == self.last_commit_ts {
             tracing::warn!(
                 %commit_ts, %start_ts,
-                "a drainer of TiDB Binlog's Go version will skip this transaction, because another one has the same commit_ts; upgrade the drainer"
+                "a drainer of TiDB Binlog's Go version will skip this transaction, because another \
+                 one has the same commit_ts; upgrade the drainer"
             );
         }
         self.last_commit_ts = commit_ts;
     }
 
-    /// Encodes a fake binlog. It has no transaction, but tells the drainer that it has received all transactions up to `commit_ts`.
+    /// Encodes a fake binlog. It has no transaction, but tells the drainer that it has received all
+    /// transactions up to `commit_ts`.
     pub(super) fn encode_fake(&self, commit_ts: CommitTs) -> Result<Bytes, Status> {
         let mut out = BytesMut::new();
         self.append_fake(commit_ts, &mut out)?;
@@ -142,7 +146,11 @@ impl MessageEncoder {
     fn append_fake(&self, commit_ts: CommitTs, out: &mut BytesMut) -> Result<(), Status> {
         let body = PrewriteBody::default().encode_to_vec();
         let ts = commit_ts.as_i64();
-        self.append_message(&Envelope::new(BinlogType::Rollback, ts, ts, None, body.len() as u64), &body, out)
+        self.append_message(
+            &Envelope::new(BinlogType::Rollback, ts, ts, None, body.len() as u64),
+            &body,
+            out,
+        )
     }
 
     fn append_record(&self, record: &Fragment, out: &mut BytesMut) -> Result<(), ReadError> {
@@ -153,7 +161,12 @@ impl MessageEncoder {
         Ok(self.append_message(&envelope, &record.payload, out)?)
     }
 
-    fn append_message(&self, envelope: &Envelope, body: &[u8], out: &mut BytesMut) -> Result<(), Status> {
+    fn append_message(
+        &self,
+        envelope: &Envelope,
+        body: &[u8],
+        out: &mut BytesMut,
+    ) -> Result<(), Status> {
         let parts = [&envelope.head, body, &envelope.tail];
         let start = out.len();
         out.put_bytes(0, PREFIX_BYTES);
@@ -183,18 +196,23 @@ impl MessageEncoder {
         if fragment.sequence == 0 {
             let remaining = record_len;
             let Envelope { head, tail } = encode_envelope(&fragment, remaining)?;
-            buffer.put_slice(&encode_prefix(false, head.len() as u64 + remaining + tail.len() as u64)?);
+            buffer.put_slice(&encode_prefix(
+                false,
+                head.len() as u64 + remaining + tail.len() as u64,
+            )?);
             buffer.put_slice(&head);
             self.unfinished = Some(PartialMessage { remaining, tail });
         }
         let Fragment { commit_ts, last, payload, .. } = fragment;
         let mismatch = || {
             Status::data_loss(format!(
-                "record at commit_ts {commit_ts} is corrupt: its fragments do not have the length that it announces"
+                "record at commit_ts {commit_ts} is corrupt: its fragments do not have the length \
+                 that it announces"
             ))
         };
         let unfinished = self.unfinished.as_mut().ok_or_else(mismatch)?;
-        unfinished.remaining = unfinished.remaining.checked_sub(payload.len() as u64).ok_or_else(mismatch)?;
+        unfinished.remaining =
+            unfinished.remaining.checked_sub(payload.len() as u64).ok_or_else(mismatch)?;
         if last != (unfinished.remaining == 0) {
             return Err(mismatch().into());
         }
@@ -225,7 +243,8 @@ fn encode_envelope(first_fragment: &Fragment, body_len: u64) -> Result<Envelope,
 fn encode_prefix(compressed: bool, length: u64) -> Result<[u8; PREFIX_BYTES], Status> {
     let length = u32::try_from(length).map_err(|_| {
         Status::resource_exhausted(format!(
-            "the next transaction has {length} bytes, but a drainer of TiDB Binlog's Go version can receive at most 4 GiB at once; upgrade the drainer, which then has no such limit"
+            "the next transaction has {length} bytes, but a drainer of TiDB Binlog's Go version \
+             can receive at most 4 GiB at once; upgrade the drainer, which then has no such limit"
         ))
     })?;
     let [a, b, c, d] = length.to_be_bytes();
@@ -255,13 +274,19 @@ mod tests {
         let mut out = BytesMut::new();
         encoder.append_record(&record, &mut out).unwrap();
         let binlog = [0x08, 1, 0x10, 5, 0x18, 7, 0x22, 1, b'k', 0x38, 0, 0x40, 0];
-        let expected =
-            [&[0, 0, 0, 0, 25, 0x0a, 23, 0x0a, 0, 0x12, 13][..], &binlog, &[0x22, 4, 0x08, 5, 0x10, 7]];
+        let expected = [
+            &[0, 0, 0, 0, 25, 0x0a, 23, 0x0a, 0, 0x12, 13][..],
+            &binlog,
+            &[0x22, 4, 0x08, 5, 0x10, 7],
+        ];
         assert_eq!(out, expected.concat());
         let fake = encoder.encode_fake(CommitTs::new(5)).unwrap();
         let binlog = [0x08, 2, 0x10, 5, 0x18, 5, 0x38, 0, 0x40, 0];
-        let expected =
-            [&[0, 0, 0, 0, 22, 0x0a, 20, 0x0a, 0, 0x12, 10][..], &binlog, &[0x22, 4, 0x08, 5, 0x10, 5]];
+        let expected = [
+            &[0, 0, 0, 0, 22, 0x0a, 20, 0x0a, 0, 0x12, 10][..],
+            &binlog,
+            &[0x22, 4, 0x08, 5, 0x10, 5],
+        ];
         assert_eq!(fake, expected.concat());
     }
 }

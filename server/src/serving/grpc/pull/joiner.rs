@@ -1,8 +1,9 @@
-//! Gives captured records strictly rising commit_ts, for drainers of TiDB Binlog's Go version. These drop a binlog that has
-//! the same commit_ts as the one before it.
+//! Gives captured records strictly rising commit_ts, for drainers of TiDB Binlog's Go version.
+//! These drop a binlog that has the same commit_ts as the one before it.
 //!
 //! - Consecutive transactions with one commit_ts become one binlog. They never change the same row.
-//! - A DDL must be a binlog of its own. If its commit_ts is taken, it gets the next one, and so may the binlogs after it.
+//! - A DDL must be a binlog of its own. If its commit_ts is taken, it gets the next one, and so may
+//!   the binlogs after it.
 //!
 //! The result depends only on the records, so all pumps send the same binlogs.
 
@@ -16,14 +17,16 @@ use tonic::Status;
 
 use crate::serving::grpc::reader::ReadError;
 
-/// How many timestamps before a drainer's position to begin, because their records may have been moved above it.
+/// How many timestamps before a drainer's position to begin, because their records may have been
+/// moved above it.
 const LOOK_BACK: u64 = 64;
 /// The first byte of a transaction's payload: the key of the field `prewrite_value`.
 const VALUE_KEY: u8 = 5 << 3 | 2;
 /// The bytes after that field: `ddl_job_id` and `ddl_schema_state`, both 0.
 const NO_DDL: &[u8] = &[7 << 3, 0, 8 << 3, 0];
 
-/// A fragment, and the length of its record's whole payload. Only the length with the first fragment counts.
+/// A fragment, and the length of its record's whole payload. Only the length with the first
+/// fragment counts.
 pub(super) type SizedFragment = (Fragment, u64);
 
 #[derive(Debug)]
@@ -35,7 +38,8 @@ pub(super) struct Joiner {
     group: Option<Group>,
 }
 
-/// Transactions that are being sent as one. Two encoded `PrewriteValue`s in a row are a valid one with the rows of both.
+/// Transactions that are being sent as one. Two encoded `PrewriteValue`s in a row are a valid one
+/// with the rows of both.
 #[derive(Debug)]
 struct Group {
     /// The last fragment that was made.
@@ -45,7 +49,8 @@ struct Group {
 }
 
 impl Joiner {
-    /// Creates a joiner for a drainer that is at `after`. Also returns the position after which to read the records.
+    /// Creates a joiner for a drainer that is at `after`. Also returns the position after which to
+    /// read the records.
     pub(super) fn new(safe_point: CommitTs, after: CommitTs) -> (Self, CommitTs) {
         let start = CommitTs::new(after.raw().saturating_sub(LOOK_BACK)).max(safe_point).min(after);
         (Joiner { after, last_ts: start, group: None }, start)
@@ -80,20 +85,22 @@ impl Joiner {
         Ok(out)
     }
 
-    /// Begins a binlog for `first` and the transactions that follow it with the same commit_ts. Its length comes first, so
-    /// this reads them once more.
+    /// Begins a binlog for `first` and the transactions that follow it with the same commit_ts. Its
+    /// length comes first, so this reads them once more.
     fn begin_group(
         &mut self,
         first: &Fragment,
         scan: &Scan,
         out: &mut Vec<SizedFragment>,
     ) -> Result<(), ReadError> {
-        let mut scan =
-            scan.again(Range { after: first.commit_ts.ts().prev().into(), through: first.commit_ts })?;
+        let mut scan = scan
+            .again(Range { after: first.commit_ts.ts().prev().into(), through: first.commit_ts })?;
         let mut remaining = VecDeque::new();
         'records: while scan.complete_through() < first.commit_ts {
-            for record in
-                scan.next_batch(1 << 20)?.iter().filter(|f| f.sequence == 0 && f.start_ts >= first.start_ts)
+            for record in scan
+                .next_batch(1 << 20)?
+                .iter()
+                .filter(|f| f.sequence == 0 && f.start_ts >= first.start_ts)
             {
                 if record.ddl {
                     break 'records;
@@ -105,19 +112,30 @@ impl Joiner {
         let mut head = vec![VALUE_KEY];
         encode_varint(value_len, &mut head);
         let len = (head.len() + NO_DDL.len()) as u64 + value_len;
-        let last = Fragment { commit_ts: self.last_ts, last: false, payload: head.into(), ..first.clone() };
+        let last = Fragment {
+            commit_ts: self.last_ts,
+            last: false,
+            payload: head.into(),
+            ..first.clone()
+        };
         out.push((last.clone(), len));
         self.group = Some(Group { last, remaining });
         Ok(())
     }
 
-    fn add_to_group(&mut self, fragment: Fragment, out: &mut Vec<SizedFragment>) -> Result<(), ReadError> {
+    fn add_to_group(
+        &mut self,
+        fragment: Fragment,
+        out: &mut Vec<SizedFragment>,
+    ) -> Result<(), ReadError> {
         let Some(Group { last, remaining }) = &mut self.group else { return Ok(()) };
         let mut push = |payload: Bytes, is_last| {
-            *last = Fragment { sequence: last.sequence + 1, last: is_last, payload, ..last.clone() };
+            *last =
+                Fragment { sequence: last.sequence + 1, last: is_last, payload, ..last.clone() };
             out.push((last.clone(), 0));
         };
-        let mut value = if fragment.sequence == 0 { split_value(&fragment)?.1 } else { fragment.payload };
+        let mut value =
+            if fragment.sequence == 0 { split_value(&fragment)?.1 } else { fragment.payload };
         if let Some(bytes) = remaining.front_mut() {
             value.truncate(usize::try_from(*bytes).unwrap_or(usize::MAX));
             *bytes -= value.len() as u64;
@@ -157,11 +175,15 @@ mod tests {
 
     use super::*;
 
-    /// Stores records of (commit_ts, start_ts, content) in fragments of three bytes. The content "ddl" makes a DDL.
+    /// Stores records of (commit_ts, start_ts, content) in fragments of three bytes. The content
+    /// "ddl" makes a DDL.
     fn store_with(dir: &std::path::Path, records: &[(u64, u64, &'static str)]) -> Store {
         let open = || {
-            Store::open(dir, Options::new(ClusterId(1), NodeId::new("p").unwrap(), SystemClock::handle()))
-                .unwrap()
+            Store::open(
+                dir,
+                Options::new(ClusterId(1), NodeId::new("p").unwrap(), SystemClock::handle()),
+            )
+            .unwrap()
         };
         open().switch_to_capture(CommitTs::new(1)).unwrap();
         let store = open();
@@ -170,8 +192,8 @@ mod tests {
             let ddl = content == "ddl";
             let bytes = Some(Bytes::from(content));
             let (ddl_query, prewrite_value) = if ddl { (bytes, None) } else { (None, bytes) };
-            let payload =
-                PrewriteBody { prewrite_value, ddl_query, ..PrewriteBody::default() }.encode_to_vec();
+            let payload = PrewriteBody { prewrite_value, ddl_query, ..PrewriteBody::default() }
+                .encode_to_vec();
             fragments.extend(payload.chunks(3).zip(0..).map(|(piece, sequence)| Fragment {
                 start_ts: StartTs::new(start_ts),
                 commit_ts: CommitTs::new(commit_ts),
@@ -201,9 +223,14 @@ mod tests {
                 payload.extend_from_slice(&fragment.payload);
                 if fragment.last {
                     assert_eq!(payload.len() as u64, announced);
-                    let body = PrewriteBody::decode(Bytes::from(std::mem::take(&mut payload))).unwrap();
+                    let body =
+                        PrewriteBody::decode(Bytes::from(std::mem::take(&mut payload))).unwrap();
                     let content = body.prewrite_value.or(body.ddl_query).unwrap();
-                    binlogs.push(format!("{} {}", fragment.commit_ts, String::from_utf8_lossy(&content)));
+                    binlogs.push(format!(
+                        "{} {}",
+                        fragment.commit_ts,
+                        String::from_utf8_lossy(&content)
+                    ));
                 }
             }
         }
@@ -227,7 +254,11 @@ mod tests {
         let expected = ["10 abbbbb", "20 c", "21 ddl", "22 de", "23 f", "30 g"];
         for batch_bytes in [1, 200, 1 << 20] {
             for (skipped, after) in [0, 10, 20, 21, 22, 23].into_iter().enumerate() {
-                assert_eq!(binlogs(&store, after, batch_bytes), expected[skipped..], "after {after}");
+                assert_eq!(
+                    binlogs(&store, after, batch_bytes),
+                    expected[skipped..],
+                    "after {after}"
+                );
             }
         }
     }

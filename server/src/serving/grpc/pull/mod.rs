@@ -1,7 +1,8 @@
-//! `binlog.Pump/PullBinlogs`: sends whole transactions to a drainer of TiDB Binlog's Go version, until the drainer or the pump stops.
+//! `binlog.Pump/PullBinlogs`: sends whole transactions to a drainer of TiDB Binlog's Go version,
+//! until the drainer or the pump stops.
 //!
-//! This module encodes the responses itself, because tonic would build each message in memory. A transaction can have gigabytes, and a drainer
-//! may read slowly.
+//! This module encodes the responses itself, because tonic would build each message in memory. A
+//! transaction can have gigabytes, and a drainer may read slowly.
 
 mod frames;
 mod joiner;
@@ -74,7 +75,8 @@ impl PullService {
         Ok(response)
     }
 
-    /// Refuses a drainer whose checkpoint is before the start of the capture, unless another pump may have the changes.
+    /// Refuses a drainer whose checkpoint is before the start of the capture, unless another pump
+    /// may have the changes.
     async fn check_capture_start(&self, after: CommitTs) -> Result<(), Status> {
         let Context { store, settings, registry, node, .. } = &*self.context;
         if let Some(captured) =
@@ -84,24 +86,34 @@ impl PullService {
                 "the pump {captured}, but PullBinlogs asks for all tables: use our drainer"
             )));
         }
-        let Some(through) = store.captured_after().filter(|start| CommitTs::ZERO < after && after < *start)
+        let Some(through) =
+            store.captured_after().filter(|start| CommitTs::ZERO < after && after < *start)
         else {
             return Ok(());
         };
-        let pumps =
-            registry.list_readable(NodeKind::Pump).await.map_err(|e| Status::unavailable(e.to_string()))?;
-        let is_replica = |pump: &NodeStatus| pump.node_id != *node.id() && pump.state != NodeState::Offline;
+        let pumps = registry
+            .list_readable(NodeKind::Pump)
+            .await
+            .map_err(|e| Status::unavailable(e.to_string()))?;
+        let is_replica =
+            |pump: &NodeStatus| pump.node_id != *node.id() && pump.state != NodeState::Offline;
         if settings.purged_pull == PurgedPull::Clamp || pumps.iter().any(is_replica) {
-            tracing::warn!(%after, start = %through, "a drainer's checkpoint is before the start of this pump's capture; it needs the changes in between from another pump");
+            tracing::warn!(%after, start = %through, "a drainer's checkpoint is before the start \
+                of this pump's capture; it needs the changes in between from another pump");
             return Ok(());
         }
-        tracing::error!(%after, start = %through, "refused a drainer, because its checkpoint is before the start of the capture; copy the data again from a newer backup");
+        tracing::error!(%after, start = %through, "refused a drainer, because its checkpoint is \
+            before the start of the capture; copy the data again from a newer backup");
         Err(status::gap(&Gap { range: Range { after, through }, reason: GapReason::NotCaptured }))
     }
 
     fn start_position(&self, request: &PullBinlogReq) -> Result<CommitTs, Status> {
         if request.cluster_id != self.context.cluster.0 {
-            return Err(status::wrong_cluster(request.cluster_id, self.context.cluster, Code::Unknown));
+            return Err(status::wrong_cluster(
+                request.cluster_id,
+                self.context.cluster,
+                Code::Unknown,
+            ));
         }
         let offset = request.start_from.as_ref().map_or(0, |pos| pos.offset);
         // Like the Go version, treat a negative offset as 0.
@@ -112,11 +124,13 @@ impl PullService {
         }
         match self.context.settings.purged_pull {
             PurgedPull::Error => {
-                tracing::error!(%after, %safe_point, "refused a drainer, because binlogs after its checkpoint are purged; copy the data again from a newer backup");
+                tracing::error!(%after, %safe_point, "refused a drainer, because binlogs after its \
+                    checkpoint are purged; copy the data again from a newer backup");
                 Err(status::purged(safe_point))
             }
             PurgedPull::Clamp => {
-                tracing::error!(%after, %safe_point, "drainer request a purged binlog TS, some binlog events may be loss");
+                tracing::error!(%after, %safe_point, "drainer request a purged binlog TS, some \
+                    binlog events may be loss");
                 Ok(safe_point)
             }
         }
@@ -137,7 +151,10 @@ where
     }
 
     fn call(&mut self, request: Request<B>) -> Self::Future {
-        self.clone().answer(request).map(|answer| Ok(answer.unwrap_or_else(Status::into_http))).boxed()
+        self.clone()
+            .answer(request)
+            .map(|answer| Ok(answer.unwrap_or_else(Status::into_http)))
+            .boxed()
     }
 }
 
@@ -177,7 +194,8 @@ async fn next_frame(pull: Option<Pull>) -> Option<(Result<Frame<Bytes>, Status>,
             status
         }
     };
-    // A status cannot be sent inside a message. So end the stream there. The drainer gets the status when it connects again.
+    // A status cannot be sent inside a message. So end the stream there. The drainer gets the
+    // status when it connects again.
     if stream.is_unfinished() {
         return Some((Err(status), None));
     }

@@ -1,4 +1,5 @@
-//! Reads the store for one drainer. While no transactions commit, adds fake binlogs: they only show the drainer how far this pump is.
+//! Reads the store for one drainer. While no transactions commit, adds fake binlogs: they only show
+//! the drainer how far this pump is.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -19,8 +20,8 @@ use crate::settings::config::PurgedPull;
 
 const MAX_BATCH_BYTES: usize = 1 << 20;
 
-/// The stream of one drainer. It reads the next batch only when the connection has taken the last one. So at most one batch is in memory,
-/// however large a transaction is.
+/// The stream of one drainer. It reads the next batch only when the connection has taken the last
+/// one. So at most one batch is in memory, however large a transaction is.
 #[derive(Debug)]
 pub(super) struct PullStream {
     context: SharedContext,
@@ -29,8 +30,8 @@ pub(super) struct PullStream {
     read_through: CommitTs,
     /// The last commit_ts that was sent. Fake binlogs must be above it.
     last_sent_ts: CommitTs,
-    /// When the last bytes were sent. None: a new drainer gets a fake binlog at once, because it returns no records before it knows how far this
-    /// pump is.
+    /// When the last bytes were sent. None: a new drainer gets a fake binlog at once, because it
+    /// returns no records before it knows how far this pump is.
     last_sent_at: Option<Duration>,
     reader: Option<RangeReader>,
     /// Encodes the messages. None only while a batch is read, and after a read was cancelled.
@@ -44,8 +45,11 @@ impl PullStream {
     /// Sends everything above `after`.
     pub(super) fn new(context: SharedContext, after: CommitTs, gzip: bool) -> Self {
         let watermark = context.watermark.subscribe();
-        let (joiner, start) =
-            context.store.captured_after().map(|_| Joiner::new(context.history.safe_point(), after)).unzip();
+        let (joiner, start) = context
+            .store
+            .captured_after()
+            .map(|_| Joiner::new(context.history.safe_point(), after))
+            .unzip();
         PullStream {
             context,
             watermark,
@@ -95,7 +99,8 @@ impl PullStream {
         }
     }
 
-    /// Reads the next batch. False if everything up to the watermark was read, which is the last complete position.
+    /// Reads the next batch. False if everything up to the watermark was read, which is the last
+    /// complete position.
     async fn read_batch(&mut self) -> Result<bool, ReadError> {
         if let Some(error) = self.pending_error.take() {
             return Err(error);
@@ -106,7 +111,10 @@ impl PullStream {
                 return Ok(false);
             }
             let snapshot = self.context.history.snapshot();
-            let range = Range { after: self.read_through, through: self.end_before_gap(&snapshot, through)? };
+            let range = Range {
+                after: self.read_through,
+                through: self.end_before_gap(&snapshot, through)?,
+            };
             self.reader = Some(RangeReader::open(snapshot, range).await?);
         }
         let Some(reader) = &mut self.reader else { return Ok(false) };
@@ -131,8 +139,8 @@ impl PullStream {
         Ok(true)
     }
 
-    /// Returns `through`, or the start of the first gap of the capture or the archive before it. Fails if the stream is at that
-    /// gap, because the protocol cannot tell the drainer about it.
+    /// Returns `through`, or the start of the first gap of the capture or the archive before it.
+    /// Fails if the stream is at that gap, because the protocol cannot tell the drainer about it.
     fn end_before_gap(&self, snapshot: &Snapshot, through: CommitTs) -> Result<CommitTs, Status> {
         let store = &self.context.store;
         let after = self.read_through.max(self.last_sent_ts);
@@ -142,7 +150,8 @@ impl PullStream {
         {
             return Ok(through);
         }
-        let is_passed = |gap: &Gap| !matches!(gap.reason, GapReason::NotCaptured | GapReason::Other(_));
+        let is_passed =
+            |gap: &Gap| !matches!(gap.reason, GapReason::NotCaptured | GapReason::Other(_));
         match snapshot.first_gap(Range { after, through }, is_passed) {
             Some(gap) if gap.range.after <= self.read_through => Err(status::gap(&gap)),
             gap => Ok(gap.map_or(through, |gap| gap.range.after)),
@@ -153,9 +162,9 @@ impl PullStream {
     async fn wait_for_data(&mut self) -> Result<bool, Status> {
         let watermark = *self.watermark.borrow();
         let interval = self.context.settings.fake_binlog_interval;
-        let until_fake = self
-            .last_sent_at
-            .map_or(Duration::ZERO, |sent_at| interval.saturating_sub(self.context.elapsed_since(sent_at)));
+        let until_fake = self.last_sent_at.map_or(Duration::ZERO, |sent_at| {
+            interval.saturating_sub(self.context.elapsed_since(sent_at))
+        });
         if let Some(encoder) = &self.encoder
             && watermark > self.last_sent_ts
             && until_fake.is_zero()
@@ -174,7 +183,8 @@ impl PullStream {
         })
     }
 
-    /// Handles binlogs that GC deleted before this stream read them: returns an error, or continues with the binlogs that are left.
+    /// Handles binlogs that GC deleted before this stream read them: returns an error, or continues
+    /// with the binlogs that are left.
     fn handle_purged(&mut self, safe_point: CommitTs) -> Result<(), Status> {
         match self.context.settings.purged_pull {
             PurgedPull::Error => Err(status::purged(safe_point)),

@@ -12,8 +12,9 @@ fn commit_ts(message: &Bytes) -> u64 {
     Binlog::decode(message.clone()).unwrap().commit_ts as u64
 }
 
-/// Applies a capture to a MariaDB and to a SQLite file, with a restart in the middle. Skips the DDLs at the offsets
-/// that `skipped` returns for a file (true) or a server. Returns TiDB's tables, and those of both destinations.
+/// Applies a capture to a MariaDB and to a SQLite file, with a restart in the middle. Skips the
+/// DDLs at the offsets that `skipped` returns for a file (true) or a server. Returns TiDB's tables,
+/// and those of both destinations.
 async fn apply(name: &str, skipped: impl Fn(bool) -> Vec<usize>) -> [DatabaseContents; 3] {
     let broker = KafkaBroker::start(&[]).unwrap();
     let folder = tempfile::tempdir().unwrap();
@@ -45,8 +46,9 @@ async fn every_type() {
     let [truth, server, file] =
         apply("types", |_| Vec::new()).await.map(|all| all.without("types_tidb", "ttlt"));
     // MariaDB writes some doubles without an exponent.
-    let comparison =
-        Comparison::with_mariadb().numeric("types", "floats", "d").numeric("types_v1", "floats", "d");
+    let comparison = Comparison::with_mariadb()
+        .numeric("types", "floats", "d")
+        .numeric("types_v1", "floats", "d");
     assert_same(&truth, &server, &comparison);
     assert_same(&truth, &file, &sqlite::comparison());
 }
@@ -54,7 +56,8 @@ async fn every_type() {
 /// The original stops at the RENAME into another database.
 #[tokio::test(flavor = "multi_thread")]
 async fn every_ddl() {
-    // No binlog has the rows of a FLASHBACK (58), of a RECOVER after a DROP (61, 62), or of partitions (86, 88).
+    // No binlog has the rows of a FLASHBACK (58), of a RECOVER after a DROP (61, 62), or of
+    // partitions (86, 88).
     let skipped = |is_file| if is_file { vec![58, 61, 62, 86, 88] } else { vec![58, 61, 62] };
     let [truth, server, file] = apply("ddl-all", skipped).await;
     let truth = truth.without("d1", "trunc_old");

@@ -1,5 +1,5 @@
-//! Writes random rows and DDL, while the broker, a MariaDB, the drainer and two arbiters are killed again and again. In the end,
-//! a MariaDB and a SQLite file must have the same rows as the source.
+//! Writes random rows and DDL, while the broker, a MariaDB, the drainer and two arbiters are killed
+//! again and again. In the end, a MariaDB and a SQLite file must have the same rows as the source.
 //!
 //! `BINLOG_SEED` repeats a run. `BINLOG_CHAOS_SECONDS` sets how long it takes at least.
 
@@ -17,7 +17,8 @@ use super::setup::{Destination, TIMEOUT, Topic};
 use crate::chaos::{duration, seed};
 use crate::support::{start_drainer, start_pumps};
 
-/// The source writes at most this many steps between two kills, so that the rest is short on a slow machine.
+/// The source writes at most this many steps between two kills, so that the rest is short on a slow
+/// machine.
 const MAX_STEPS: usize = 25;
 
 fn drainer(folder: &Path, broker: &KafkaBroker, topic: &Topic) -> Process {
@@ -85,7 +86,8 @@ async fn the_destinations_equal_the_source_whatever_is_killed() {
         server.restart().unwrap();
     }
     // A cancelled DDL has no message, so end with one that has.
-    let last = |id, version| TableBuilder::new(id, "last", version).column("v", ColumnType::int()).build();
+    let last =
+        |id, version| TableBuilder::new(id, "last", version).column("v", ColumnType::int()).build();
     source.create(last).await.unwrap();
     println!("{round} rounds; transactions and DDLs: {:?}", source.counts());
     for (running, destination) in arbiters.iter_mut().zip(&destinations) {

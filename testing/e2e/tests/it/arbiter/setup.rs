@@ -40,7 +40,8 @@ impl Topic {
             .set("message.max.bytes", "100000000");
         let producer: BaseProducer = config.create().unwrap();
         for message in messages {
-            let record = BaseRecord::<(), [u8]>::to(&self.name).partition(0).payload(message.as_ref());
+            let record =
+                BaseRecord::<(), [u8]>::to(&self.name).partition(0).payload(message.as_ref());
             producer.send(record).map_err(|(error, _)| error).unwrap();
         }
         producer.flush(TIMEOUT).unwrap();
@@ -51,7 +52,8 @@ impl Topic {
         let admin: AdminClient<DefaultClientContext> = self.client().create().unwrap();
         let mut partitions = TopicPartitionList::new();
         partitions.add_partition_offset(&self.name, 0, Offset::Offset(offset)).unwrap();
-        let options = AdminOptions::new().request_timeout(Some(TIMEOUT)).operation_timeout(Some(TIMEOUT));
+        let options =
+            AdminOptions::new().request_timeout(Some(TIMEOUT)).operation_timeout(Some(TIMEOUT));
         let deleted = admin.delete_records(&partitions, &options).await.unwrap();
         assert_eq!(deleted.elements()[0].offset(), Offset::Offset(offset));
     }
@@ -79,8 +81,10 @@ impl Destination {
     }
 
     fn checkpoint(&self, topic: &Topic) -> Option<u64> {
-        let sql =
-            format!("SELECT ts FROM tidb_binlog.arbiter_checkpoint WHERE topic_name = '{}'", topic.name);
+        let sql = format!(
+            "SELECT ts FROM tidb_binlog.arbiter_checkpoint WHERE topic_name = '{}'",
+            topic.name
+        );
         match self {
             Destination::Server(server) => server.sql(&sql).ok()?.trim().parse().ok(),
             Destination::File(file) => file_checkpoint(file),

@@ -10,8 +10,11 @@ use prost::Message as _;
 use super::setup::{Destination, TIMEOUT, Topic};
 
 fn ddl(commit_ts: i64, text: &str) -> Vec<u8> {
-    let data =
-        DdlData { schema_name: Some("d".into()), table_name: None, ddl_query: Some(text.to_owned().into()) };
+    let data = DdlData {
+        schema_name: Some("d".into()),
+        table_name: None,
+        ddl_query: Some(text.to_owned().into()),
+    };
     Binlog { tp: BinlogType::Ddl.into(), commit_ts, ddl_data: Some(data), ..Binlog::default() }
         .encode_to_vec()
 }
@@ -22,12 +25,17 @@ fn insert_with(commit_ts: i64, table: &str, value: i64, unique_keys: Vec<Key>) -
     let table = Table {
         schema_name: Some("d".into()),
         table_name: Some(table.into()),
-        column_info: vec![ColumnInfo { name: "v".into(), mysql_type: "int".into(), ..ColumnInfo::default() }],
+        column_info: vec![ColumnInfo {
+            name: "v".into(),
+            mysql_type: "int".into(),
+            ..ColumnInfo::default()
+        }],
         mutations: vec![Mutation { row, ..Mutation::default() }],
         unique_keys,
         ..Table::default()
     };
-    Binlog { commit_ts, dml_data: Some(DmlData { tables: vec![table] }), ..Binlog::default() }.encode_to_vec()
+    Binlog { commit_ts, dml_data: Some(DmlData { tables: vec![table] }), ..Binlog::default() }
+        .encode_to_vec()
 }
 
 fn insert(commit_ts: i64, value: i64) -> Vec<u8> {
@@ -54,9 +62,10 @@ fn the_checkpoint_is_taken_over_both_ways() {
     // These are the original's statements.
     let original_saves = |ts: u64, status: u8| {
         server.sql(&format!(
-            "CREATE DATABASE IF NOT EXISTS tidb_binlog; \
-             CREATE TABLE IF NOT EXISTS tidb_binlog.arbiter_checkpoint(topic_name VARCHAR(255) PRIMARY KEY, ts BIGINT NOT NULL, status INT NOT NULL); \
-             REPLACE INTO tidb_binlog.arbiter_checkpoint(topic_name, ts, status) VALUES('takeover', {ts}, {status})"
+            "CREATE DATABASE IF NOT EXISTS tidb_binlog; CREATE TABLE IF NOT EXISTS \
+             tidb_binlog.arbiter_checkpoint(topic_name VARCHAR(255) PRIMARY KEY, ts BIGINT NOT \
+             NULL, status INT NOT NULL); REPLACE INTO tidb_binlog.arbiter_checkpoint(topic_name, \
+             ts, status) VALUES('takeover', {ts}, {status})"
         ));
     };
     topic.send(&[insert(10, 1), insert(20, 2), insert(30, 3)]);
@@ -70,14 +79,21 @@ fn the_checkpoint_is_taken_over_both_ways() {
     assert_eq!(row(), "takeover\t30\t0");
 
     // The original continues, and is killed after a DDL.
-    topic.send(&[insert(40, 4), ddl(50, "RENAME TABLE t TO u"), insert_with(60, "u", 6, Vec::new())]);
+    topic.send(&[
+        insert(40, 4),
+        ddl(50, "RENAME TABLE t TO u"),
+        insert_with(60, "u", 6, Vec::new()),
+    ]);
     server.sql("INSERT INTO d.t VALUES (4); RENAME TABLE d.t TO d.u");
     original_saves(40, 1);
     server.apply(&topic, 60, &[]);
     assert_eq!((values(&server, "u"), row()), ("1,2,3,4,6".into(), "takeover\t60\t0".into()));
 
-    // A second transaction with the checkpoint's commit_ts arrives after the stop, behind a repeat of the first.
-    topic.send(&[(60, 6), (60, 7), (70, 8)].map(|(ts, value)| insert_with(ts, "u", value, Vec::new())));
+    // A second transaction with the checkpoint's commit_ts arrives after the stop, behind a repeat
+    // of the first.
+    topic.send(
+        &[(60, 6), (60, 7), (70, 8)].map(|(ts, value)| insert_with(ts, "u", value, Vec::new())),
+    );
     server.apply(&topic, 70, &[]);
     assert_eq!(values(&server, "u"), "1,2,3,4,6,7,8");
 }
@@ -123,8 +139,8 @@ fn a_swap_of_names_happens_once() {
     server.apply(&topic, 20, &[]);
     // The arbiter stops between the DDL and its checkpoint.
     server.sql(
-        "CREATE TRIGGER tidb_binlog.fail BEFORE UPDATE ON tidb_binlog.arbiter_checkpoint FOR EACH ROW \
-         SET NEW.ts = (SELECT NEW.ts UNION ALL SELECT 0 FROM DUAL WHERE NEW.ts >= 30)",
+        "CREATE TRIGGER tidb_binlog.fail BEFORE UPDATE ON tidb_binlog.arbiter_checkpoint FOR EACH \
+         ROW SET NEW.ts = (SELECT NEW.ts UNION ALL SELECT 0 FROM DUAL WHERE NEW.ts >= 30)",
     );
     topic.send(&[ddl(30, "RENAME TABLE t TO x, u TO t, x TO u"), insert(40, 4)]);
     server.fails(&topic, &[], 2, "cannot save the checkpoint");
@@ -139,8 +155,14 @@ fn a_unique_key_that_the_source_drops_replaces_no_row() {
     let server = server();
     let topic = Topic::new(&broker, "unique");
     let key = vec![Key { name: Some("k".into()), column_names: vec!["v".into()] }];
-    let add_key = |commit_ts| ddl(commit_ts, "ALTER TABLE t MODIFY v INT NOT NULL, ADD UNIQUE k (v)");
-    topic.send(&[add_key(10), insert_with(20, "t", 1, key), insert(30, 1), ddl(40, "DROP INDEX k ON t")]);
+    let add_key =
+        |commit_ts| ddl(commit_ts, "ALTER TABLE t MODIFY v INT NOT NULL, ADD UNIQUE k (v)");
+    topic.send(&[
+        add_key(10),
+        insert_with(20, "t", 1, key),
+        insert(30, 1),
+        ddl(40, "DROP INDEX k ON t"),
+    ]);
     server.apply(&topic, 40, &[]);
     assert_eq!(values(&server, "t"), "1,1");
 
@@ -155,7 +177,9 @@ fn a_unique_key_that_the_source_drops_replaces_no_row() {
 async fn a_unique_key_that_the_source_drops_replaces_no_row_in_a_file() {
     let broker = KafkaBroker::start(&[]).unwrap();
     let folder = tempfile::tempdir().unwrap();
-    for (name, key, drop) in [("unique", "UNIQUE k", "INDEX k"), ("primary", "PRIMARY KEY", "PRIMARY KEY")] {
+    for (name, key, drop) in
+        [("unique", "UNIQUE k", "INDEX k"), ("primary", "PRIMARY KEY", "PRIMARY KEY")]
+    {
         let topic = Topic::new(&broker, &format!("{name}-file"));
         let file = Destination::File(folder.path().join(name));
         let listed = vec![Key { name: Some("k".into()), column_names: vec!["v".into()] }];
@@ -198,9 +222,9 @@ fn a_new_topic_that_begins_after_the_checkpoint_of_the_original_is_a_gap() {
     let server = server();
     let topic = Topic::new(&broker, "recreated");
     server.sql(
-        "CREATE DATABASE tidb_binlog; \
-         CREATE TABLE tidb_binlog.arbiter_checkpoint(topic_name VARCHAR(255) PRIMARY KEY, ts BIGINT NOT NULL, status INT NOT NULL); \
-         INSERT INTO tidb_binlog.arbiter_checkpoint VALUES('recreated', 20, 0)",
+        "CREATE DATABASE tidb_binlog; CREATE TABLE tidb_binlog.arbiter_checkpoint(topic_name \
+         VARCHAR(255) PRIMARY KEY, ts BIGINT NOT NULL, status INT NOT NULL); INSERT INTO \
+         tidb_binlog.arbiter_checkpoint VALUES('recreated', 20, 0)",
     );
     topic.send(&[insert(50, 5)]);
     server.fails(&topic, &[], 2, "-up.accept-gap 20-49");

@@ -1,7 +1,7 @@
 //! The clocks of PD, pumps, drainers and operators jump by a month. Nothing may be deleted early.
 //!
-//! `wall_clock.c` sets the clock of a program. PD's timestamps never go back: when its clock is corrected, they stay in
-//! the same millisecond until the clock has caught up.
+//! `wall_clock.c` sets the clock of a program. PD's timestamps never go back: when its clock is
+//! corrected, they stay in the same millisecond until the clock has caught up.
 
 use std::fs;
 use std::path::PathBuf;
@@ -28,8 +28,10 @@ impl WallClock {
         let mut cc = Command::new("cc");
         cc.args(["-shared", "-fPIC", "-O1", "-Wall", "-Werror", "-o"]).arg(&library).arg(source);
         assert!(cc.status().unwrap().success(), "{cc:?}");
-        site.env =
-            vec![("LD_PRELOAD", library.display().to_string()), ("WALL_CLOCK", link.display().to_string())];
+        site.env = vec![
+            ("LD_PRELOAD", library.display().to_string()),
+            ("WALL_CLOCK", link.display().to_string()),
+        ];
         WallClock(link)
     }
 
@@ -60,7 +62,8 @@ async fn pumps_and_archives_keep_their_binlogs() {
     let bucket = S3Server::start();
     let clock = WallClock::of(&mut site);
     let archive = format!("-archive={}", bucket.url("pumps"));
-    let flags = [vec![], vec![archive.as_str(), "-archive-interval=1s", "-archive-days=7", "-gc=10ms"]];
+    let flags =
+        [vec![], vec![archive.as_str(), "-archive-interval=1s", "-archive-days=7", "-gc=10ms"]];
     let start = |pump: usize| site.start_pump(pump, &flags[pump]);
     let assert_nothing_is_deleted = async || {
         let now = site.cluster.now().raw();
@@ -73,10 +76,12 @@ async fn pumps_and_archives_keep_their_binlogs() {
         site.cluster.set_tso_floor(Ts::compose(site.cluster.now().physical() + 2_000, 0));
         let is_uploaded = |entry: fs::DirEntry| {
             let name = entry.file_name().into_string().unwrap();
-            name.strip_suffix(".json").and_then(|name| name.split_once('-')?.1.parse().ok()) > Some(now)
+            name.strip_suffix(".json").and_then(|name| name.split_once('-')?.1.parse().ok())
+                > Some(now)
         };
         let folders = || fs::read_dir(bucket.dir().join("pumps")).into_iter().flatten().flatten();
-        let objects = || folders().flat_map(|folder| fs::read_dir(folder.path())).flatten().flatten();
+        let objects =
+            || folders().flat_map(|folder| fs::read_dir(folder.path())).flatten().flatten();
         assert!(wait_until(LIMIT, || objects().any(is_uploaded)));
         assert_eq!(site.run_gc(1).await, 0);
     };
@@ -148,9 +153,11 @@ async fn a_pump_that_captures_may_learn_of_a_jump_from_tikv_first() {
     })
     .await;
     site.run_gc(0).await;
-    // The store has no records, so its safe point stays. The metric shows what GC would have deleted.
+    // The store has no records, so its safe point stays. The metric shows what GC would have
+    // deleted.
     let metrics = site.http(0, "GET", "/metrics");
-    let target = metrics.lines().find_map(|line| line.strip_prefix("binlog_pump_storage_done_gc_ts "));
+    let target =
+        metrics.lines().find_map(|line| line.strip_prefix("binlog_pump_storage_done_gc_ts "));
     assert!(target.unwrap().parse::<f64>().unwrap() < before.physical() as f64, "{target:?}");
 }
 
@@ -178,14 +185,15 @@ async fn a_drainer_keeps_its_binlog_files() {
     }
 }
 
-/// A new relay log can repair the destination only from the time of its start on. A killed drainer may have applied
-/// anything before that time.
+/// A new relay log can repair the destination only from the time of its start on. A killed drainer
+/// may have applied anything before that time.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_relay_log_begins_at_the_time_of_pd() {
     let mut site = Site::new();
     let server = Mariadb::start().unwrap();
     let _pump = site.start_pump(0, &[]);
-    let syncer = format!("to = {{ host = \"127.0.0.1\", port = {}, user = \"root\" }}", server.port());
+    let syncer =
+        format!("to = {{ host = \"127.0.0.1\", port = {}, user = \"root\" }}", server.port());
     let mut drainer = site.start_drainer_with(&syncer);
     let applied = site.send(0, 0).await;
     wait_for_checkpoint(&mut drainer, applied, || checkpoint(&server));
@@ -193,7 +201,8 @@ async fn a_relay_log_begins_at_the_time_of_pd() {
 
     // The drainer also takes its name from its killed process, which seems to have started later.
     WallClock::of(&mut site).set(-3650);
-    let _drainer = site.start_drainer_with(&format!("{syncer}\nrelay.log-dir = {:?}", site.path("relay")));
+    let _drainer =
+        site.start_drainer_with(&format!("{syncer}\nrelay.log-dir = {:?}", site.path("relay")));
     let coverage: serde_json::Value =
         serde_json::from_slice(&fs::read(site.path("relay/relay.checkpoint")).unwrap()).unwrap();
     assert!(coverage["needed_through"].as_u64().unwrap() > applied, "{coverage}");

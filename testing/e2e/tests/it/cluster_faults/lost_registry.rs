@@ -86,7 +86,9 @@ async fn a_restarted_pump_remembers_the_nodes_that_were_down() {
     let refused = site.run("reparo", &["restore", &into, &format!("-stop={last}")]).unwrap_err();
     assert!(refused.contains("A complete range needs all pumps"), "{refused}");
     site.run("binlogctl", &["offline-pump", "-node-id=pump0"]).unwrap();
-    assert!(wait_until(LIMIT, || site.http(0, "GET", "/debug/drain").contains(r#""nodeId":"drainer""#)));
+    assert!(wait_until(LIMIT, || site
+        .http(0, "GET", "/debug/drain")
+        .contains(r#""nodeId":"drainer""#)));
 
     pumps[1] = site.start_pump(1, &EAGER_GC);
     site.assert_replicated(&mut site.start_drainer()).await;
@@ -104,7 +106,8 @@ async fn a_pump_that_is_gone_for_good_can_be_taken_offline() {
     site.cluster.etcd().unwrap().restart_empty().unwrap();
     site.send(1, 0).await;
     site.send(2, 0).await;
-    let take_offline = || site.run("binlogctl", &["update-pump", "-node-id=pump1", "-state=offline"]).is_ok();
+    let take_offline =
+        || site.run("binlogctl", &["update-pump", "-node-id=pump1", "-state=offline"]).is_ok();
     assert!(wait_until(LIMIT, take_offline));
     site.assert_replicated(&mut drainer).await;
 }

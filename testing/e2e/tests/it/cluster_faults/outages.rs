@@ -1,7 +1,7 @@
 //! PD has no leader, TiKV does not serve a region, or the drainer cannot read the list of pumps.
 //!
-//! An outage of PD lasts a little longer than the name leases, or five minutes with `BINLOG_TEST_LONG`.
-//! `BINLOG_OUTAGE_SECONDS` sets another length.
+//! An outage of PD lasts a little longer than the name leases, or five minutes with
+//! `BINLOG_TEST_LONG`. `BINLOG_OUTAGE_SECONDS` sets another length.
 
 use std::time::Duration;
 
@@ -16,7 +16,9 @@ use super::site::{LIMIT, Site};
 
 fn outage() -> Duration {
     let default = if std::env::var_os("BINLOG_TEST_LONG").is_some() { 300 } else { 12 };
-    Duration::from_secs(std::env::var("BINLOG_OUTAGE_SECONDS").map_or(default, |text| text.parse().unwrap()))
+    Duration::from_secs(
+        std::env::var("BINLOG_OUTAGE_SECONDS").map_or(default, |text| text.parse().unwrap()),
+    )
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -53,8 +55,11 @@ async fn without_tikv_pumps_take_binlogs_and_the_drainer_waits() {
     let before = site.send(0, 0).await;
     site.wait_for_checkpoint(&mut drainer, before);
 
-    let faults =
-        [RegionFault::NotLeader { hint: false }, RegionFault::Unavailable, RegionFault::RegionNotFound];
+    let faults = [
+        RegionFault::NotLeader { hint: false },
+        RegionFault::Unavailable,
+        RegionFault::RegionNotFound,
+    ];
     site.cluster.fail_regions(faults.into_iter().cycle().take(1_000_000));
     let start_ts = before - 1;
     site.cluster.set_txn("orphan", StartTs::new(start_ts), Outcome::RolledBack);
@@ -78,7 +83,8 @@ async fn without_tikv_pumps_take_binlogs_and_the_drainer_waits() {
     site.assert_replicated(&mut drainer).await;
 }
 
-/// The drainer still reaches the first pump. If it read on, it would pass the binlogs of the second.
+/// The drainer still reaches the first pump. If it read on, it would pass the binlogs of the
+/// second.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_drainer_that_cannot_list_the_pumps_misses_no_new_pump() {
     const INVALID_ENTRY: &str = "/tidb-binlog/v1/pumps/invalid";
@@ -88,7 +94,8 @@ async fn a_drainer_that_cannot_list_the_pumps_misses_no_new_pump() {
     let before = site.send(0, 0).await;
     site.wait_for_checkpoint(&mut drainer, before);
 
-    let mut etcd = etcd_client::Client::connect([site.cluster.etcd().unwrap().url()], None).await.unwrap();
+    let mut etcd =
+        etcd_client::Client::connect([site.cluster.etcd().unwrap().url()], None).await.unwrap();
     etcd.put(INVALID_ENTRY, "{", None).await.unwrap();
     let _second = site.start_pump(1, &[]);
     let of_second = site.send(1, 1).await;

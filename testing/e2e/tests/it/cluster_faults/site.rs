@@ -1,4 +1,5 @@
-//! Pumps and a drainer with the capture `seed`, which a test sends in three parts to the pumps of its choice.
+//! Pumps and a drainer with the capture `seed`, which a test sends in three parts to the pumps of
+//! its choice.
 
 use std::collections::HashSet;
 use std::fs;
@@ -10,7 +11,9 @@ use std::time::Duration;
 use binlog_cluster::{NodeKind, Registry};
 use binlog_e2e::program;
 use binlog_proto::binlog::{Binlog, BinlogType};
-use binlog_testkit::{Client, FakeCluster, Process, Replayer, assert_same, fixtures, free_port, wait_until};
+use binlog_testkit::{
+    Client, FakeCluster, Process, Replayer, assert_same, fixtures, free_port, wait_until,
+};
 use binlog_types::TlsConfig;
 use prost::Message as _;
 use tempfile::TempDir;
@@ -70,7 +73,8 @@ impl Site {
     /// Starts `pump0` or `pump1`, and waits until it is online.
     pub(super) fn start_pump(&self, pump: usize, flags: &[&str]) -> Process {
         let addr = format!("-addr={}", self.host(pump));
-        fs::write(self.path("pump.toml"), "[storage]\nstop-write-at-available-space = 0\n").unwrap();
+        fs::write(self.path("pump.toml"), "[storage]\nstop-write-at-available-space = 0\n")
+            .unwrap();
         let config = format!("-config={}", self.path("pump.toml").display());
         let flags = [&[addr.as_str(), &config, "-fake-binlog-interval=1"], flags].concat();
         self.start("pump", &format!("pump{pump}"), &flags, "pump is online")
@@ -78,7 +82,10 @@ impl Site {
 
     /// Starts the drainer, with a SQLite file as its destination.
     pub(super) fn start_drainer(&self) -> Process {
-        self.start_drainer_with(&format!("db-type = \"sqlite\"\nto.path = {:?}", self.path("copy.db")))
+        self.start_drainer_with(&format!(
+            "db-type = \"sqlite\"\nto.path = {:?}",
+            self.path("copy.db")
+        ))
     }
 
     /// Starts the drainer with these lines under `[syncer]`.
@@ -89,10 +96,14 @@ impl Site {
         self.start("drainer", "drainer", &flags, "drainer starts")
     }
 
-    /// Runs `binlogctl` or `reparo` for this cluster. Returns its standard output and standard error.
+    /// Runs `binlogctl` or `reparo` for this cluster. Returns its standard output and standard
+    /// error.
     pub(super) fn run(&self, name: &str, args: &[&str]) -> Result<(String, String), String> {
         let mut command = Command::new(program(name));
-        command.args(args).arg(self.cluster.url().replace("http://", "-from=pd://")).envs(self.env.clone());
+        command
+            .args(args)
+            .arg(self.cluster.url().replace("http://", "-from=pd://"))
+            .envs(self.env.clone());
         output_of(command.output().unwrap())
     }
 
@@ -110,13 +121,17 @@ impl Site {
             };
         }
         assert!(starts.len() >= 3);
-        let start = |part: usize| starts.get(part * starts.len() / 3).copied().unwrap_or(self.binlogs.len());
+        let start = |part: usize| {
+            starts.get(part * starts.len() / 3).copied().unwrap_or(self.binlogs.len())
+        };
         start(part)..start(part + 1)
     }
 
-    /// Sends a part to a pump, which must take each binlog at the first attempt. Returns the last commit_ts.
+    /// Sends a part to a pump, which must take each binlog at the first attempt. Returns the last
+    /// commit_ts.
     pub(super) async fn send(&self, part: usize, pump: usize) -> u64 {
-        let replayer = Replayer::fixture(CAPTURE, &[self.host(pump)]).unwrap().patience(Duration::ZERO);
+        let replayer =
+            Replayer::fixture(CAPTURE, &[self.host(pump)]).unwrap().patience(Duration::ZERO);
         replayer.run(self.part(part), Some(&self.cluster)).await.unwrap();
         self.binlogs[self.part(part)].iter().map(|binlog| binlog.commit_ts as u64).max().unwrap()
     }
@@ -129,7 +144,8 @@ impl Site {
         wait_for_checkpoint(drainer, commit_ts, || Some(self.checkpoint()));
     }
 
-    /// Waits until the drainer has applied the whole capture, and compares its destination with TiDB's tables.
+    /// Waits until the drainer has applied the whole capture, and compares its destination with
+    /// TiDB's tables.
     pub(super) async fn assert_replicated(&self, drainer: &mut Process) {
         self.wait_for_checkpoint(drainer, last_commit_ts(CAPTURE));
         let mut copy = sqlite::contents(&self.path("copy.db")).await;
@@ -157,13 +173,18 @@ impl Site {
     }
 
     pub(super) async fn wait_for_watermark(&self, pump: usize, ts: u64) {
-        eventually("the watermark advances", async || self.client(pump).await.hello.watermark >= ts).await;
+        eventually("the watermark advances", async || {
+            self.client(pump).await.hello.watermark >= ts
+        })
+        .await;
     }
 
     /// Calls a pump's HTTP endpoint.
     pub(super) fn http(&self, pump: usize, method: &str, path: &str) -> String {
         let url = format!("http://{}{path}", self.host(pump));
-        output_of(Command::new("curl").args(["-sS", "-X", method, &url]).output().unwrap()).unwrap().0
+        output_of(Command::new("curl").args(["-sS", "-X", method, &url]).output().unwrap())
+            .unwrap()
+            .0
     }
 
     /// The time that a pump states in its HTTP responses.
@@ -177,7 +198,9 @@ impl Site {
     pub(super) async fn run_gc(&self, pump: usize) -> u64 {
         // The pump refuses a request while GC runs.
         for _ in 0..3 {
-            assert!(wait_until(LIMIT, || self.http(pump, "POST", "/debug/gc/trigger").contains("success")));
+            assert!(wait_until(LIMIT, || self
+                .http(pump, "POST", "/debug/gc/trigger")
+                .contains("success")));
         }
         self.client(pump).await.hello.safe_point
     }

@@ -57,15 +57,21 @@ async fn rows_that_are_lost_between_two_checkpoints_are_written_again() {
     let mut drainer = setup.start_drainer(&server, "", &[]);
     setup.put("keyed", 1..2, "kept").await;
     setup.assert_replicated(&mut drainer, &server);
-    // A change that waits for a lock holds the checkpoint back. Later changes of other rows pass it.
+    // A change that waits for a lock holds the checkpoint back. Later changes of other rows pass
+    // it.
     let _lock = begin(&server, "SELECT * FROM db1.keyed WHERE id = 1 FOR UPDATE").await;
     setup.put("keyed", 1..2, "waits").await;
     wait_for_lock_wait(&server);
     let uptime = status(&server, "Uptime");
-    assert!(wait_until(LIMIT, || status(&server, "Uptime") > uptime + 2), "the last checkpoint is saved");
+    assert!(
+        wait_until(LIMIT, || status(&server, "Uptime") > uptime + 2),
+        "the last checkpoint is saved"
+    );
     take_snapshot(&server);
     setup.put("keyed", 2..3, "lost").await;
-    assert!(wait_until(LIMIT, || server.sql("SELECT COUNT(*) FROM db1.keyed").unwrap().trim() == "2"));
+    assert!(
+        wait_until(LIMIT, || server.sql("SELECT COUNT(*) FROM db1.keyed").unwrap().trim() == "2")
+    );
     return_to_snapshot(&mut server);
     setup.assert_replicated(&mut drainer, &server);
 }
@@ -74,7 +80,8 @@ async fn rows_that_are_lost_between_two_checkpoints_are_written_again() {
 async fn with_the_checkpoint_on_another_server_either_may_lose_commits() {
     let mut setup = Setup::start().await;
     let mut servers = [start_server(), start_server()];
-    let elsewhere = format!("[syncer.to.checkpoint]\ntype = \"mysql\"\nport = {}", servers[1].port());
+    let elsewhere =
+        format!("[syncer.to.checkpoint]\ntype = \"mysql\"\nport = {}", servers[1].port());
     let mut drainer = setup.start_drainer(&servers[0], &elsewhere, &[]);
     for (first, loser) in [(100, 0), (200, 1)] {
         setup.put_in_both(first..first + 10, "kept").await;
@@ -105,12 +112,17 @@ async fn a_destination_that_lost_its_checkpoint_stops_the_drainer() {
     for _ in 0..2 {
         assert_eq!(drainer.wait(LIMIT).unwrap().code(), Some(1));
         assert!(
-            drainer.output().contains("the destination has no checkpoint, but this drainer has replicated")
+            drainer
+                .output()
+                .contains("the destination has no checkpoint, but this drainer has replicated")
         );
         drainer = setup.start_drainer(&server, "", &from_now);
     }
     drainer.kill9();
-    setup.assert_replicated(&mut setup.start_drainer(&server, "", &["-initial-commit-ts=0"]), &server);
+    setup.assert_replicated(
+        &mut setup.start_drainer(&server, "", &["-initial-commit-ts=0"]),
+        &server,
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -118,7 +130,9 @@ async fn a_signal_stops_a_drainer_that_waits_for_a_read_only_replica() {
     let mut setup = Setup::start().await;
     let mut server = start_server();
     let rights = "SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, ALTER, INDEX";
-    server.sql(&format!("CREATE USER app@'127.0.0.1'; GRANT {rights} ON *.* TO app@'127.0.0.1'")).unwrap();
+    server
+        .sql(&format!("CREATE USER app@'127.0.0.1'; GRANT {rights} ON *.* TO app@'127.0.0.1'"))
+        .unwrap();
     let mut drainer = setup.start_drainer(&server, "user = \"app\"", &[]);
     setup.put_in_both(1..10, "old").await;
     setup.assert_replicated(&mut drainer, &server);

@@ -22,7 +22,9 @@ fn has_own_mounts(test: &str) -> bool {
     again.args(["--exact", &format!("destination::full_disk::{test}")]).env(VARIABLE, "1");
     match output_of(again.output().unwrap()) {
         Ok((out, _)) => assert!(out.contains(" 1 passed"), "{out}"),
-        Err(output) => panic!("the test has failed, or this machine forbids user namespaces: {output}"),
+        Err(output) => {
+            panic!("the test has failed, or this machine forbids user namespaces: {output}")
+        }
     }
     false
 }
@@ -32,14 +34,20 @@ struct SmallDisk(PathBuf);
 impl SmallDisk {
     fn mount(dir: &Path) -> Self {
         fs::create_dir(dir).unwrap();
-        let mount = Command::new("mount").args(["-t", "tmpfs", "-o", "size=96M", "tmpfs"]).arg(dir).output();
+        let mount = Command::new("mount")
+            .args(["-t", "tmpfs", "-o", "size=96M", "tmpfs"])
+            .arg(dir)
+            .output();
         output_of(mount.unwrap()).unwrap();
         SmallDisk(dir.to_owned())
     }
 
     fn fill(&self) {
         let mut filler = File::create(self.0.join("filler")).unwrap();
-        assert_eq!(io::copy(&mut io::repeat(1), &mut filler).unwrap_err().kind(), ErrorKind::StorageFull);
+        assert_eq!(
+            io::copy(&mut io::repeat(1), &mut filler).unwrap_err().kind(),
+            ErrorKind::StorageFull
+        );
     }
 
     fn make_room(&self) {

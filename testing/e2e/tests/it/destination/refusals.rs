@@ -19,7 +19,8 @@ async fn the_victim_of_a_deadlock_is_applied_once() {
     ] {
         // The server rolls back the transaction that has written less.
         let ballast = "INSERT INTO tidb_binlog.ballast SELECT seq FROM db1.seq_1_to_1000";
-        let mut rival = begin(&server, &format!("{ballast}; SELECT * FROM {first} FOR UPDATE")).await;
+        let mut rival =
+            begin(&server, &format!("{ballast}; SELECT * FROM {first} FOR UPDATE")).await;
         setup.put(table, 1..5, "new").await;
         wait_for_lock_wait(&server);
         let close_circle = format!("SELECT * FROM {second} FOR UPDATE; ROLLBACK");
@@ -34,7 +35,9 @@ async fn rows_and_ddl_wait_while_the_destination_is_read_only() {
     let mut setup = Setup::start().await;
     let server = Mariadb::start().unwrap();
     let rights = "SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, ALTER, INDEX";
-    server.sql(&format!("CREATE USER app@'127.0.0.1'; GRANT {rights} ON *.* TO app@'127.0.0.1'")).unwrap();
+    server
+        .sql(&format!("CREATE USER app@'127.0.0.1'; GRANT {rights} ON *.* TO app@'127.0.0.1'"))
+        .unwrap();
     let mut drainer = setup.start_drainer(&server, "user = \"app\"", &[]);
     setup.put_in_both(1..10, "old").await;
     setup.assert_replicated(&mut drainer, &server);

@@ -43,7 +43,8 @@ impl Setup {
 
     /// Inserts or updates rows of a table, in one transaction.
     pub(super) async fn put(&mut self, table: &str, ids: Range<i64>, text: &str) {
-        let row = |id| (id, Some(vec![Some(Value::Int(id)), Some(Value::Text(text.to_owned().into()))]));
+        let row =
+            |id| (id, Some(vec![Some(Value::Int(id)), Some(Value::Text(text.to_owned().into()))]));
         self.source.put(table, ids.map(row).collect()).await.unwrap();
     }
 
@@ -82,12 +83,17 @@ pub(super) fn wait_for_lock_wait(server: &SqlServer) {
 /// Opens a transaction, and runs `statements` in it.
 pub(super) async fn begin(server: &SqlServer, statements: &str) -> MySqlConnection {
     let mut connection = MySqlConnection::connect(&server.url()).await.unwrap();
-    sqlx::raw_sql(AssertSqlSafe(format!("BEGIN; {statements}"))).execute(&mut connection).await.unwrap();
+    sqlx::raw_sql(AssertSqlSafe(format!("BEGIN; {statements}")))
+        .execute(&mut connection)
+        .await
+        .unwrap();
     connection
 }
 
 /// Runs a shell script in the folder of a server.
 pub(super) fn shell(server: &SqlServer, script: &str) {
-    output_of(Command::new("sh").args(["-ec", script]).current_dir(server.folder()).output().unwrap())
-        .unwrap();
+    output_of(
+        Command::new("sh").args(["-ec", script]).current_dir(server.folder()).output().unwrap(),
+    )
+    .unwrap();
 }

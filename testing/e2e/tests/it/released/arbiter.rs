@@ -19,7 +19,8 @@ fn messages() -> Vec<Bytes> {
 /// Lets an arbiter apply the first `count` messages, and kills it.
 fn apply(destination: &Destination, topic: &Topic, count: usize) {
     let messages = messages();
-    let commit_ts = |offset: usize| Binlog::decode(messages[offset].clone()).unwrap().commit_ts as u64;
+    let commit_ts =
+        |offset: usize| Binlog::decode(messages[offset].clone()).unwrap().commit_ts as u64;
     let skipped = SKIPPED.map(|offset| commit_ts(offset).to_string()).join(",");
     let mut arbiter = destination.start_arbiter(topic, &["-up.skip-commit-ts", &skipped]);
     destination.wait_for(&mut arbiter, topic, commit_ts(count - 1));
@@ -47,7 +48,8 @@ async fn an_arbiter_continues_at_its_bookmark() {
     topic.send(&messages());
     // An arbiter that began anew would miss these.
     topic.delete_before(KILLED_AT as i64 - 1).await;
-    let complete = |all: binlog_testkit::DatabaseContents| all.without("d1", "trunc_old").without("d1", "p");
+    let complete =
+        |all: binlog_testkit::DatabaseContents| all.without("d1", "trunc_old").without("d1", "p");
     let truth = complete(fixtures::contents("kafka/ddl-all", "end").unwrap());
     for folder in Folder::of_all_releases("arbiter") {
         let server = Destination::Server(Box::new(folder.server_with("copy.sql")));

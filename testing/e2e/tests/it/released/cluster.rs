@@ -1,13 +1,13 @@
-//! The files and tables of a cluster whose programs were all killed: a pump with its archive, its entries in etcd, and
-//! drainers to binlog files, to SQLite and to MariaDB.
+//! The files and tables of a cluster whose programs were all killed: a pump with its archive, its
+//! entries in etcd, and drainers to binlog files, to SQLite and to MariaDB.
 
 use std::fs;
 
 use binlog_e2e::{checkpoint, commit_ts_of, program};
 use binlog_proto::binlog::Binlog;
 use binlog_testkit::{
-    DatabaseContents, FakeCluster, Mariadb, Process, Replayer, S3Server, SqlServer, assert_same, fixtures,
-    free_port, wait_until,
+    DatabaseContents, FakeCluster, Mariadb, Process, Replayer, S3Server, SqlServer, assert_same,
+    fixtures, free_port, wait_until,
 };
 use binlog_types::Ts;
 use etcd_client::GetOptions;
@@ -32,8 +32,13 @@ struct Example {
     has_databases: bool,
 }
 
-const DDL: Example =
-    Example { capture: "ddl", killed_at: "s120", archived: "s080", is_encrypted: false, has_databases: true };
+const DDL: Example = Example {
+    capture: "ddl",
+    killed_at: "s120",
+    archived: "s080",
+    is_encrypted: false,
+    has_databases: true,
+};
 const TYPES: Example = Example {
     capture: "types",
     killed_at: "v2_end",
@@ -42,7 +47,8 @@ const TYPES: Example = Example {
     has_databases: false,
 };
 
-/// After this point of [`DDL`], the drainer `relayed` hangs in a DDL. So it leaves an intent, and a relay log that is ahead.
+/// After this point of [`DDL`], the drainer `relayed` hangs in a DDL. So it leaves an intent, and a
+/// relay log that is ahead.
 const BLOCKED_AT: &str = "s040";
 const REGISTRY_PREFIX: &str = "/tidb-binlog/";
 
@@ -58,7 +64,8 @@ struct Site {
 impl Site {
     fn new(example: Example, folder: Folder) -> Self {
         let pump_port = free_port();
-        let replayer = Replayer::fixture(example.capture, &[format!("127.0.0.1:{pump_port}")]).unwrap();
+        let replayer =
+            Replayer::fixture(example.capture, &[format!("127.0.0.1:{pump_port}")]).unwrap();
         let cluster = FakeCluster::for_fixture(example.capture).unwrap();
         Site { example, folder, cluster, bucket: S3Server::start(), pump_port, replayer }
     }
@@ -110,8 +117,11 @@ impl Site {
 
     fn start_drainer_with(&self, pd_url: &str, name: &str, syncer: &str) -> Process {
         let config = self.bucket.dir().with_file_name(format!("{name}.toml"));
-        fs::write(&config, format!("initial-commit-ts = 0\ndetect-interval = 1\n[syncer]\n{syncer}"))
-            .unwrap();
+        fs::write(
+            &config,
+            format!("initial-commit-ts = 0\ndetect-interval = 1\n[syncer]\n{syncer}"),
+        )
+        .unwrap();
         let flags = [
             "-addr=127.0.0.1:0".to_owned(),
             format!("-pd-urls={pd_url}"),
@@ -123,11 +133,17 @@ impl Site {
     }
 
     fn files_config(&self) -> String {
-        format!("db-type = 'file'\nto = {{ dir = '{}', retention-time = 36500 }}", self.folder.path("files"))
+        format!(
+            "db-type = 'file'\nto = {{ dir = '{}', retention-time = 36500 }}",
+            self.folder.path("files")
+        )
     }
 
     fn sqlite_config(&self) -> String {
-        format!("db-type = 'sqlite'\nrecycle-bin = '36500'\nto.path = '{}'", self.folder.path("copy.db"))
+        format!(
+            "db-type = 'sqlite'\nrecycle-bin = '36500'\nto.path = '{}'",
+            self.folder.path("copy.db")
+        )
     }
 
     fn relayed_config(&self, server: &SqlServer) -> String {
@@ -143,7 +159,9 @@ impl Site {
     fn calls_before(&self, name: &str) -> usize {
         let at = point(self.example.capture, name).as_i64();
         let frames = self.replayer.frames().iter();
-        frames.take_while(|frame| Binlog::decode(frame.payload.clone()).unwrap().start_ts < at).count()
+        frames
+            .take_while(|frame| Binlog::decode(frame.payload.clone()).unwrap().start_ts < at)
+            .count()
     }
 
     /// Sends the binlogs between two points. Returns the second one.
@@ -157,9 +175,12 @@ impl Site {
 
     fn wait_for_archive(&self, through: u64) {
         let has_all = || {
-            let folders = fs::read_dir(self.bucket.dir().join("archive")).into_iter().flatten().flatten();
-            let objects = folders.filter_map(|folder| folder.path().read_dir().ok()).flatten().flatten();
-            let end = |name: &str| name.strip_suffix(".json")?.split_once('-')?.1.parse::<u64>().ok();
+            let folders =
+                fs::read_dir(self.bucket.dir().join("archive")).into_iter().flatten().flatten();
+            let objects =
+                folders.filter_map(|folder| folder.path().read_dir().ok()).flatten().flatten();
+            let end =
+                |name: &str| name.strip_suffix(".json")?.split_once('-')?.1.parse::<u64>().ok();
             objects.filter_map(|object| end(object.file_name().to_str()?)).max() >= Some(through)
         };
         assert!(wait_until(PATIENCE, has_all), "the archive does not get to {through}");
@@ -169,17 +190,25 @@ impl Site {
         compared(fixtures::contents(self.example.capture, at).unwrap())
     }
 
-    /// The store and the binlog files must have everything up to one point, and the archive up to another.
+    /// The store and the binlog files must have everything up to one point, and the archive up to
+    /// another.
     async fn expect_sources(&self, stored: &str, archived: &str) {
         let store = self.folder.path("pump");
         let archive = self.archive_url();
         for source in [&store, &archive] {
             run("tools", &["verify", "-store", source]).unwrap();
         }
-        for (source, at) in [(store, stored), (self.folder.path("files"), stored), (archive, archived)] {
+        for (source, at) in
+            [(store, stored), (self.folder.path("files"), stored), (archive, archived)]
+        {
             println!("{source} at {at}");
-            let through = point(self.example.capture, at).min(Ts::new(last_commit_ts(self.example.capture)));
-            assert_same(&self.truth(at), &compared(restored(&source, through).await), &sqlite::comparison());
+            let through =
+                point(self.example.capture, at).min(Ts::new(last_commit_ts(self.example.capture)));
+            assert_same(
+                &self.truth(at),
+                &compared(restored(&source, through).await),
+                &sqlite::comparison(),
+            );
         }
     }
 }
@@ -193,7 +222,8 @@ fn mysql_config(server: &SqlServer) -> String {
 
 /// A drainer with its checkpoint on another server keeps a copy of it in the destination.
 fn split_config(server: &SqlServer, other: &SqlServer) -> String {
-    let checkpoint = format!("type = 'mysql'\nschema = 'tidb_binlog_split'\nport = {}", other.port());
+    let checkpoint =
+        format!("type = 'mysql'\nschema = 'tidb_binlog_split'\nport = {}", other.port());
     format!("{}[syncer.to.checkpoint]\n{checkpoint}", mysql_config(server))
 }
 
@@ -205,7 +235,8 @@ fn split_checkpoint(other: &SqlServer) -> Option<u64> {
 pub(super) async fn restored(source: &str, through: Ts) -> DatabaseContents {
     let folder = Folder::new();
     let into = format!("sqlite:{}", folder.path("restored.db"));
-    run("reparo", &["restore", "-from", source, "-stop", &through.to_string(), "-into", &into]).unwrap();
+    run("reparo", &["restore", "-from", source, "-stop", &through.to_string(), "-into", &into])
+        .unwrap();
     sqlite::contents(&folder.root().join("restored.db")).await
 }
 
@@ -216,8 +247,10 @@ fn block_ddl(server: &SqlServer) -> Process {
         tables.map(|(schema, table)| format!("SELECT 1 FROM `{schema}`.`{table}`;")).collect();
     let port = format!("--port={}", server.port());
     let sql = format!("BEGIN; {reads} SELECT SLEEP(3600)");
-    let client =
-        Process::start("mariadb", ["--no-defaults", "--host=127.0.0.1", &port, "--user=root", "-e", &sql]);
+    let client = Process::start(
+        "mariadb",
+        ["--no-defaults", "--host=127.0.0.1", &port, "--user=root", "-e", &sql],
+    );
     wait_for_session(server, "User sleep");
     client.unwrap()
 }
@@ -246,7 +279,9 @@ async fn freeze_example(example: Example) {
         let end = site.replay(site.calls_before(BLOCKED_AT), example.killed_at).await;
         wait_for_session(&first, "Waiting for table metadata lock");
         wait_for_checkpoint(&mut split, end, || split_checkpoint(&first));
-        wait_for_checkpoint(&mut sqlite, end, || file_checkpoint(&site.folder.root().join("copy.db")));
+        wait_for_checkpoint(&mut sqlite, end, || {
+            file_checkpoint(&site.folder.root().join("copy.db"))
+        });
         drop((relayed, split, sqlite));
         // The DDL must not run when its wait ends. MariaDB writes its log once a second.
         first.sql("FLUSH ENGINE LOGS").unwrap();
@@ -306,7 +341,8 @@ async fn read_and_continue(example: Example) {
         let rest = site.calls_before(example.killed_at)..site.replayer.len();
         site.replayer.run(rest, Some(&site.cluster)).await.unwrap();
         let (end, truth) = (last_commit_ts(example.capture), site.truth("end"));
-        if let Some(([first, second], [mut relayed, mut split, mut sqlite])) = servers.as_ref().zip(drainers)
+        if let Some(([first, second], [mut relayed, mut split, mut sqlite])) =
+            servers.as_ref().zip(drainers)
         {
             let file = site.folder.root().join("copy.db");
             let all = schemas(example.capture);
@@ -347,7 +383,8 @@ async fn a_relay_log_repairs_its_destination_without_the_cluster() {
         let server = site.folder.server_with("first.sql");
         let before = checkpoint(&server).unwrap();
         let nowhere = format!("http://127.0.0.1:{}", free_port());
-        let mut drainer = site.start_drainer_with(&nowhere, "relayed", &site.relayed_config(&server));
+        let mut drainer =
+            site.start_drainer_with(&nowhere, "relayed", &site.relayed_config(&server));
         assert_eq!(drainer.wait(PATIENCE).unwrap().code(), Some(3), "{}", drainer.output());
         let reached = checkpoint(&server).unwrap();
         assert!(reached > before, "the relay log had nothing to apply");

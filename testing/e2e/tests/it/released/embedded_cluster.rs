@@ -15,8 +15,11 @@ fn write(folder: &Folder, database: &str) -> (String, Vec<Process>) {
     let copy = folder.path("copy.db");
     let mut nodes = start_pumps_with(folder.root(), 1, &["-gc=36500"]);
     let mut drainer = start_drainer(folder.root(), "sqlite", &format!("path = '{copy}'"), &[]);
-    run("tools", &["workload", "-cluster-dir", &cluster, "-db", database, "-seconds=1", "-sessions=1"])
-        .unwrap();
+    run(
+        "tools",
+        &["workload", "-cluster-dir", &cluster, "-db", database, "-seconds=1", "-sessions=1"],
+    )
+    .unwrap();
     let changes = run("reparo", &["restore", "-from", &cluster, "-format=json"]).unwrap().0;
     let last: serde_json::Value = serde_json::from_str(changes.lines().last().unwrap()).unwrap();
     let last = last["commit_ts"].as_str().unwrap().parse().unwrap();
@@ -43,14 +46,23 @@ async fn freeze() {
 async fn a_cluster_directory_is_read_and_continues() {
     for folder in Folder::of_all_releases("embedded-cluster") {
         let cluster = folder.path("cluster");
-        assert!(run("binlogctl", &["actions", "-from", &cluster]).unwrap().0.contains("-for 876000h"));
+        assert!(
+            run("binlogctl", &["actions", "-from", &cluster]).unwrap().0.contains("-for 876000h")
+        );
         let (changes, _nodes) = write(&folder, "today");
         let frozen = fs::read_to_string(folder.path("changes.json")).unwrap();
-        assert!(changes.starts_with(&frozen) && changes.len() > frozen.len(), "the frozen changes differ");
+        assert!(
+            changes.starts_with(&frozen) && changes.len() > frozen.len(),
+            "the frozen changes differ"
+        );
 
         let into = format!("sqlite:{}", folder.path("restored.db"));
         run("reparo", &["restore", "-from", &cluster, "-before=latest", "-into", &into]).unwrap();
         let restored = sqlite::contents(&folder.root().join("restored.db")).await;
-        assert_same(&restored, &sqlite::contents(&folder.root().join("copy.db")).await, &Comparison::exact());
+        assert_same(
+            &restored,
+            &sqlite::contents(&folder.root().join("copy.db")).await,
+            &Comparison::exact(),
+        );
     }
 }

@@ -18,8 +18,10 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(120);
 /// The file `name` of each release that has it. A release lacks the things that came later.
 pub(super) fn of_all_releases(name: &str) -> Vec<PathBuf> {
     let releases = fs::read_dir(testdata_dir().join("released")).unwrap();
-    let files: Vec<PathBuf> =
-        releases.map(|release| release.unwrap().path().join(name)).filter(|file| file.exists()).collect();
+    let files: Vec<PathBuf> = releases
+        .map(|release| release.unwrap().path().join(name))
+        .filter(|file| file.exists())
+        .collect();
     assert!(!files.is_empty(), "no release has {name}");
     files
 }
@@ -48,18 +50,25 @@ impl Folder {
             let tar = tempfile::NamedTempFile::new().unwrap();
             fs::write(tar.path(), unzstd(&fs::read(file).unwrap()).unwrap()).unwrap();
             let mut unpack = Command::new("tar");
-            unpack.args(["--extract", "--no-same-owner", "--file"]).arg(tar.path()).current_dir(&folder.0);
+            unpack
+                .args(["--extract", "--no-same-owner", "--file"])
+                .arg(tar.path())
+                .current_dir(&folder.0);
             output_of(unpack.output().unwrap()).unwrap();
             folder
         })
     }
 
-    /// Packs the directory as `NAME.tar.zst`. Leaves out RocksDB's log of messages, which names this machine.
+    /// Packs the directory as `NAME.tar.zst`. Leaves out RocksDB's log of messages, which names
+    /// this machine.
     pub(super) fn freeze(self, name: &str) {
         let mut pack = Command::new("tar");
         pack.args(["--create", "--sort=name", "--owner=0", "--group=0", "--numeric-owner"]);
-        let tar =
-            pack.args(["--exclude=LOG", "--exclude=LOG.old*", "."]).current_dir(&self.0).output().unwrap();
+        let tar = pack
+            .args(["--exclude=LOG", "--exclude=LOG.old*", "."])
+            .current_dir(&self.0)
+            .output()
+            .unwrap();
         assert!(tar.status.success(), "{}", String::from_utf8_lossy(&tar.stderr));
         save(&format!("{name}.tar.zst"), &zstd(&tar.stdout).unwrap());
     }
@@ -76,10 +85,18 @@ impl Folder {
     /// Saves all databases of a server as SQL, including those of our programs.
     pub(super) fn save_databases(&self, name: &str, server: &SqlServer) {
         let mut dump = Command::new("mariadb-dump");
-        dump.args(["--no-defaults", "--host=127.0.0.1", "--protocol=tcp", "--user=root", "--hex-blob"]);
+        dump.args([
+            "--no-defaults",
+            "--host=127.0.0.1",
+            "--protocol=tcp",
+            "--user=root",
+            "--hex-blob",
+        ]);
         dump.args(["--skip-lock-tables", "--skip-add-locks", "--default-character-set=utf8mb4"]);
-        dump.arg(format!("--port={}", server.port())).arg(format!("--result-file={}", self.path(name)));
-        output_of(dump.arg("--databases").args(server.databases().unwrap()).output().unwrap()).unwrap();
+        dump.arg(format!("--port={}", server.port()))
+            .arg(format!("--result-file={}", self.path(name)));
+        output_of(dump.arg("--databases").args(server.databases().unwrap()).output().unwrap())
+            .unwrap();
     }
 
     /// Starts a MariaDB with the databases of [`Self::save_databases`].
@@ -92,7 +109,8 @@ impl Folder {
 
 /// Copies the content of a directory into another one.
 pub(super) fn copy_dir(from: impl AsRef<Path>, to: impl AsRef<Path>) {
-    output_of(Command::new("cp").arg("-aT").arg(from.as_ref()).arg(to.as_ref()).output().unwrap()).unwrap();
+    output_of(Command::new("cp").arg("-aT").arg(from.as_ref()).arg(to.as_ref()).output().unwrap())
+        .unwrap();
 }
 
 /// Runs a program to its end, in UTC. Returns its standard output and standard error.

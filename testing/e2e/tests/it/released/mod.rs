@@ -1,7 +1,8 @@
-//! Checks today's programs against what earlier releases have stored and shown: `testdata/released/COMMIT`.
+//! Checks today's programs against what earlier releases have stored and shown:
+//! `testdata/released/COMMIT`.
 //!
-//! In each module, `freeze` writes the files of a new release, and the other tests read those of all releases. `./dev freeze`
-//! runs the former. The files never change afterwards.
+//! In each module, `freeze` writes the files of a new release, and the other tests read those of
+//! all releases. `./dev freeze` runs the former. The files never change afterwards.
 
 mod arbiter;
 mod cluster;

@@ -1,7 +1,8 @@
-//! MySQL's binlog of the capture `ddl`: the GTID of each event, and the files of a drainer that was killed halfway.
+//! MySQL's binlog of the capture `ddl`: the GTID of each event, and the files of a drainer that was
+//! killed halfway.
 //!
-//! A replica moves between drainers by GTID. If two versions gave one event different GTIDs under one UUID, it would skip
-//! or repeat transactions.
+//! A replica moves between drainers by GTID. If two versions gave one event different GTIDs under
+//! one UUID, it would skip or repeat transactions.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -46,13 +47,14 @@ fn copy_binlog(from: &Path, to: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Waits for the end of the capture. Returns a line with the GTID and the commit_ts of each group, as `mysqlbinlog` reads
-/// them.
+/// Waits for the end of the capture. Returns a line with the GTID and the commit_ts of each group,
+/// as `mysqlbinlog` reads them.
 fn numbering(server: &BinlogServer) -> Result<String> {
     server.gtids_after(Ts::new(last_commit_ts(CAPTURE)))?;
     let files = binlog_files(&server.dir())?;
     let is_numbered = |file: &&str| file.ends_with(|last: char| last.is_ascii_digit());
-    let files: Vec<&str> = files.iter().filter_map(|file| file.to_str()).filter(is_numbered).collect();
+    let files: Vec<&str> =
+        files.iter().filter_map(|file| file.to_str()).filter(is_numbered).collect();
     let mut lines = String::new();
     for line in server.run("mysqlbinlog", &files)?.lines() {
         let after = |mark: &str| line.split_once(mark).map(|(_, rest)| rest);
@@ -76,8 +78,10 @@ async fn freeze() -> Result<()> {
     server.start(&FLAGS)?;
 
     let middle = point(CAPTURE, KILLED_AT);
-    let starts =
-        replayer.frames().iter().map(|frame| Binlog::decode(frame.payload.clone()).unwrap().start_ts);
+    let starts = replayer
+        .frames()
+        .iter()
+        .map(|frame| Binlog::decode(frame.payload.clone()).unwrap().start_ts);
     let calls = starts.take_while(|start_ts| *start_ts < middle.as_i64()).count();
     replayer.run(0..calls, Some(&system.cluster)).await?;
     system.cluster.hold_tso(middle);

@@ -1,9 +1,12 @@
-//! What reparo leaves behind: a backup, Parquet files, and the tables of an interrupted load, restore and undo.
+//! What reparo leaves behind: a backup, Parquet files, and the tables of an interrupted load,
+//! restore and undo.
 
 use std::path::Path;
 
 use binlog_e2e::{System, commit_ts_of, program};
-use binlog_testkit::{Comparison, Mariadb, Process, SqlServer, TidbSnapshots, assert_same, fixtures};
+use binlog_testkit::{
+    Comparison, Mariadb, Process, SqlServer, TidbSnapshots, assert_same, fixtures,
+};
 use binlog_types::Ts;
 use sqlx::{Connection as _, SqliteConnection};
 
@@ -25,7 +28,8 @@ fn reparo(system: &System, command: &str, flags: &[&str]) -> Result<(String, Str
 
 /// Kills a restore as soon as it `has_begun`.
 fn interrupt(system: &System, flags: &[&str], has_begun: impl Fn() -> bool) {
-    let mut restore = Process::start(program("reparo"), arguments(system, "restore", flags)).unwrap();
+    let mut restore =
+        Process::start(program("reparo"), arguments(system, "restore", flags)).unwrap();
     restore.wait_for(PATIENCE, "progress", |_| has_begun()).unwrap();
 }
 
@@ -37,7 +41,9 @@ fn stop_at(capture: &str, name: &str) -> String {
 fn restored_in_file(file: &Path) -> Option<u64> {
     let read = async {
         let mut connection =
-            SqliteConnection::connect(&format!("sqlite://{}?mode=ro", file.display())).await.ok()?;
+            SqliteConnection::connect(&format!("sqlite://{}?mode=ro", file.display()))
+                .await
+                .ok()?;
         let query = sqlx::query_scalar("SELECT checkPoint FROM \"tidb_binlog_reparo.checkpoint\"");
         let text: Option<String> = query.fetch_one(&mut connection).await.ok();
         connection.close().await.ok()?;
@@ -81,13 +87,19 @@ async fn interrupted_restores_resume() {
     let stop = stop_at("ddl", "end");
     let truth = fixtures::contents("ddl", "end").unwrap();
     let resume = |flags: &[&str]| {
-        let (_, messages) = reparo(&system, "restore", &[&[stop.as_str()], flags].concat()).unwrap();
+        let (_, messages) =
+            reparo(&system, "restore", &[&[stop.as_str()], flags].concat()).unwrap();
         assert!(messages.contains("resuming an interrupted restore"), "{messages}");
     };
     for folder in Folder::of_all_releases("restores") {
         for (name, method) in [("net.sql", "-replay=false"), ("replay.sql", "-replay")] {
             let server = folder.server_with(name);
-            assert!(run("reparo", &["actions", "-into", &server.url()]).unwrap().0.contains("NOT ENDED"));
+            assert!(
+                run("reparo", &["actions", "-into", &server.url()])
+                    .unwrap()
+                    .0
+                    .contains("NOT ENDED")
+            );
             resume(&[method, "-into", &server.url()]);
             assert_same(&truth, &dump(&server, &schemas("ddl")), &Comparison::with_mariadb());
         }
@@ -105,16 +117,28 @@ async fn freeze_backup() {
     let folder = Folder::new();
     let present = point("types", "mid");
     let live = live_server(&system, present, &[TidbSnapshots::VERSION]);
-    let port = TidbSnapshots { moments: &[(present, &live)], present, safe_point: Ts::ZERO }.serve().unwrap();
+    let port = TidbSnapshots { moments: &[(present, &live)], present, safe_point: Ts::ZERO }
+        .serve()
+        .unwrap();
     let tidb = format!("mysql://reader@127.0.0.1:{port}");
     let backup = folder.path("backup");
     run("reparo", &["backup", "-live", &tidb, "-db=types", "-out", &backup]).unwrap();
 
     let server = Mariadb::start().unwrap();
-    let loaded =
-        || server.sql("SELECT COUNT(*) FROM tidb_binlog_reparo.load_files").is_ok_and(|n| n.trim() != "0");
-    let flags =
-        ["-full-backup", &backup, "-db=types", "-c=1", &stop_at("types", "v2_end"), "-into", &server.url()];
+    let loaded = || {
+        server
+            .sql("SELECT COUNT(*) FROM tidb_binlog_reparo.load_files")
+            .is_ok_and(|n| n.trim() != "0")
+    };
+    let flags = [
+        "-full-backup",
+        &backup,
+        "-db=types",
+        "-c=1",
+        &stop_at("types", "v2_end"),
+        "-into",
+        &server.url(),
+    ];
     interrupt(&system, &flags, loaded);
     assert_eq!(last_restore(&server, "finished"), "", "the load has ended");
     folder.save_databases("loading.sql", &server);
@@ -144,7 +168,8 @@ async fn a_backup_is_loaded_and_its_interrupted_load_resumes() {
 fn undo(system: &System, server: &SqlServer) -> Result<(String, String), String> {
     let after = point("seed", "full_backup");
     let stop = point("seed", "before_drop");
-    let range = [format!("-after-tso={after}"), format!("-stop={stop}"), format!("-seen-tso={stop}")];
+    let range =
+        [format!("-after-tso={after}"), format!("-stop={stop}"), format!("-seen-tso={stop}")];
     reparo(system, "undo", &[&range[0], &range[1], &range[2], "-batch=1", "-into", &server.url()])
 }
 
@@ -163,14 +188,18 @@ async fn freeze_undo_and_parquet() {
     server.sql(&trigger).unwrap();
     undo(&system, &server).unwrap_err();
     server.sql(&format!("DROP TRIGGER {DATABASE}.interrupt")).unwrap();
-    let is_halfway = "SELECT done_changes BETWEEN 1 AND total_changes - 1 FROM tidb_binlog_reparo.undo";
+    let is_halfway =
+        "SELECT done_changes BETWEEN 1 AND total_changes - 1 FROM tidb_binlog_reparo.undo";
     assert_eq!(server.sql(is_halfway).unwrap().trim(), "1");
     folder.save_databases("undoing.sql", &server);
     folder.freeze("undo");
 
     let folder = Folder::new();
-    look(&system, &[&stop_at("seed", "before_delete"), "-format=parquet", "-out", &folder.path("history")])
-        .unwrap();
+    look(
+        &system,
+        &[&stop_at("seed", "before_delete"), "-format=parquet", "-out", &folder.path("history")],
+    )
+    .unwrap();
     folder.freeze("parquet");
 }
 
@@ -182,7 +211,8 @@ async fn an_interrupted_undo_resumes() {
         undo(&system, &server).unwrap();
         let truth = fixtures::contents("seed", "full_backup").unwrap();
         assert_same(&truth, &dump(&server, &schemas("seed")), &Comparison::exact());
-        let undos = "SELECT COUNT(*), SUM(done_changes = total_changes) FROM tidb_binlog_reparo.undo";
+        let undos =
+            "SELECT COUNT(*), SUM(done_changes = total_changes) FROM tidb_binlog_reparo.undo";
         assert_eq!(server.sql(undos).unwrap().trim(), "1\t1");
     }
 }

@@ -34,15 +34,31 @@ async fn store_and_archive_have_their_tables_and_refuse_others() {
     for folder in Folder::of_all_releases("selected-tables") {
         let bucket = S3Server::start();
         copy_dir(folder.path("bucket"), bucket.dir());
-        for (from, name) in [(folder.path("pump"), "store.db"), (bucket.url("archive"), "archive.db")] {
+        for (from, name) in
+            [(folder.path("pump"), "store.db"), (bucket.url("archive"), "archive.db")]
+        {
             let until = format!("-stop-tso={stop}");
             let file = folder.path(name);
             run(
                 "reparo",
-                &["restore", "-from", &from, "-db", FIRST, &until, "-dest-type=sqlite", "-dest-path", &file],
+                &[
+                    "restore",
+                    "-from",
+                    &from,
+                    "-db",
+                    FIRST,
+                    &until,
+                    "-dest-type=sqlite",
+                    "-dest-path",
+                    &file,
+                ],
             )
             .unwrap();
-            assert_same(&expected, &compared(sqlite::contents(file.as_ref()).await), &sqlite::comparison());
+            assert_same(
+                &expected,
+                &compared(sqlite::contents(file.as_ref()).await),
+                &sqlite::comparison(),
+            );
             let error = look(&from, stop, &["-db", SECOND]).unwrap_err();
             assert!(error.contains(&format!("has captured only {FIRST}.*")), "{error}");
         }

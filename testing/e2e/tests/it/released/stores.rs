@@ -51,7 +51,8 @@ async fn a_captured_store_is_read_and_continues() {
         let frozen = restored(&store, point(RECORDING, PAUSED_AT)).await;
         assert_same(&contents(RECORDING, PAUSED_AT), &frozen, &sqlite::comparison());
 
-        let system = System::capturing(FakeCluster::for_change_feed(RECORDING).unwrap(), 0).unwrap();
+        let system =
+            System::capturing(FakeCluster::for_change_feed(RECORDING).unwrap(), 0).unwrap();
         // The pump was down meanwhile.
         system.cluster.play_until(point(RECORDING, "end"));
         let pd = system.cluster.url();
@@ -68,7 +69,9 @@ async fn freeze_indexed() {
     let system = replayed("seed").await;
     let has_index = || {
         let files = system.pump_dir(0).join("index").read_dir().into_iter().flatten().flatten();
-        files.into_iter().any(|file| file.path().extension().is_some_and(|extension| extension == "index"))
+        files
+            .into_iter()
+            .any(|file| file.path().extension().is_some_and(|extension| extension == "index"))
     };
     assert!(wait_until(PATIENCE, has_index));
     freeze_pump(system, "indexed-store");
@@ -81,7 +84,15 @@ fn an_index_finds_the_rows_that_a_scan_finds() {
             let table = format!("{DATABASE}.jan_test_1");
             run(
                 "reparo",
-                &["look", "-from", &folder.path("pump"), "-table", &table, "-key=1", "-format=json"],
+                &[
+                    "look",
+                    "-from",
+                    &folder.path("pump"),
+                    "-table",
+                    &table,
+                    "-key=1",
+                    "-format=json",
+                ],
             )
             .unwrap()
             .0

@@ -1,4 +1,5 @@
-//! The destinations of drainers that were killed in their first copy, and in the swap of a later one.
+//! The destinations of drainers that were killed in their first copy, and in the swap of a later
+//! one.
 
 use std::fs;
 use std::io::Write as _;
@@ -13,8 +14,9 @@ use crate::upkeep::{Source, TWO_TABLES};
 
 const TABLE_STATES: &str = "tables.json";
 /// What belongs to the swapped table, besides its rows.
-const BELONGINGS: &str = "SELECT referenced_table_name FROM information_schema.referential_constraints; \
-    SELECT table_name FROM information_schema.tables WHERE table_schema = 'types' ORDER BY 1";
+const BELONGINGS: &str = "SELECT referenced_table_name FROM \
+    information_schema.referential_constraints; SELECT table_name FROM information_schema.tables \
+    WHERE table_schema = 'types' ORDER BY 1";
 
 fn data_dir(replica: &Replica) -> std::path::PathBuf {
     replica.file().with_file_name("data")
@@ -32,12 +34,14 @@ fn freeze_first_copy(source: &Source, folder: &Folder) -> Result<()> {
     // The copy fills empty tables that exist already. It waits at this one, which seems to be full.
     source.system.restore(&server, crate::support::last_commit_ts("types"))?;
     for table in server.dump(&["types"])?.tables.into_keys().map(|(_, table)| table) {
-        let verb = if ["ints", "nopk"].contains(&table.as_str()) { "TRUNCATE" } else { "DROP TABLE" };
+        let verb =
+            if ["ints", "nopk"].contains(&table.as_str()) { "TRUNCATE" } else { "DROP TABLE" };
         server.sql(&format!("{verb} types.`{}`", table.replace('`', "``")))?;
     }
     server.sql(
         "DROP DATABASE tidb_binlog_reparo; USE types;
-         CREATE TRIGGER no_room BEFORE INSERT ON ints FOR EACH ROW SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = 1114",
+         CREATE TRIGGER no_room BEFORE INSERT ON ints FOR EACH ROW SIGNAL SQLSTATE 'HY000' SET \
+         MYSQL_ERRNO = 1114",
     )?;
     replica.launch(&["-copy"])?;
     replica.wait_for("the first copy waits")?;
@@ -52,8 +56,10 @@ fn freeze_swap(source: &Source, folder: &Folder) -> Result<()> {
     let mut replica = source.replica(Some(*server), TWO_TABLES)?;
     replica.start(&["-copy"])?;
     server.sql(
-        "UPDATE types.ints SET id = -4711 ORDER BY id LIMIT 1; CREATE DATABASE own; SET foreign_key_checks = 0;
-         CREATE TABLE own.child (id BIGINT PRIMARY KEY, FOREIGN KEY (id) REFERENCES types.ints (id))",
+        "UPDATE types.ints SET id = -4711 ORDER BY id LIMIT 1; CREATE DATABASE own; SET \
+         foreign_key_checks = 0;
+         CREATE TABLE own.child (id BIGINT PRIMARY KEY, FOREIGN KEY (id) REFERENCES types.ints \
+         (id))",
     )?;
     // The RENAME of the swap waits for this reader.
     let mut reader = Command::new("mariadb");

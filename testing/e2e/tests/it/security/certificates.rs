@@ -17,7 +17,8 @@ use tokio::runtime::Runtime;
 use super::{TIMEOUT, curl};
 
 /// The first packet of a MySQL server. Bit 3 of byte 25 offers TLS.
-const MYSQL_GREETING: &[u8] = b"\x49\0\0\0\x0a8.0.0\0\x01\0\0\0saltsalt\0\xff\xff\x2d\x02\0\x08\0\x15\
+const MYSQL_GREETING: &[u8] =
+    b"\x49\0\0\0\x0a8.0.0\0\x01\0\0\0saltsalt\0\xff\xff\x2d\x02\0\x08\0\x15\
     \0\0\0\0\0\0\0\0\0\0saltsaltsalt\0mysql_native_password\0";
 
 fn files(authority: &Authority, name: &str) -> TlsConfig {
@@ -56,7 +57,8 @@ fn listen(
     (address, results)
 }
 
-/// Who connects to what, the command, and the configuration file. `HOST` and `PORT` are those of the false server.
+/// Who connects to what, the command, and the configuration file. `HOST` and `PORT` are those of
+/// the false server.
 const CLIENTS: [(&str, &str, &str); 15] = [
     ("PD", "pump -pd-urls https://HOST:PORT", ""),
     ("PD", "drainer -pd-urls https://HOST:PORT", ""),
@@ -65,8 +67,16 @@ const CLIENTS: [(&str, &str, &str); 15] = [
     ("PD", "reparo look -from pd://HOST:PORT", ""),
     ("pump", "reparo look -from-pump=HOST:PORT", ""),
     ("S3", "reparo look -from s3://b/p?endpoint=https://HOST:PORT", ""),
-    ("Kafka", "arbiter -up.topic t -up.kafka-addrs HOST:PORT -down.path db", "[up.security]\nssl-ca = CA"),
-    ("MySQL", "arbiter -up.topic t -down.host HOST -down.port PORT", "[down.security]\nssl-ca = CA"),
+    (
+        "Kafka",
+        "arbiter -up.topic t -up.kafka-addrs HOST:PORT -down.path db",
+        "[up.security]\nssl-ca = CA",
+    ),
+    (
+        "MySQL",
+        "arbiter -up.topic t -down.host HOST -down.port PORT",
+        "[down.security]\nssl-ca = CA",
+    ),
     (
         "Kafka",
         "drainer -pd-urls PD -dest-db-type kafka",
@@ -95,15 +105,21 @@ fn clients_refuse_a_server_with_another_authority_or_name() {
     let registry = runtime.block_on(Registry::etcd(&[cluster.url()], &own)).unwrap();
     let dir = tempfile::tempdir().unwrap();
     // The certificates name only 127.0.0.1.
-    let servers =
-        [("127.0.0.1", &server, true), ("127.0.0.1", &stranger, false), ("127.0.0.2", &server, false)];
+    let servers = [
+        ("127.0.0.1", &server, true),
+        ("127.0.0.1", &stranger, false),
+        ("127.0.0.2", &server, false),
+    ];
     for (target, command, config) in CLIENTS {
         for (ip, certificate, is_real) in servers {
             let (address, results) = listen(&runtime, ip, certificate, target == "MySQL");
             if let Some(kind) = target.strip_prefix("registered ") {
                 let kind = if kind == "pump" { NodeKind::Pump } else { NodeKind::Drainer };
-                let entry =
-                    NodeStatus::new(NodeId::new("false").unwrap(), address.to_string(), NodeState::Online);
+                let entry = NodeStatus::new(
+                    NodeId::new("false").unwrap(),
+                    address.to_string(),
+                    NodeState::Online,
+                );
                 runtime.block_on(registry.put(kind, &entry)).unwrap();
             }
             let fill = |text: &str| {
@@ -116,7 +132,8 @@ fn clients_refuse_a_server_with_another_authority_or_name() {
             match name.as_str() {
                 "arbiter" => words.push("-addr=127.0.0.1:0".to_owned()),
                 "binlogctl" => {
-                    let files = [("ca", &own.ssl_ca), ("cert", &own.ssl_cert), ("key", &own.ssl_key)];
+                    let files =
+                        [("ca", &own.ssl_ca), ("cert", &own.ssl_cert), ("key", &own.ssl_key)];
                     words.extend(files.map(|(flag, path)| format!("-ssl-{flag}={path}")));
                 }
                 _ => config += &section("security", &own),
@@ -127,7 +144,8 @@ fn clients_refuse_a_server_with_another_authority_or_name() {
             }
             fs::write(dir.path().join("config"), config).unwrap();
             words.push(format!("-config={}", dir.path().join("config").display()));
-            let aws = [("AWS_ACCESS_KEY_ID", "a"), ("AWS_SECRET_ACCESS_KEY", "b"), ("NO_PROXY", "*")];
+            let aws =
+                [("AWS_ACCESS_KEY_ID", "a"), ("AWS_SECRET_ACCESS_KEY", "b"), ("NO_PROXY", "*")];
             // S3 has no setting for an authority. It uses those of the machine.
             let env = [&aws[..], &[("SSL_CERT_FILE", own.ssl_ca.as_str())]].concat();
             let env = if target == "S3" { &env[..] } else { &[] };
@@ -155,9 +173,11 @@ fn a_client_with_an_authority_sends_nothing_to_a_mysql_without_tls() {
     fs::write(&config, section("dest-db.security", &files(&authority, "own"))).unwrap();
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let into = format!("-into=mysql://me@{}", listener.local_addr().unwrap());
-    let _client =
-        Process::start(program("reparo"), ["actions", &into, &format!("-config={}", config.display())])
-            .unwrap();
+    let _client = Process::start(
+        program("reparo"),
+        ["actions", &into, &format!("-config={}", config.display())],
+    )
+    .unwrap();
     listener.set_nonblocking(true).unwrap();
     let mut accepted = None;
     assert!(wait_until(TIMEOUT, || {
@@ -188,14 +208,21 @@ fn nodes_admit_only_allowed_certificates_and_guard_their_endpoints() {
     fs::write(&token, "right").unwrap();
     let nodes = [
         ("drainer", "-dest-db-type=file", ["PUT /skip/5", "PUT /state/other/close", "GET /status"]),
-        ("pump", "-gc=7", ["GET /debug/binlog/5", "PUT /state/other/close", "POST /debug/gc/trigger"]),
+        (
+            "pump",
+            "-gc=7",
+            ["GET /debug/binlog/5", "PUT /state/other/close", "POST /debug/gc/trigger"],
+        ),
     ];
-    for ((name, flag, endpoints), names) in nodes.iter().flat_map(|node| [(node, "['binlog']"), (node, "[]")])
+    for ((name, flag, endpoints), names) in
+        nodes.iter().flat_map(|node| [(node, "['binlog']"), (node, "[]")])
     {
-        fs::write(&config, format!("{}cert-allowed-cn = {names}", section("security", &own))).unwrap();
+        fs::write(&config, format!("{}cert-allowed-cn = {names}", section("security", &own)))
+            .unwrap();
         let port = free_port();
         let flags = format!(
-            "{flag} -addr=127.0.0.1:{port} -node-id=node{port} -pd-urls={} -config={} -http-guard-all -http-token-file={}",
+            "{flag} -addr=127.0.0.1:{port} -node-id=node{port} -pd-urls={} -config={} \
+             -http-guard-all -http-token-file={}",
             cluster.url(),
             config.display(),
             token.display()
@@ -206,11 +233,15 @@ fn nodes_admit_only_allowed_certificates_and_guard_their_endpoints() {
             let (method, path) = request.split_once(' ').unwrap();
             let header = format!("Authorization: Bearer {token}");
             let mut flags = vec!["--cacert", &own.ssl_ca, "-X", method, "-H", &header];
-            flags
-                .extend(client.iter().flat_map(|files| ["--cert", &files.ssl_cert, "--key", &files.ssl_key]));
+            flags.extend(
+                client
+                    .iter()
+                    .flat_map(|files| ["--cert", &files.ssl_cert, "--key", &files.ssl_key]),
+            );
             curl(&format!("https://{outside}{path}"), &flags).0
         };
-        node.wait_for(TIMEOUT, "answer", |_| status("GET /metrics", Some(&own), "") == "200").unwrap();
+        node.wait_for(TIMEOUT, "answer", |_| status("GET /metrics", Some(&own), "") == "200")
+            .unwrap();
         assert_eq!(curl(&format!("http://{outside}/metrics"), &[]).0, "000", "{name} without TLS");
         if names == "[]" {
             for request in endpoints {
@@ -232,7 +263,8 @@ fn nodes_admit_only_allowed_certificates_and_guard_their_endpoints() {
 fn a_certificate_without_an_authority_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let config = dir.path().join("config");
-    for (name, section) in [("pump", "security"), ("drainer", "security"), ("drainer", "syncer.to.security")]
+    for (name, section) in
+        [("pump", "security"), ("drainer", "security"), ("drainer", "syncer.to.security")]
     {
         fs::write(&config, format!("[{section}]\nssl-cert = 'a.pem'\nssl-key = 'a.key'")).unwrap();
         let flags = ["-config-check", "-addr=127.0.0.1:1", "-config", config.to_str().unwrap()];

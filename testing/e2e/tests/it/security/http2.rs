@@ -10,7 +10,8 @@ const END_STREAM: u8 = 1;
 const END_HEADERS: u8 = 4;
 
 pub(super) fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
-    [&(payload.len() as u32).to_be_bytes()[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
+    [&(payload.len() as u32).to_be_bytes()[1..], &[kind, flags], &stream.to_be_bytes(), payload]
+        .concat()
 }
 
 /// All bytes of a connection with these frames.
@@ -37,8 +38,16 @@ pub(super) fn begin_call(stream: u32, path: &str, encoding: &str) -> Vec<u8> {
 }
 
 /// A whole call of gRPC. The prefix of its message announces `length` bytes.
-pub(super) fn call(stream: u32, path: &str, encoding: &str, length: usize, message: &[u8]) -> Vec<u8> {
-    let body = [&[u8::from(encoding == "gzip")][..], &(length as u32).to_be_bytes(), message].concat();
+pub(super) fn call(
+    stream: u32,
+    path: &str,
+    encoding: &str,
+    length: usize,
+    message: &[u8],
+) -> Vec<u8> {
+    let body =
+        [&[u8::from(encoding == "gzip")][..], &(length as u32).to_be_bytes(), message].concat();
     let data: Vec<_> = body.chunks(16 << 10).map(|piece| frame(DATA, 0, stream, piece)).collect();
-    [begin_call(stream, path, encoding), data.concat(), frame(DATA, END_STREAM, stream, &[])].concat()
+    [begin_call(stream, path, encoding), data.concat(), frame(DATA, END_STREAM, stream, &[])]
+        .concat()
 }

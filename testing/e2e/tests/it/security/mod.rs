@@ -14,7 +14,8 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Sends a request. Returns the status code, which is `000` without an answer, and the body.
 fn curl(url: &str, flags: &[&str]) -> (String, String) {
-    let fixed = ["--silent", "--noproxy", "*", "--max-time", "60", "--write-out", "%{http_code}", url];
+    let fixed =
+        ["--silent", "--noproxy", "*", "--max-time", "60", "--write-out", "%{http_code}", url];
     let output = Command::new("curl").args(fixed).args(flags).output().unwrap();
     let mut body = String::from_utf8_lossy(&output.stdout).into_owned();
     (body.split_off(body.len() - 3), body)

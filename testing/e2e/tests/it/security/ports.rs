@@ -1,5 +1,5 @@
-//! Sends garbage, mutated requests and floods to the port of each program. It must stay alive, serve a good client, and
-//! not grow.
+//! Sends garbage, mutated requests and floods to the port of each program. It must stay alive,
+//! serve a good client, and not grow.
 
 use std::fs;
 use std::io::{self, Read as _, Write as _};
@@ -17,14 +17,17 @@ use flate2::write::GzEncoder;
 use prost::Message as _;
 use tonic::transport::Endpoint;
 
-use super::http2::{self, CONTINUATION, HEADERS, PING, RESET, SETTINGS, begin_call, call, connection, frame};
+use super::http2::{
+    self, CONTINUATION, HEADERS, PING, RESET, SETTINGS, begin_call, call, connection, frame,
+};
 use super::mutator::Mutator;
 use super::{TIMEOUT, curl};
 use crate::arbiter::setup::Topic;
 
 /// The programs' limit of open files. The attack opens more connections.
 const FILES: usize = 256;
-/// How much memory a program may take for the attack, and how much of it may stay after each repetition.
+/// How much memory a program may take for the attack, and how much of it may stay after each
+/// repetition.
 const MAX_PEAK_MIB: u64 = 128;
 const MAX_GROWTH_MIB: u64 = 24;
 
@@ -38,7 +41,8 @@ impl Victim {
         let port = free_port();
         let program = program(name);
         let dir = dir.display();
-        let command = format!("cd {dir}; ulimit -n {FILES}; exec {program:?} -addr 127.0.0.1:{port} {flags}");
+        let command =
+            format!("cd {dir}; ulimit -n {FILES}; exec {program:?} -addr 127.0.0.1:{port} {flags}");
         let mut process = Process::start("sh", ["-c", &command]).unwrap();
         process.wait_for_output(ready, TIMEOUT).unwrap();
         Victim { process, port }
@@ -65,7 +69,16 @@ impl Victim {
 
     fn memory_mib(&self, field: &str) -> u64 {
         let status = fs::read_to_string(format!("/proc/{}/status", self.process.pid())).unwrap();
-        status.split_once(field).unwrap().1.split_whitespace().next().unwrap().parse::<u64>().unwrap() >> 10
+        status
+            .split_once(field)
+            .unwrap()
+            .1
+            .split_whitespace()
+            .next()
+            .unwrap()
+            .parse::<u64>()
+            .unwrap()
+            >> 10
     }
 
     fn open_files(&self) -> usize {
@@ -88,7 +101,8 @@ impl Victim {
         });
     }
 
-    /// Makes a call of gRPC, and waits until its answer begins. A program drops the calls of a closed connection.
+    /// Makes a call of gRPC, and waits until its answer begins. A program drops the calls of a
+    /// closed connection.
     fn call(&self, call: Vec<u8>) {
         let mut stream = self.connect();
         let mut head = [0; 9];
@@ -100,9 +114,11 @@ impl Victim {
         }
     }
 
-    /// Attacks again and again. `calls` has paths of gRPC with a real message. `serves` is the good client.
+    /// Attacks again and again. `calls` has paths of gRPC with a real message. `serves` is the good
+    /// client.
     fn attack(mut self, calls: &[(&str, Vec<u8>)], serves: impl Fn(&Self)) {
-        let long_rounds = || std::env::var("BINLOG_ATTACK_ROUNDS").map_or(100, |text| text.parse().unwrap());
+        let long_rounds =
+            || std::env::var("BINLOG_ATTACK_ROUNDS").map_or(100, |text| text.parse().unwrap());
         let rounds = std::env::var_os("BINLOG_TEST_LONG").map_or(2, |_| long_rounds());
         let mut mutator = Mutator::new();
         let floods = floods(calls[0].0);
@@ -117,13 +133,19 @@ impl Victim {
             serves(&self);
             assert!(self.open_files() < FILES - 32, "{} files are open", self.open_files());
             drop(slow_clients);
-            assert!(wait_until(TIMEOUT, || self.open_files() < files + 16), "connections stay open");
+            assert!(
+                wait_until(TIMEOUT, || self.open_files() < files + 16),
+                "connections stay open"
+            );
             after_first.get_or_insert_with(|| self.memory_mib("VmHWM:"));
         }
         let peak = self.memory_mib("VmHWM:");
         let end = self.memory_mib("VmRSS:");
         let after_first = after_first.unwrap();
-        println!("MiB at the start: {at_start}, first peak: {after_first}, peak: {peak}, at the end: {end}");
+        println!(
+            "MiB at the start: {at_start}, first peak: {after_first}, peak: {peak}, at the end: \
+             {end}"
+        );
         assert!(peak < at_start + MAX_PEAK_MIB && end < after_first + MAX_GROWTH_MIB);
         let _slow_clients = self.slow_clients();
         assert!(self.process.stop(TIMEOUT).unwrap().success());
@@ -138,8 +160,9 @@ impl Victim {
             "POST /metrics HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n{}\r\n0\r\n\r\n",
             "\x16\x03\x01\x00\x05\x01\x00\x00\x01\x00",
         ];
-        let connections =
-            calls.iter().map(|(path, real)| connection([call(1, path, "identity", real.len(), real)]));
+        let connections = calls
+            .iter()
+            .map(|(path, real)| connection([call(1, path, "identity", real.len(), real)]));
         let samples: Vec<_> = connections.chain(requests.map(Vec::from)).collect();
         for _ in 0..300 {
             self.send(&mutator.next(&samples));
@@ -149,7 +172,8 @@ impl Victim {
         }
     }
 
-    /// More connections than the program has files. Each has sent nothing, or only the start of a request.
+    /// More connections than the program has files. Each has sent nothing, or only the start of a
+    /// request.
     fn slow_clients(&self) -> Vec<TcpStream> {
         let starts = [Vec::new(), b"GET / HTTP/1.1\r\nHost: a".to_vec(), connection([])];
         let connect = |start: &Vec<u8>| {
@@ -157,7 +181,8 @@ impl Victim {
             let _ = stream.write_all(start);
             stream
         };
-        // The pump takes a second to close each batch of HTTP/2 connections, so there are few of them.
+        // The pump takes a second to close each batch of HTTP/2 connections, so there are few of
+        // them.
         starts[..2].iter().cycle().take(FILES).chain([&starts[2]; 8]).map(connect).collect()
     }
 }
@@ -172,15 +197,21 @@ fn floods(path: &str) -> Vec<Vec<u8>> {
     vec![
         connection(streams().map(|stream| begin_call(stream, path, "identity"))),
         connection(
-            streams().flat_map(|id| [begin_call(id, path, "identity"), frame(RESET, 0, id, &[0, 0, 0, 8])]),
+            streams().flat_map(|id| {
+                [begin_call(id, path, "identity"), frame(RESET, 0, id, &[0, 0, 0, 8])]
+            }),
         ),
         connection([frame(HEADERS, 0, 1, &[]), more_headers.repeat(50_000)]),
-        connection([frame(PING, 0, 0, &[0; 8]).repeat(5_000), frame(SETTINGS, 0, 0, &[]).repeat(5_000)]),
+        connection([
+            frame(PING, 0, 0, &[0; 8]).repeat(5_000),
+            frame(SETTINGS, 0, 0, &[]).repeat(5_000),
+        ]),
         connection([call(1, path, "identity", u32::MAX as usize, &[0; 20_000])]),
         connection([call(1, path, "gzip", bomb.len(), &bomb)]),
         format!("GET /{} HTTP/1.1\r\n\r\n", "a".repeat(5 << 20)).into_bytes(),
         format!("GET / HTTP/1.1\r\n{}\r\n", "a: b\r\n".repeat(1 << 20)).into_bytes(),
-        [&b"PUT /status HTTP/1.1\r\nContent-Length: 99999999999\r\n\r\n"[..], &vec![0; 5 << 20]].concat(),
+        [&b"PUT /status HTTP/1.1\r\nContent-Length: 99999999999\r\n\r\n"[..], &vec![0; 5 << 20]]
+            .concat(),
     ]
 }
 
@@ -194,10 +225,19 @@ fn a_pump_survives_hostile_clients() {
     let dir = tempfile::tempdir().unwrap();
     let pump = Victim::pump(dir.path());
     let cluster_id = block_on(Client::connect(&pump.address())).hello.cluster_id;
-    let scan = ScanRequest { cluster_id, after: 1, through: 9, max_batch_bytes: 9, ..ScanRequest::default() };
+    let scan = ScanRequest {
+        cluster_id,
+        after: 1,
+        through: 9,
+        max_batch_bytes: 9,
+        ..ScanRequest::default()
+    };
     let start_from = Some(Pos { suffix: 0, offset: 1 });
     let writes = fixtures::writes("seed").unwrap().into_iter().take(6).map(|write| {
-        ("/binlog.Pump/WriteBinlog", WriteBinlogReq { cluster_id, payload: write.payload }.encode_to_vec())
+        (
+            "/binlog.Pump/WriteBinlog",
+            WriteBinlogReq { cluster_id, payload: write.payload }.encode_to_vec(),
+        )
     });
     let reads = [
         ("/binlog.Pump/PullBinlogs", PullBinlogReq { cluster_id, start_from }.encode_to_vec()),
@@ -209,11 +249,13 @@ fn a_pump_survives_hostile_clients() {
         ("/tidb_binlog.store.v1.Store/Tso", TsoRequest { cluster_id, count: 1 }.encode_to_vec()),
     ];
     pump.attack(&writes.chain(reads).collect::<Vec<_>>(), |pump| {
-        // The attack has left prewrites without an outcome, which hold the watermark. So look the binlog up.
+        // The attack has left prewrites without an outcome, which hold the watermark. So look the
+        // binlog up.
         let start_ts = block_on(async {
             let mut client = Client::connect(&pump.address()).await;
             let start_ts = client.timestamps(1).await;
-            let prewrite = Binlog { start_ts, prewrite_key: Some("key".into()), ..Binlog::default() };
+            let prewrite =
+                Binlog { start_ts, prewrite_key: Some("key".into()), ..Binlog::default() };
             client.send(&prewrite).await.unwrap();
             start_ts
         });
@@ -231,10 +273,16 @@ fn a_drainer_survives_hostile_clients() {
     drainer.attack(&[("/binlog.Cistern/Notify", Vec::new())], |drainer| {
         block_on(async {
             let endpoint = Endpoint::from_shared(format!("http://{}", drainer.address())).unwrap();
-            CisternClient::new(endpoint.connect().await.unwrap()).notify(NotifyReq {}).await.unwrap();
+            CisternClient::new(endpoint.connect().await.unwrap())
+                .notify(NotifyReq {})
+                .await
+                .unwrap();
         });
         let position = drainer.get("/commit_ts");
-        assert!(wait_until(TIMEOUT, || drainer.get("/commit_ts") != position), "the drainer stands still");
+        assert!(
+            wait_until(TIMEOUT, || drainer.get("/commit_ts") != position),
+            "the drainer stands still"
+        );
     });
 }
 

@@ -1,4 +1,5 @@
-//! Plants a secret in each way that the programs can get one, and searches everything that they show or write.
+//! Plants a secret in each way that the programs can get one, and searches everything that they
+//! show or write.
 
 use std::fs;
 use std::io::Write as _;
@@ -42,10 +43,12 @@ impl Site {
         let written = tempfile::tempdir().unwrap();
         fs::write(given.path().join("secret"), MARK).unwrap();
         fs::write(given.path().join("key"), MARK.to_owned() + &"0".repeat(52)).unwrap();
-        let profile = format!("[default]\naws_access_key_id = test\naws_secret_access_key = {MARK}");
+        let profile =
+            format!("[default]\naws_access_key_id = test\naws_secret_access_key = {MARK}");
         fs::write(given.path().join("credentials"), profile).unwrap();
         let text = |dir: &TempDir| dir.path().display().to_string();
-        let names = vec![("$GIVEN", text(&given)), ("$OUT", text(&written)), ("$SECRET", MARK.to_owned())];
+        let names =
+            vec![("$GIVEN", text(&given)), ("$OUT", text(&written)), ("$SECRET", MARK.to_owned())];
         Site { given, written, names, secrets: vec![MARK.to_owned()] }
     }
 
@@ -86,7 +89,8 @@ impl Site {
     }
 
     fn search(&self, place: &str, text: &str) {
-        let found = text.lines().find(|line| self.secrets.iter().any(|secret| line.contains(secret)));
+        let found =
+            text.lines().find(|line| self.secrets.iter().any(|secret| line.contains(secret)));
         assert_eq!(found, None, "{place} shows a secret");
     }
 
@@ -95,7 +99,10 @@ impl Site {
             if path.is_dir() {
                 self.search_files(&path);
             } else {
-                self.search(&path.display().to_string(), &String::from_utf8_lossy(&fs::read(&path).unwrap()));
+                self.search(
+                    &path.display().to_string(),
+                    &String::from_utf8_lossy(&fs::read(&path).unwrap()),
+                );
             }
         }
     }
@@ -104,7 +111,11 @@ impl Site {
 /// Encrypts the secret as a careful user does: without the command line.
 fn encrypted() -> String {
     let mut command = Command::new(program("binlogctl"));
-    command.args(["encrypt", "-text", "-"]).envs(ENVIRONMENT).stdin(Stdio::piped()).stdout(Stdio::piped());
+    command
+        .args(["encrypt", "-text", "-"])
+        .envs(ENVIRONMENT)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped());
     let mut child = command.spawn().unwrap();
     writeln!(child.stdin.take().unwrap(), "{MARK}").unwrap();
     let output = String::from_utf8(child.wait_with_output().unwrap().stdout).unwrap();
@@ -142,30 +153,41 @@ fn secrets_in_use_appear_nowhere() {
     ]);
     let flags = "-cluster-dir $OUT/cluster -http-token-file $GIVEN/secret";
     let archive = "-archive $BUCKET&key-file=$GIVEN/key";
-    let mut pump =
-        site.start(&format!("pump -addr 127.0.0.1:{pump_port} -data-dir $OUT/pump {flags} {archive}"), "");
+    let mut pump = site.start(
+        &format!("pump -addr 127.0.0.1:{pump_port} -data-dir $OUT/pump {flags} {archive}"),
+        "",
+    );
     pump.wait_for_output("pump is online", TIMEOUT).unwrap();
 
     let drainer = |kind: &str| {
         format!(
-            "drainer -addr 127.0.0.1:$PORT -node-id d$PORT -data-dir $OUT/d$PORT {flags} -dest-db-type {kind}"
+            "drainer -addr 127.0.0.1:$PORT -node-id d$PORT -data-dir $OUT/d$PORT {flags} \
+             -dest-db-type {kind}"
         )
     };
-    let mysql = |more: &str| format!("[syncer.to]\nhost = '127.0.0.1'\nport = $DB\nuser = 'me'\n{more}");
-    let checkpoint =
-        "[syncer.to.checkpoint]\ntype = 'mysql'\nport = $DB\nuser = 'me'\npassword = 'wrong-$SECRET'";
+    let mysql =
+        |more: &str| format!("[syncer.to]\nhost = '127.0.0.1'\nport = $DB\nuser = 'me'\n{more}");
+    let checkpoint = "[syncer.to.checkpoint]\ntype = 'mysql'\nport = $DB\nuser = 'me'\npassword = \
+        'wrong-$SECRET'";
     site.run(&drainer("mysql"), &mysql(""), "drainer starts");
     site.run(&drainer("mysql"), &mysql("password = '$SECRET'"), "drainer starts");
     site.run(&drainer("mysql"), &mysql("encrypted_password = '$ENCRYPTED'"), "drainer starts");
     site.run(&drainer("mysql"), &mysql("password = 'wrong-$SECRET'"), "Access denied");
     site.run(&drainer("mysql"), &mysql(checkpoint), "Access denied");
     site.run(&drainer("file"), "[syncer.to]\ndir = 's3://binlog/p?endpoint=$S3'", "no permission");
-    let kafka = "sasl.mechanism = 'PLAIN'\nsasl.username = 'me'\nsasl.password = '$SECRET'\ndebug = 'all'\n\
+    let kafka = "sasl.mechanism = 'PLAIN'\nsasl.username = 'me'\nsasl.password = '$SECRET'\ndebug \
+                 = 'all'\n\
                  ssl.key.password = '$SECRET'\nssl.key.pem = $PEM";
-    let config = format!("[syncer.to]\nkafka-addrs = '127.0.0.1:$CLOSED'\n[syncer.to.kafka]\n{kafka}");
+    let config =
+        format!("[syncer.to]\nkafka-addrs = '127.0.0.1:$CLOSED'\n[syncer.to.kafka]\n{kafka}");
     site.run(&drainer("kafka"), &config, "Connection refused");
-    let arbiter = "arbiter -addr 127.0.0.1:$PORT -up.topic t -up.kafka-addrs 127.0.0.1:$CLOSED -down.host 127.0.0.1 -down.port $DB -down.user me";
-    site.run(arbiter, &format!("[down]\npassword = '$SECRET'\n[up.kafka]\n{kafka}"), "Connection refused");
+    let arbiter = "arbiter -addr 127.0.0.1:$PORT -up.topic t -up.kafka-addrs 127.0.0.1:$CLOSED \
+                   -down.host 127.0.0.1 -down.port $DB -down.user me";
+    site.run(
+        arbiter,
+        &format!("[down]\npassword = '$SECRET'\n[up.kafka]\n{kafka}"),
+        "Connection refused",
+    );
     site.run(arbiter, "[down]\npassword = 'wrong-$SECRET'", "Access denied");
 
     let restore = "reparo restore -before latest -from $OUT/cluster -into mysql://me@127.0.0.1:$DB";
@@ -187,7 +209,10 @@ fn secrets_in_use_appear_nowhere() {
     site.run("binlogctl actions -cluster-dir $OUT/cluster", "", "binlogctl skip");
 
     site.search_pages(&pump_port);
-    site.search("the command line", &fs::read_to_string(format!("/proc/{}/cmdline", pump.pid())).unwrap());
+    site.search(
+        "the command line",
+        &fs::read_to_string(format!("/proc/{}/cmdline", pump.pid())).unwrap(),
+    );
     assert!(pump.stop(TIMEOUT).unwrap().success());
     site.search("the pump", &pump.output());
     site.search_files(site.written.path());
@@ -204,7 +229,8 @@ fn secrets_in_the_wrong_place_are_not_repeated() {
         ("pump -archive s3://b/p?secret-access-key=$SECRET", "", "credentials in a URL"),
         ("pump -archive s3://me:$SECRET@b/p", "", "credentials in a URL"),
         (
-            "pump -archive s3://b/p?key-file=$GIVEN/secret -cluster-dir $OUT/c -addr 127.0.0.1:$PORT",
+            "pump -archive s3://b/p?key-file=$GIVEN/secret -cluster-dir $OUT/c -addr \
+             127.0.0.1:$PORT",
             "",
             "hexadecimal",
         ),
@@ -249,14 +275,20 @@ fn a_crash_leaves_no_memory_in_a_core_dump() {
     ] {
         let programs = program("pump").with_file_name("");
         let dir = site.written.path();
-        let script = format!("cd {dir:?}; ulimit -c $(ulimit -H -c); exec {}{command}", programs.display());
+        let script =
+            format!("cd {dir:?}; ulimit -c $(ulimit -H -c); exec {}{command}", programs.display());
         let mut process = Process::start_with_env("sh", ["-c", &script], &ENVIRONMENT).unwrap();
         // This also applies if the machine sends dumps to another place.
         let filter = PathBuf::from(format!("/proc/{}/coredump_filter", process.pid()));
-        let is_empty = |_: &Process| fs::read_to_string(&filter).is_ok_and(|mask| mask == "00000000\n");
+        let is_empty =
+            |_: &Process| fs::read_to_string(&filter).is_ok_and(|mask| mask == "00000000\n");
         process.wait_for(TIMEOUT, "empty filter", is_empty).unwrap();
         process.signal(Signal::ABORT).unwrap();
-        assert_eq!(process.wait(TIMEOUT).unwrap().signal(), Some(Signal::ABORT.as_raw()), "{command}");
+        assert_eq!(
+            process.wait(TIMEOUT).unwrap().signal(),
+            Some(Signal::ABORT.as_raw()),
+            "{command}"
+        );
         site.search_files(dir);
     }
 }

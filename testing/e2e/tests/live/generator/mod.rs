@@ -1,4 +1,5 @@
-//! Generates scenarios from seeds, and lets the [oracle](crate::oracle) judge them. docs/design/tests.md describes it.
+//! Generates scenarios from seeds, and lets the [oracle](crate::oracle) judge them.
+//! docs/design/tests.md describes it.
 
 mod script;
 mod shrink;
@@ -40,7 +41,8 @@ pub(crate) fn judge_seeds(site: &mut Site) -> Result<()> {
     let mut total = Verdict::default();
     let mut failed = Vec::new();
     for group in seeds.chunks(SEEDS_AT_ONCE) {
-        let scenarios = group.iter().map(|seed| scenario(*seed, site.mode)).collect::<Result<Vec<_>>>()?;
+        let scenarios =
+            group.iter().map(|seed| scenario(*seed, site.mode)).collect::<Result<Vec<_>>>()?;
         oracle.killed = Some(killed_replica(group[0]));
         let verdict = oracle.judge(site, &scenarios)?;
         eprintln!("seeds {group:?}: {verdict}");
@@ -58,10 +60,16 @@ pub(crate) fn judge_seeds(site: &mut Site) -> Result<()> {
     if let Some(seed) = failed.first() {
         oracle.killed = Some(killed_replica(*seed));
         let path = shrink::shrink(site, &oracle, *seed, &scenario_text(*seed, site.mode))?;
-        bail!("the seeds {failed:?} fail. {} has the first one, as short as it got", path.display());
+        bail!(
+            "the seeds {failed:?} fail. {} has the first one, as short as it got",
+            path.display()
+        );
     }
     ensure!(total.faults.is_empty(), "{total}");
-    ensure!(2 * total.outcome.refused < total.outcome.accepted, "TiDB has refused too much: {total}");
+    ensure!(
+        2 * total.outcome.refused < total.outcome.accepted,
+        "TiDB has refused too much: {total}"
+    );
     Ok(())
 }
 

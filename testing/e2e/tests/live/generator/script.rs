@@ -1,4 +1,5 @@
-//! Turns a seed into a scenario: tables, sessions with open transactions, and DDL between their statements.
+//! Turns a seed into a scenario: tables, sessions with open transactions, and DDL between their
+//! statements.
 
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
@@ -30,7 +31,8 @@ const VIEWS: [&str; 7] = [
     "SELECT a.k, b.n FROM {t} a JOIN {u} b ON a.w = b.w WHERE a.w IN (SELECT w FROM {u})",
 ];
 
-/// The text of the scenario for a seed. With binlogs, it has no UPDATE IGNORE, and more tables may be in doubt.
+/// The text of the scenario for a seed. With binlogs, it has no UPDATE IGNORE, and more tables may
+/// be in doubt.
 pub(crate) fn scenario_text(seed: u64, mode: Mode) -> String {
     let mut script = Script {
         random: StdRng::seed_from_u64(seed),
@@ -75,7 +77,11 @@ impl Script {
             self.session = session;
             self.lines.push(format!("-- session: {session}"));
         }
-        self.lines.push(if key.is_empty() { format!("{sql};") } else { format!("-- {key}: {sql}") });
+        self.lines.push(if key.is_empty() {
+            format!("{sql};")
+        } else {
+            format!("-- {key}: {sql}")
+        });
     }
 
     fn number(&mut self) -> u32 {
@@ -128,7 +134,10 @@ impl Script {
         let first = self.tables[0].name().clone();
         let second = self.tables[1].name().clone();
         if self.random.random_bool(0.3) {
-            self.lines.push(format!("-- route: {}.{} -> s{seed}_far.routed", first.database, first.table));
+            self.lines.push(format!(
+                "-- route: {}.{} -> s{seed}_far.routed",
+                first.database, first.table
+            ));
         }
         if !self.tables[1].has_relations && self.random.random_bool(0.1) {
             self.lines.push(format!("-- ignore: {}.{}", second.database, second.table));
@@ -147,7 +156,8 @@ impl Script {
                 && !table.is_partitioned
                 && Some(table.name()) != self.hidden.as_ref()
         };
-        let parent = self.tables.iter().position(can_be_parent).filter(|_| self.random.random_bool(0.5));
+        let parent =
+            self.tables.iter().position(can_be_parent).filter(|_| self.random.random_bool(0.5));
         let parent = parent.map(|index| {
             self.tables[index].has_relations = true;
             self.tables[index].name().clone()
@@ -165,7 +175,8 @@ impl Script {
     fn write(&mut self, writer: u32, table: &Table) {
         for _ in 0..self.random.random_range(1..=3) {
             let mut sql = table.write(&mut self.random, writer);
-            // If this skips a row, TiDB's binlog has a DELETE of it. See "What nobody notices" in docs/replicas.md.
+            // If this skips a row, TiDB's binlog has a DELETE of it. See "What nobody notices" in
+            // docs/replicas.md.
             if self.mode == Mode::Binlogs {
                 sql = sql.replace("UPDATE IGNORE", "UPDATE");
             }
@@ -202,10 +213,15 @@ impl Script {
         let after = self.tables[index].clone();
         match self.random.random_range(0..3) {
             0 => self.run(DDL_SESSION, "try", &last),
-            // The transaction touches the table only after the DDL, so the DDL does not wait for it.
+            // The transaction touches the table only after the DDL, so the DDL does not wait for
+            // it.
             1 => {
                 self.begin(1);
-                self.run(1, "try", &format!("INSERT INTO {}.log VALUES (1)", quoted(&self.databases[0])));
+                self.run(
+                    1,
+                    "try",
+                    &format!("INSERT INTO {}.log VALUES (1)", quoted(&self.databases[0])),
+                );
                 self.run(DDL_SESSION, "try", &last);
                 self.insert(1, index);
                 self.write(1, &after);
@@ -286,7 +302,11 @@ impl Script {
             }
             5 | 6 if self.hidden.is_none() => vec![self.create_view(&name)],
             7 => {
-                vec![format!("ALTER TABLE {table} {}, {}", self.add_column(index), self.change_index(index))]
+                vec![format!(
+                    "ALTER TABLE {table} {}, {}",
+                    self.add_column(index),
+                    self.change_index(index)
+                )]
             }
             8 => vec![format!("ALTER TABLE {table} {}", self.change_index(index))],
             9 | 10 => vec![format!("ALTER TABLE {table} {}", self.add_column(index))],
@@ -300,13 +320,18 @@ impl Script {
         match self.random.random_range(0..5) {
             0 => vec![format!("ALTER TABLE {table} DROP PARTITION {partition}")],
             1 | 2 => vec![format!("ALTER TABLE {table} TRUNCATE PARTITION {partition}")],
-            _ if self.hidden.is_some() => vec![format!("ALTER TABLE {table} TRUNCATE PARTITION ALL")],
+            _ if self.hidden.is_some() => {
+                vec![format!("ALTER TABLE {table} TRUNCATE PARTITION ALL")]
+            }
             kind => {
                 let name = self.new_name();
                 let is_checked = kind == 3;
                 self.tables[index].may_be_doubted |= !is_checked;
-                let plain =
-                    Table { names: vec![name.clone()], is_partitioned: false, ..self.tables[index].clone() };
+                let plain = Table {
+                    names: vec![name.clone()],
+                    is_partitioned: false,
+                    ..self.tables[index].clone()
+                };
                 let create = format!("CREATE TABLE {} {}", name.sql(), plain.plain_body);
                 let mut statements = vec![create];
                 if !is_checked {
@@ -328,7 +353,10 @@ impl Script {
         let column = Column::new(&mut self.random, number);
         let definition = column.definition(&mut self.random);
         self.tables[index].columns.push(column);
-        format!("ADD COLUMN {definition}{}", pick(&mut self.random, &["", "", " FIRST", " AFTER k"]))
+        format!(
+            "ADD COLUMN {definition}{}",
+            pick(&mut self.random, &["", "", " FIRST", " AFTER k"])
+        )
     }
 
     fn change_index(&mut self, index: usize) -> String {

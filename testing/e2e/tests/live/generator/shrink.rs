@@ -21,7 +21,8 @@ pub(super) fn shrink(site: &mut Site, oracle: &Oracle, seed: u64, text: &str) ->
         while end > 0 && Instant::now() < deadline {
             let start = end.saturating_sub(size);
             let shorter = without(&lines, &removable(&lines)[start..end]);
-            let verdict = oracle.judge(site, &[Scenario::parse("shorter", &shorter.join("\n"))?])?;
+            let verdict =
+                oracle.judge(site, &[Scenario::parse("shorter", &shorter.join("\n"))?])?;
             if !verdict.faults.is_empty() {
                 lines = shorter;
                 eprintln!("seed {seed} still fails with {} statements", removable(&lines).len());
@@ -40,11 +41,13 @@ pub(super) fn save(seed: u64, text: &str) -> Result<PathBuf> {
     Ok(path)
 }
 
-/// The positions of the statements that may be left out. Without its end, a transaction would hold up a DDL for ever.
+/// The positions of the statements that may be left out. Without its end, a transaction would hold
+/// up a DDL for ever.
 fn removable(lines: &[&str]) -> Vec<usize> {
     let is_removable = |line: &str| {
         let is_end = line.ends_with("COMMIT") || line.ends_with("ROLLBACK");
-        ["-- try:", "-- meanwhile:", "BEGIN", "SET"].iter().any(|start| line.starts_with(start)) && !is_end
+        ["-- try:", "-- meanwhile:", "BEGIN", "SET"].iter().any(|start| line.starts_with(start))
+            && !is_end
     };
     (0..lines.len()).filter(|position| is_removable(lines[*position])).collect()
 }

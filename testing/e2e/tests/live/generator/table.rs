@@ -1,7 +1,7 @@
 //! What the generator knows of a table, and the statements that create it and write to it.
 //!
-//! Each row belongs to one session: the column `w` names it, and its key contains it. So no session waits for a lock of
-//! another one.
+//! Each row belongs to one session: the column `w` names it, and its key contains it. So no session
+//! waits for a lock of another one.
 
 use rand::Rng as _;
 use rand::rngs::StdRng;
@@ -84,8 +84,10 @@ const TEXT_KEYS: [Key; 7] = [
 const KEY_TEXTS: [&str; 11] = ["a", "A", "a ", "ä", "b", "ß", "s", "ss", "ssx", r"\\", ""];
 
 const PARTITIONINGS: [&str; 3] = [
-    " PARTITION BY RANGE (k) (PARTITION p0 VALUES LESS THAN (16), PARTITION p1 VALUES LESS THAN (32), PARTITION p2 VALUES LESS THAN (64))",
-    " PARTITION BY LIST (k DIV 16) (PARTITION p0 VALUES IN (0, NULL), PARTITION p1 VALUES IN (1), PARTITION p2 VALUES IN (2, 3))",
+    " PARTITION BY RANGE (k) (PARTITION p0 VALUES LESS THAN (16), PARTITION p1 VALUES LESS THAN \
+     (32), PARTITION p2 VALUES LESS THAN (64))",
+    " PARTITION BY LIST (k DIV 16) (PARTITION p0 VALUES IN (0, NULL), PARTITION p1 VALUES IN (1), \
+     PARTITION p2 VALUES IN (2, 3))",
     " PARTITION BY HASH (k) PARTITIONS 3",
 ];
 const GENERATED: [&str; 4] = [
@@ -127,7 +129,8 @@ impl Column {
     }
 }
 
-/// A table as it is if TiDB has accepted all its DDLs. If it has not, some later statements fail, which does no harm.
+/// A table as it is if TiDB has accepted all its DDLs. If it has not, some later statements fail,
+/// which does no harm.
 #[derive(Clone, Debug)]
 pub(super) struct Table {
     /// All names that it has had. The last one is the present one.
@@ -144,7 +147,8 @@ pub(super) struct Table {
 }
 
 impl Table {
-    /// Returns the table, and what follows its name in CREATE TABLE. With a `parent`, it gets a foreign key.
+    /// Returns the table, and what follows its name in CREATE TABLE. With a `parent`, it gets a
+    /// foreign key.
     pub(super) fn new(random: &mut StdRng, name: Name, parent: Option<&Name>) -> (Self, String) {
         let is_partitioned = parent.is_none() && random.random_bool(0.35);
         let is_integer = is_partitioned || parent.is_some() || random.random_bool(0.5);
@@ -236,7 +240,8 @@ impl Table {
     /// An INSERT, UPDATE or DELETE.
     pub(super) fn write(&self, random: &mut StdRng, writer: u32) -> String {
         let table = self.name().sql();
-        let some = pick(random, &["", " LIMIT 1", " LIMIT 2", " AND n = 1", " ORDER BY k DESC LIMIT 1"]);
+        let some =
+            pick(random, &["", " LIMIT 1", " LIMIT 2", " AND n = 1", " ORDER BY k DESC LIMIT 1"]);
         match (random.random_range(0..9), self.columns.choose(random)) {
             (0, _) => format!("DELETE FROM {table} WHERE w = {writer}{some}"),
             (1, _) => format!("UPDATE {table} SET n = n + 1 WHERE w = {writer}{some}"),
@@ -245,7 +250,9 @@ impl Table {
                 self.key_value(random, writer)
             ),
             (3, _) if self.key.is_integer() => {
-                format!("UPDATE IGNORE {table} SET k = (k + 4) % 48 WHERE w = {writer} ORDER BY k DESC")
+                format!(
+                    "UPDATE IGNORE {table} SET k = (k + 4) % 48 WHERE w = {writer} ORDER BY k DESC"
+                )
             }
             (4, Some(column)) => {
                 format!(

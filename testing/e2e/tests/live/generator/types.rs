@@ -85,7 +85,11 @@ const BYTES: &[&str] =
 
 /// No TIMESTAMP is in an hour that repeats, because TiDB's binlog has a wrong old value for those.
 pub(crate) const TYPES: [Type; 24] = [
-    Type { name: "tiny", sql: "TINYINT", values: &["0", "1", "2", "3", "-1", "69", "70", "127", "-128"] },
+    Type {
+        name: "tiny",
+        sql: "TINYINT",
+        values: &["0", "1", "2", "3", "-1", "69", "70", "127", "-128"],
+    },
     Type {
         name: "big",
         sql: "BIGINT",
@@ -128,11 +132,17 @@ pub(crate) const TYPES: [Type; 24] = [
             "9999999999999999.9999",
         ],
     },
-    Type { name: "cents", sql: "DECIMAL(8,2)", values: &["0", "1", "0.5", "2.5", "-1.25", "999999.99"] },
+    Type {
+        name: "cents",
+        sql: "DECIMAL(8,2)",
+        values: &["0", "1", "0.5", "2.5", "-1.25", "999999.99"],
+    },
     Type {
         name: "float",
         sql: "FLOAT",
-        values: &["0", "1", "0.5", "2.5", "-1.5", "0.1", "1999", "1234567", "16777216", "1e-20", "3e38"],
+        values: &[
+            "0", "1", "0.5", "2.5", "-1.5", "0.1", "1999", "1234567", "16777216", "1e-20", "3e38",
+        ],
     },
     Type {
         name: "double",
@@ -166,7 +176,11 @@ pub(crate) const TYPES: [Type; 24] = [
         sql: r"ENUM('b','a','','1999','c\\d')",
         values: &["'a'", "'b'", "''", "4", "5", "'invalid'"],
     },
-    Type { name: "set", sql: "SET('b','a','1')", values: &["''", "'a'", "'a,b'", "4", "7", "'a,invalid'"] },
+    Type {
+        name: "set",
+        sql: "SET('b','a','1')",
+        values: &["''", "'a'", "'a,b'", "4", "7", "'a,invalid'"],
+    },
     Type { name: "bit", sql: "BIT(9)", values: &["0", "1", "2", "49", "97", "511"] },
     Type { name: "year", sql: "YEAR", values: &["0", "1901", "1999", "2000", "2155"] },
     Type {
@@ -198,7 +212,11 @@ pub(crate) const TYPES: [Type; 24] = [
         sql: "DATETIME",
         values: &["'1000-01-01 00:00:00'", "'2020-02-29 12:34:56'", "'0000-00-00 00:00:00'"],
     },
-    Type { name: "members", sql: "ENUM('a','1999','b')", values: &["'a'", "'b'", "2", "'invalid'"] },
+    Type {
+        name: "members",
+        sql: "ENUM('a','1999','b')",
+        values: &["'a'", "'b'", "2", "'invalid'"],
+    },
     Type {
         name: "timestamp",
         sql: "TIMESTAMP",

@@ -84,7 +84,10 @@ struct Proxy {
 impl Pump for Proxy {
     type PullBinlogsStream = Streaming<PullBinlogResp>;
 
-    async fn write_binlog(&self, call: Request<WriteBinlogReq>) -> Result<Response<WriteBinlogResp>, Status> {
+    async fn write_binlog(
+        &self,
+        call: Request<WriteBinlogReq>,
+    ) -> Result<Response<WriteBinlogResp>, Status> {
         let request = call.into_inner();
         let answer = self.pump.clone().write_binlog(request.clone()).await?;
         // With an empty payload, TiDB only asks whether the pump is there.

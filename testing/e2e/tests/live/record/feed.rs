@@ -1,6 +1,7 @@
 //! Subscribes to all keys of a cluster with one store, and keeps the messages in both directions.
 //!
-//! It shares no code with the pump's capture, so that a recording does not depend on the code that it tests.
+//! It shares no code with the pump's capture, so that a recording does not depend on the code that
+//! it tests.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -34,15 +35,17 @@ pub(super) struct FeedRecorder {
 
 impl FeedRecorder {
     pub(super) async fn start(pd: PdClient) -> anyhow::Result<Self> {
-        let everything = Span { start: Bytes::new(), end: Bytes::new(), resolved: pd.ts().await?.raw() };
+        let everything =
+            Span { start: Bytes::new(), end: Bytes::new(), resolved: pd.ts().await?.raw() };
         let (end, ends) = watch::channel(u64::MAX);
         Ok(FeedRecorder { end, task: tokio::spawn(follow(pd, everything, ends)) })
     }
 
     pub(super) async fn finish(self, end: Ts, recording: &Recording) -> anyhow::Result<()> {
         self.end.send_replace(end.raw());
-        let messages =
-            tokio::time::timeout(PATIENCE, self.task).await.context("the feed does not advance")???;
+        let messages = tokio::time::timeout(PATIENCE, self.task)
+            .await
+            .context("the feed does not advance")???;
         recording.add_feed(&messages)
     }
 }
@@ -77,12 +80,19 @@ async fn follow(
     let mut feed = ChangeDataClient::new(channel).max_decoding_message_size(usize::MAX);
     let answer = async move { feed.event_feed_v2(call).await.map(tonic::Response::into_inner) };
     let mut events = answer.into_stream().try_flatten().boxed();
-    let mut client =
-        Client { pd, requests, subscribed: BTreeMap::new(), unsubscribed: vec![all], messages: Vec::new() };
+    let mut client = Client {
+        pd,
+        requests,
+        subscribed: BTreeMap::new(),
+        unsubscribed: vec![all],
+        messages: Vec::new(),
+    };
     while client.resolved() <= *end.borrow() {
         client.subscribe().await?;
         if let Ok(event) = tokio::time::timeout(RETRY, events.next()).await {
-            client.receive(event.context("TiKV has ended the feed")?.context("recording needs TiKV 7.3")?);
+            client.receive(
+                event.context("TiKV has ended the feed")?.context("recording needs TiKV 7.3")?,
+            );
         }
     }
     Ok(client.messages)
@@ -94,14 +104,17 @@ impl Client {
         spans.map(|span| span.resolved).min().unwrap_or_default()
     }
 
-    /// Subscribes the regions of each span for which PD knows all of them. PD merges no regions in its first hour.
+    /// Subscribes the regions of each span for which PD knows all of them. PD merges no regions in
+    /// its first hour.
     async fn subscribe(&mut self) -> anyhow::Result<()> {
         for span in std::mem::take(&mut self.unsubscribed) {
             let regions = self.pd.regions(span.start.clone(), span.end.clone()).await?;
             let starts = regions.iter().map(|(region, _)| &region.start_key).chain([&span.end]);
-            let ends = [&span.start].into_iter().chain(regions.iter().map(|(region, _)| &region.end_key));
+            let ends =
+                [&span.start].into_iter().chain(regions.iter().map(|(region, _)| &region.end_key));
             let is_covered = starts.eq(ends) && !regions.is_empty();
-            let is_new = regions.iter().all(|(region, _)| !self.subscribed.contains_key(&region.id));
+            let is_new =
+                regions.iter().all(|(region, _)| !self.subscribed.contains_key(&region.id));
             if !is_covered || !is_new {
                 self.unsubscribed.push(span);
                 continue;
@@ -124,7 +137,8 @@ impl Client {
                 };
                 self.requests.unbounded_send(request.clone())?;
                 self.messages.push((since_1970(), FeedMessage::Request(request)));
-                let part = Span { start: region.start_key, end: region.end_key, resolved: span.resolved };
+                let part =
+                    Span { start: region.start_key, end: region.end_key, resolved: span.resolved };
                 self.subscribed.insert(region.id, (request_id, part));
             }
         }
@@ -132,9 +146,13 @@ impl Client {
     }
 
     fn receive(&mut self, message: ChangeDataEvent) {
-        for event in message.events.iter().filter(|event| matches!(event.event, Some(Body::Error(_)))) {
-            if self.subscribed.get(&event.region_id).is_some_and(|(id, _)| *id == event.request_id) {
-                self.unsubscribed.extend(self.subscribed.remove(&event.region_id).map(|(_, span)| span));
+        for event in
+            message.events.iter().filter(|event| matches!(event.event, Some(Body::Error(_))))
+        {
+            if self.subscribed.get(&event.region_id).is_some_and(|(id, _)| *id == event.request_id)
+            {
+                self.unsubscribed
+                    .extend(self.subscribed.remove(&event.region_id).map(|(_, span)| span));
             }
         }
         if let Some(resolved) = &message.resolved_ts {

@@ -1,4 +1,5 @@
-//! `./dev record`: runs a scenario in a new cluster, and saves what TiDB and TiKV send, for [`crate::replay`].
+//! `./dev record`: runs a scenario in a new cluster, and saves what TiDB and TiKV send, for
+//! [`crate::replay`].
 
 mod binlogs;
 mod feed;
@@ -46,7 +47,11 @@ pub(crate) fn record(programs: &TidbPrograms, scenario: &Scenario) -> anyhow::Re
 }
 
 /// Starts TiDB, runs the scenario, and saves the tables at its points. Returns its end.
-fn run(cluster: &mut TidbCluster, scenario: &Scenario, recording: &mut Recording) -> anyhow::Result<Ts> {
+fn run(
+    cluster: &mut TidbCluster,
+    scenario: &Scenario,
+    recording: &mut Recording,
+) -> anyhow::Result<Ts> {
     cluster.start(TidbPart::Tidb)?;
     let points = scenario.run(cluster)?;
     for (name, at) in &points {

@@ -32,7 +32,8 @@ struct Subscription {
     state: State,
 }
 
-/// The messages to the client. Older and new changes have separate queues, so their order is random.
+/// The messages to the client. Older and new changes have separate queues, so their order is
+/// random.
 #[derive(Debug, Default)]
 struct Stream {
     scans: VecDeque<Event>,
@@ -43,8 +44,8 @@ struct Stream {
 pub(crate) struct Feed {
     subscriptions: Vec<Subscription>,
     streams: BTreeMap<u64, Stream>,
-    /// Whether the stores know `EventFeedV2`. Older ones ignore the range of a request, and send no request id with a
-    /// resolved timestamp.
+    /// Whether the stores know `EventFeedV2`. Older ones ignore the range of a request, and send no
+    /// request id with a resolved timestamp.
     multiplexing: bool,
 }
 
@@ -60,7 +61,8 @@ impl Feed {
         is_forgotten: bool,
         rng: &mut SmallRng,
     ) {
-        let leader = |store_id| NotLeader { leader: Some(Peer { id: 7, store_id }), ..NotLeader::default() };
+        let leader =
+            |store_id| NotLeader { leader: Some(Peer { id: 7, store_id }), ..NotLeader::default() };
         let stream = self.streams.entry(request.store).or_default();
         let same = |other: &Subscription| {
             let other = &other.request;
@@ -115,7 +117,8 @@ impl Feed {
         region
     }
 
-    /// Begins a scan that was requested. `scan` returns the older changes in a range, above a commit_ts.
+    /// Begins a scan that was requested. `scan` returns the older changes in a range, above a
+    /// commit_ts.
     pub(crate) fn begin_scan(
         &mut self,
         regions: &Regions,
@@ -137,7 +140,13 @@ impl Feed {
     }
 
     /// Sends new changes of a region. All of them belong to one command, so their order is random.
-    pub(crate) fn send(&mut self, region: u64, mut rows: Vec<Row>, regions: &Regions, rng: &mut SmallRng) {
+    pub(crate) fn send(
+        &mut self,
+        region: u64,
+        mut rows: Vec<Row>,
+        regions: &Regions,
+        rng: &mut SmallRng,
+    ) {
         rows.shuffle(rng);
         for Subscription { request, state } in &self.subscriptions {
             if request.region == region && matches!(state, State::Scanning | State::Live) {
@@ -153,8 +162,14 @@ impl Feed {
         }
     }
 
-    /// Sends a resolved timestamp for all regions of a store, unless too many messages wait for the client.
-    pub(crate) fn resolve(&mut self, store: u64, resolved: impl Fn(u64) -> u64, rng: &mut SmallRng) {
+    /// Sends a resolved timestamp for all regions of a store, unless too many messages wait for the
+    /// client.
+    pub(crate) fn resolve(
+        &mut self,
+        store: u64,
+        resolved: impl Fn(u64) -> u64,
+        rng: &mut SmallRng,
+    ) {
         if self.streams.get(&store).is_some_and(|stream| stream.live.len() > MAX_WAITING) {
             return;
         }
@@ -178,11 +193,16 @@ impl Feed {
         let error = match new_leader {
             Some(store_id) => {
                 let leader = Some(Peer { id: 7, store_id });
-                Error { not_leader: Some(NotLeader { leader, ..NotLeader::default() }), ..Error::default() }
+                Error {
+                    not_leader: Some(NotLeader { leader, ..NotLeader::default() }),
+                    ..Error::default()
+                }
             }
             None => Error { epoch_not_match: Some(EpochNotMatch::default()), ..Error::default() },
         };
-        for ended in self.subscriptions.extract_if(.., |subscription| subscription.request.region == region) {
+        for ended in
+            self.subscriptions.extract_if(.., |subscription| subscription.request.region == region)
+        {
             let stream = self.streams.get_mut(&ended.request.store).unwrap();
             stream.live.push_back(message(&ended.request, Body::Error(error.clone())));
         }
@@ -202,7 +222,11 @@ impl Feed {
     }
 
     /// Takes the next message of a store, which may contain several events.
-    pub(crate) fn next_message(&mut self, store: u64, rng: &mut SmallRng) -> Option<ChangeDataEvent> {
+    pub(crate) fn next_message(
+        &mut self,
+        store: u64,
+        rng: &mut SmallRng,
+    ) -> Option<ChangeDataEvent> {
         let stream = self.streams.get_mut(&store)?;
         if stream.scans.is_empty() || (!stream.live.is_empty() && rng.random()) {
             return stream.live.pop_front();
@@ -211,7 +235,8 @@ impl Feed {
         let events: Vec<Event> = stream.scans.drain(..count).collect();
         for event in &events {
             let Some(Body::Entries(entries)) = &event.event else { continue };
-            let is_last = entries.entries.last().is_some_and(|row| row.r#type() == LogType::Initialized);
+            let is_last =
+                entries.entries.last().is_some_and(|row| row.r#type() == LogType::Initialized);
             let id = (store, event.region_id, event.request_id);
             let scanning = self.subscriptions.iter_mut().find(|subscription| {
                 let Request { store, region, request_id, .. } = subscription.request;

@@ -41,7 +41,8 @@ impl Tikv {
         let row = |n: u8| [table(n % 5).as_slice(), b"_r\x80\0\0\0\0\0\0", &[n]].concat();
         let index = |n: u8| [table(n % 5).as_slice(), b"_i\x80\0\0\0\0\0\0\x01", &[n]].concat();
         let schema = |n: u8| [b"mDB:".as_slice(), &[n]].concat();
-        let keys: Vec<Key> = (0..40).map(row).chain((0..8).map(index)).chain((0..4).map(schema)).collect();
+        let keys: Vec<Key> =
+            (0..40).map(row).chain((0..8).map(index)).chain((0..4).map(schema)).collect();
         let ranges = match rng.random_range(0..3) {
             0 => [1, 4].map(KeyRange::of_table).to_vec(),
             _ => everything(),
@@ -51,7 +52,8 @@ impl Tikv {
             let is_index = key.get(9..11) == Some(b"_i");
             !is_index && ranges.iter().any(|range| range.start <= encoded && encoded < range.end)
         };
-        let captured_keys = keys.iter().cloned().zip(0..).filter(|(key, _)| is_captured(key)).collect();
+        let captured_keys =
+            keys.iter().cloned().zip(0..).filter(|(key, _)| is_captured(key)).collect();
         let regions = Regions::new();
         let transactions = Transactions::new();
         Tikv { regions, transactions, down: BTreeMap::new(), keys, ranges, captured_keys }
@@ -60,8 +62,9 @@ impl Tikv {
     /// Converts the change of a key to one of a row. `None`: the pumps do not capture the key.
     pub(super) fn row_change(&self, key: &[u8], images: &Images) -> Option<Change> {
         let key = *self.captured_keys.get(key)?;
-        let value =
-            |image: &Option<Box<[u8]>>| image.as_ref().map(|bytes| Value { unique: key, other: bytes[0] });
+        let value = |image: &Option<Box<[u8]>>| {
+            image.as_ref().map(|bytes| Value { unique: key, other: bytes[0] })
+        };
         Some(Change { key, old: value(&images.old), new: value(&images.new) })
     }
 }

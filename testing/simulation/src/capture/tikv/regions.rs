@@ -53,7 +53,8 @@ impl Regions {
         self.by_start.range::<[u8], _>((Unbounded, Included(encoded))).next_back().unwrap().1
     }
 
-    /// Splits the region of a key. Returns the old region's id. The new region gets the upper or the lower half.
+    /// Splits the region of a key. Returns the old region's id. The new region gets the upper or
+    /// the lower half.
     pub(crate) fn split(&mut self, at: Bytes, new_is_upper: bool) -> Option<u64> {
         let region = self.of_key(&at).clone();
         if region.range.start == at {
@@ -66,7 +67,8 @@ impl Regions {
         let lower = KeyRange { start, end: at.clone() };
         let upper = KeyRange { start: at, end };
         for (id, range) in [(ids.0, lower), (ids.1, upper)] {
-            self.by_start.insert(range.start.clone(), Region { id, version, range, store: region.store });
+            self.by_start
+                .insert(range.start.clone(), Region { id, version, range, store: region.store });
         }
         Some(region.id)
     }
@@ -92,7 +94,11 @@ impl Regions {
     /// Tells PD about a region. PD then forgets older regions with the same keys.
     pub(crate) fn heartbeat(&mut self, id: u64) {
         let Some(region) = self.get(id).cloned() else { return };
-        if self.known_to_pd.iter().any(|known| known.overlaps(&region) && known.version > region.version) {
+        if self
+            .known_to_pd
+            .iter()
+            .any(|known| known.overlaps(&region) && known.version > region.version)
+        {
             return;
         }
         self.known_to_pd.retain(|known| !known.overlaps(&region) && known.id != id);
@@ -107,7 +113,8 @@ impl Regions {
             .iter()
             .filter(|region| region.range.start < range.end && range.start < region.range.end);
         let described = wanted.take(limit).map(|region| {
-            let leader = metapb::Peer { id: region.id * 100 + region.store, store_id: region.store };
+            let leader =
+                metapb::Peer { id: region.id * 100 + region.store, store_id: region.store };
             let end = &region.range.end;
             let described = metapb::Region {
                 id: region.id,

@@ -1,6 +1,7 @@
 //! Keys with their versions and locks, and the transactions that write them.
 //!
-//! Each transaction is a list of steps. A step writes the keys of one region, as one command does in TiKV.
+//! Each transaction is a list of steps. A step writes the keys of one region, as one command does
+//! in TiKV.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -61,7 +62,10 @@ struct Versions {
 
 impl Versions {
     fn last(&self) -> (u64, Value) {
-        self.committed.last().map(|(commit_ts, _, value)| (*commit_ts, value.clone())).unwrap_or_default()
+        self.committed
+            .last()
+            .map(|(commit_ts, _, value)| (*commit_ts, value.clone()))
+            .unwrap_or_default()
     }
 }
 
@@ -143,25 +147,28 @@ impl Transactions {
             return if meets { self.finish(start_ts, regions, rng) } else { Vec::new() };
         }
         if rng.random_bool(0.01) {
-            transaction.abandoned = Some(self.now + Duration::from_millis(rng.random_range(0..20_000)));
+            transaction.abandoned =
+                Some(self.now + Duration::from_millis(rng.random_range(0..20_000)));
             return Vec::new();
         }
         self.advance(start_ts, regions, rng).into_iter().collect()
     }
 
-    /// Finishes an abandoned transaction. It commits if its primary key has, or if it is an async commit with all
-    /// prewrites.
+    /// Finishes an abandoned transaction. It commits if its primary key has, or if it is an async
+    /// commit with all prewrites.
     fn finish(&mut self, start_ts: u64, regions: &Regions, rng: &mut SmallRng) -> Vec<Sent> {
         let transaction = self.running.get_mut(&start_ts).unwrap();
         let is_decided = transaction.phase == Phase::Committing
-            && (transaction.mode == Mode::Async || transaction.todo.len() < transaction.writes.len());
+            && (transaction.mode == Mode::Async
+                || transaction.todo.len() < transaction.writes.len());
         if !is_decided {
             transaction.roll_back();
         }
         std::iter::from_fn(|| self.advance(start_ts, regions, rng)).collect()
     }
 
-    /// Finishes abandoned transactions that have locks in a range. Returns whether others remain there.
+    /// Finishes abandoned transactions that have locks in a range. Returns whether others remain
+    /// there.
     pub(crate) fn resolve_locks(
         &mut self,
         range: &KeyRange,
@@ -192,14 +199,17 @@ impl Transactions {
             let key = encode(key);
             range.start <= key && key < range.end
         });
-        in_range.filter_map(|(_, key)| key.lock.filter(|lock| lock.is_prewrite)).map(|lock| lock.start_ts)
+        in_range
+            .filter_map(|(_, key)| key.lock.filter(|lock| lock.is_prewrite))
+            .map(|lock| lock.start_ts)
     }
 
     pub(crate) fn resolved(&self, range: &KeyRange, now: u64) -> u64 {
         self.locks(range).min().unwrap_or(now).min(now)
     }
 
-    /// Executes the current phase for the keys of the next region. `None`: the transaction has ended.
+    /// Executes the current phase for the keys of the next region. `None`: the transaction has
+    /// ended.
     fn advance(&mut self, start_ts: u64, regions: &Regions, rng: &mut SmallRng) -> Option<Sent> {
         let transaction = self.running.get(&start_ts)?;
         let phase = transaction.phase;
@@ -226,7 +236,9 @@ impl Transactions {
                 keys.iter().map(|key| self.commit(start_ts, key, LogType::Committed)).collect()
             }
             Phase::Prewriting => self.prewrite(start_ts, &keys, rng),
-            Phase::Committing => keys.iter().map(|key| self.commit(start_ts, key, LogType::Commit)).collect(),
+            Phase::Committing => {
+                keys.iter().map(|key| self.commit(start_ts, key, LogType::Commit)).collect()
+            }
             Phase::RollingBack => {
                 for key in &keys {
                     let lock = self.keys.get_mut(key).map(|versions| &mut versions.lock);
@@ -316,7 +328,8 @@ impl Transactions {
             }
         };
         if new.is_some() || old.is_some() {
-            let id = RecordId { commit_ts: CommitTs::new(commit_ts), start_ts: StartTs::new(start_ts) };
+            let id =
+                RecordId { commit_ts: CommitTs::new(commit_ts), start_ts: StartTs::new(start_ts) };
             let changes = self.committed.entry(id).or_default();
             changes.insert(key.as_slice().into(), Images { new, old });
         }
@@ -338,9 +351,18 @@ impl Transactions {
                     .map(|lock| self.prewrite_row(key, lock.start_ts)),
             );
             let images = versions.committed.iter().enumerate().rev();
-            for (index, (commit_ts, start_ts, new)) in images.take_while(|(_, version)| version.0 > after) {
-                let old = index.checked_sub(1).and_then(|before| versions.committed[before].2.as_deref());
-                rows.push(change_row(LogType::Committed, (*commit_ts, *start_ts), key, new.as_deref(), old));
+            for (index, (commit_ts, start_ts, new)) in
+                images.take_while(|(_, version)| version.0 > after)
+            {
+                let old =
+                    index.checked_sub(1).and_then(|before| versions.committed[before].2.as_deref());
+                rows.push(change_row(
+                    LogType::Committed,
+                    (*commit_ts, *start_ts),
+                    key,
+                    new.as_deref(),
+                    old,
+                ));
             }
         }
         rows

@@ -1,7 +1,7 @@
 //! Compares every changed row of the keyed tables with the destination, however large the range is.
 //!
-//! The range is read in portions. A row is cleared as soon as it has one of its states of any portion. Between the
-//! portions, only the hash of each row's key stays in memory.
+//! The range is read in portions. A row is cleared as soon as it has one of its states of any
+//! portion. Between the portions, only the hash of each row's key stays in memory.
 
 use std::collections::BTreeSet;
 
@@ -62,7 +62,8 @@ pub(super) async fn find_differences(
 pub(super) struct AllRows {
     /// The present portion.
     sample: Sample,
-    /// `None`: the destination may have any version of a table, so a table is compared only up to its first DDL.
+    /// `None`: the destination may have any version of a table, so a table is compared only up to
+    /// its first DDL.
     first_versions: Option<FirstVersions>,
 }
 
@@ -71,8 +72,8 @@ impl AllRows {
         AllRows { sample: Sample::new(existing_tables), first_versions: None }
     }
 
-    /// For tables that a backup has brought back in the source cluster. They have the definitions of the range's start,
-    /// and TiDB's exact values.
+    /// For tables that a backup has brought back in the source cluster. They have the definitions
+    /// of the range's start, and TiDB's exact values.
     pub(super) fn in_place(existing_tables: BTreeSet<String>) -> Self {
         let mut sample = Sample::new(existing_tables);
         sample.precision = Precision::Exact;
@@ -93,7 +94,9 @@ impl AllRows {
                 _ => self.sample.add_ddl(ddl),
             },
             Event::Transaction(txn) => {
-                for change in txn.changes.iter().filter(|change| change.table.table.key_columns().is_some()) {
+                for change in
+                    txn.changes.iter().filter(|change| change.table.table.key_columns().is_some())
+                {
                     if let Some(first_versions) = &self.first_versions {
                         let Some(change) = first_versions.convert(change) else { continue };
                         self.sample.add_change(txn.commit_ts, &change);
@@ -109,7 +112,11 @@ impl AllRows {
         Ok(())
     }
 
-    async fn compare_portion(&mut self, session: &mut Session, masks: &Masks) -> Result<(), SinkError> {
+    async fn compare_portion(
+        &mut self,
+        session: &mut Session,
+        masks: &Masks,
+    ) -> Result<(), SinkError> {
         for table in self.sample.tables.values_mut() {
             let rows: Vec<(u64, SampledRow)> = table.take_rows().into_iter().collect();
             for chunk in rows.chunks(ROWS_PER_QUERY) {
@@ -129,8 +136,8 @@ impl AllRows {
         for table in self.first_versions.iter().flat_map(|versions| &versions.partly_compared) {
             tracing::warn!(
                 table,
-                "a DDL of the range removes rows of this table, or changes its key. Reparo cannot tell whether somebody \
-                 has written to those rows since the backup was restored"
+                "a DDL of the range removes rows of this table, or changes its key. Reparo cannot \
+                 tell whether somebody has written to those rows since the backup was restored"
             );
         }
         let mut differences = Vec::new();
@@ -138,8 +145,10 @@ impl AllRows {
             let described: Vec<String> =
                 table.suspects.values().flatten().take(MAX_DIFFERENCES).cloned().collect();
             if described.is_empty() && !table.suspects.is_empty() {
-                differences
-                    .push(format!("{name}: {} rows match no version in the binlogs", table.suspects.len()));
+                differences.push(format!(
+                    "{name}: {} rows match no version in the binlogs",
+                    table.suspects.len()
+                ));
             }
             differences.extend(described);
         }

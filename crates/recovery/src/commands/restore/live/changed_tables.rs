@@ -1,8 +1,9 @@
 //! Decides which tables of a range may be restored into the source cluster itself.
 //!
-//! A table that was never dropped has the changes of the range already, and later ones. Only a table that was dropped
-//! after the stop, and was made anew from a backup, lacks them. But applications drop and create tables, too. So either
-//! BR must have made the table, or the user must name it.
+//! A table that was never dropped has the changes of the range already, and later ones. Only a
+//! table that was dropped after the stop, and was made anew from a backup, lacks them. But
+//! applications drop and create tables, too. So either BR must have made the table, or the user
+//! must name it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -61,10 +62,13 @@ pub(super) enum Reason {
 impl Reason {
     pub(super) fn text(self) -> &'static str {
         match self {
-            Reason::NeverDropped => "it was not dropped after the stop, or it came back by FLASHBACK",
+            Reason::NeverDropped => {
+                "it was not dropped after the stop, or it came back by FLASHBACK"
+            }
             Reason::Missing => "it was dropped, and does not exist anew",
             Reason::NotFromBackup => {
-                "it exists anew, but BR has not made it. If it is from the backup, name it with -table"
+                "it exists anew, but BR has not made it. If it is from the backup, name it with \
+                 -table"
             }
         }
     }
@@ -83,7 +87,9 @@ impl ChangedTables {
                 }
             }
             Event::Ddl(ddl) if ddl.changes.is_empty() => self.add_text(ddl),
-            Event::Ddl(ddl) => ddl.changes.iter().for_each(|change| self.add_change(change, ddl.commit_ts)),
+            Event::Ddl(ddl) => {
+                ddl.changes.iter().for_each(|change| self.add_change(change, ddl.commit_ts))
+            }
         }
     }
 
@@ -94,7 +100,8 @@ impl ChangedTables {
     }
 
     fn add_change(&mut self, change: &SchemaChange, commit_ts: CommitTs) {
-        let drops = matches!(change, SchemaChange::DropTable(_) | SchemaChange::DropDatabase { .. });
+        let drops =
+            matches!(change, SchemaChange::DropTable(_) | SchemaChange::DropDatabase { .. });
         for table in change.tables() {
             let changes = self.add_table(table);
             changes.needs_exact_start = true;
@@ -114,8 +121,10 @@ impl ChangedTables {
             SchemaChange::CreateTable(table) => self.add_table(table).is_created = true,
             SchemaChange::RenameTable { before: one, after: other }
             | SchemaChange::ExchangePartition { partitioned: one, plain: other } => {
-                self.add_table(other).is_created |= matches!(change, SchemaChange::RenameTable { .. });
-                self.groups.push([one, other].map(|table| name(&table.schema, &table.table.name)).into());
+                self.add_table(other).is_created |=
+                    matches!(change, SchemaChange::RenameTable { .. });
+                self.groups
+                    .push([one, other].map(|table| name(&table.schema, &table.table.name)).into());
             }
             _ => {}
         }
@@ -126,14 +135,19 @@ impl ChangedTables {
         let statement = Statement::parse(&ddl.query);
         let verb = Verb::of(statement.text);
         let creates = verb == Some(Verb::Create);
-        let drops_index = DdlKind::of(statement.text) == Some(DdlKind::plain(Verb::Drop, Object::Index));
+        let drops_index =
+            DdlKind::of(statement.text) == Some(DdlKind::plain(Verb::Drop, Object::Index));
         let drops = verb == Some(Verb::Drop) && !drops_index;
         match statement.subject {
-            Subject::Database { name, drop: true } => _ = self.emptied_databases.insert(name.to_lowercase()),
+            Subject::Database { name, drop: true } => {
+                _ = self.emptied_databases.insert(name.to_lowercase())
+            }
             Subject::Database { name, .. } if creates => {
                 _ = self.created_databases.insert(name.to_lowercase())
             }
-            Subject::Database { name, .. } => _ = self.altered_databases.insert(name.to_lowercase()),
+            Subject::Database { name, .. } => {
+                _ = self.altered_databases.insert(name.to_lowercase())
+            }
             Subject::Tables(tables) => {
                 let full_name = |(database, table): &(Option<String>, String)| {
                     name(database.as_deref().unwrap_or(&ddl.schema), table)
@@ -187,26 +201,31 @@ impl ChangedTables {
     }
 
     fn was_dropped(&self, name: &Name, dropped: &Dropped) -> bool {
-        let has_dropped_id =
-            self.tables.get(name).is_some_and(|changes| !changes.ids.is_disjoint(&dropped.table_ids));
+        let has_dropped_id = self
+            .tables
+            .get(name)
+            .is_some_and(|changes| !changes.ids.is_disjoint(&dropped.table_ids));
         dropped.databases.contains(&name.0) || dropped.tables.contains(name) || has_dropped_id
     }
 
-    /// Adds the missing tables that the backup cannot have, because the range creates them or gives them their names.
+    /// Adds the missing tables that the backup cannot have, because the range creates them or gives
+    /// them their names.
     fn add_young_tables(&self, selection: &mut Selection, dropped: &Dropped) {
         let is_young = |name: &Name, selection: &Selection| {
             let changes = &self.tables[name];
             // Such as the name under which an online schema change drops the old table.
-            let is_passing = changes.dropped_at.is_some() && !dropped.present_tables.contains_key(name);
-            changes.is_created && (is_passing || selection.left_alone.get(name) == Some(&Reason::Missing))
+            let is_passing =
+                changes.dropped_at.is_some() && !dropped.present_tables.contains_key(name);
+            changes.is_created
+                && (is_passing || selection.left_alone.get(name) == Some(&Reason::Missing))
         };
         let restore = |name: &Name, selection: &mut Selection| {
             selection.left_alone.remove(name);
             selection.restored.insert(name.clone());
         };
         for name @ (database, _) in self.tables.keys() {
-            let has_database =
-                dropped.present_databases.contains(database) || self.created_databases.contains(database);
+            let has_database = dropped.present_databases.contains(database)
+                || self.created_databases.contains(database);
             if is_young(name, selection) && dropped.databases.contains(database) && has_database {
                 restore(name, selection);
             }
@@ -223,7 +242,8 @@ impl ChangedTables {
         }
     }
 
-    /// Whether the cluster had a table of the range at the stop. One into which a backup was only loaded has none.
+    /// Whether the cluster had a table of the range at the stop. One into which a backup was only
+    /// loaded has none.
     pub(super) fn has_lived_in(&self, dropped: &Dropped) -> bool {
         self.tables.keys().any(|name| {
             dropped.old_tables.contains(name)
@@ -247,17 +267,21 @@ impl ChangedTables {
         }
         let is_shared = |database: &&String| {
             self.emptied_databases.contains(*database)
-                || self.altered_databases.contains(*database) && !dropped.databases.contains(*database)
+                || self.altered_databases.contains(*database)
+                    && !dropped.databases.contains(*database)
         };
         match restored.iter().map(|(database, _)| database).find(is_shared) {
-            Some(database) => Err(InPlaceError::SharedDdl { objects: format!("the database {database}") }),
+            Some(database) => {
+                Err(InPlaceError::SharedDdl { objects: format!("the database {database}") })
+            }
             None => Ok(()),
         }
     }
 
     /// Refuses a range that has the DROP which the user wants to take back.
     ///
-    /// The range may drop a table of a database that is dropped after the stop: the database lacked it at the stop.
+    /// The range may drop a table of a database that is dropped after the stop: the database lacked
+    /// it at the stop.
     pub(super) fn check_drops(
         &self,
         restored: &BTreeSet<Name>,
@@ -269,7 +293,8 @@ impl ChangedTables {
         // In each database, the last DROP is the likely mistake.
         let mut last_drops = BTreeMap::new();
         for name @ (database, _) in restored {
-            let Some(commit_ts) = self.tables.get(name).and_then(|changes| changes.dropped_at) else {
+            let Some(commit_ts) = self.tables.get(name).and_then(|changes| changes.dropped_at)
+            else {
                 continue;
             };
             if !is_dropped_later(database) && self.loses_backup_with(name, dropped) {
@@ -285,7 +310,8 @@ impl ChangedTables {
         }
     }
 
-    /// Whether the DROP of `name` removes a table of the backup, and no other table takes its place.
+    /// Whether the DROP of `name` removes a table of the backup, and no other table takes its
+    /// place.
     fn loses_backup_with(&self, name: &Name, dropped: &Dropped) -> bool {
         let is_lost = |(earlier_name, changes): (&Name, &Changes)| {
             dropped.present_tables.contains_key(earlier_name)
@@ -295,21 +321,29 @@ impl ChangedTables {
         dropped.present_tables.contains_key(name) || self.tables.iter().any(is_lost)
     }
 
-    /// Refuses the tables whose changes must not run twice. Call this if the range may start before the backup.
+    /// Refuses the tables whose changes must not run twice. Call this if the range may start before
+    /// the backup.
     pub(super) fn check_repeatable(&self, restored: &BTreeSet<Name>) -> Result<(), InPlaceError> {
         let tables = self
             .tables
             .iter()
             .filter(|(name, changes)| changes.needs_exact_start && restored.contains(*name));
         let names: Vec<Name> = tables.map(|(name, _)| name.clone()).collect();
-        if names.is_empty() { Ok(()) } else { Err(InPlaceError::NeedsFullBackup { tables: list(&names) }) }
+        if names.is_empty() {
+            Ok(())
+        } else {
+            Err(InPlaceError::NeedsFullBackup { tables: list(&names) })
+        }
     }
 }
 
 /// The first names, for a message.
 fn list(names: &[Name]) -> String {
-    let shown: Vec<String> =
-        names.iter().take(MAX_NAMES).map(|(database, table)| format!("{database}.{table}")).collect();
+    let shown: Vec<String> = names
+        .iter()
+        .take(MAX_NAMES)
+        .map(|(database, table)| format!("{database}.{table}"))
+        .collect();
     match names.len() - shown.len() {
         0 => shown.join(", "),
         more => format!("{} and {more} more", shown.join(", ")),

@@ -1,4 +1,5 @@
-//! Asks a TiDB which of its tables were dropped after a moment, which BR has restored since, and which it has now.
+//! Asks a TiDB which of its tables were dropped after a moment, which BR has restored since, and
+//! which it has now.
 //!
 //! <https://docs.pingcap.com/tidb/stable/information-schema-ddl-jobs/>
 
@@ -27,17 +28,18 @@ pub(super) struct Dropped {
 }
 
 impl Dropped {
-    /// TiDB gives the times of its jobs in seconds. So the result includes the whole second of `moment`.
+    /// TiDB gives the times of its jobs in seconds. So the result includes the whole second of
+    /// `moment`.
     pub(super) async fn since(session: &mut Session, moment: CommitTs) -> Result<Self, Error> {
         let mut dropped = Dropped::default();
         let second = moment.ts().physical() / 1000;
         // See `brComment` in <https://github.com/pingcap/tidb/blob/v6.5.0/br/pkg/gluetidb/glue.go>.
         let jobs = format!(
-            "SELECT job_type, db_name, table_name, CAST(table_id AS CHAR), IF(query LIKE '/*from(br)*/%', 'br', NULL) \
-             FROM information_schema.ddl_jobs \
-             WHERE state IN ('done', 'synced') AND UNIX_TIMESTAMP(end_time) >= {second} \
-             AND job_type IN ('drop schema', 'drop table', 'drop view', 'create table', 'create tables', 'create view') \
-             ORDER BY job_id"
+            "SELECT job_type, db_name, table_name, CAST(table_id AS CHAR), IF(query LIKE \
+             '/*from(br)*/%', 'br', NULL) FROM information_schema.ddl_jobs WHERE state IN ('done', \
+             'synced') AND UNIX_TIMESTAMP(end_time) >= {second} AND job_type IN ('drop schema', \
+             'drop table', 'drop view', 'create table', 'create tables', 'create view') ORDER BY \
+             job_id"
         );
         let mut created = BTreeSet::new();
         for row in session.fetch_texts(&jobs).await? {
@@ -53,13 +55,18 @@ impl Dropped {
                 "drop table" | "drop view" => {
                     dropped.made_by_br.remove(&name(database, table));
                     dropped.tables.insert(name(database, table));
-                    dropped.table_ids.extend(id.iter().filter_map(|id| id.parse().ok()).map(TableId));
+                    dropped
+                        .table_ids
+                        .extend(id.iter().filter_map(|id| id.parse().ok()).map(TableId));
                 }
-                "create tables" => creations.extend(table.split(',').map(|table| name(database, table))),
+                "create tables" => {
+                    creations.extend(table.split(',').map(|table| name(database, table)))
+                }
                 _ => _ = creations.insert(name(database, table)),
             }
         }
-        let databases = session.fetch_texts("SELECT schema_name FROM information_schema.schemata").await?;
+        let databases =
+            session.fetch_texts("SELECT schema_name FROM information_schema.schemata").await?;
         dropped.present_databases =
             databases.into_iter().flatten().flatten().map(|name| name.to_lowercase()).collect();
         dropped.present_tables = present_tables(session).await?;
@@ -76,8 +83,11 @@ impl Dropped {
 }
 
 /// The tables and views that a TiDB has now.
-pub(super) async fn present_tables(session: &mut Session) -> Result<BTreeMap<Name, TableId>, Error> {
-    let sql = "SELECT table_schema, table_name, CAST(tidb_table_id AS CHAR) FROM information_schema.tables";
+pub(super) async fn present_tables(
+    session: &mut Session,
+) -> Result<BTreeMap<Name, TableId>, Error> {
+    let sql = "SELECT table_schema, table_name, CAST(tidb_table_id AS CHAR) FROM \
+               information_schema.tables";
     let mut tables = BTreeMap::new();
     for row in session.fetch_texts(sql).await? {
         if let [Some(database), Some(table), Some(id)] = row.as_slice()

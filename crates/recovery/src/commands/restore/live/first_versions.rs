@@ -1,11 +1,14 @@
-//! Writes the row changes of a range as changes of the tables that the destination has at its start.
+//! Writes the row changes of a range as changes of the tables that the destination has at its
+//! start.
 //!
-//! After a rename or an ALTER, a change has a name and columns that the destination gets only during the restore. The
-//! ids of the table and of its columns still tell which row it is.
+//! After a rename or an ALTER, a change has a name and columns that the destination gets only
+//! during the restore. The ids of the table and of its columns still tell which row it is.
 
 use std::collections::{BTreeSet, HashMap};
 
-use binlog_catalog::{ChangeKind, Column, Row, RowChange, SchemaChange, Table, TableKind, TableRef};
+use binlog_catalog::{
+    ChangeKind, Column, Row, RowChange, SchemaChange, Table, TableKind, TableRef,
+};
 use binlog_changes::TableVersion;
 use binlog_types::TableId;
 
@@ -23,7 +26,8 @@ pub(super) struct FirstVersions {
 impl FirstVersions {
     pub(super) fn follow(&mut self, change: &SchemaChange) {
         match change {
-            SchemaChange::AlterTable { before, after } | SchemaChange::RenameTable { before, after }
+            SchemaChange::AlterTable { before, after }
+            | SchemaChange::RenameTable { before, after }
                 if TableVersion::new(before).same_identity(&TableVersion::new(after)) =>
             {
                 self.tables.entry(before.table.id).or_insert_with(|| Some(before.clone()));
@@ -44,9 +48,12 @@ impl FirstVersions {
         }
     }
 
-    /// Returns the change with the destination's name and columns. `None`: it concerns none of the destination's rows.
+    /// Returns the change with the destination's name and columns. `None`: it concerns none of the
+    /// destination's rows.
     pub(super) fn convert(&self, change: &RowChange) -> Option<RowChange> {
-        let Some(first) = self.tables.get(&change.table.table.id) else { return Some(change.clone()) };
+        let Some(first) = self.tables.get(&change.table.table.id) else {
+            return Some(change.clone());
+        };
         let first = first.clone()?;
         let convert = |row| with_columns_of(&first.table, &change.table.table, row);
         let kind = match &change.kind {
@@ -60,7 +67,8 @@ impl FirstVersions {
     }
 }
 
-/// A column that was dropped gets no value. Neither does a converted one, because TiDB has given it a new id.
+/// A column that was dropped gets no value. Neither does a converted one, because TiDB has given it
+/// a new id.
 fn with_columns_of(first: &Table, present: &Table, row: &Row) -> Row {
     let value = |column: &Column| {
         let position = present.columns.iter().position(|other| other.id == column.id)?;

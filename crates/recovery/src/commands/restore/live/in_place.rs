@@ -1,4 +1,5 @@
-//! Prepares a restore into the cluster that the binlogs come from, after its dropped tables were restored from a backup.
+//! Prepares a restore into the cluster that the binlogs come from, after its dropped tables were
+//! restored from a backup.
 
 use binlog_catalog::{Event, TableFilter};
 use binlog_database::{Destination, Session};
@@ -27,11 +28,12 @@ pub(crate) struct InPlace {
 }
 
 impl InPlace {
-    /// Limits the range to the tables that were dropped after it, and exist anew from a backup. Writes nothing.
-    /// `None`: the destination is another server, or the databases get new names.
+    /// Limits the range to the tables that were dropped after it, and exist anew from a backup.
+    /// Writes nothing. `None`: the destination is another server, or the databases get new names.
     ///
     /// # Errors
-    /// [`Error::SourceCluster`] if there is no such table. [`Error::InPlace`] if the tables cannot be restored safely.
+    /// [`Error::SourceCluster`] if there is no such table. [`Error::InPlace`] if the tables cannot
+    /// be restored safely.
     pub(crate) async fn select(
         settings: &RestoreSettings,
         range: &mut CheckedRange,
@@ -44,18 +46,21 @@ impl InPlace {
             None => source.select(settings, range, context).await?,
         };
         let Some(selection) = selection else { return Ok(None) };
-        let patterns: Vec<Name> =
-            selection.tables.iter().map(|(database, table)| (exactly(database), exactly(table))).collect();
-        let tables =
-            TableFilter::new(&[], &patterns, &[], &[]).map_err(|error| Error::Config(error.to_string()))?;
+        let patterns: Vec<Name> = selection
+            .tables
+            .iter()
+            .map(|(database, table)| (exactly(database), exactly(table)))
+            .collect();
+        let tables = TableFilter::new(&[], &patterns, &[], &[])
+            .map_err(|error| Error::Config(error.to_string()))?;
         range.select_tables(tables.clone());
         let mut settings = settings.clone();
         settings.range.tables = tables;
         Ok(Some(InPlace { settings, selection }))
     }
 
-    /// Refuses a new restore that would repeat or leave out changes. Call this when the destination is locked, because
-    /// another restore may have ended since [`InPlace::select`].
+    /// Refuses a new restore that would repeat or leave out changes. Call this when the destination
+    /// is locked, because another restore may have ended since [`InPlace::select`].
     pub(crate) async fn check_start(&self, after: CommitTs) -> Result<(), Error> {
         let Some(destination) = self.settings.database().filter(|_| !self.settings.restart) else {
             return Ok(());
@@ -66,7 +71,9 @@ impl InPlace {
     /// Records how far the selected tables are restored.
     pub(crate) async fn save_position(&self, position: Position) -> Result<(), Error> {
         let Some(destination) = self.settings.database() else { return Ok(()) };
-        TablePositions::save(destination, &self.selection.tables, position).await.map_err(Error::own_table)
+        TablePositions::save(destination, &self.selection.tables, position)
+            .await
+            .map_err(Error::own_table)
     }
 }
 
@@ -74,7 +81,8 @@ async fn interrupted_selection(
     settings: &RestoreSettings,
     range: &CheckedRange,
 ) -> Result<Option<SavedSelection>, Error> {
-    let (Some(preview), Some(destination)) = (RestorePreview::open(settings).await?, settings.database())
+    let (Some(preview), Some(destination)) =
+        (RestorePreview::open(settings).await?, settings.database())
     else {
         return Ok(None);
     };
@@ -96,12 +104,15 @@ impl Source {
         let is_relay_log = range.feed.is_relay_log();
         let has_own_rules =
             !settings.range.renames.is_empty() || settings.range.source.is_files() && !is_relay_log;
-        let Some(destination @ Destination::MySql(_)) = settings.database().filter(|_| !has_own_rules) else {
+        let Some(destination @ Destination::MySql(_)) =
+            settings.database().filter(|_| !has_own_rules)
+        else {
             return Ok(None);
         };
         let mut session =
             Session::open(destination).await.map_err(Error::sink(range.requested_range.after))?;
-        let is_source = is_source(&mut session, range.feed.cluster(), &settings.range.cluster.tls).await;
+        let is_source =
+            is_source(&mut session, range.feed.cluster(), &settings.range.cluster.tls).await;
         let mut source = None;
         if is_source.unwrap_or(is_relay_log) {
             let dropped = Dropped::since(&mut session, range.requested_range.through).await;
@@ -109,8 +120,11 @@ impl Source {
                 tracing::warn!(%error, "cannot find out which tables the destination has dropped");
                 refusal()
             })?;
-            source =
-                Some(Source { destination: destination.clone(), is_certain: is_source.is_some(), dropped });
+            source = Some(Source {
+                destination: destination.clone(),
+                is_certain: is_source.is_some(),
+                dropped,
+            });
         }
         session.close().await;
         Ok(source)
@@ -137,16 +151,18 @@ impl Source {
         let after = range.requested_range.after;
         let mut earlier = TablePositions::read(&self.destination).await?;
         earlier.0.retain(|(database, table), _| settings.range.tables.allows(database, table));
-        // Earlier restores have created or renamed some of their tables, so BR has not made them all.
+        // Earlier restores have created or renamed some of their tables, so BR has not made them
+        // all.
         self.dropped.made_by_br.extend(earlier.0.keys().cloned());
-        let Selection { mut restored, left_alone } = changed.select(&self.dropped, &settings.range.tables);
+        let Selection { mut restored, left_alone } =
+            changed.select(&self.dropped, &settings.range.tables);
         if !settings.restart {
             earlier.check_start(&restored, after)?;
         }
         // These tables advance with the range, even if it does not change them.
-        earlier
-            .0
-            .retain(|name, position| *position == Position::Through(after) && !left_alone.contains_key(name));
+        earlier.0.retain(|name, position| {
+            *position == Position::Through(after) && !left_alone.contains_key(name)
+        });
         let continues = !earlier.0.is_empty();
         restored.extend(earlier.0.into_keys());
         let note = |((database, table), reason): (&Name, &Reason)| {
@@ -163,7 +179,8 @@ impl Source {
         if !starts_at_backup && !continues {
             changed.check_repeatable(&restored)?;
             notes.push(
-                "note: without -full-backup, reparo has not checked that the backup lies between the start and the stop"
+                "note: without -full-backup, reparo has not checked that the backup lies between \
+                 the start and the stop"
                     .to_owned(),
             );
         }
@@ -182,17 +199,25 @@ async fn changed_tables(range: &CheckedRange, context: &Context) -> Result<Chang
             changed.add_event(event);
             Ok(true)
         };
-        read_events(range.range, &mut range.open_reader().await?, "finding the tables", context, each)
-            .await?;
+        read_events(
+            range.range,
+            &mut range.open_reader().await?,
+            "finding the tables",
+            context,
+            each,
+        )
+        .await?;
     }
     Ok(changed)
 }
 
-/// The pattern of a [`TableFilter`] that matches only this name. A leading `~` would begin a regular expression.
+/// The pattern of a [`TableFilter`] that matches only this name. A leading `~` would begin a
+/// regular expression.
 fn exactly(name: &str) -> String {
     if !name.starts_with('~') {
         return name.to_owned();
     }
-    let characters: Vec<String> = name.chars().map(|c| format!("\\x{{{:x}}}", u32::from(c))).collect();
+    let characters: Vec<String> =
+        name.chars().map(|c| format!("\\x{{{:x}}}", u32::from(c))).collect();
     format!("~^{}$", characters.concat())
 }

@@ -1,10 +1,12 @@
 //! Keeps a restore from overwriting live data.
 //!
-//! Before the first write, reparo reads the whole range and compares a sample of its rows with the destination. Each
-//! destination row should match a state that the row had at some point in the range. That holds, for example, after a
-//! backup is loaded. Any other value means that somebody changed the row, and the restore would overwrite that change.
+//! Before the first write, reparo reads the whole range and compares a sample of its rows with the
+//! destination. Each destination row should match a state that the row had at some point in the
+//! range. That holds, for example, after a backup is loaded. Any other value means that somebody
+//! changed the row, and the restore would overwrite that change.
 //!
-//! A restore into the source cluster itself ([`in_place`]), and one from a relay log, compare all changed rows ([`all_rows`]).
+//! A restore into the source cluster itself ([`in_place`]), and one from a relay log, compare all
+//! changed rows ([`all_rows`]).
 
 mod all_rows;
 mod changed_tables;
@@ -54,7 +56,8 @@ pub(crate) struct LiveDataCheck {
     loaded_tables: BTreeSet<String>,
     /// The restore starts where the last one into this destination ended.
     continues_restore: bool,
-    /// Databases in the range that `-rename` does not cover. Only tracked if the destination is the source cluster.
+    /// Databases in the range that `-rename` does not cover. Only tracked if the destination is the
+    /// source cluster.
     unrenamed_databases: BTreeSet<String>,
     sample: Sample,
     /// Compares the tables with a key, if a sample is not enough.
@@ -63,12 +66,13 @@ pub(crate) struct LiveDataCheck {
 }
 
 impl LiveDataCheck {
-    /// Lists the destination's tables. Returns `None` if no check is needed: the restore cannot overwrite anything, or
-    /// the user allows overwriting. As in the original, restores from binlog files are not checked.
+    /// Lists the destination's tables. Returns `None` if no check is needed: the restore cannot
+    /// overwrite anything, or the user allows overwriting. As in the original, restores from binlog
+    /// files are not checked.
     ///
     /// # Errors
-    /// [`Error::SourceCluster`] if the destination is the cluster that the binlogs come from, and neither `-rename`
-    /// nor `in_place` is given.
+    /// [`Error::SourceCluster`] if the destination is the cluster that the binlogs come from, and
+    /// neither `-rename` nor `in_place` is given.
     pub(crate) async fn open(
         settings: &RestoreSettings,
         range: &CheckedRange,
@@ -85,22 +89,26 @@ impl LiveDataCheck {
         let tls = &settings.range.cluster.tls;
         let is_source = is_source(&mut session, range.feed.cluster(), tls).await;
         let renames = settings.range.renames.clone();
-        // The filter uses the old database names, but the destination uses the new ones. So with renames, list all user
-        // tables.
+        // The filter uses the old database names, but the destination uses the new ones. So with
+        // renames, list all user tables.
         let filter = if renames.is_empty() {
             settings.range.tables.clone()
         } else {
-            TableFilter::user_tables(&[], &[], &[], &[]).map_err(|error| Error::Config(error.to_string()))?
+            TableFilter::user_tables(&[], &[], &[], &[])
+                .map_err(|error| Error::Config(error.to_string()))?
         };
-        let existing_tables = read_tables(&mut session, &filter).await.map_err(Error::sink(position));
+        let existing_tables =
+            read_tables(&mut session, &filter).await.map_err(Error::sink(position));
         session.close().await;
         if is_source.is_none() && in_place.is_none() {
             tracing::warn!(
-                "cannot find out whether the destination is the cluster that the binlogs come from; make sure that it is another one"
+                "cannot find out whether the destination is the cluster that the binlogs come \
+                 from; make sure that it is another one"
             );
         }
         let existing_tables = existing_tables?;
-        // People rename databases to restore them beside the live ones. Without renames, [`InPlace`] has decided.
+        // People rename databases to restore them beside the live ones. Without renames,
+        // [`InPlace`] has decided.
         let is_source = is_source.unwrap_or(is_relay_log && !renames.is_empty());
         // In place, the selected tables are like those of any other destination.
         let is_source = is_source && in_place.is_none();
@@ -152,7 +160,9 @@ impl LiveDataCheck {
                         // This is harmless if the database exists, as TiDB's `test` always does.
                         SchemaChange::CreateDatabase(_) => {}
                         SchemaChange::AlterDatabase { after: database, .. }
-                        | SchemaChange::DropDatabase { database, .. } => self.note_unrenamed(&database.name),
+                        | SchemaChange::DropDatabase { database, .. } => {
+                            self.note_unrenamed(&database.name)
+                        }
                         SchemaChange::CreateTable(table)
                         | SchemaChange::DropTable(table)
                         | SchemaChange::RecoverTable(table)
@@ -198,8 +208,13 @@ impl LiveDataCheck {
     /// Compares the destination with the range. Call this after the last event.
     ///
     /// # Errors
-    /// [`Error::SourceCluster`], [`Error::NewNameTaken`] and [`Error::LiveDestination`] if the restore would overwrite rows.
-    pub(crate) async fn finish(mut self, range: &CheckedRange, context: &Context) -> Result<(), Error> {
+    /// [`Error::SourceCluster`], [`Error::NewNameTaken`] and [`Error::LiveDestination`] if the
+    /// restore would overwrite rows.
+    pub(crate) async fn finish(
+        mut self,
+        range: &CheckedRange,
+        context: &Context,
+    ) -> Result<(), Error> {
         if !self.unrenamed_databases.is_empty() {
             let databases: Vec<String> = self.unrenamed_databases.into_iter().collect();
             return Err(Error::SourceCluster { databases: databases.join(", ") });
@@ -209,7 +224,9 @@ impl LiveDataCheck {
         }
         let has_new_name = |name: &&String| {
             !self.loaded_tables.contains(*name)
-                && name.split_once('.').is_some_and(|(database, _)| self.renames.is_new_name(database))
+                && name
+                    .split_once('.')
+                    .is_some_and(|(database, _)| self.renames.is_new_name(database))
         };
         if let Some(table) = self
             .existing_tables
@@ -224,12 +241,22 @@ impl LiveDataCheck {
         let mut differences = Vec::new();
         if let Some(check) = self.all_rows.filter(|_| !range.range.is_empty()) {
             self.sample.tables.retain(|_, table| table.version.key.is_none());
-            let find = all_rows::find_differences(&mut session, range, check, self.until_next_ddl, context);
+            let find = all_rows::find_differences(
+                &mut session,
+                range,
+                check,
+                self.until_next_ddl,
+                context,
+            );
             differences = Box::pin(find).await?;
         }
-        let sampled =
-            compare::find_differences(&mut session, &self.sample, self.continues_restore, &context.masks)
-                .await;
+        let sampled = compare::find_differences(
+            &mut session,
+            &self.sample,
+            self.continues_restore,
+            &context.masks,
+        )
+        .await;
         session.close().await;
         differences.extend(sampled.map_err(Error::sink(position))?);
         if differences.is_empty() {
@@ -246,17 +273,21 @@ pub(crate) async fn read_tables(
     filter: &TableFilter,
 ) -> Result<BTreeSet<String>, binlog_database::Error> {
     if session.is_sqlite() {
-        let rows = session.fetch_texts("SELECT name FROM sqlite_master WHERE type = 'table'").await?;
+        let rows =
+            session.fetch_texts("SELECT name FROM sqlite_master WHERE type = 'table'").await?;
         let names = rows.into_iter().flatten().flatten().map(|name| name.to_lowercase());
-        let is_selected =
-            |name: &String| name.split_once('.').is_some_and(|(schema, table)| filter.allows(schema, table));
+        let is_selected = |name: &String| {
+            name.split_once('.').is_some_and(|(schema, table)| filter.allows(schema, table))
+        };
         return Ok(names.filter(is_selected).collect());
     }
-    let sql =
-        "SELECT table_schema, table_name FROM information_schema.tables WHERE table_type = 'BASE TABLE'";
+    let sql = "SELECT table_schema, table_name FROM information_schema.tables WHERE table_type = \
+               'BASE TABLE'";
     let rows = session.fetch_texts(sql).await?;
     let name = |row: Vec<Option<String>>| match row.as_slice() {
-        [Some(schema), Some(table)] if filter.allows(schema, table) => Some(lowercase_name(schema, table)),
+        [Some(schema), Some(table)] if filter.allows(schema, table) => {
+            Some(lowercase_name(schema, table))
+        }
         _ => None,
     };
     Ok(rows.into_iter().filter_map(name).collect())

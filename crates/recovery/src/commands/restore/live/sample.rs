@@ -1,8 +1,9 @@
 //! Collects rows that a range changes, to compare them with the destination.
 //!
-//! A state is a row's content between two changes. The sample holds up to [`MAX_STATES`] states, enough for every row
-//! of a small range. For a larger range, it keeps the rows with the smallest key hashes. An evicted row is never
-//! readmitted, so the sample has seen every change of the rows it keeps.
+//! A state is a row's content between two changes. The sample holds up to [`MAX_STATES`] states,
+//! enough for every row of a small range. For a larger range, it keeps the rows with the smallest
+//! key hashes. An evicted row is never readmitted, so the sample has seen every change of the rows
+//! it keeps.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -13,11 +14,11 @@ use binlog_types::CommitTs;
 
 use super::table::{Precision, SampledTable, lowercase_name};
 
-/// The limit on states across all tables. A state takes about as much memory as its row, but at most 256 bytes per
-/// value.
+/// The limit on states across all tables. A state takes about as much memory as its row, but at
+/// most 256 bytes per value.
 const MAX_STATES: usize = 20_000;
-/// The per-table row limit never drops below this. If 5% of the rows were modified, a sample of 64 contains one with a
-/// probability of 96%.
+/// The per-table row limit never drops below this. If 5% of the rows were modified, a sample of 64
+/// contains one with a probability of 96%.
 pub(super) const MIN_ROWS: usize = 64;
 
 /// Sampled rows with their states. Each row in the destination should match one of its states.
@@ -33,7 +34,8 @@ pub(super) struct Sample {
     /// See [`SampledTable::has_full_row`].
     has_full_row: bool,
     created_tables: BTreeSet<String>,
-    /// Tables that the range has replaced or altered. The destination still has the earlier table, so later changes are not compared.
+    /// Tables that the range has replaced or altered. The destination still has the earlier table,
+    /// so later changes are not compared.
     ignored_tables: BTreeSet<String>,
     versions: TableVersions,
     /// Maps each table version to the table's name, or to `None` if its rows are not compared.
@@ -55,8 +57,12 @@ impl Sample {
         let Some(table) = self.tables.get_mut(name) else { return };
         self.state_count -= table.state_count;
         match &change.kind {
-            ChangeKind::Insert(row) => table.add_change(commit_ts, None, Some(row), self.max_table_rows),
-            ChangeKind::Delete(row) => table.add_change(commit_ts, Some(row), None, self.max_table_rows),
+            ChangeKind::Insert(row) => {
+                table.add_change(commit_ts, None, Some(row), self.max_table_rows)
+            }
+            ChangeKind::Delete(row) => {
+                table.add_change(commit_ts, Some(row), None, self.max_table_rows)
+            }
             ChangeKind::Update { before, after } => {
                 if table.version.is_same_row(before, after) {
                     table.add_change(commit_ts, Some(before), Some(after), self.max_table_rows);
@@ -86,17 +92,17 @@ impl Sample {
         self.has_full_row = self.tables.values().any(|table| table.has_full_row);
     }
 
-    /// Adds the table to the sample, and returns its name. Returns `None` if its rows are not compared.
+    /// Adds the table to the sample, and returns its name. Returns `None` if its rows are not
+    /// compared.
     fn start_table(&mut self, table: &TableRef) -> Option<String> {
         let name = lowercase_name(&table.schema, &table.table.name);
         if !self.existing_tables.contains(&name) || self.ignored_tables.contains(&name) {
             return None;
         }
         let created_in_range = self.created_tables.contains(&name);
-        let sampled = self
-            .tables
-            .entry(name.clone())
-            .or_insert_with(|| SampledTable::new(TableVersion::new(table), created_in_range, self.precision));
+        let sampled = self.tables.entry(name.clone()).or_insert_with(|| {
+            SampledTable::new(TableVersion::new(table), created_in_range, self.precision)
+        });
         (sampled.version.table.table.id == table.table.id).then_some(name)
     }
 
@@ -140,9 +146,9 @@ impl Sample {
 
     /// Handles a DDL that may change a table's columns or key.
     ///
-    /// If the table predates the range, keeps the rows sampled so far, and ignores later changes. If the range created
-    /// the table, discards its sample and starts over. Such a table should not exist in the destination; if it does, it
-    /// probably has its latest definition.
+    /// If the table predates the range, keeps the rows sampled so far, and ignores later changes.
+    /// If the range created the table, discards its sample and starts over. Such a table should not
+    /// exist in the destination; if it does, it probably has its latest definition.
     fn alter_table(&mut self, before: &TableRef, after: &TableRef) {
         let same_key = TableVersion::new(before).same_identity(&TableVersion::new(after));
         if same_key && columns(&before.table) == columns(&after.table) {
@@ -175,7 +181,8 @@ mod tests {
         let table = TableBuilder::new(TableId(1), "t", SchemaVersion(1))
             .column("id", ColumnType::varchar(9))
             .column("v", ColumnType::varchar(9));
-        let table = TableRef { schema: "d".into(), table: Arc::new(table.primary_key(&["id"]).build()) };
+        let table =
+            TableRef { schema: "d".into(), table: Arc::new(table.primary_key(&["id"]).build()) };
         let mut sample = Sample::new(BTreeSet::from(["d.t".to_owned()]));
         let payload = bytes::Bytes::from(vec![b'a'; 1 << 20]);
         let value = |offset: usize| Some(Value::Text(payload.slice(offset..offset + 9)));
@@ -187,10 +194,13 @@ mod tests {
 
     #[test]
     fn a_small_range_is_kept_whole_and_a_large_one_is_sampled() {
-        let table = TableBuilder::new(TableId(1), "t", SchemaVersion(1)).column("id", ColumnType::int());
-        let table = TableRef { schema: "d".into(), table: Arc::new(table.primary_key(&["id"]).build()) };
+        let table =
+            TableBuilder::new(TableId(1), "t", SchemaVersion(1)).column("id", ColumnType::int());
+        let table =
+            TableRef { schema: "d".into(), table: Arc::new(table.primary_key(&["id"]).build()) };
         let mut sample = Sample::new(BTreeSet::from(["d.t".to_owned()]));
-        let rows = |sample: &Sample| sample.tables.values().map(|table| table.rows.len()).sum::<usize>();
+        let rows =
+            |sample: &Sample| sample.tables.values().map(|table| table.rows.len()).sum::<usize>();
         for id in 0..MAX_STATES as i64 {
             let kind = ChangeKind::Insert(vec![Some(Value::Int(id))]);
             sample.add_change(CommitTs::new(1), &RowChange { table: table.clone(), kind });

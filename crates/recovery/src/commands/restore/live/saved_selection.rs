@@ -1,4 +1,5 @@
-//! The tables that a restore into the source cluster has chosen. The destination keeps them, so that the restore can resume.
+//! The tables that a restore into the source cluster has chosen. The destination keeps them, so
+//! that the restore can resume.
 
 use binlog_database::{Destination, Session};
 use serde_json::{Value, json};
@@ -38,11 +39,13 @@ impl SavedSelection {
         let texts = SELECTION.select_column(&mut session, "selection", "").await;
         session.close().await;
         let Some(text) = texts.map_err(Error::own_table)?.pop() else { return Ok(None) };
-        let unreadable = "cannot read which tables the interrupted restore had chosen. Resume it with the reparo that began it";
+        let unreadable = "cannot read which tables the interrupted restore had chosen. Resume it \
+            with the reparo that began it";
         Self::from_json(&text).map(Some).ok_or_else(|| Error::Config(unreadable.to_owned()))
     }
 
-    /// Call this after the start of the restore is recorded, which removes an earlier selection, and before its first write.
+    /// Call this after the start of the restore is recorded, which removes an earlier selection,
+    /// and before its first write.
     pub(crate) async fn save(&self, destination: &Destination) -> Result<(), Error> {
         let mut session = Session::open(destination).await.map_err(Error::own_table)?;
         SELECTION.create(&mut session).await.map_err(Error::own_table)?;

@@ -10,7 +10,11 @@ use binlog_types::{ClusterId, TlsConfig};
 const PD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Whether the destination is the cluster `id`. None: one of the two cluster ids is not known.
-pub(crate) async fn is_source(session: &mut Session, id: ClusterId, tls: &TlsConfig) -> Option<bool> {
+pub(crate) async fn is_source(
+    session: &mut Session,
+    id: ClusterId,
+    tls: &TlsConfig,
+) -> Option<bool> {
     if !session.is_tidb() {
         return Some(false);
     }
@@ -20,7 +24,8 @@ pub(crate) async fn is_source(session: &mut Session, id: ClusterId, tls: &TlsCon
     }
     // Only newer versions of TiDB have this row.
     let sql = "SELECT VARIABLE_VALUE FROM mysql.tidb WHERE VARIABLE_NAME = 'cluster_id'";
-    if let Some(found) = first_column(session, sql).await.iter().find_map(|text| text.parse().ok()) {
+    if let Some(found) = first_column(session, sql).await.iter().find_map(|text| text.parse().ok())
+    {
         return Some(ClusterId(found) == id);
     }
     let scheme = tls.scheme();

@@ -65,8 +65,13 @@ impl RowState {
     }
 
     pub(super) fn has_all_values(&self, version: &TableVersion) -> bool {
-        let writable =
-            version.table.table.columns.iter().enumerate().filter(|(_, column)| column.is_writable());
+        let writable = version
+            .table
+            .table
+            .columns
+            .iter()
+            .enumerate()
+            .filter(|(_, column)| column.is_writable());
         writable.into_iter().all(|(index, _)| {
             self.values.get(index).is_some_and(Option::is_some)
                 || self.digests.iter().any(|digest| digest.column_offset == index)
@@ -82,7 +87,8 @@ impl RowState {
     }
 }
 
-/// Returns the digest of a long value. Returns `None` if the destination may store the text in another encoding.
+/// Returns the digest of a long value. Returns `None` if the destination may store the text in
+/// another encoding.
 fn value_digest(index: usize, column: &Column, bytes: &[u8]) -> Option<ValueDigest> {
     let has_same_bytes = column.ty.is_bytes()
         || bytes.is_ascii()
@@ -118,7 +124,8 @@ pub(super) struct SampledTable {
     pub(super) state_count: usize,
     /// One more change of a row may drop one of its states, or a state takes much memory.
     pub(super) has_full_row: bool,
-    /// The hashes of the rows that were compared, and have one of their states. Their changes are no longer kept.
+    /// The hashes of the rows that were compared, and have one of their states. Their changes are
+    /// no longer kept.
     pub(super) cleared: HashSet<u64>,
     /// The rows that have none of the states that were compared so far. Some have a description.
     pub(super) suspects: BTreeMap<u64, Option<String>>,
@@ -164,7 +171,8 @@ impl SampledTable {
         }
     }
 
-    /// Records a change from `before` to `after`. `before` is `None` for an insert, and `after` for a delete.
+    /// Records a change from `before` to `after`. `before` is `None` for an insert, and `after` for
+    /// a delete.
     pub(super) fn add_change(
         &mut self,
         commit_ts: CommitTs,
@@ -187,8 +195,8 @@ impl SampledTable {
                 hash,
                 SampledRow {
                     states: Vec::new(),
-                    // If the range created the table, an ALTER may have reset the sample and discarded the row's
-                    // insert.
+                    // If the range created the table, an ALTER may have reset the sample and
+                    // discarded the row's insert.
                     may_be_absent: self.created_in_range,
                     added_copies: 0,
                     required_copies: 0,
@@ -220,7 +228,8 @@ impl SampledTable {
             sampled_row.states.remove(MAX_STATES / 2);
             self.state_count -= 1;
         }
-        let is_long = |value: &Value| matches!(value, Value::Json(json) if json.body.len() > MAX_JSON_BYTES);
+        let is_long =
+            |value: &Value| matches!(value, Value::Json(json) if json.body.len() > MAX_JSON_BYTES);
         self.has_full_row |= state.values.iter().flatten().any(is_long);
         sampled_row.states.push(state);
         self.has_full_row |= sampled_row.states.len() == MAX_STATES;

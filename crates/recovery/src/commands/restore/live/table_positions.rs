@@ -1,7 +1,8 @@
-//! Remembers how far restores into the source cluster have brought each table, so that no change runs twice or is left out.
+//! Remembers how far restores into the source cluster have brought each table, so that no change
+//! runs twice or is left out.
 //!
-//! The rows cannot tell that: a keyless table may have equal rows by right. A position belongs to the id of a table. So a
-//! table that comes from the backup once more has none.
+//! The rows cannot tell that: a keyless table may have equal rows by right. A position belongs to
+//! the id of a table. So a table that comes from the backup once more has none.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -36,7 +37,10 @@ impl TablePositions {
         positions
     }
 
-    pub(super) async fn of(session: &mut Session, tables: BTreeMap<Name, TableId>) -> Result<Self, Error> {
+    pub(super) async fn of(
+        session: &mut Session,
+        tables: BTreeMap<Name, TableId>,
+    ) -> Result<Self, Error> {
         let columns = "CAST(table_id AS CHAR), CAST(through_ts AS CHAR)";
         let mut by_id = HashMap::new();
         for row in TABLE_POSITIONS.select(session, columns, "").await.map_err(Error::own_table)? {
@@ -44,11 +48,13 @@ impl TablePositions {
             let through = through.as_ref().and_then(|text| text.parse().ok()).map(CommitTs::new);
             by_id.insert(id.clone(), through.map_or(Position::Unfinished, Position::Through));
         }
-        let with_position = |(name, id): (Name, TableId)| Some((name, *by_id.get(&id.to_string())?));
+        let with_position =
+            |(name, id): (Name, TableId)| Some((name, *by_id.get(&id.to_string())?));
         Ok(TablePositions(tables.into_iter().filter_map(with_position).collect()))
     }
 
-    /// Refuses a range that does not start where an earlier restore of one of its `tables` has ended.
+    /// Refuses a range that does not start where an earlier restore of one of its `tables` has
+    /// ended.
     pub(super) fn check_start<'a>(
         &self,
         tables: impl IntoIterator<Item = &'a Name>,
@@ -57,7 +63,9 @@ impl TablePositions {
         for name in tables {
             let table = format!("{}.{}", name.0, name.1);
             match self.0.get(name) {
-                Some(Position::Unfinished) => return Err(InPlaceError::PartlyRestoredTable { table }),
+                Some(Position::Unfinished) => {
+                    return Err(InPlaceError::PartlyRestoredTable { table });
+                }
                 Some(&Position::Through(through)) if through != after => {
                     return Err(InPlaceError::RestoredTable { table, through });
                 }
@@ -83,7 +91,11 @@ impl TablePositions {
         let ids = tables.iter().filter_map(|name| present.get(name));
         let rows: Vec<String> = ids.map(|id| format!("({id}, {through})")).collect();
         for rows in rows.chunks(ROWS_PER_STATEMENT) {
-            let sql = format!("REPLACE INTO {} VALUES {}", TABLE_POSITIONS.quoted(&session), rows.join(", "));
+            let sql = format!(
+                "REPLACE INTO {} VALUES {}",
+                TABLE_POSITIONS.quoted(&session),
+                rows.join(", ")
+            );
             session.execute_with_retry(&sql).await?;
         }
         session.close().await;

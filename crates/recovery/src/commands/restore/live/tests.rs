@@ -63,7 +63,8 @@ async fn one_changed_row_of_many_is_found() {
         let rows: Vec<String> = (0..2000).map(|id| format!("({id}, '{id}{long}')")).collect();
         let create = "CREATE DATABASE d; CREATE TABLE d.t(id INT PRIMARY KEY, v TEXT)";
         server.sql(&format!("{create}; INSERT INTO d.t VALUES {}", rows.join(","))).unwrap();
-        let delete = || (0..2000).map(|id| ChangeKind::Delete(row(id, &format!("{id}{long}")))).collect();
+        let delete =
+            || (0..2000).map(|id| ChangeKind::Delete(row(id, &format!("{id}{long}")))).collect();
         assert_eq!(differences(&server, &table(true), delete(), false).await, "");
         // In the middle of a long text.
         server.sql("UPDATE d.t SET v = INSERT(v, 500, 1, 'y') WHERE id = 1234").unwrap();
@@ -85,9 +86,13 @@ async fn tables_without_a_key_are_compared_by_their_copies() {
         let insert = |id, text| ChangeKind::Insert(row(id, text));
         let deletes = vec![delete(1, "a"), delete(1, "a"), delete(2, "b"), insert(3, "c")];
         assert_eq!(differences(&server, &table(false), deletes, false).await, "");
-        let found =
-            differences(&server, &table(false), vec![delete(1, "a"), delete(2, "b"), delete(2, "b")], false)
-                .await;
+        let found = differences(
+            &server,
+            &table(false),
+            vec![delete(1, "a"), delete(2, "b"), delete(2, "b")],
+            false,
+        )
+        .await;
         assert!(
             found.contains(
                 "(id = 2, v = b): the range deletes 2 copies of this row, but the destination has 1"
@@ -99,7 +104,10 @@ async fn tables_without_a_key_are_compared_by_their_copies() {
         assert_eq!(differences(&server, &table(false), few, false).await, "");
         let most = || vec![insert(2, "b"), insert(3, "c"), insert(6, "f")];
         let found = differences(&server, &table(false), most(), false).await;
-        assert!(found.contains("the range inserts this row, but the destination already has it"), "{found}");
+        assert!(
+            found.contains("the range inserts this row, but the destination already has it"),
+            "{found}"
+        );
         assert_eq!(differences(&server, &table(false), most(), true).await, "");
     }
 }
@@ -107,10 +115,12 @@ async fn tables_without_a_key_are_compared_by_their_copies() {
 #[tokio::test]
 async fn keyless_rows_may_differ_only_in_values_that_are_not_compared() {
     let definition = TableBuilder::new(TableId(1), "t", SchemaVersion(1));
-    let definition = definition.column("id", ColumnType::int()).column("v", ColumnType::double()).build();
+    let definition =
+        definition.column("id", ColumnType::int()).column("v", ColumnType::double()).build();
     let table = TableRef { schema: "d".into(), table: Arc::new(definition) };
     // NULL is compared, other floating-point numbers are not.
-    let values = |id: i64| [Value::Null, Value::Double(1.5)].map(|v| vec![Some(Value::Int(id)), Some(v)]);
+    let values =
+        |id: i64| [Value::Null, Value::Double(1.5)].map(|v| vec![Some(Value::Int(id)), Some(v)]);
     for server in SqlServer::both().unwrap() {
         let rows: Vec<String> = (0..16).map(|id| format!("({id}, NULL), ({id}, 1.5)")).collect();
         let create = "CREATE DATABASE d; CREATE TABLE d.t(id INT, v DOUBLE)";
@@ -126,11 +136,16 @@ async fn all_rows_are_compared_with_all_their_states() {
     const ROWS: i64 = 30_000;
     let server = binlog_testkit::Mariadb::start().unwrap();
     let create = "CREATE DATABASE d; USE d; CREATE TABLE t(id INT PRIMARY KEY, v TEXT)";
-    let rows =
-        format!("INSERT INTO t SELECT seq, 'old' FROM seq_1_to_{ROWS}; INSERT INTO t VALUES (0, '50')");
-    server.sql(&format!("{create}; {rows}; UPDATE t SET v = 'live' WHERE id IN (77, 29999)")).unwrap();
-    let update =
-        |id, before: &str, after: &str| ChangeKind::Update { before: row(id, before), after: row(id, after) };
+    let rows = format!(
+        "INSERT INTO t SELECT seq, 'old' FROM seq_1_to_{ROWS}; INSERT INTO t VALUES (0, '50')"
+    );
+    server
+        .sql(&format!("{create}; {rows}; UPDATE t SET v = 'live' WHERE id IN (77, 29999)"))
+        .unwrap();
+    let update = |id, before: &str, after: &str| ChangeKind::Update {
+        before: row(id, before),
+        after: row(id, after),
+    };
     let busy = (0..100).map(|step| update(0, &step.to_string(), &(step + 1).to_string()));
     let table = table(true);
     let kinds = (1..=ROWS).map(|id| update(id, "old", "new")).chain(busy);
@@ -149,9 +164,10 @@ async fn in_place_a_live_double_is_found_behind_an_alter_and_a_rename() {
     let create = "CREATE DATABASE d; CREATE TABLE d.t(id INT PRIMARY KEY, v DOUBLE)";
     server.sql(&format!("{create}; INSERT INTO d.t VALUES (1, 0.1), (2, 9.9)")).unwrap();
     let version = |name: &str, columns: &[&str]| {
+        let table = TableBuilder::new(TableId(1), name, SchemaVersion(1))
+            .column("id", ColumnType::int().not_null());
         let table =
-            TableBuilder::new(TableId(1), name, SchemaVersion(1)).column("id", ColumnType::int().not_null());
-        let table = columns.iter().fold(table, |table, column| table.column(*column, ColumnType::double()));
+            columns.iter().fold(table, |table, column| table.column(*column, ColumnType::double()));
         TableRef { schema: "d".into(), table: Arc::new(table.primary_key(&["id"]).build()) }
     };
     let altered = version("t", &["price", "tax"]);
@@ -160,8 +176,9 @@ async fn in_place_a_live_double_is_found_behind_an_alter_and_a_rename() {
         SchemaChange::AlterTable { before: version("t", &["v"]), after: altered.clone() },
         SchemaChange::RenameTable { before: altered, after: renamed.clone() },
     ];
-    let delete =
-        |id| ChangeKind::Delete(vec![Some(Value::Int(id)), Some(Value::Double(0.1)), Some(Value::Null)]);
+    let delete = |id| {
+        ChangeKind::Delete(vec![Some(Value::Int(id)), Some(Value::Double(0.1)), Some(Value::Null)])
+    };
     let mut session = Session::open(&destination(&server)).await.unwrap();
     let mut check = AllRows::in_place(BTreeSet::from(["d.t".to_owned()]));
     for event in [
@@ -171,7 +188,10 @@ async fn in_place_a_live_double_is_found_behind_an_alter_and_a_rename() {
         check.add_event(&mut session, &event, &Masks::default()).await.unwrap();
     }
     let found = check.finish(&mut session, &Masks::default()).await.unwrap();
-    assert!(matches!(&found[..], [row] if row.starts_with("d.t (id = 2) matches no version")), "{found:?}");
+    assert!(
+        matches!(&found[..], [row] if row.starts_with("d.t (id = 2) matches no version")),
+        "{found:?}"
+    );
 }
 
 #[tokio::test]
@@ -182,7 +202,8 @@ async fn a_table_with_a_frozen_position_takes_only_the_range_that_starts_there()
     let tables = [("done", 11), ("killed", 12), ("anew", 14)]
         .map(|(table, id)| (dropped::name("d", table), TableId(id)));
     let positions = table_positions::TablePositions::of(&mut session, tables.into()).await.unwrap();
-    let check = |table, after| positions.check_start([&dropped::name("d", table)], CommitTs::new(after));
+    let check =
+        |table, after| positions.check_start([&dropped::name("d", table)], CommitTs::new(after));
     check("done", 500).unwrap();
     check("anew", 1).unwrap();
     for after in [499, 501] {

@@ -5,8 +5,8 @@ use binlog_cli::shell_word;
 use binlog_database::Session;
 use binlog_range::RequiredNames;
 
-/// Returns the `br restore` command for the backup in `dir`. `selected` holds the databases and tables that the user
-/// named.
+/// Returns the `br restore` command for the backup in `dir`. `selected` holds the databases and
+/// tables that the user named.
 pub(super) async fn restore_command(
     dir: &Location,
     selected: &RequiredNames,
@@ -51,7 +51,8 @@ mod tests {
             command(&Location::local("/b/it's"), &none, &[]),
             "br restore full --pd PD_HOST:2379 --storage 'local:///b/it'\\''s'"
         );
-        let some = RequiredNames { databases: vec!["shop".to_owned()], tables: vec!["crm.o*".to_owned()] };
+        let some =
+            RequiredNames { databases: vec!["shop".to_owned()], tables: vec!["crm.o*".to_owned()] };
         assert_eq!(
             command(&Location::local("/b"), &some, &["a:1".to_owned(), "b:2".to_owned()]),
             "br restore full --pd a:1,b:2 --storage local:///b --filter 'shop.*' --filter 'crm.o*'"

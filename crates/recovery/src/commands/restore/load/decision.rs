@@ -1,4 +1,5 @@
-//! Decides whether a backup must be loaded, so that no table is overwritten and no row is loaded twice.
+//! Decides whether a backup must be loaded, so that no table is overwritten and no row is loaded
+//! twice.
 
 use std::collections::BTreeSet;
 
@@ -33,7 +34,12 @@ pub(super) struct TableToLoad {
 }
 
 impl TableToLoad {
-    pub(super) fn new(database: &str, table: &str, has_rows: Option<bool>, renames: &Renames) -> Self {
+    pub(super) fn new(
+        database: &str,
+        table: &str,
+        has_rows: Option<bool>,
+        renames: &Renames,
+    ) -> Self {
         let database = renames.new_name(database).map_or(database, |new| &**new);
         TableToLoad { name: (database.to_owned(), table.to_owned()), has_rows }
     }
@@ -47,7 +53,8 @@ impl TableToLoad {
 /// Decides whether to load the tables of a backup. `identity` identifies this load across runs.
 ///
 /// # Errors
-/// [`Error::NotLoaded`] if the destination has only some of the tables, and [`Error::OtherLoad`] if another load was interrupted.
+/// [`Error::NotLoaded`] if the destination has only some of the tables, and [`Error::OtherLoad`] if
+/// another load was interrupted.
 pub(super) async fn decide(
     settings: &RestoreSettings,
     tables: &[TableToLoad],
@@ -69,10 +76,16 @@ pub(super) async fn decide(
             // No table was created yet, or somebody has dropped them since.
             (true, _, false) if !has_any && !was_restore_interrupted => {}
             (true, false, false) => return Ok(Decision::Resume),
-            (true, true, false) => return Ok(Decision::AlreadyLoaded("an earlier run has loaded them")),
-            // -restart ignores the saved progress. But an interrupted load still blocks if it left incomplete tables.
+            (true, true, false) => {
+                return Ok(Decision::AlreadyLoaded("an earlier run has loaded them"));
+            }
+            // -restart ignores the saved progress. But an interrupted load still blocks if it left
+            // incomplete tables.
             (_, false, _) if !settings.restart || has_any => {
-                return Err(Error::OtherLoad { interrupted: last.identity, requested: identity.to_owned() });
+                return Err(Error::OtherLoad {
+                    interrupted: last.identity,
+                    requested: identity.to_owned(),
+                });
             }
             _ => {}
         }
@@ -95,7 +108,8 @@ async fn compare_tables(
         return Ok(Decision::Load);
     }
     if !missing.is_empty() {
-        let why = format!("the destination already has {}, but not {}", names(&found), names(&missing));
+        let why =
+            format!("the destination already has {}, but not {}", names(&found), names(&missing));
         return Err(Error::NotLoaded { why });
     }
     let mut empty = Vec::new();
@@ -114,7 +128,8 @@ async fn compare_tables(
 
 /// Lists the first `MAX_NAMES` tables, and counts the rest.
 fn names(tables: &[&TableToLoad]) -> String {
-    let names = tables.iter().take(MAX_NAMES).map(|table| format!("{}.{}", table.name.0, table.name.1));
+    let names =
+        tables.iter().take(MAX_NAMES).map(|table| format!("{}.{}", table.name.0, table.name.1));
     let names = names.collect::<Vec<_>>().join(", ");
     match tables.len().saturating_sub(MAX_NAMES) {
         0 => names,

@@ -1,7 +1,7 @@
 //! `reparo restore -full-backup`: loads a full backup, and then restores the binlogs after it.
 //!
-//! A new load starts only if the destination has none of the backup's tables ([`decision`]). The same command resumes an
-//! interrupted one.
+//! A new load starts only if the destination has none of the backup's tables ([`decision`]). The
+//! same command resumes an interrupted one.
 
 mod br;
 mod decision;
@@ -26,8 +26,9 @@ use crate::context::Context;
 use crate::error::Error;
 use crate::reading::summary::Summary;
 
-/// Loads the full backup that the settings name, unless the destination has it already. Then restores the range, as [`crate::restore`] does.
-/// Adds an entry to `log` before it changes the destination.
+/// Loads the full backup that the settings name, unless the destination has it already. Then
+/// restores the range, as [`crate::restore`] does. Adds an entry to `log` before it changes the
+/// destination.
 ///
 /// # Errors
 /// As [`crate::restore`]. After an error, the same command resumes the load.
@@ -58,8 +59,9 @@ pub async fn restore_with_backup(
     let mut summary = match Box::pin(restore(&settings, context, log)).await {
         Err(Error::LiveDestination { rows }) if settings.is_newly_loaded => {
             let why = format!(
-                "it lacks rows that the binlogs change, or has other values: {rows}. Was it made with --no-data, --where or \
-                 --consistency none? Drop its databases in the destination, and use a complete backup"
+                "it lacks rows that the binlogs change, or has other values: {rows}. Was it made \
+                 with --no-data, --where or --consistency none? Drop its databases in the \
+                 destination, and use a complete backup"
             );
             return Err(Error::CannotLoad { why });
         }
@@ -76,7 +78,10 @@ pub async fn restore_with_backup(
 ///
 /// # Errors
 /// As [`crate::plan`].
-pub async fn plan_with_backup(settings: &RestoreSettings, context: &Context) -> Result<Plan, Error> {
+pub async fn plan_with_backup(
+    settings: &RestoreSettings,
+    context: &Context,
+) -> Result<Plan, Error> {
     let (Some(backup), Some(destination)) = (&settings.backup, settings.database()) else {
         return Box::pin(crate::plan(settings, context)).await;
     };
@@ -93,8 +98,8 @@ pub async fn plan_with_backup(settings: &RestoreSettings, context: &Context) -> 
     Ok(plan)
 }
 
-/// Checks that the binlogs after the backup are complete, and that the destination is not the source. Runs before the
-/// load.
+/// Checks that the binlogs after the backup are complete, and that the destination is not the
+/// source. Runs before the load.
 async fn check_range(settings: &RestoreSettings) -> Result<Range, Error> {
     let mut range = Box::pin(CheckedRange::open_unchecked(&settings.range)).await?;
     Box::pin(LiveDataCheck::open(settings, &range, None)).await?;
@@ -115,7 +120,8 @@ async fn load(
     let form = backup.complete_form(form).await?;
     let mut lock = RestoreTable::open(destination).await?;
     let mut table = LoadTable::connect(destination).await?;
-    // Decide again under the lock, because another command may have loaded the backup in the meantime.
+    // Decide again under the lock, because another command may have loaded the backup in the
+    // meantime.
     let decision = plan.decide(settings, &mut table).await?;
     if matches!(decision, Decision::Load | Decision::Resume) {
         if decision == Decision::Load {
@@ -124,8 +130,15 @@ async fn load(
         let new_name = |name: &str| settings.range.renames.new_name(name).cloned();
         let workers = settings.workers;
         let compares_bytes = settings.source_compares_bytes().await?;
-        let load =
-            Load { backup, form, destination, new_name: &new_name, workers, compares_bytes, omissions };
+        let load = Load {
+            backup,
+            form,
+            destination,
+            new_name: &new_name,
+            workers,
+            compares_bytes,
+            omissions,
+        };
         lock.keep_lock_during(load.run(&mut table)).await?;
     }
     for file in &backup.files.unsupported_files {

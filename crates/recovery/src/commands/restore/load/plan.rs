@@ -20,26 +20,31 @@ use crate::error::Error;
 #[derive(Debug)]
 pub(super) struct LoadPlan {
     pub(super) decision: Decision,
-    /// None: reparo will not load the backup, because `-loaded` is set or the backup is not a dump directory.
+    /// None: reparo will not load the backup, because `-loaded` is set or the backup is not a dump
+    /// directory.
     pub(super) backup: Option<Arc<SelectedBackup>>,
     /// The tables of the backup.
     pub(super) tables: Vec<TableToLoad>,
-    /// Identifies the load. The same command always yields the same text, so a rerun can resume an interrupted load.
+    /// Identifies the load. The same command always yields the same text, so a rerun can resume an
+    /// interrupted load.
     pub(super) identity: String,
 }
 
 impl LoadPlan {
-    /// Reads the backup's definitions and the destination's list of tables, and decides whether to load.
+    /// Reads the backup's definitions and the destination's list of tables, and decides whether to
+    /// load.
     ///
     /// # Errors
-    /// If the backup cannot be read, or if it is neither already loaded nor loadable into this destination.
+    /// If the backup cannot be read, or if it is neither already loaded nor loadable into this
+    /// destination.
     pub(super) async fn open(
         settings: &RestoreSettings,
         backup: &BackupToLoad,
         destination: &Destination,
     ) -> Result<Self, Error> {
         if matches!(destination, Destination::Sqlite(_)) && !backup.is_loaded {
-            let why = "SQLite cannot run its SQL. Use -into mysql://…, or add -loaded to write only the binlogs after the backup";
+            let why = "SQLite cannot run its SQL. Use -into mysql://…, or add -loaded to write \
+                       only the binlogs after the backup";
             return Err(Error::CannotLoad { why: why.to_owned() });
         }
         let position = Backup::read_with_tso(&backup.path, Some(settings.range.bounds.after))?;
@@ -60,10 +65,16 @@ impl LoadPlan {
                 let read = tokio::task::spawn_blocking(move || {
                     SelectedBackup::read(&dir, &range.tables, &time_zone)
                 });
-                let selected = read.await.map_err(|_| Error::ReaderPanicked { position: position.tso })??;
+                let selected =
+                    read.await.map_err(|_| Error::ReaderPanicked { position: position.tso })??;
                 let tables = selected.files.tables.iter().map(|table| {
                     let has_rows = table.rows.map_or(!table.files.is_empty(), |rows| rows > 0);
-                    TableToLoad::new(&table.database, &table.name, Some(has_rows), &settings.range.renames)
+                    TableToLoad::new(
+                        &table.database,
+                        &table.name,
+                        Some(has_rows),
+                        &settings.range.renames,
+                    )
                 });
                 plan.tables = tables.collect();
                 plan.identity = without_backslashes(&format!(
@@ -74,8 +85,10 @@ impl LoadPlan {
             }
             BackupKind::OneFile => {}
             BackupKind::Br { tables, .. } => {
-                let selected = tables.iter().filter(|(database, table)| range.tables.allows(database, table));
-                let tables = selected.map(|(db, table)| TableToLoad::new(db, table, None, &range.renames));
+                let selected =
+                    tables.iter().filter(|(database, table)| range.tables.allows(database, table));
+                let tables =
+                    selected.map(|(db, table)| TableToLoad::new(db, table, None, &range.renames));
                 plan.tables = tables.collect();
             }
         }
@@ -122,19 +135,21 @@ impl LoadPlan {
         let Some(backup) = &self.backup else { return self.reason() };
         let files = backup.data_files();
         let is_packed = |name: String| name.ends_with(".gz") || name.ends_with(".zst");
-        let packed = if files.iter().any(|(_, file)| is_packed(file.name())) { ", compressed" } else { "" };
+        let packed =
+            if files.iter().any(|(_, file)| is_packed(file.name())) { ", compressed" } else { "" };
         let size = format!("{}{packed}", ByteSize(backup.bytes()));
         let tables = self.tables.len();
         let count = files.len();
         let dir = backup.dir.display();
         match self.decision {
             Decision::Load => format!(
-                "loads the full backup {dir} first: {tables} tables, {count} files with rows ({size}). The destination needs about twice the size of \
-                 the uncompressed files"
+                "loads the full backup {dir} first: {tables} tables, {count} files with rows \
+                 ({size}). The destination needs about twice the size of the uncompressed files"
             ),
             Decision::Resume => {
                 format!(
-                    "resumes loading the full backup {dir}: {tables} tables, {count} files with rows ({size})"
+                    "resumes loading the full backup {dir}: {tables} tables, {count} files with \
+                     rows ({size})"
                 )
             }
             Decision::AlreadyLoaded(_) => self.reason(),
@@ -156,7 +171,8 @@ async fn how_to_load(path: &Path, settings: &RestoreSettings, session: &mut Sess
         return Error::CannotLoad { why };
     }
     if !settings.range.renames.is_empty() {
-        let why = "BR cannot rename databases. Restore into another cluster, without -rename".to_owned();
+        let why =
+            "BR cannot rename databases. Restore into another cluster, without -rename".to_owned();
         return Error::CannotLoad { why };
     }
     let dir = match Location::new(path) {
@@ -164,5 +180,7 @@ async fn how_to_load(path: &Path, settings: &RestoreSettings, session: &mut Sess
         Ok(dir) => dir,
         Err(error) => return Error::Backup(error.into()),
     };
-    Error::NeedsBr { command: br::restore_command(&dir, &settings.range.required_names, session).await }
+    Error::NeedsBr {
+        command: br::restore_command(&dir, &settings.range.required_names, session).await,
+    }
 }

@@ -1,4 +1,5 @@
-//! Restores random histories, interrupts them anywhere, and compares the result with the rows that the source has.
+//! Restores random histories, interrupts them anywhere, and compares the result with the rows that
+//! the source has.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -66,8 +67,10 @@ struct Source {
 impl Source {
     fn new(rng: SmallRng) -> Self {
         let tables = [("k", true), ("m", true), ("n", false)];
-        let tables: Vec<SourceTable> =
-            (1..).zip(tables).map(|(id, (name, has_key))| SourceTable::new(id, name, has_key)).collect();
+        let tables: Vec<SourceTable> = (1..)
+            .zip(tables)
+            .map(|(id, (name, has_key))| SourceTable::new(id, name, has_key))
+            .collect();
         let database = Database {
             id: 1,
             name: SCHEMA.into(),
@@ -115,28 +118,33 @@ impl Source {
                 source.columns += 1;
                 source.rows.iter_mut().for_each(|row| row.push(None));
                 let id = before.table.id.0;
-                source.table = definition(id, &name, source.has_key, source.has_unique, source.columns);
+                source.table =
+                    definition(id, &name, source.has_key, source.has_unique, source.columns);
                 SchemaChange::AlterTable { before, after: source.table.clone() }
             }
             1 if source.has_unique => {
                 source.has_unique = false;
-                source.table = definition(before.table.id.0, &name, source.has_key, false, source.columns);
+                source.table =
+                    definition(before.table.id.0, &name, source.has_key, false, source.columns);
                 SchemaChange::AlterTable { before, after: source.table.clone() }
             }
             2 => {
                 source.rows.clear();
-                source.table = definition(id, &name, source.has_key, source.has_unique, source.columns);
+                source.table =
+                    definition(id, &name, source.has_key, source.has_unique, source.columns);
                 SchemaChange::TruncateTable { before, after: source.table.clone() }
             }
             3 => {
                 let (id, name) = (before.table.id.0, format!("r{id}"));
-                source.table = definition(id, &name, source.has_key, source.has_unique, source.columns);
+                source.table =
+                    definition(id, &name, source.has_key, source.has_unique, source.columns);
                 SchemaChange::RenameTable { before, after: source.table.clone() }
             }
             4 if source.has_key => {
                 // If the table has unique values, its changes must then keep their order.
                 source.has_key = false;
-                source.table = definition(before.table.id.0, &name, false, source.has_unique, source.columns);
+                source.table =
+                    definition(before.table.id.0, &name, false, source.has_unique, source.columns);
                 SchemaChange::AlterTable { before, after: source.table.clone() }
             }
             _ => {
@@ -169,7 +177,9 @@ impl Source {
             let index = self.rng.random_range(0..self.tables.len());
             if let Some(table) = self.tables.get_mut(index) {
                 let kinds = change_row(table, &mut self.rng);
-                changes.extend(kinds.into_iter().map(|kind| RowChange { table: table.table.clone(), kind }));
+                changes.extend(
+                    kinds.into_iter().map(|kind| RowChange { table: table.table.clone(), kind }),
+                );
             }
         }
         self.next_ts += 10;
@@ -184,7 +194,8 @@ impl Source {
 
     /// The rows of each table, sorted.
     fn contents(&self) -> BTreeMap<String, Vec<Vec<Option<String>>>> {
-        let text = |row: &Vec<Option<i64>>| row.iter().map(|value| value.map(|v| v.to_string())).collect();
+        let text =
+            |row: &Vec<Option<i64>>| row.iter().map(|value| value.map(|v| v.to_string())).collect();
         let sorted = |table: &SourceTable| {
             let mut rows: Vec<Vec<Option<String>>> = table.rows.iter().map(text).collect();
             rows.sort();
@@ -273,7 +284,8 @@ async fn restore(queue: &mut SinkQueue, events: &[Event], rng: &mut SmallRng) {
     let path = temp_dir.as_ref().unwrap().path().to_owned();
     let limits = MemoryLimits { max_bytes: rng.random_range(200..5000), temp_dir: path };
     let mut writer = NetWriter::new(limits.clone(), start, queue.sink.applied_keyless());
-    let mut rest: Vec<Event> = events.iter().filter(|event| event.commit_ts() > start).cloned().collect();
+    let mut rest: Vec<Event> =
+        events.iter().filter(|event| event.commit_ts() > start).cloned().collect();
     let mut position = start;
     let mut saved = start;
     if rng.random_bool(0.5) {
@@ -328,7 +340,8 @@ async fn check_history(destination: &Destination, seed: u64) {
     }
     for interruptions in (0..4).rev() {
         let sink = Sink::open(destination, options()).await.unwrap();
-        let saved = sink.checkpoint().await.unwrap().map_or(CommitTs::ZERO, |saved| saved.commit_ts);
+        let saved =
+            sink.checkpoint().await.unwrap().map_or(CommitTs::ZERO, |saved| saved.commit_ts);
         let mut queue = SinkQueue::new(sink, saved);
         if interruptions == 0 {
             Box::pin(restore(&mut queue, &source.events, &mut rng)).await;
@@ -338,10 +351,12 @@ async fn check_history(destination: &Destination, seed: u64) {
         let events = source.events.get(..rng.random_range(1..=source.events.len())).unwrap();
         let pause = Duration::from_micros(rng.random_range(0..60_000));
         if rng.random_bool(0.5) {
-            let _ = tokio::time::timeout(pause, Box::pin(restore(&mut queue, events, &mut rng))).await;
+            let _ =
+                tokio::time::timeout(pause, Box::pin(restore(&mut queue, events, &mut rng))).await;
         } else {
             // All submitted events are durable, but the collected rows and the position are not.
-            let mut writer = NetWriter::new(MemoryLimits::default(), saved, queue.sink.applied_keyless());
+            let mut writer =
+                NetWriter::new(MemoryLimits::default(), saved, queue.sink.applied_keyless());
             let events: Vec<Event> =
                 events.iter().filter(|event| event.commit_ts() > saved).cloned().collect();
             writer.apply(&mut queue, events, EventBatch::default(), saved).await.unwrap();
@@ -373,7 +388,8 @@ fn seeds(count: u64) -> Vec<u64> {
 async fn interrupted_restores_into_a_file_end_with_the_rows_of_the_source() {
     for seed in seeds(40) {
         let folder = tempfile::tempdir().unwrap();
-        Box::pin(check_history(&Destination::Sqlite(folder.path().join("restored.db")), seed)).await;
+        Box::pin(check_history(&Destination::Sqlite(folder.path().join("restored.db")), seed))
+            .await;
     }
 }
 

@@ -8,7 +8,8 @@ use crate::error::Error;
 /// The last restore.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RestoreRow {
-    /// Describes the source, the range and the tables. A restore only resumes if this text is the same.
+    /// Describes the source, the range and the tables. A restore only resumes if this text is the
+    /// same.
     pub(crate) identity: String,
     pub(crate) stage: Stage,
     /// The start of its range, exclusive. `None` if an older reparo wrote the row.
@@ -24,7 +25,8 @@ pub(crate) struct RestoreRow {
 /// How far the restore has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stage {
-    /// The restore is about to start. The sink's checkpoint may still be that of an earlier restore.
+    /// The restore is about to start. The sink's checkpoint may still be that of an earlier
+    /// restore.
     Requested,
     Started,
     Finished,
@@ -42,14 +44,16 @@ impl Stage {
 }
 
 impl RestoreRow {
-    /// Reads a row. An unreadable row is an error. If it were ignored, a restore would start anew and restore rows
-    /// twice.
+    /// Reads a row. An unreadable row is an error. If it were ignored, a restore would start anew
+    /// and restore rows twice.
     pub(super) fn from_row(row: &[Option<String>]) -> Result<Self, Error> {
         Self::parse(row).ok_or_else(|| Error::RestoreTableUnreadable { row: format!("{row:?}") })
     }
 
     fn parse(row: &[Option<String>]) -> Option<Self> {
-        let [_, Some(identity), Some(stage), Some(through), newer_columns @ ..] = row else { return None };
+        let [_, Some(identity), Some(stage), Some(through), newer_columns @ ..] = row else {
+            return None;
+        };
         // Earlier versions did not save these columns.
         let (after, first_event, gaps) = match newer_columns {
             [] => (&None, &None, &None),
@@ -100,8 +104,12 @@ mod tests {
 
     #[test]
     fn a_row_of_an_earlier_version_is_read() {
-        let found = RestoreRow::from_row(&row(&[Some("1"), Some("a"), Some("0"), Some("7")])).unwrap();
-        assert_eq!((found.stage, found.through, found.after), (Stage::Started, CommitTs::new(7), None));
+        let found =
+            RestoreRow::from_row(&row(&[Some("1"), Some("a"), Some("0"), Some("7")])).unwrap();
+        assert_eq!(
+            (found.stage, found.through, found.after),
+            (Stage::Started, CommitTs::new(7), None)
+        );
     }
 
     #[test]
@@ -115,8 +123,16 @@ mod tests {
         }
         assert!(RestoreRow::from_row(&row(&[Some("1"), Some("a"), Some("3"), Some("7")])).is_err());
         assert!(
-            RestoreRow::from_row(&row(&[Some("1"), Some("a"), Some("1"), Some("7"), Some("x"), None, None]))
-                .is_err()
+            RestoreRow::from_row(&row(&[
+                Some("1"),
+                Some("a"),
+                Some("1"),
+                Some("7"),
+                Some("x"),
+                None,
+                None
+            ]))
+            .is_err()
         );
         assert!(RestoreRow::from_row(&[]).is_err());
     }

@@ -57,8 +57,9 @@ async fn a_table_of_an_earlier_version_is_taken_over() {
     for server in SqlServer::both().unwrap() {
         server
         .sql(&format!(
-            "CREATE DATABASE {SCHEMA}; CREATE TABLE {SCHEMA}.restore (id INT PRIMARY KEY, identity TEXT NOT NULL, finished INT NOT NULL, \
-             through_ts BIGINT NOT NULL); INSERT INTO {SCHEMA}.restore VALUES (1, 'old', 0, 9)"
+            "CREATE DATABASE {SCHEMA}; CREATE TABLE {SCHEMA}.restore (id INT PRIMARY KEY, identity \
+             TEXT NOT NULL, finished INT NOT NULL, through_ts BIGINT NOT NULL); INSERT INTO \
+             {SCHEMA}.restore VALUES (1, 'old', 0, 9)"
         ))
         .unwrap();
         let old = RestoreTable::read_unlocked(&destination(&server)).await.unwrap().unwrap();
@@ -90,7 +91,8 @@ async fn a_new_restore_deletes_earlier_progress() {
 fn close_connections(server: &SqlServer) {
     let ids = server
         .sql(
-            "SELECT id FROM information_schema.processlist WHERE id <> CONNECTION_ID() AND command = 'Sleep'",
+            "SELECT id FROM information_schema.processlist WHERE id <> CONNECTION_ID() AND command \
+             = 'Sleep'",
         )
         .unwrap();
     for id in ids.split_whitespace() {
@@ -107,7 +109,10 @@ async fn a_lost_connection_is_reopened() {
         close_connections(&server);
         // The lock is taken again.
         table.lock(0).await.unwrap();
-        assert!(matches!(RestoreTable::open(&destination(&server)).await, Err(Error::RestoreInProgress)));
+        assert!(matches!(
+            RestoreTable::open(&destination(&server)).await,
+            Err(Error::RestoreInProgress)
+        ));
         close_connections(&server);
         table.finish(&row(Stage::Finished)).await.unwrap();
         assert_eq!(
@@ -144,12 +149,16 @@ async fn an_unreadable_checkpoint_and_a_failed_lock_are_errors() {
     let server = binlog_testkit::Mariadb::start().unwrap();
     let destination = destination(&server);
     server.sql(
-        "CREATE DATABASE tidb_binlog_reparo; CREATE TABLE tidb_binlog_reparo.checkpoint (clusterID BIGINT, checkPoint TEXT);
+        "CREATE DATABASE tidb_binlog_reparo; CREATE TABLE tidb_binlog_reparo.checkpoint (clusterID \
+         BIGINT, checkPoint TEXT);
          INSERT INTO tidb_binlog_reparo.checkpoint VALUES (7, '{\"commitTS\":')",
     ).unwrap();
     let error = RestoreTable::read_checkpoint(&destination, ClusterId(7)).await.unwrap_err();
     assert!(
-        matches!(error, Error::RestoreTable { source: binlog_sink::Error::InvalidCheckpoint { .. } }),
+        matches!(
+            error,
+            Error::RestoreTable { source: binlog_sink::Error::InvalidCheckpoint { .. } }
+        ),
         "{error}"
     );
     let mut session = Session::open(&destination).await.unwrap();

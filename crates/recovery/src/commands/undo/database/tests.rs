@@ -1,4 +1,5 @@
-//! Undoes captured traffic in parts. After all interruptions, the database must be as after an undo in one transaction.
+//! Undoes captured traffic in parts. After all interruptions, the database must be as after an undo
+//! in one transaction.
 
 mod busy;
 mod races;
@@ -9,7 +10,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use binlog_catalog::{ChangeKind, ColumnType, Event, RowChange, TableBuilder, TableFilter, TableRef, Value};
+use binlog_catalog::{
+    ChangeKind, ColumnType, Event, RowChange, TableBuilder, TableFilter, TableRef, Value,
+};
 use binlog_changes::{MemoryLimits, NetChange};
 use binlog_database::Session;
 use binlog_range::{Bounds, ClusterAccess, RangeSettings, Source};
@@ -29,7 +32,11 @@ const ROWS_PER_PART: usize = 50;
 
 fn settings(server: &SqlServer) -> UndoSettings {
     UndoSettings {
-        range: RangeSettings::new(Source::stores(Vec::new()), ClusterAccess::default(), Bounds::default()),
+        range: RangeSettings::new(
+            Source::stores(Vec::new()),
+            ClusterAccess::default(),
+            Bounds::default(),
+        ),
         transactions: Vec::new(),
         condition: None,
         database: Some(destination(server)),
@@ -131,7 +138,8 @@ async fn an_undo_resumes_after_a_kill_and_after_a_conflict() {
     let events = events("txn");
     let after = mark("txn", "t006");
     let through = mark("txn", "t012");
-    let filter = || TableFilter::new(&["bank".into()], &[("churn".into(), "t0".into())], &[], &[]).unwrap();
+    let filter =
+        || TableFilter::new(&["bank".into()], &[("churn".into(), "t0".into())], &[], &[]).unwrap();
     let plan = || {
         let scope = UndoScope { filter: filter(), ..scope(after, through) };
         undo_of(&events, scope, through, MemoryLimits::default())
@@ -155,8 +163,10 @@ async fn an_undo_resumes_after_a_kill_and_after_a_conflict() {
     let done_before_kill = done();
     assert!((1..=120).contains(&done_before_kill), "{done_before_kill}");
 
-    // Another undo is refused. With -restart, it is allowed, but finds rows that are already undone.
-    let mut another = UndoSettings { selection_text: "another mistake".to_owned(), ..settings.clone() };
+    // Another undo is refused. With -restart, it is allowed, but finds rows that are already
+    // undone.
+    let mut another =
+        UndoSettings { selection_text: "another mistake".to_owned(), ..settings.clone() };
     let refused = run(&another, plan()).await.unwrap_err();
     assert!(matches!(cause(&refused), UndoError::OtherUndo { .. }), "{refused}");
     another.restart = true;
@@ -220,8 +230,8 @@ async fn in_tidb_an_undo_names_the_command_that_takes_it_back() {
     let server = Mariadb::start_with(&["--version=8.0.11-TiDB-v8.5.3"]).unwrap();
     fill(&server, &events, through).await;
     let plan = undo_of(&events, scope(after, through), through, MemoryLimits::default());
-    let create =
-        "CREATE TABLE mysql.tidb (VARIABLE_NAME VARCHAR(64) PRIMARY KEY, VARIABLE_VALUE VARCHAR(1024))";
+    let create = "CREATE TABLE mysql.tidb (VARIABLE_NAME VARCHAR(64) PRIMARY KEY, VARIABLE_VALUE \
+                  VARCHAR(1024))";
     server.sql(&format!("{create}; INSERT INTO mysql.tidb VALUES ('cluster_id', '7')")).unwrap();
     let settings = settings(&server);
     let mut undo = open(&settings).await.unwrap();

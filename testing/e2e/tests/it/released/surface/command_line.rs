@@ -18,15 +18,16 @@ const COMMANDS: [(&str, &str); 6] = [
     ("reparo", " restore undo look activity diff check actions window drill backup plan prove"),
     (
         "binlogctl",
-        " console pumps drainers pause-pump pause-drainer offline-pump offline-drainer update-pump update-drainer doctor \
-         skip hold release actions generate_meta encrypt trust compare copy-table locate",
+        " console pumps drainers pause-pump pause-drainer offline-pump offline-drainer update-pump \
+         update-drainer doctor skip hold release actions generate_meta encrypt trust compare \
+         copy-table locate",
     ),
     ("tools", "dump-range stat verify playground workload pump drainer reparo binlogctl arbiter"),
 ];
 const COMMON_FLAGS: [&str; 4] = ["-config", "-config-check", "-dump-config", "-V"];
 
-/// The cells of the tables in the reference of all settings, with their program. Each program has a test that its part is
-/// current.
+/// The cells of the tables in the reference of all settings, with their program. Each program has a
+/// test that its part is current.
 fn reference() -> Vec<(String, Vec<String>)> {
     let text = fs::read_to_string(testdata_dir().join("../docs/configuration.md")).unwrap();
     let mut name = String::new();
@@ -113,11 +114,16 @@ const CALLS: [&str; 24] = [
 fn exit_codes() -> Facts {
     let fact = |call: &str| {
         let folder = Folder::new();
-        let line = call.replace("NOWHERE", &free_port().to_string()).replace("DIR/", &folder.path(""));
+        let line =
+            call.replace("NOWHERE", &free_port().to_string()).replace("DIR/", &folder.path(""));
         let words: Vec<&str> = line.split(' ').collect();
         let mut command = Command::new(program(words[0]));
-        let output =
-            command.args(&words[1..]).current_dir(folder.root()).stdin(Stdio::null()).output().unwrap();
+        let output = command
+            .args(&words[1..])
+            .current_dir(folder.root())
+            .stdin(Stdio::null())
+            .output()
+            .unwrap();
         format!("{call} exits with {}", output.status.code().unwrap())
     };
     CALLS.map(fact).into()
@@ -140,7 +146,10 @@ fn each_command_accepts_its_flags() {
     }
     for (command, flags) in commands {
         accepts(command, &flags).unwrap();
-        assert!(accepts(command, &["-no-such-flag"]).is_err(), "{command} accepts anything before -help");
+        assert!(
+            accepts(command, &["-no-such-flag"]).is_err(),
+            "{command} accepts anything before -help"
+        );
     }
 }
 

@@ -1,4 +1,5 @@
-//! The variables of the environment. Each call fails, or shows something else, if its variables are not read.
+//! The variables of the environment. Each call fails, or shows something else, if its variables are
+//! not read.
 
 use std::fs;
 use std::process::Command;
@@ -10,7 +11,8 @@ use super::super::frozen::{Folder, PATIENCE, copy_dir};
 use crate::support::{output_of, start_pumps};
 
 fn run_with(variables: &[(&str, &str)], name: &str, args: &[&str]) -> Result<String, String> {
-    let output = Command::new(program(name)).args(args).envs(variables.iter().copied()).output().unwrap();
+    let output =
+        Command::new(program(name)).args(args).envs(variables.iter().copied()).output().unwrap();
     output_of(output).map(|(out, err)| out + &err)
 }
 
@@ -23,7 +25,8 @@ fn each_program_has_its_prefix() {
         ("reparo", "Reparo_LOG_FILE", &[]),
     ];
     for (name, variable, flags) in calls {
-        let settings = run_with(&[(variable, "marker")], name, &[flags, &["-dump-config"]].concat()).unwrap();
+        let settings =
+            run_with(&[(variable, "marker")], name, &[flags, &["-dump-config"]].concat()).unwrap();
         assert!(settings.contains("log-file = \"marker\""), "{variable}: {settings}");
     }
 }
@@ -36,9 +39,11 @@ const KEY: (&str, &str) = ("BINLOG_SECRET_KEY", "000102030405060708090a0b0c0d0e0
 fn accounts_come_from_variables() {
     let server = Mariadb::start().unwrap();
     let folder = Folder::new();
-    let account =
-        "CREATE USER anna@'127.0.0.1' IDENTIFIED BY 'secret'; GRANT ALL ON *.* TO anna@'127.0.0.1';";
-    server.sql(&format!("{account} CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY)")).unwrap();
+    let account = "CREATE USER anna@'127.0.0.1' IDENTIFIED BY 'secret'; GRANT ALL ON *.* TO \
+                   anna@'127.0.0.1';";
+    server
+        .sql(&format!("{account} CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY)"))
+        .unwrap();
     let url = server.url().replace("root", "anna");
     let port = server.port().to_string();
     let actions = ["actions", "-into", &url];
@@ -47,8 +52,9 @@ fn accounts_come_from_variables() {
     // The account is accepted, and then the server is not.
     let backup = ["backup", "-live", &url, "-out", &folder.path("backup")];
     assert!(run_with(&[], "reparo", &backup).unwrap_err().contains("Access denied"));
-    let refused =
-        run_with(&[("Reparo_LIVE_DB_PASSWORD", "secret")], "reparo", &backup).err().unwrap_or_default();
+    let refused = run_with(&[("Reparo_LIVE_DB_PASSWORD", "secret")], "reparo", &backup)
+        .err()
+        .unwrap_or_default();
     assert!(!refused.contains("Access denied"), "{refused}");
 
     let _pumps = start_pumps(folder.root(), 1);
@@ -59,13 +65,21 @@ fn accounts_come_from_variables() {
         fs::write(own.path("drainer.toml"), config).unwrap();
         let config = own.path("drainer.toml");
         let cluster = folder.path("cluster");
-        let flags =
-            ["-addr=127.0.0.1:0", "-node-id", password.0, "-cluster-dir", &cluster, "-config", &config];
+        let flags = [
+            "-addr=127.0.0.1:0",
+            "-node-id",
+            password.0,
+            "-cluster-dir",
+            &cluster,
+            "-config",
+            &config,
+        ];
         let variables =
             [("MYSQL_HOST", "127.0.0.1"), ("MYSQL_PORT", &port), ("MYSQL_USER", "anna"), password];
         let mut drainer = Process::start_with_env(program("drainer"), flags, &variables).unwrap();
         drainer.wait_for(PATIENCE, "checkpoint", |_| checkpoint(&server).is_some()).unwrap();
-        let sessions = "SELECT DISTINCT user FROM information_schema.processlist WHERE user = 'anna'";
+        let sessions =
+            "SELECT DISTINCT user FROM information_schema.processlist WHERE user = 'anna'";
         assert_eq!(server.sql(sessions).unwrap().trim(), "anna");
     }
 }
@@ -91,11 +105,15 @@ fn the_bucket_and_the_time_zone_come_from_variables() {
     let (plain_url, options) = url.split_once("?credentials-file=").unwrap();
     let (credentials, endpoint) = options.split_once("&endpoint=").unwrap();
     let window = |more: &[(&str, &str)]| {
-        let variables = [&[("AWS_ENDPOINT_URL", endpoint), ("AWS_REGION", "eu-west-1")], more].concat();
+        let variables =
+            [&[("AWS_ENDPOINT_URL", endpoint), ("AWS_REGION", "eu-west-1")], more].concat();
         run_with(&variables, "reparo", &["restore", "-dry-run", "-from", plain_url])
     };
-    let keys =
-        [("AWS_ACCESS_KEY_ID", "test"), ("AWS_SECRET_ACCESS_KEY", "test-secret-key"), ("TZ", "XXX-5:45")];
+    let keys = [
+        ("AWS_ACCESS_KEY_ID", "test"),
+        ("AWS_SECRET_ACCESS_KEY", "test-secret-key"),
+        ("TZ", "XXX-5:45"),
+    ];
     assert!(window(&keys).unwrap().contains("+05:45"));
     let file = ("AWS_SHARED_CREDENTIALS_FILE", credentials);
     window(&[file]).unwrap();

@@ -1,4 +1,5 @@
-//! The gRPC methods and the fields of our messages. The tests of the pump show that it serves what these files declare.
+//! The gRPC methods and the fields of our messages. The tests of the pump show that it serves what
+//! these files declare.
 
 use std::fs;
 
@@ -14,16 +15,22 @@ fn declarations() -> Facts {
     let mut facts = Facts::new();
     for name in OURS {
         let text =
-            fs::read_to_string(testdata_dir().join(format!("../crates/proto/proto/{name}.proto"))).unwrap();
+            fs::read_to_string(testdata_dir().join(format!("../crates/proto/proto/{name}.proto")))
+                .unwrap();
         let code: Vec<&str> = text.lines().flat_map(|line| line.split("//").next()).collect();
         let mut blocks = vec![format!("{name}.proto")];
         for part in code.join(" ").split_inclusive([';', '{', '}']) {
-            let words =
-                part.trim_end_matches([';', '{', '}']).split_whitespace().collect::<Vec<_>>().join(" ");
+            let words = part
+                .trim_end_matches([';', '{', '}'])
+                .split_whitespace()
+                .collect::<Vec<_>>()
+                .join(" ");
             match part.chars().last() {
                 Some('{') => blocks.push(words),
                 Some('}') => _ = blocks.pop(),
-                _ if words.is_empty() || words.starts_with("reserved") || words.starts_with("import") => {}
+                _ if words.is_empty()
+                    || words.starts_with("reserved")
+                    || words.starts_with("import") => {}
                 _ => _ = facts.insert(format!("{}: {words}", blocks.join(", "))),
             }
         }

@@ -1,7 +1,9 @@
-//! What a program that was written against a release can use: flags, keys, routes, metrics, exit codes and fields.
+//! What a program that was written against a release can use: flags, keys, routes, metrics, exit
+//! codes and fields.
 //!
-//! Each part observes the programs, and returns *facts*: lines such as `pump -gc`. `freeze` saves them. Each saved fact must
-//! be observed again; new ones may appear. `environment` has its facts as tests.
+//! Each part observes the programs, and returns *facts*: lines such as `pump -gc`. `freeze` saves
+//! them. Each saved fact must be observed again; new ones may appear. `environment` has its facts
+//! as tests.
 
 mod command_line;
 mod environment;
@@ -52,12 +54,15 @@ fn assert_kept_soon(name: &str, observe: impl Fn() -> Facts) {
     assert_kept(name, &seen);
 }
 
-/// The path and the type of each field in lines of JSON, or in one document. Each fact begins with `origin`.
+/// The path and the type of each field in lines of JSON, or in one document. Each fact begins with
+/// `origin`.
 fn json_fields(origin: &str, text: &str) -> Facts {
     fn add(path: &str, value: &Value, facts: &mut Facts) {
         let kind = match value {
             Value::Object(fields) => {
-                return fields.iter().for_each(|(name, field)| add(&format!("{path}.{name}"), field, facts));
+                return fields
+                    .iter()
+                    .for_each(|(name, field)| add(&format!("{path}.{name}"), field, facts));
             }
             Value::Array(items) if !items.is_empty() => {
                 items.iter().for_each(|item| add(&format!("{path}[]"), item, facts));

@@ -18,14 +18,17 @@ use crate::table_copy::point;
 const ROUTES: [(&str, &str); 3] = [
     (
         "pump",
-        "GET /, GET /status, GET /drainers, GET /metrics, GET /health, GET /ready, PUT /state/other/pause, \
-         POST /debug/gc/trigger, GET /debug/binlog/{ts}, GET /debug/drain",
+        "GET /, GET /status, GET /drainers, GET /metrics, GET /health, GET /ready, PUT \
+         /state/other/pause, POST /debug/gc/trigger, GET /debug/binlog/{ts}, GET /debug/drain",
     ),
-    ("drainer", "GET /, GET /status, GET /commit_ts, GET /metrics, PUT /state/other/pause, PUT /skip/never"),
+    (
+        "drainer",
+        "GET /, GET /status, GET /commit_ts, GET /metrics, PUT /state/other/pause, PUT /skip/never",
+    ),
     (
         "console",
-        "GET /, GET /transactions, GET /transaction?txn={ts}, GET /row?table=test234.t&key=1, GET /undo?txn={ts}, GET /undo.sql?txn={ts}, \
-         GET /window, GET /now",
+        "GET /, GET /transactions, GET /transaction?txn={ts}, GET /row?table=test234.t&key=1, GET \
+         /undo?txn={ts}, GET /undo.sql?txn={ts}, GET /window, GET /now",
     ),
 ];
 
@@ -51,26 +54,42 @@ impl Site {
         let start = |name: &'static str, words: &[&str], ready: &str| {
             let port = free_port();
             let address = format!("-addr=127.0.0.1:{port}");
-            let mut process = Process::start(program(words[0]), [&words[1..], &[&address]].concat()).unwrap();
+            let mut process =
+                Process::start(program(words[0]), [&words[1..], &[&address]].concat()).unwrap();
             process.wait_for_port(port, PATIENCE).unwrap();
             process.wait_for_output(ready, PATIENCE).unwrap();
             (name, port, process)
         };
         let archive = ["-archive", &bucket.url("archive"), "-archive-interval=1s", "-gc=36500"];
-        let pump =
-            start("pump", &[&["pump", "-node-id=pump", "-pd-urls", &pd], &archive[..]].concat(), "is online");
+        let pump = start(
+            "pump",
+            &[&["pump", "-node-id=pump", "-pd-urls", &pd], &archive[..]].concat(),
+            "is online",
+        );
         let config = folder.path("drainer.toml");
-        fs::write(&config, format!("[syncer.to]\nhost = '127.0.0.1'\nport = {}", replica.port())).unwrap();
-        let flags =
-            ["drainer", "-node-id=drainer", "-initial-commit-ts=0", "-pd-urls", &pd, "-config", &config];
+        fs::write(&config, format!("[syncer.to]\nhost = '127.0.0.1'\nport = {}", replica.port()))
+            .unwrap();
+        let flags = [
+            "drainer",
+            "-node-id=drainer",
+            "-initial-commit-ts=0",
+            "-pd-urls",
+            &pd,
+            "-config",
+            &config,
+        ];
         let mut drainer = start("drainer", &flags, "");
         let replayer = Replayer::fixture("seed", &[format!("127.0.0.1:{}", pump.1)]).unwrap();
         replayer.run_all(Some(&system.cluster)).await.unwrap();
         wait_for_checkpoint(&mut drainer.2, last_commit_ts("seed"), || checkpoint(&replica));
 
-        let capture = start("capture", &["pump", "-capture", "-pd-urls", &captured.url()], "is online");
-        let console =
-            start("console", &["binlogctl", "console", "-from", &pd.replace("http", "pd")], "?token=");
+        let capture =
+            start("capture", &["pump", "-capture", "-pd-urls", &captured.url()], "is online");
+        let console = start(
+            "console",
+            &["binlogctl", "console", "-from", &pd.replace("http", "pd")],
+            "?token=",
+        );
         let topic = Topic::new(&broker, "seed");
         let port = free_port();
         topic.send(&fixtures::kafka_messages("seed/messages").unwrap());
@@ -93,7 +112,8 @@ impl Site {
         let mut curl = Command::new("curl");
         curl.args(["-sS", "--noproxy", "*", "-X", method, "-b", &cookies, "-c", &cookies, &url]);
         let (answer, _) =
-            output_of(curl.args(["-w", "\n%{http_code} %{content_type}"]).output().unwrap()).unwrap();
+            output_of(curl.args(["-w", "\n%{http_code} %{content_type}"]).output().unwrap())
+                .unwrap();
         let (body, status) = answer.rsplit_once('\n').unwrap();
         (body.to_owned(), status.split(';').next().unwrap().trim().to_owned())
     }
@@ -101,7 +121,8 @@ impl Site {
     fn routes(&self) -> Facts {
         let mut facts = Facts::new();
         let changes = self.report("reparo look -table=test234.t -format=json").1;
-        let change: serde_json::Value = serde_json::from_str(changes.lines().next().unwrap()).unwrap();
+        let change: serde_json::Value =
+            serde_json::from_str(changes.lines().next().unwrap()).unwrap();
         for (node, routes) in ROUTES {
             for route in routes.split(", ") {
                 let (method, path) = route.split_once(' ').unwrap();
@@ -125,7 +146,8 @@ impl Site {
     /// Runs a command on the cluster. Returns its exit code and its standard output.
     fn report(&self, call: &str) -> (i32, String) {
         let line = call.replace("{stop}", &point("seed", "before_drop").to_string());
-        let line = line.replace("{replica}", &self.replica.url()).replace("{dir}/", &self.folder.path(""));
+        let line =
+            line.replace("{replica}", &self.replica.url()).replace("{dir}/", &self.folder.path(""));
         let words: Vec<&str> = line.split(' ').collect();
         let mut command = Command::new(program(words[0]));
         command.args(&words[1..]);
@@ -159,9 +181,15 @@ impl Site {
                 facts.extend(json_fields(call, &output));
             }
         }
-        facts.extend(metric_names("drill", &fs::read_to_string(self.folder.path("drill.prom")).unwrap()));
+        facts.extend(metric_names(
+            "drill",
+            &fs::read_to_string(self.folder.path("drill.prom")).unwrap(),
+        ));
         // Its exit code depends on the machine, for example on the free space.
-        facts.extend(json_fields("binlogctl doctor", &self.report("binlogctl doctor -format=json").1));
+        facts.extend(json_fields(
+            "binlogctl doctor",
+            &self.report("binlogctl doctor -format=json").1,
+        ));
         facts
     }
 }
@@ -177,7 +205,10 @@ fn metrics_in_the_code() -> Facts {
         "drainer/src",
     ]);
     let (names, _) = output_of(
-        grep.arg("crates/arbiter/src").current_dir(fixtures::testdata_dir().join("..")).output().unwrap(),
+        grep.arg("crates/arbiter/src")
+            .current_dir(fixtures::testdata_dir().join(".."))
+            .output()
+            .unwrap(),
     )
     .unwrap();
     names.lines().map(|name| name.replace('"', "")).collect()
@@ -189,7 +220,8 @@ pub(super) fn metric_names(node: &str, text: &str) -> Facts {
     for line in text.lines() {
         if let Some(declaration) = line.strip_prefix("# TYPE ") {
             facts.insert(format!("{node} {declaration}"));
-        } else if let Some((name, labels)) = line.split_once('{').filter(|_| !line.starts_with('#')) {
+        } else if let Some((name, labels)) = line.split_once('{').filter(|_| !line.starts_with('#'))
+        {
             let names = labels.split("\",").filter_map(|label| Some(label.split_once('=')?.0));
             facts.extend(names.map(|label| format!("{node} {name} has the label {label}")));
         }

@@ -19,20 +19,26 @@ async fn observe() -> Result<Facts> {
     replica.ctl("copy-table -table types.ints", 0)?;
     replica.ctl("compare", 0)?;
     facts.extend(metric_names("replica", &replica.http("GET", "/metrics")?));
-    for route in
-        ["GET /status", "GET /tables", "PUT /compare", "PUT /compare/types.ints", "PUT /copy/types.nopk"]
-    {
+    for route in [
+        "GET /status",
+        "GET /tables",
+        "PUT /compare",
+        "PUT /compare/types.ints",
+        "PUT /copy/types.nopk",
+    ] {
         let (method, path) = route.split_once(' ').unwrap();
         let fields = json_fields(&format!("replica {route}"), &replica.http(method, path)?);
         // These have a value only while the drainer works on a table.
-        let is_passing = |fact: &String| fact.contains("activity:") || fact.contains("awaits_comparison:");
+        let is_passing =
+            |fact: &String| fact.contains("activity:") || fact.contains("awaits_comparison:");
         facts.extend(fields.into_iter().filter(|fact| !is_passing(fact)));
     }
     for path in ["/health", "/ready"] {
         facts.insert(format!("replica GET {path} answers {}", replica.http("GET", path)?.trim()));
     }
 
-    let mut server = BinlogServer::new(&program("drainer"), &source.system.cluster.url(), &source.url)?;
+    let mut server =
+        BinlogServer::new(&program("drainer"), &source.system.cluster.url(), &source.url)?;
     server.start(&["-initial-commit-ts=0"])?;
     let now = source.system.cluster.now();
     server.gtids_after(now)?;

@@ -8,14 +8,15 @@ use binlog_types::{CommitTs, SchemaVersion, StartTs};
 use super::*;
 
 fn table(database: &str, name: &str, id: i64) -> TableRef {
-    let table =
-        TableBuilder::new(TableId(id), name, SchemaVersion(1)).column("id", ColumnType::int().not_null());
+    let table = TableBuilder::new(TableId(id), name, SchemaVersion(1))
+        .column("id", ColumnType::int().not_null());
     let table = if name == "keyless" { table } else { table.primary_key(&["id"]) };
     TableRef { schema: database.into(), table: Arc::new(table.build()) }
 }
 
 fn changed(tables: &[TableRef], ddls: Vec<SchemaChange>) -> ChangedTables {
-    let insert = |table: &TableRef| RowChange { table: table.clone(), kind: ChangeKind::Insert(vec![None]) };
+    let insert =
+        |table: &TableRef| RowChange { table: table.clone(), kind: ChangeKind::Insert(vec![None]) };
     let mut changed = ChangedTables::default();
     changed.add_event(&Event::Transaction(Transaction {
         start_ts: StartTs::new(1),
@@ -28,7 +29,8 @@ fn changed(tables: &[TableRef], ddls: Vec<SchemaChange>) -> ChangedTables {
     changed
 }
 
-/// The database `lost` was dropped. `present` has the tables that exist now. BR has made those of `lost` with ids above 10.
+/// The database `lost` was dropped. `present` has the tables that exist now. BR has made those of
+/// `lost` with ids above 10.
 fn cluster(present: &[TableRef]) -> Dropped {
     Dropped {
         databases: ["lost".to_owned()].into(),
@@ -52,8 +54,12 @@ fn select(changed: &ChangedTables, cluster: &Dropped) -> Selection {
 
 #[test]
 fn only_what_was_dropped_and_exists_anew_is_restored() {
-    let rows =
-        [table("lost", "Anew", 1), table("lost", "back", 2), table("lost", "gone", 3), table("live", "t", 4)];
+    let rows = [
+        table("lost", "Anew", 1),
+        table("lost", "back", 2),
+        table("lost", "gone", 3),
+        table("live", "t", 4),
+    ];
     let changed = changed(&rows, vec![SchemaChange::CreateTable(table("lost", "young", 5))]);
     // A TRUNCATE has given the live table another id.
     let selection = select(
@@ -73,8 +79,10 @@ fn only_what_was_dropped_and_exists_anew_is_restored() {
 #[test]
 fn a_table_that_an_application_has_made_anew_needs_its_name() {
     let changed = changed(&[table("live", "stage", 1)], Vec::new());
-    let cluster =
-        Dropped { tables: [name("live", "stage")].into(), ..cluster(&[table("live", "stage", 11)]) };
+    let cluster = Dropped {
+        tables: [name("live", "stage")].into(),
+        ..cluster(&[table("live", "stage", 11)])
+    };
     let restores = |databases: &[String], tables: &[Name]| {
         let filter = TableFilter::new(databases, tables, &[], &[]).unwrap();
         !changed.select(&cluster, &filter).restored.is_empty()
@@ -85,8 +93,10 @@ fn a_table_that_an_application_has_made_anew_needs_its_name() {
 
 #[test]
 fn a_dropped_table_follows_its_renames() {
-    let rename =
-        |from, to| SchemaChange::RenameTable { before: table("live", from, 1), after: table("live", to, 1) };
+    let rename = |from, to| SchemaChange::RenameTable {
+        before: table("live", from, 1),
+        after: table("live", to, 1),
+    };
     let changed = changed(&[], vec![rename("c", "b"), rename("b", "a")]);
     let cluster = Dropped {
         table_ids: [TableId(1)].into(),
@@ -98,12 +108,17 @@ fn a_dropped_table_follows_its_renames() {
 
 #[test]
 fn ddl_and_keyless_rows_need_the_start_of_the_backup() {
-    let rows = [table("lost", "keyed", 1), table("lost", "keyless", 2), table("live", "keyless", 3)];
+    let rows =
+        [table("lost", "keyed", 1), table("lost", "keyless", 2), table("live", "keyless", 3)];
     let changed = changed(&rows, vec![SchemaChange::CreateTable(table("lost", "young", 5))]);
     let restored =
-        select(&changed, &cluster(&[table("lost", "keyed", 11), table("lost", "keyless", 12)])).restored;
+        select(&changed, &cluster(&[table("lost", "keyed", 11), table("lost", "keyless", 12)]))
+            .restored;
     let error = changed.check_repeatable(&restored).unwrap_err().to_string();
-    assert!(error.starts_with("lost.keyless, lost.young:") && error.contains("-full-backup"), "{error}");
+    assert!(
+        error.starts_with("lost.keyless, lost.young:") && error.contains("-full-backup"),
+        "{error}"
+    );
     changed.check_repeatable(&[name("lost", "keyed")].into()).unwrap();
 }
 
@@ -117,12 +132,16 @@ fn a_stop_after_the_drop_is_refused() {
     let mut cluster = cluster(&[table("lost", "t", 11)]);
     check(SchemaChange::DropTable(old.clone()), &cluster).unwrap();
     // The cluster also lists a DROP that lies in the second of the stop.
-    let database = Arc::new(binlog_catalog::Database { name: "lost".to_owned(), ..Default::default() });
-    let error =
-        check(SchemaChange::DropDatabase { database, tables: vec![old.clone()] }, &cluster).unwrap_err();
+    let database =
+        Arc::new(binlog_catalog::Database { name: "lost".to_owned(), ..Default::default() });
+    let error = check(SchemaChange::DropDatabase { database, tables: vec![old.clone()] }, &cluster)
+        .unwrap_err();
     assert!(error.to_string().contains("-before 3"), "{error}");
     cluster.databases.clear();
-    assert!(matches!(check(SchemaChange::DropTable(old), &cluster), Err(InPlaceError::StopAfterDrop { .. })));
+    assert!(matches!(
+        check(SchemaChange::DropTable(old), &cluster),
+        Err(InPlaceError::StopAfterDrop { .. })
+    ));
 }
 
 #[test]
@@ -138,7 +157,8 @@ fn an_online_schema_change_is_restored_with_its_passing_names() {
         ..cluster(&[table("live", "t", 11)])
     };
     let create = SchemaChange::CreateTable(table("live", "new", 2));
-    let swapped = changed(&[], vec![create, rename("t", "old", 1), rename("new", "t", 2), drop_old.clone()]);
+    let swapped =
+        changed(&[], vec![create, rename("t", "old", 1), rename("new", "t", 2), drop_old.clone()]);
     let restored = select(&swapped, &cluster).restored;
     assert_eq!(restored.len(), 3);
     swapped.check_drops(&restored, &cluster).unwrap();
@@ -151,7 +171,8 @@ fn an_online_schema_change_is_restored_with_its_passing_names() {
 
 #[test]
 fn a_rename_between_a_restored_and_a_live_table_is_refused() {
-    let rename = SchemaChange::RenameTable { before: table("lost", "t", 1), after: table("live", "t", 1) };
+    let rename =
+        SchemaChange::RenameTable { before: table("lost", "t", 1), after: table("live", "t", 1) };
     let changed = changed(&[], vec![rename]);
     let cluster = cluster(&[table("lost", "t", 11), table("live", "t", 1)]);
     let error = changed.check_ddls(&select(&changed, &cluster).restored, &cluster).unwrap_err();

@@ -14,7 +14,8 @@ use crate::output::masks::Masks;
 use crate::selection::undo_options::UndoOptions;
 
 const PRODUCTS: i64 = 200;
-const BY_COLUMN: UndoOptions = UndoOptions { by_column: true, with_dependents: false, rows_per_second: None };
+const BY_COLUMN: UndoOptions =
+    UndoOptions { by_column: true, with_dependents: false, rows_per_second: None };
 
 /// The id, the price, the stock, and the day of the last change.
 type Product = [i64; 4];
@@ -34,7 +35,10 @@ impl Shop {
         let table = table.column("at", ColumnType::datetime(0));
         let mut table = if has_key { table.primary_key(&["id"]).build() } else { table.build() };
         table.columns[3].ty.flag |= flag::ON_UPDATE_NOW;
-        Shop { table: TableRef { schema: "shop".into(), table: Arc::new(table) }, events: Vec::new() }
+        Shop {
+            table: TableRef { schema: "shop".into(), table: Arc::new(table) },
+            events: Vec::new(),
+        }
     }
 
     /// The mistake has set all prices to 0.
@@ -45,16 +49,18 @@ impl Shop {
     }
 
     fn row(&self, [id, price, stock, day]: Product) -> Row {
-        let at =
-            self.table.table.columns[3].value_of(format!("2020-01-{day:02} 00:00:00").as_bytes()).unwrap();
+        let at = self.table.table.columns[3]
+            .value_of(format!("2020-01-{day:02} 00:00:00").as_bytes())
+            .unwrap();
         [Value::Int(id), Value::Int(price), Value::Int(stock), at].map(Some).into()
     }
 
     fn commit(&mut self, updates: impl IntoIterator<Item = (Product, Product)>) {
         let ts = 10 * (self.events.len() as u64 + 1);
-        let kinds = updates
-            .into_iter()
-            .map(|(before, after)| ChangeKind::Update { before: self.row(before), after: self.row(after) });
+        let kinds = updates.into_iter().map(|(before, after)| ChangeKind::Update {
+            before: self.row(before),
+            after: self.row(after),
+        });
         let changes = kinds.map(|kind| RowChange { table: self.table.clone(), kind }).collect();
         let start_ts = StartTs::new(ts - 1);
         let commit_ts = CommitTs::new(ts);
@@ -69,11 +75,13 @@ impl Shop {
 
     fn plan(&self, options: UndoOptions, earlier_runs: Vec<String>, max_bytes: usize) -> UndoPlan {
         let scope = || scope(CommitTs::ZERO, CommitTs::new(10));
-        let mut builder = UndoBuilder::new(scope(), MemoryLimits { max_bytes, ..MemoryLimits::default() });
+        let mut builder =
+            UndoBuilder::new(scope(), MemoryLimits { max_bytes, ..MemoryLimits::default() });
         builder.rules.options = options;
         builder.selector.unseen_runs = earlier_runs;
         if options.with_dependents {
-            let mut search = DependentSearch::new(Selector::new(scope(), &[]), options.by_column, usize::MAX);
+            let mut search =
+                DependentSearch::new(Selector::new(scope(), &[]), options.by_column, usize::MAX);
             self.events.iter().for_each(|event| search.add_event(event).unwrap());
             builder.selector.dependents = search.finish();
         }
@@ -84,18 +92,24 @@ impl Shop {
     /// Creates the table as the mistake has left it, and runs `later` in its database.
     fn fill(&self, server: &SqlServer, later: &str) {
         let key = if self.table.table.key_columns().is_some() { "PRIMARY KEY" } else { "" };
-        let rows: Vec<String> = (1..=PRODUCTS).map(|id| format!("({id}, 0, 9, '2020-01-02')")).collect();
+        let rows: Vec<String> =
+            (1..=PRODUCTS).map(|id| format!("({id}, 0, 9, '2020-01-02')")).collect();
         let sql = format!(
-            "DROP DATABASE IF EXISTS {SCHEMA}; DROP DATABASE IF EXISTS shop; CREATE DATABASE shop; USE shop; \
-             CREATE TABLE products (id INT {key}, price INT, stock INT, at DATETIME ON UPDATE NOW()); \
-             INSERT INTO products VALUES {}; {later}",
+            "DROP DATABASE IF EXISTS {SCHEMA}; DROP DATABASE IF EXISTS shop; CREATE DATABASE shop; \
+             USE shop; CREATE TABLE products (id INT {key}, price INT, stock INT, at DATETIME ON \
+             UPDATE NOW()); INSERT INTO products VALUES {}; {later}",
             rows.join(",")
         );
         server.sql(&sql).unwrap();
     }
 
     /// Undoes the mistake by column. Returns what the user sees.
-    async fn undo(&self, server: &SqlServer, way: Way, skip_conflicts: bool) -> Result<String, String> {
+    async fn undo(
+        &self,
+        server: &SqlServer,
+        way: Way,
+        skip_conflicts: bool,
+    ) -> Result<String, String> {
         let Way::Database { batch_rows } = way else {
             let mut plan = self.plan(BY_COLUMN, Vec::new(), usize::MAX);
             plan.rules.skip_conflicts = skip_conflicts;
@@ -126,7 +140,8 @@ async fn prices_come_back_and_later_changes_stay() {
     let mut shop = Shop::without_prices(true);
     shop.commit([([1, 0, 9, 2], [1, 0, 8, 3])]);
     // No binlog shows the changes of the rows 2 and 70.
-    let later = "UPDATE products SET stock = 8, at = '2020-01-03' WHERE id <= 2; UPDATE products SET price = 5 WHERE id = 70";
+    let later = "UPDATE products SET stock = 8, at = '2020-01-03' WHERE id <= 2; UPDATE products \
+                 SET price = 5 WHERE id = 70";
     for server in SqlServer::both().unwrap() {
         for way in WAYS {
             shop.fill(&server, later);
@@ -136,12 +151,19 @@ async fn prices_come_back_and_later_changes_stay() {
 
             let shown = shop.undo(&server, way, true).await.unwrap();
             assert!(shown.ends_with("199 rows came back, 1 are left\n"), "{way:?}: {shown}");
-            assert_eq!((shown.matches("(id = ").count(), shown.contains("(id = 70)")), (1, true), "{shown}");
+            assert_eq!(
+                (shown.matches("(id = ").count(), shown.contains("(id = 70)")),
+                (1, true),
+                "{shown}"
+            );
             assert_eq!(
                 count(&server, "shop.products WHERE price = id AND stock = 9 AND DAY(at) = 1"),
                 PRODUCTS - 3
             );
-            assert_eq!(count(&server, "shop.products WHERE price = id AND stock = 8 AND DAY(at) = 3"), 2);
+            assert_eq!(
+                count(&server, "shop.products WHERE price = id AND stock = 8 AND DAY(at) = 3"),
+                2
+            );
 
             server.sql("UPDATE shop.products SET price = 0 WHERE id = 70").unwrap();
             let rest = shop.undo(&server, way, way == Way::Script).await.unwrap();
@@ -160,9 +182,11 @@ async fn a_keyless_table_is_not_read_for_each_row() {
     let shop = Shop::without_prices(false);
     let notes = shop.plan(BY_COLUMN, Vec::new(), usize::MAX).report().notes.clone();
     assert_eq!(notes, ["shop.products has no key, so -by-column takes back whole rows there"]);
-    // Row 3 has a copy that must stay, and row 4 is gone. Each search for one row passes the other rows first.
-    let later = "INSERT INTO products SELECT * FROM products WHERE id = 3; DELETE FROM products WHERE id = 4; \
-                 INSERT INTO products SELECT -1, 0, 0, NULL FROM products a, products b LIMIT 5000; ALTER TABLE products ORDER BY id";
+    // Row 3 has a copy that must stay, and row 4 is gone. Each search for one row passes the other
+    // rows first.
+    let later = "INSERT INTO products SELECT * FROM products WHERE id = 3; DELETE FROM products \
+                 WHERE id = 4; INSERT INTO products SELECT -1, 0, 0, NULL FROM products a, \
+                 products b LIMIT 5000; ALTER TABLE products ORDER BY id";
     for server in SqlServer::both().unwrap() {
         let read_rows = || -> u64 {
             let status = server.sql("SHOW GLOBAL STATUS LIKE 'Handler_read_rnd_next'").unwrap();
@@ -172,7 +196,11 @@ async fn a_keyless_table_is_not_read_for_each_row() {
             shop.fill(&server, later);
             let before = read_rows();
             let shown = shop.undo(&server, way, true).await.unwrap();
-            assert!(read_rows() - before < 10 * 5200, "{way:?} has read {} rows", read_rows() - before);
+            assert!(
+                read_rows() - before < 10 * 5200,
+                "{way:?} has read {} rows",
+                read_rows() - before
+            );
             assert!(
                 shown.contains("(id = 4,") && shown.ends_with("399 rows came back, 1 are left\n"),
                 "{way:?}: {shown}"
@@ -181,7 +209,10 @@ async fn a_keyless_table_is_not_read_for_each_row() {
                 shop.undo(&server, way, true).await.unwrap();
             }
             assert_eq!(count(&server, "shop.products WHERE price = id"), PRODUCTS);
-            assert_eq!(server.sql("SELECT id FROM shop.products WHERE price = 0 AND id > 0").unwrap(), "3\n");
+            assert_eq!(
+                server.sql("SELECT id FROM shop.products WHERE price = 0 AND id > 0").unwrap(),
+                "3\n"
+            );
         }
     }
 }
@@ -198,26 +229,35 @@ fn the_report_names_what_depends_on_the_mistake() {
         whole.contains("in 1 of these rows, only other columns have changed since; -by-column"),
         "{whole}"
     );
-    assert_eq!((whole.matches("DEPENDENT").count(), by_column.matches("DEPENDENT").count()), (2, 1));
+    assert_eq!(
+        (whole.matches("DEPENDENT").count(), by_column.matches("DEPENDENT").count()),
+        (2, 1)
+    );
     assert!(
-        by_column.contains("(id = 2): price changed") && by_column.contains("commit_ts 30  start_ts 29"),
+        by_column.contains("(id = 2): price changed")
+            && by_column.contains("commit_ts 30  start_ts 29"),
         "{by_column}"
     );
 }
 
-/// An interrupted undo has saved such a digest. If this fails, the next release could not resume it.
+/// An interrupted undo has saved such a digest. If this fails, the next release could not resume
+/// it.
 #[test]
 fn version_2_of_the_digest_is_frozen() {
     for max_bytes in [usize::MAX, 1000] {
         let plan = Shop::without_prices(true).plan(BY_COLUMN, Vec::new(), max_bytes);
-        assert_eq!(plan.digest.unwrap(), "2:3d36d1d847d77de37965fb96981503388d6df305313e6d8fc33f504af57295");
+        assert_eq!(
+            plan.digest.unwrap(),
+            "2:3d36d1d847d77de37965fb96981503388d6df305313e6d8fc33f504af57295"
+        );
     }
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(100))]
 
-    /// With its dependents, an undo gives the table that the other transactions would have made alone.
+    /// With its dependents, an undo gives the table that the other transactions would have made
+    /// alone.
     #[test]
     fn dependents_are_taken_back_as_a_whole(
         transactions in prop::collection::vec(prop::collection::vec((0..6_usize, 1..3_usize), 1..4), 1..9),

@@ -1,4 +1,5 @@
-//! Lost connections, and several undos at once. No change may be lost or repeated, also in tables without a key.
+//! Lost connections, and several undos at once. No change may be lost or repeated, also in tables
+//! without a key.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -13,7 +14,8 @@ fn deleted_log() -> UndoPlan {
     plan(&table(2, "log", false), |id| ChangeKind::Delete(row(id, "x")))
 }
 
-/// Passes everything on to the server. At the COMMIT with this number, closes the connection before the client gets the answer.
+/// Passes everything on to the server. At the COMMIT with this number, closes the connection before
+/// the client gets the answer.
 async fn proxy_that_loses_an_answer(server: &SqlServer, number: u32) -> u16 {
     const COMMIT: &[u8] = b"\x07\0\0\0\x03COMMIT";
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -60,7 +62,9 @@ async fn a_lost_answer_to_commit_repeats_nothing() {
         let mut settings = settings(&server);
         settings.batch_rows = batch_rows;
         settings.selection_text = format!("mistake {round}");
-        let Some(Destination::MySql(destination)) = &mut settings.database else { panic!("a server") };
+        let Some(Destination::MySql(destination)) = &mut settings.database else {
+            panic!("a server")
+        };
         destination.port = port;
         let report = run(&settings, deleted_log()).await.unwrap();
         assert!(
@@ -86,8 +90,9 @@ async fn an_undo_in_one_transaction_says_that_it_changed_nothing() {
     let mut other = add_pause(&settings).await;
     let undo = open(&settings).await.unwrap();
     let context = Context::default();
-    let result =
-        context.run_until(wait_for_pause(&mut other), undo.run(changed_emails(), &settings, &context)).await;
+    let result = context
+        .run_until(wait_for_pause(&mut other), undo.run(changed_emails(), &settings, &context))
+        .await;
     assert!(matches!(stopped(&result), (0, UndoError::Signal)), "{result:?}");
     assert_eq!(count(&server, "shop.users WHERE email LIKE 'old%'"), 0);
     release_pause(&mut other).await;
@@ -126,7 +131,10 @@ async fn an_interrupted_undo_resumes_only_in_parts() {
     run_until(&settings, deleted_log(), &server, 100).await.unwrap_err();
     settings.batch_rows = None;
     let refused = run(&settings, deleted_log()).await;
-    assert!(matches!(stopped(&refused), (0, UndoError::NeedsBatch { done: 100, .. })), "{refused:?}");
+    assert!(
+        matches!(stopped(&refused), (0, UndoError::NeedsBatch { done: 100, .. })),
+        "{refused:?}"
+    );
 }
 
 #[tokio::test]

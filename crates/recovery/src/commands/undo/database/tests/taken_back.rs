@@ -1,9 +1,12 @@
-//! Takes undos back. Triggers collect what an undo changes, and the test makes the binlogs of it that TiDB would write.
+//! Takes undos back. Triggers collect what an undo changes, and the test makes the binlogs of it
+//! that TiDB would write.
 
 use binlog_catalog::Transaction;
 use binlog_types::StartTs;
 
-use super::users::{changed_emails, count, moved_email, moved_emails, row, run_until, server, table};
+use super::users::{
+    changed_emails, count, moved_email, moved_emails, row, run_until, server, table,
+};
 use super::*;
 
 /// The commit_ts of the undo's first transaction.
@@ -13,16 +16,17 @@ const UNDO_TS: u64 = 100;
 fn collect_changes(server: &SqlServer) {
     let trigger = |event: &str, old: &str, new: &str| {
         format!(
-            "CREATE TRIGGER shop.{event} AFTER {event} ON shop.users FOR EACH ROW INSERT INTO shop.changes \
-             SELECT NULL, id, done_changes, {old}, {new} FROM {SCHEMA}.undo ORDER BY state = 'abandoned', done_changes DESC LIMIT 1;"
+            "CREATE TRIGGER shop.{event} AFTER {event} ON shop.users FOR EACH ROW INSERT INTO \
+             shop.changes SELECT NULL, id, done_changes, {old}, {new} FROM {SCHEMA}.undo ORDER BY \
+             state = 'abandoned', done_changes DESC LIMIT 1;"
         )
     };
     let old = "OLD.id, OLD.email";
     let new = "NEW.id, NEW.email";
     let none = "NULL, NULL";
     let sql = format!(
-        "CREATE TABLE shop.changes (position INT AUTO_INCREMENT PRIMARY KEY, undo_id VARCHAR(64), done INT, \
-         old_id INT, old_email VARCHAR(50), new_id INT, new_email VARCHAR(50)); {}{}{}",
+        "CREATE TABLE shop.changes (position INT AUTO_INCREMENT PRIMARY KEY, undo_id VARCHAR(64), \
+         done INT, old_id INT, old_email VARCHAR(50), new_id INT, new_email VARCHAR(50)); {}{}{}",
         trigger("INSERT", none, new),
         trigger("UPDATE", old, new),
         trigger("DELETE", old, none)
@@ -40,10 +44,11 @@ fn binlogs(server: &SqlServer) -> (String, Vec<Event>) {
     let users = table(1, "users", true);
     let mut id = String::new();
     let mut parts = Vec::<(String, Vec<RowChange>)>::new();
-    let changes =
-        "SELECT undo_id, done, old_id, old_email, new_id, new_email FROM shop.changes ORDER BY position";
+    let changes = "SELECT undo_id, done, old_id, old_email, new_id, new_email FROM shop.changes \
+                   ORDER BY position";
     for line in server.sql(changes).unwrap().lines() {
-        let [undo, done, old_id, old_email, new_id, new_email] = line.split('\t').collect::<Vec<_>>()[..]
+        let [undo, done, old_id, old_email, new_id, new_email] =
+            line.split('\t').collect::<Vec<_>>()[..]
         else {
             panic!("{line}")
         };
@@ -76,7 +81,8 @@ fn binlogs(server: &SqlServer) -> (String, Vec<Event>) {
 /// Plans to take back the undo with this id.
 fn plan_back(id: &str, events: &[Event]) -> UndoPlan {
     let through = CommitTs::new(UNDO_TS + 1000);
-    let scope = UndoScope { undo_id: Some(id.to_owned()), ..scope(CommitTs::new(UNDO_TS - 1), through) };
+    let scope =
+        UndoScope { undo_id: Some(id.to_owned()), ..scope(CommitTs::new(UNDO_TS - 1), through) };
     undo_of(events, scope, through, MemoryLimits::default())
 }
 
@@ -100,11 +106,17 @@ async fn an_undo_is_taken_back_and_the_changes_of_others_stay() {
         assert!(count(&server, undone) >= 100);
 
         // Somebody changes a row after the undo.
-        let user: i64 = server.sql(&format!("SELECT MIN(id) FROM {undone}")).unwrap().trim().parse().unwrap();
-        let kind = ChangeKind::Update { before: row(user, &format!("old{user}")), after: row(user, "mine") };
+        let user: i64 =
+            server.sql(&format!("SELECT MIN(id) FROM {undone}")).unwrap().trim().parse().unwrap();
+        let kind = ChangeKind::Update {
+            before: row(user, &format!("old{user}")),
+            after: row(user, "mine"),
+        };
         let later = RowChange { table: table(1, "users", true), kind };
         let set_email = |email: &str| {
-            server.sql(&format!("UPDATE shop.users SET email = '{email}' WHERE id = {user}")).unwrap()
+            server
+                .sql(&format!("UPDATE shop.users SET email = '{email}' WHERE id = {user}"))
+                .unwrap()
         };
         set_email("mine");
         let Some(Event::Transaction(last)) = events.last().cloned() else { panic!("no binlogs") };

@@ -59,10 +59,11 @@ pub(super) fn deleted_users() -> UndoPlan {
 /// Starts a server whose users have the emails that `email` returns.
 pub(super) fn server(email: impl Fn(i64) -> Option<String>) -> SqlServer {
     let server = Mariadb::start().unwrap();
-    let create = "CREATE DATABASE shop; CREATE TABLE shop.users (id INT PRIMARY KEY, email VARCHAR(50) UNIQUE); \
-                  CREATE TABLE shop.log (id INT, email VARCHAR(50))";
+    let create = "CREATE DATABASE shop; CREATE TABLE shop.users (id INT PRIMARY KEY, email \
+                  VARCHAR(50) UNIQUE); CREATE TABLE shop.log (id INT, email VARCHAR(50))";
     server.sql(create).unwrap();
-    let rows: Vec<String> = (1..=USERS).filter_map(|id| Some(format!("({id}, '{}')", email(id)?))).collect();
+    let rows: Vec<String> =
+        (1..=USERS).filter_map(|id| Some(format!("({id}, '{}')", email(id)?))).collect();
     if !rows.is_empty() {
         server.sql(&format!("INSERT INTO shop.users VALUES {}", rows.join(","))).unwrap();
     }
@@ -85,8 +86,10 @@ pub(super) async fn run_until(
     server: &SqlServer,
     stop: u64,
 ) -> Result<UndoReport, Error> {
-    // If the server answers at once, the undo commits a whole part without yielding. So the next part has to pause.
-    let is_next_part = format!("OLD.done_changes >= {stop} AND NEW.done_changes > OLD.done_changes");
+    // If the server answers at once, the undo commits a whole part without yielding. So the next
+    // part has to pause.
+    let is_next_part =
+        format!("OLD.done_changes >= {stop} AND NEW.done_changes > OLD.done_changes");
     let mut other = add_pause_if(settings, &is_next_part).await;
     let shutdown = async {
         tokio::select! {
@@ -95,7 +98,8 @@ pub(super) async fn run_until(
         }
     };
     let context = Context::default();
-    let result = context.run_until(shutdown, open(settings).await?.run(plan, settings, &context)).await;
+    let result =
+        context.run_until(shutdown, open(settings).await?.run(plan, settings, &context)).await;
     server.sql(&format!("DROP TRIGGER {SCHEMA}.pause")).unwrap();
     result
 }
@@ -121,7 +125,8 @@ async fn an_interrupted_undo_loses_no_rows_and_resumes_after_another_one() {
     assert!(matches!(stopped(&result), (100, UndoError::Signal)), "{result:?}");
     assert_eq!(count(&server, "shop.users"), USERS);
 
-    let mut other = UndoSettings { selection_text: "another mistake".to_owned(), ..settings.clone() };
+    let mut other =
+        UndoSettings { selection_text: "another mistake".to_owned(), ..settings.clone() };
     let log = table(2, "log", false);
     let other_plan = || plan(&log, |id| ChangeKind::Delete(row(id, "x")));
     let refused = run(&other, other_plan()).await.unwrap_err();
@@ -146,7 +151,9 @@ async fn an_email_that_another_user_has_now_is_a_conflict() {
     let mut settings = settings(&server);
     server.sql("INSERT INTO shop.users VALUES (1000, 'OLD7')").unwrap();
     let result = run(&settings, deleted_users()).await;
-    let (0, UndoError::UniqueValueTaken { row, reason }) = stopped(&result) else { panic!("{result:?}") };
+    let (0, UndoError::UniqueValueTaken { row, reason }) = stopped(&result) else {
+        panic!("{result:?}")
+    };
     assert_eq!(row, "shop.users (id = 7)");
     assert!(reason.contains("index email"), "{reason}");
     assert_eq!(count(&server, "shop.users"), 1);
@@ -199,9 +206,11 @@ async fn a_signal_ends_an_undo_inside_a_part() {
     let undo = open(&settings).await.unwrap();
     let result = {
         let context = Context::default();
-        let result =
-            context.run_until(wait_for_pause(&mut other), undo.run(changed_emails(), &settings, &context));
-        tokio::time::timeout(Duration::from_secs(20), result).await.expect("the signal has no effect")
+        let result = context
+            .run_until(wait_for_pause(&mut other), undo.run(changed_emails(), &settings, &context));
+        tokio::time::timeout(Duration::from_secs(20), result)
+            .await
+            .expect("the signal has no effect")
     };
     assert!(matches!(stopped(&result), (100, UndoError::Signal)), "{result:?}");
     // Nobody has released the pause. The server has ended the part at once.
@@ -211,7 +220,8 @@ async fn a_signal_ends_an_undo_inside_a_part() {
     assert_eq!(count(&server, "shop.users WHERE email = CONCAT('old', id)"), USERS);
 }
 
-/// Email number `id + 1` for each user, so that nobody can get the old one back before the next user has.
+/// Email number `id + 1` for each user, so that nobody can get the old one back before the next
+/// user has.
 pub(super) fn moved_email(id: i64) -> String {
     format!("old{}", id % USERS + 1)
 }
@@ -274,7 +284,9 @@ async fn a_column_that_no_binlog_knows_keeps_its_values() {
         let settings = UndoSettings { batch_rows, ..settings(&server) };
         // These rows would have to be deleted and inserted again.
         let refused = run(&settings, moved_emails()).await;
-        let (0, UndoError::UnknownColumns { columns, .. }) = stopped(&refused) else { panic!("{refused:?}") };
+        let (0, UndoError::UnknownColumns { columns, .. }) = stopped(&refused) else {
+            panic!("{refused:?}")
+        };
         assert_eq!(columns, "note");
     }
     assert_eq!(count(&server, "shop.users WHERE note = 'new'"), USERS);
@@ -284,9 +296,13 @@ async fn a_column_that_no_binlog_knows_keeps_its_values() {
 async fn foreign_keys_that_the_undo_may_break_are_noted() {
     let server = server(|id| Some(format!("new{id}")));
     server
-        .sql("CREATE TABLE shop.orders (id INT PRIMARY KEY, user INT, FOREIGN KEY (user) REFERENCES shop.users (id))")
+        .sql(
+            "CREATE TABLE shop.orders (id INT PRIMARY KEY, user INT, FOREIGN KEY (user) REFERENCES \
+             shop.users (id))",
+        )
         .unwrap();
-    let created_users = plan(&table(1, "users", true), |id| ChangeKind::Insert(row(id, &format!("new{id}"))));
+    let created_users =
+        plan(&table(1, "users", true), |id| ChangeKind::Insert(row(id, &format!("new{id}"))));
     let settings = UndoSettings { dry_run: true, ..settings(&server) };
     let report = run(&settings, created_users).await.unwrap();
     assert!(
