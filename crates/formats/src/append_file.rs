@@ -18,9 +18,9 @@ pub(crate) struct AppendFile {
     file: File,
     /// The bytes after the first `written` bytes of the file.
     buffer: Vec<u8>,
-    written: u64,
-    synced: u64,
-    complete: u64,
+    written_len: u64,
+    synced_len: u64,
+    complete_len: u64,
 }
 
 impl AppendFile {
@@ -29,50 +29,59 @@ impl AppendFile {
         let file =
             OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(path)?;
         let len = file.metadata()?.len();
-        Ok(AppendFile { file, buffer: Vec::new(), written: len, synced: len, complete: len })
+        Ok(AppendFile {
+            file,
+            buffer: Vec::new(),
+            written_len: len,
+            synced_len: len,
+            complete_len: len,
+        })
     }
 
     /// The end of the last complete record.
-    pub(crate) fn complete(&self) -> u64 {
-        self.complete
+    pub(crate) fn complete_len(&self) -> u64 {
+        self.complete_len
     }
 
     pub(crate) fn end(&self) -> u64 {
-        self.written + self.buffer.len() as u64
+        self.written_len + self.buffer.len() as u64
     }
 
     /// Lets `append` add bytes to the unfinished record.
     pub(crate) fn add(&mut self, append: impl FnOnce(&mut Vec<u8>)) -> io::Result<()> {
         append(&mut self.buffer);
-        let is_large = self.end() - self.complete >= BUFFER_BYTES as u64;
-        if is_large { self.write_through(self.end()) } else { Ok(()) }
+        let is_large = self.end() - self.complete_len >= BUFFER_BYTES as u64;
+        if is_large { self.flush_to(self.end()) } else { Ok(()) }
     }
 
     /// Replaces bytes at an offset in the unfinished record. They reach the file after all others.
-    pub(crate) fn correct(&mut self, offset: usize, bytes: &[u8]) -> io::Result<()> {
-        let offset = self.complete + offset as u64;
-        if let Some(at) = offset.checked_sub(self.written) {
+    pub(crate) fn overwrite(&mut self, offset: usize, bytes: &[u8]) -> io::Result<()> {
+        let offset = self.complete_len + offset as u64;
+        if let Some(at) = offset.checked_sub(self.written_len) {
             self.buffer[at as usize..][..bytes.len()].copy_from_slice(bytes);
             return Ok(());
         }
-        self.write_through(self.end())?;
+        self.flush_to(self.end())?;
         self.file.write_all_at(bytes, offset)
     }
 
     /// Completes the unfinished record.
     pub(crate) fn finish(&mut self) -> io::Result<()> {
-        self.complete = self.end();
-        if self.buffer.len() >= BUFFER_BYTES { self.write_through(self.complete) } else { Ok(()) }
+        self.complete_len = self.end();
+        if self.buffer.len() >= BUFFER_BYTES { self.flush_to(self.complete_len) } else { Ok(()) }
     }
 
     /// Makes all complete records durable.
     pub(crate) fn sync(&mut self) -> io::Result<()> {
-        if self.synced < self.complete {
-            self.write_through(self.complete)?;
+        if self.synced_len < self.complete_len {
+            self.flush_to(self.complete_len)?;
             // After a failed sync, Linux keeps the bytes in memory but never writes them. The next
             // start must not find them.
-            self.file.sync_data().inspect_err(|_| drop(self.file.set_len(self.synced)))?;
-            self.synced = self.complete;
+            if let Err(error) = self.file.sync_data() {
+                let _ = self.file.set_len(self.synced_len);
+                return Err(error);
+            }
+            self.synced_len = self.complete_len;
         }
         Ok(())
     }
@@ -80,14 +89,18 @@ impl AppendFile {
     /// Removes the unfinished record, and syncs the others.
     pub(crate) fn close(mut self) -> io::Result<()> {
         self.sync()?;
-        if self.written > self.complete { self.file.set_len(self.complete) } else { Ok(()) }
+        if self.written_len > self.complete_len {
+            self.file.set_len(self.complete_len)
+        } else {
+            Ok(())
+        }
     }
 
-    fn write_through(&mut self, offset: u64) -> io::Result<()> {
-        let len = offset.saturating_sub(self.written) as usize;
-        self.file.write_all_at(&self.buffer[..len], self.written)?;
+    fn flush_to(&mut self, offset: u64) -> io::Result<()> {
+        let len = offset.saturating_sub(self.written_len) as usize;
+        self.file.write_all_at(&self.buffer[..len], self.written_len)?;
         self.buffer.drain(..len);
-        self.written += len as u64;
+        self.written_len += len as u64;
         Ok(())
     }
 }
@@ -95,7 +108,11 @@ impl AppendFile {
 /// Cuts off what a crash has left behind, if anything, and makes the rest durable.
 pub(crate) fn repair_end(file: &File, path: &Path, cut_at: Option<u64>) -> io::Result<()> {
     if let Some(offset) = cut_at {
-        tracing::warn!(file = %path.display(), offset, "cutting off the incomplete end of the file");
+        tracing::warn!(
+            file = %path.display(),
+            offset,
+            "cutting off the incomplete end of the file"
+        );
         file.set_len(offset)?;
     }
     // The process that wrote the file may have been killed before it synced.

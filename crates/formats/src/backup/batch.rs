@@ -55,9 +55,10 @@ impl BatchReader {
         bytes_read: Arc<AtomicU64>,
     ) -> Result<Self, Error> {
         let bytes = byte_source::open(&file.location, file.sha256.as_deref(), bytes_read)?;
-        let rows = match file.is_csv {
-            true => Rows::Csv(CsvRows::new(bytes, columns, form)),
-            false => Rows::Sql(SqlRows::new(bytes, &table.name, form)),
+        let rows = if file.is_csv {
+            Rows::Csv(CsvRows::new(bytes, columns, form))
+        } else {
+            Rows::Sql(SqlRows::new(bytes, &table.name, form))
         };
         Ok(BatchReader { path: file.location.path().to_owned(), rows, next_row: None })
     }

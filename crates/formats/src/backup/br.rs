@@ -72,12 +72,12 @@ struct Schema {
 
 /// Reads a `backupmeta`.
 pub(crate) fn read(file: &Location) -> Result<Backup, String> {
-    parse(&read_bytes(file).map_err(|e| e.to_string())?, &file.directory())
+    parse(&read_without_file_list(file).map_err(|e| e.to_string())?, &file.directory())
 }
 
 /// Reads a metadata file without the fields that list data files, which take most of its size. In a
 /// file that is no protocol buffer, the result ends early, and cannot be decoded.
-fn read_bytes(file: &Location) -> io::Result<Vec<u8>> {
+fn read_without_file_list(file: &Location) -> io::Result<Vec<u8>> {
     let mut content = file.open()?;
     let mut bytes = Vec::new();
     let size = content.seek(SeekFrom::End(0))?;
@@ -109,9 +109,12 @@ fn read_bytes(file: &Location) -> io::Result<Vec<u8>> {
 /// Copies a variable-length number, and returns it. `None`: there is no whole one.
 fn copy_varint(content: &mut impl io::BufRead, out: &mut Vec<u8>) -> io::Result<Option<u64>> {
     let mut byte = [0];
-    match varint::read(|| {
-        content.read_exact(&mut byte).map(|()| byte[0]).inspect(|byte| out.push(*byte))
-    }) {
+    let next_byte = || -> io::Result<u8> {
+        content.read_exact(&mut byte)?;
+        out.push(byte[0]);
+        Ok(byte[0])
+    };
+    match varint::read(next_byte) {
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(None),
         number => number,
     }
@@ -171,13 +174,13 @@ fn parse(bytes: &[u8], dir: &Location) -> Result<Backup, String> {
 fn read_schemas(
     index: &MetaFile,
     dir: &Location,
-    files: &mut usize,
+    files_read: &mut usize,
     out: &mut Vec<Schema>,
 ) -> Result<(), String> {
     out.extend_from_slice(&index.schemas);
     for BackupFile { name } in &index.meta_files {
-        *files += 1;
-        if *files > MAX_META_FILES {
+        *files_read += 1;
+        if *files_read > MAX_META_FILES {
             return Err(format!("it has more than {MAX_META_FILES} files"));
         }
         // Ignore any directory in `name`: the files are next to `backupmeta`.
@@ -186,10 +189,10 @@ fn read_schemas(
             .ok_or_else(|| format!("{name:?} is not the name of a file"))?;
         let file = dir.join(&name.to_string_lossy());
         let with_path = |why: String| format!("{}: {why}", file.path().display());
-        let bytes = read_bytes(&file).map_err(|e| with_path(e.to_string()))?;
+        let bytes = read_without_file_list(&file).map_err(|e| with_path(e.to_string()))?;
         let nested_index =
             MetaFile::decode(bytes.as_slice()).map_err(|e| with_path(e.to_string()))?;
-        read_schemas(&nested_index, dir, files, out)?;
+        read_schemas(&nested_index, dir, files_read, out)?;
     }
     Ok(())
 }

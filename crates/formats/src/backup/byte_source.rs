@@ -41,9 +41,9 @@ pub(crate) fn open(
     let is_zstd = head.starts_with(ZSTD);
     let stored = io::Cursor::new(head).chain(stored);
     let plain: Box<dyn Read + Send> = if is_gzip {
-        Box::new(Decoder(MultiGzDecoder::new(stored)))
+        Box::new(ExplainTruncation(MultiGzDecoder::new(stored)))
     } else if is_zstd {
-        Box::new(Decoder(zstd::Decoder::new(stored).map_err(Error::reading(location))?))
+        Box::new(ExplainTruncation(zstd::Decoder::new(stored).map_err(Error::reading(location))?))
     } else {
         Box::new(stored)
     };
@@ -51,9 +51,9 @@ pub(crate) fn open(
 }
 
 /// Says in plain words that a compressed file is not whole.
-struct Decoder<R>(R);
+struct ExplainTruncation<R>(R);
 
-impl<R: Read> Read for Decoder<R> {
+impl<R: Read> Read for ExplainTruncation<R> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         self.0.read(out).map_err(|error| match error.kind() {
             kind @ io::ErrorKind::UnexpectedEof => {

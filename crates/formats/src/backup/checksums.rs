@@ -53,9 +53,10 @@ impl Checksums {
         }
         content.rewind().map_err(Error::reading(&file))?;
         serde_json::from_reader(BufReader::new(content)).map(Some).map_err(|error| {
-            match error.is_io() {
-                true => Error::reading(&file)(error.into()),
-                false => Error::invalid(&file, format!("it has an unknown form: {error}")),
+            if error.is_io() {
+                Error::reading(&file)(error.into())
+            } else {
+                Error::invalid(&file, format!("it has an unknown form: {error}"))
             }
         })
     }

@@ -15,19 +15,19 @@ pub(crate) struct CsvRows {
     table_columns: Vec<String>,
     /// The columns of the file, as `(a, b)`. Empty: all columns.
     pub(crate) columns: String,
-    is_first: bool,
+    is_first_line: bool,
     form: DumpForm,
 }
 
 impl CsvRows {
     pub(crate) fn new(bytes: PlainBytes, table_columns: Vec<String>, form: DumpForm) -> Self {
-        CsvRows { bytes, table_columns, columns: String::new(), is_first: true, form }
+        CsvRows { bytes, table_columns, columns: String::new(), is_first_line: true, form }
     }
 
     /// Returns the next row as `(1, 'a')`. None: the file has no more rows.
     pub(crate) fn next_row(&mut self) -> io::Result<Option<String>> {
         let Some(mut values) = self.next_values()? else { return Ok(None) };
-        if std::mem::take(&mut self.is_first) && self.is_header(&values) {
+        if std::mem::take(&mut self.is_first_line) && self.is_header(&values) {
             let names: Vec<String> = values
                 .iter()
                 .flatten()
@@ -67,9 +67,9 @@ impl CsvRows {
         let mut value = Vec::new();
         let mut is_quoted = false;
         let mut is_empty_line = true;
-        let mut bytes = 0;
+        let mut row_bytes = 0;
         // The start of the value as the file has it. Only a value without quotes can be NULL.
-        let mut written = Vec::new();
+        let mut raw_prefix = Vec::new();
         let null = self.form.null_word().to_vec();
         loop {
             let Some(byte) = self.take()? else {
@@ -82,34 +82,37 @@ impl CsvRows {
                 if is_empty_line {
                     return Ok(None);
                 }
-                values.push((written != null).then_some(value));
+                values.push((raw_prefix != null).then_some(value));
                 return Ok(Some(values));
             };
             is_empty_line = false;
-            bytes += 1;
-            if bytes > self.form.max_row_bytes {
+            row_bytes += 1;
+            if row_bytes > self.form.max_row_bytes {
                 return Err(too_long(self.form.max_row_bytes));
             }
-            if written.len() <= null.len() && (is_quoted || !matches!(byte, b',' | b'\r' | b'\n')) {
-                written.push(byte);
+            if raw_prefix.len() <= null.len()
+                && (is_quoted || !matches!(byte, b',' | b'\r' | b'\n'))
+            {
+                raw_prefix.push(byte);
             }
             match byte {
                 b'\\' if self.form.escapes() => {
                     let escaped = self.take()?;
-                    written.extend(escaped.filter(|_| written.len() <= null.len()));
+                    if raw_prefix.len() <= null.len() {
+                        raw_prefix.extend(escaped);
+                    }
                     value.push(escaped.map_or(b'\\', literal::unescape));
                 }
                 b'"' if is_quoted && self.peek()? == Some(b'"') => value.extend(self.take()?),
                 b'"' => is_quoted = !is_quoted,
                 b',' if !is_quoted => {
-                    values.push(
-                        (std::mem::take(&mut written) != null)
-                            .then_some(std::mem::take(&mut value)),
-                    );
+                    let finished = std::mem::take(&mut value);
+                    values.push((raw_prefix != null).then_some(finished));
+                    raw_prefix.clear();
                 }
                 b'\r' if !is_quoted && self.peek()? == Some(b'\n') => {}
                 b'\n' if !is_quoted => {
-                    values.push((written != null).then_some(value));
+                    values.push((raw_prefix != null).then_some(value));
                     return Ok(Some(values));
                 }
                 byte => value.push(byte),

@@ -124,15 +124,15 @@ impl BackupFiles {
                     backup.databases.push(BackupDatabase { name, statement });
                 }
                 Content::Table => {
-                    let (database, name, statement) =
-                        read_object(&location, stem, &database_stems)?;
+                    let Definition { database, name, statement } =
+                        read_definition(&location, stem, &database_stems)?;
                     let table =
                         BackupTable { database, name, statement, files: Vec::new(), rows: None };
                     tables.insert(stem.to_owned(), table);
                 }
                 Content::View | Content::Sequence => {
-                    let (database, name, statement) =
-                        read_object(&location, stem, &database_stems)?;
+                    let Definition { database, name, statement } =
+                        read_definition(&location, stem, &database_stems)?;
                     let is_sequence = content == Content::Sequence;
                     let last_value = if is_sequence { read_last_value(&location)? } else { None };
                     backup.other_objects.push(OtherObject {
@@ -174,7 +174,7 @@ impl BackupFiles {
         });
         backup.add_missing_databases();
         if let Some(checksums) = checksums {
-            backup.check(dir, checksums)?;
+            backup.apply_checksums(dir, checksums)?;
         }
         Ok(backup)
     }
@@ -193,7 +193,7 @@ impl BackupFiles {
 
     /// Checks the names and sizes of the data files against `checksums.json`. Their SHA-256 is
     /// verified later, when they are opened.
-    fn check(&mut self, dir: &Location, checksums: Checksums) -> Result<(), Error> {
+    fn apply_checksums(&mut self, dir: &Location, checksums: Checksums) -> Result<(), Error> {
         self.has_checksums = true;
         for expected in checksums.tables {
             let mut tables = self.tables.iter_mut();
@@ -234,13 +234,20 @@ impl BackupFiles {
     }
 }
 
-/// Reads a CREATE TABLE, VIEW or SEQUENCE. Returns the database, the name and the statement.
+/// A table, view or sequence with its CREATE statement.
+struct Definition {
+    database: String,
+    name: String,
+    statement: String,
+}
+
+/// Reads a CREATE TABLE, VIEW or SEQUENCE.
 /// `database_stems` pairs each known database's file name stem with its name.
-fn read_object(
+fn read_definition(
     location: &Location,
     stem: &str,
     database_stems: &[(String, String)],
-) -> Result<(String, String, String), Error> {
+) -> Result<Definition, Error> {
     let statement = read_create(location)?;
     // Old versions of mydumper do not escape dots in names, so pick the longest database stem that
     // matches.
@@ -259,7 +266,7 @@ fn read_object(
     match Statement::parse(&statement).subject {
         Subject::Tables(names) if names.len() == 1 => {
             let (_, name) = names.into_iter().next().unwrap_or_default();
-            Ok((database, name, statement))
+            Ok(Definition { database, name, statement })
         }
         _ => Err(Error::invalid(location, "reparo does not understand its CREATE statement")),
     }

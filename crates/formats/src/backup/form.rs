@@ -19,6 +19,9 @@ const DEFAULT_MAX_ROW_BYTES: usize = 256 << 20;
 const DEFAULT_NULL: &[u8] = b"\\N";
 /// A longer value without quotes is no word for NULL.
 const MAX_NULL_BYTES: usize = 64;
+// The characters that Dumpling writes after a backslash.
+const CSV_ESCAPES: &[u8] = b"0rn\\\"";
+const SQL_ESCAPES: &[u8] = b"0rn\\'\"Z";
 
 /// The form of a dump's values.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,10 +42,10 @@ impl Default for DumpForm {
 
 /// What the files have shown so far.
 #[derive(Debug, Default)]
-struct Signs {
+struct Evidence {
     has_escapes: Option<bool>,
     /// The first few values of CSV files that have no quotes and are no numbers.
-    words: BTreeSet<Vec<u8>>,
+    null_candidates: BTreeSet<Vec<u8>>,
     has_quotes: bool,
 }
 
@@ -57,24 +60,26 @@ impl DumpForm {
         files: impl IntoIterator<Item = &'a DataFile>,
         bytes_read: &Arc<AtomicU64>,
     ) -> Result<Self, Error> {
-        let mut signs = Signs { has_escapes: self.has_escapes, ..Signs::default() };
+        let mut evidence = Evidence { has_escapes: self.has_escapes, ..Evidence::default() };
         let mut last_csv = None;
         for file in files {
             let needs_null = file.is_csv && self.null.is_none();
-            if !signs.are_complete(needs_null) {
+            if !evidence.is_conclusive(needs_null) {
                 let mut bytes = byte_source::open(&file.location, None, Arc::clone(bytes_read))?;
-                signs
+                evidence
                     .read(&mut bytes, file.is_csv, needs_null, self.max_row_bytes)
                     .map_err(Error::reading(&file.location))?;
-                last_csv = needs_null.then_some(file).or(last_csv);
+                if needs_null {
+                    last_csv = Some(file);
+                }
             }
         }
         if let Some(file) = last_csv {
             let why = "its values have no quotes, so it does not show what stands for NULL. Give \
                        Dumpling's --csv-null-value as -backup-null";
-            self.null = Some(signs.null().ok_or_else(|| Error::invalid(&file.location, why))?);
+            self.null = Some(evidence.null().ok_or_else(|| Error::invalid(&file.location, why))?);
         }
-        Ok(DumpForm { has_escapes: signs.has_escapes, ..self })
+        Ok(DumpForm { has_escapes: evidence.has_escapes, ..self })
     }
 
     pub(crate) fn escapes(&self) -> bool {
@@ -96,20 +101,24 @@ pub(crate) fn too_long(limit: usize) -> io::Error {
     )
 }
 
-impl Signs {
-    fn are_complete(&self, needs_null: bool) -> bool {
-        self.has_escapes.is_some() && (!needs_null || self.words.contains(DEFAULT_NULL))
+impl Evidence {
+    fn is_conclusive(&self, needs_null: bool) -> bool {
+        self.has_escapes.is_some() && (!needs_null || self.null_candidates.contains(DEFAULT_NULL))
     }
 
     /// The word for NULL. `None`: the files are ambiguous.
     fn null(&self) -> Option<Vec<u8>> {
         let may_be_null = |word: &Vec<u8>| word.is_empty() || word.eq_ignore_ascii_case(b"null");
-        match self.words.first() {
-            _ if self.words.contains(DEFAULT_NULL) => Some(DEFAULT_NULL.to_vec()),
-            Some(word) if self.words.len() == 1 && (self.has_quotes || may_be_null(word)) => {
+        if self.null_candidates.contains(DEFAULT_NULL) {
+            return Some(DEFAULT_NULL.to_vec());
+        }
+        match self.null_candidates.first() {
+            Some(word)
+                if self.null_candidates.len() == 1 && (self.has_quotes || may_be_null(word)) =>
+            {
                 Some(word.clone())
             }
-            _ => (!self.words.iter().any(may_be_null)).then(|| DEFAULT_NULL.to_vec()),
+            _ => (!self.null_candidates.iter().any(may_be_null)).then(|| DEFAULT_NULL.to_vec()),
         }
     }
 
@@ -123,30 +132,34 @@ impl Signs {
         let mut bytes = file.bytes().peekable();
         let mut word = Vec::new();
         let mut was_quoted = false;
-        while !self.are_complete(needs_null)
+        while !self.is_conclusive(needs_null)
             && let Some(byte) = bytes.next().transpose()?
         {
             match byte {
                 b'"' if is_csv => {
-                    (self.has_quotes, was_quoted) =
-                        (self.read_string(&mut bytes, byte, true, limit).map(|()| true)?, true)
+                    self.read_string(&mut bytes, byte, CSV_ESCAPES, limit)?;
+                    self.has_quotes = true;
+                    was_quoted = true;
                 }
                 b',' | b'\n' if is_csv => {
                     let is_number =
                         str::from_utf8(&word).is_ok_and(|text| text.parse::<f64>().is_ok());
-                    let is_kept = self.words.len() < 2
+                    let is_kept = self.null_candidates.len() < 2
                         || word.is_empty()
                         || word == DEFAULT_NULL
                         || word.eq_ignore_ascii_case(b"null");
                     if !was_quoted && !is_number && is_kept {
-                        self.words.insert(word.clone());
+                        self.null_candidates.insert(word.clone());
                     }
                     word.clear();
                     was_quoted = false;
                 }
                 b'\r' => {}
-                _ if is_csv => word.extend((word.len() < MAX_NULL_BYTES).then_some(byte)),
-                b'\'' | b'"' => self.read_string(&mut bytes, byte, false, limit)?,
+                _ if is_csv => {
+                    word.push(byte);
+                    word.truncate(MAX_NULL_BYTES);
+                }
+                b'\'' | b'"' => self.read_string(&mut bytes, byte, SQL_ESCAPES, limit)?,
                 b'`' => skip_through(&mut bytes, b"`")?,
                 b'/' if take(&mut bytes, b'*') => skip_through(&mut bytes, b"*/")?,
                 b'-' if take(&mut bytes, b'-') => skip_through(&mut bytes, b"\n")?,
@@ -162,29 +175,34 @@ impl Signs {
         &mut self,
         bytes: &mut Bytes<impl Iterator<Item = io::Result<u8>>>,
         quote: u8,
-        is_csv: bool,
+        escapes: &[u8],
         limit: usize,
     ) -> io::Result<()> {
-        let escapes: &[u8] = if is_csv { b"0rn\\\"" } else { b"0rn\\'\"Z" };
         for _ in 0..limit {
             let Some(byte) = bytes.next().transpose()? else { return Ok(()) };
-            let sign = match byte {
+            let has_escapes = match byte {
                 b'\\' if self.has_escapes != Some(false) => match bytes.next().transpose()? {
                     Some(escaped) if !escapes.contains(&escaped) => Some(false),
                     // Without escapes, this quote would end the value, or be doubled.
                     Some(escaped) if escaped == quote => {
                         let next = bytes.peek().and_then(|next| next.as_ref().ok());
-                        next.filter(|next| !b",)\r\n".contains(next) && **next != quote)
-                            .map(|_| true)
+                        let value_continues =
+                            next.is_some_and(|next| !b",)\r\n".contains(next) && *next != quote);
+                        value_continues.then_some(true)
                     }
                     _ => None,
                 },
                 b'\n' | b'\r' | 0 => Some(false),
-                _ if byte != quote => None,
-                _ if take(bytes, quote) => Some(false),
-                _ => return Ok(()),
+                _ if byte == quote => {
+                    let is_doubled = take(bytes, quote);
+                    if !is_doubled {
+                        return Ok(());
+                    }
+                    Some(false)
+                }
+                _ => None,
             };
-            self.has_escapes = self.has_escapes.or(sign);
+            self.has_escapes = self.has_escapes.or(has_escapes);
         }
         Err(too_long(limit))
     }

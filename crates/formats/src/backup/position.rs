@@ -73,7 +73,9 @@ pub fn find_backups(path: &Path) -> Result<Vec<PathBuf>, Error> {
     let mut backups = Vec::new();
     for name in dir.list().map_err(Error::reading(&dir))?.directories {
         let inner = dir.join(&name);
-        backups.extend(find_metadata(&inner)?.map(|_| inner.full_path()));
+        if find_metadata(&inner)?.is_some() {
+            backups.push(inner.full_path());
+        }
     }
     if backups.is_empty() { Err(no_metadata(&dir)) } else { Ok(backups) }
 }

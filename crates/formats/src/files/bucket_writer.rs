@@ -44,9 +44,9 @@ pub struct BucketWriter {
     /// `None`: the current file is empty.
     first_record: Option<FirstRecord>,
     /// The commit_ts of the last event.
-    last: CommitTs,
+    last_commit_ts: CommitTs,
     /// How many files this writer has closed.
-    closed: u64,
+    closed_files: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -76,7 +76,8 @@ impl BucketWriter {
         let sizes_before = sizes();
         // Objects are complete, so the writer needs no checkpoint to tell what a crash has damaged.
         let mut writer = Writer::open(WriterOptions { max_file_bytes: u64::MAX, ..spool }, None)?;
-        if let (Some(last), true) = (copies.last(), sizes() != sizes_before) {
+        let was_truncated = sizes() != sizes_before;
+        if was_truncated && let Some(last) = copies.last() {
             let name = last.file_name().unwrap_or_default().to_string_lossy();
             return Err(Error::IncompleteObject { url: options.url.join(&name).without_options() });
         }
@@ -87,8 +88,16 @@ impl BucketWriter {
             fs::remove_file(path).map_err(Error::writing(path))?;
         }
         let uploader = Uploader::start(bucket, lock);
-        let last = CommitTs::ZERO;
-        Ok(BucketWriter { writer, uploader, options, clock, first_record: None, last, closed: 0 })
+        let last_commit_ts = CommitTs::ZERO;
+        Ok(BucketWriter {
+            writer,
+            uploader,
+            options,
+            clock,
+            first_record: None,
+            last_commit_ts,
+            closed_files: 0,
+        })
     }
 
     /// The commit_ts of the last record that the bucket had when it was opened.
@@ -107,10 +116,10 @@ impl BucketWriter {
     /// When the local file cannot be written.
     pub fn append(&mut self, event: &Event) -> Result<(), Error> {
         let commit_ts = event.commit_ts();
-        if commit_ts > self.last && self.is_due() {
+        if commit_ts > self.last_commit_ts && self.is_due() {
             self.close_file()?;
         }
-        self.last = commit_ts;
+        self.last_commit_ts = commit_ts;
         self.writer.append(event)?;
         if self.first_record.is_none() && self.writer.file_bytes() > 0 {
             self.first_record = Some(FirstRecord { commit_ts, written_at: self.clock.monotonic() });
@@ -126,17 +135,17 @@ impl BucketWriter {
     /// When the local file cannot be written, or an upload has failed for good.
     pub fn complete(&mut self, complete_through: CommitTs) -> Result<u64, Error> {
         self.uploader.check()?;
-        if self.last <= complete_through && self.is_due() {
+        if self.last_commit_ts <= complete_through && self.is_due() {
             self.close_file()?;
         }
         let needs_current_file =
             self.first_record.is_some_and(|first| first.commit_ts <= complete_through);
-        Ok(self.closed + u64::from(needs_current_file))
+        Ok(self.closed_files + u64::from(needs_current_file))
     }
 
     /// How many files this writer has uploaded.
     pub fn uploaded(&self) -> u64 {
-        self.closed - self.uploader.waiting() as u64
+        self.closed_files - self.uploader.waiting() as u64
     }
 
     /// Uploads the events up to `complete_through` now, unless the current file also has later
@@ -145,7 +154,7 @@ impl BucketWriter {
     /// # Errors
     /// When the local file cannot be written.
     pub fn flush(&mut self, complete_through: CommitTs) -> Result<(), Error> {
-        if self.last <= complete_through {
+        if self.last_commit_ts <= complete_through {
             self.close_file()?;
         }
         self.uploader.wait_for_uploads(LAST_UPLOADS_TIMEOUT);
@@ -191,10 +200,10 @@ impl BucketWriter {
     /// complete.
     fn close_file(&mut self) -> Result<(), Error> {
         let Some(first) = self.first_record.take() else { return Ok(()) };
-        self.writer.sync(self.last)?;
+        self.writer.sync(self.last_commit_ts)?;
         let (index, path) = self.writer.next_file()?;
         self.uploader.upload(upload_dir::close_file(&path, index, first.commit_ts)?);
-        self.closed += 1;
+        self.closed_files += 1;
         Ok(())
     }
 }

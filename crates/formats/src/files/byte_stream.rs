@@ -8,7 +8,8 @@ use flate2::read::MultiGzDecoder;
 const BUFFER_BYTES: usize = 1 << 20;
 const GZIP: [u8; 2] = [0x1f, 0x8b];
 const TAR_BLOCK: usize = 512;
-const TAR_MAGIC: (usize, &[u8]) = (257, b"ustar");
+const TAR_MAGIC: &[u8] = b"ustar";
+const TAR_MAGIC_OFFSET: usize = 257;
 /// The bytes of a tar header that hold the file size: twelve octal digits.
 const TAR_SIZE: std::ops::Range<usize> = 124..136;
 
@@ -27,8 +28,8 @@ pub(crate) fn open(file: &Location) -> io::Result<ByteStream> {
     let packed = io::Cursor::new(head).chain(file);
     let mut unpacked = BufReader::with_capacity(BUFFER_BYTES, MultiGzDecoder::new(packed));
     let head = read_head(&mut unpacked, TAR_BLOCK)?;
-    let magic = head.get(TAR_MAGIC.0..TAR_MAGIC.0 + TAR_MAGIC.1.len());
-    if magic != Some(TAR_MAGIC.1) {
+    let magic = head.get(TAR_MAGIC_OFFSET..TAR_MAGIC_OFFSET + TAR_MAGIC.len());
+    if magic != Some(TAR_MAGIC) {
         return Ok(Box::new(io::Cursor::new(head).chain(unpacked)));
     }
     let size = head.get(TAR_SIZE).and_then(|digits| {

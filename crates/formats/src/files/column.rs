@@ -12,8 +12,9 @@ use crate::files::json;
 pub(crate) fn column(offset: usize, name: &str, type_byte: u8, mysql_type: &str) -> Column {
     let mut ty = ColumnType { tp: type_byte, flen: -1, decimal: -1, ..ColumnType::default() };
     // Text and binary types share a type number, so only the type name tells them apart.
-    let text = ty.is_string() && !mysql_type.ends_with("blob") && !mysql_type.ends_with("binary");
-    ty.charset = if text { "utf8mb4" } else { "binary" }.to_owned();
+    let is_text =
+        ty.is_string() && !mysql_type.ends_with("blob") && !mysql_type.ends_with("binary");
+    ty.charset = if is_text { "utf8mb4" } else { "binary" }.to_owned();
     Column {
         id: offset as i64 + 1,
         name: name.to_owned(),
@@ -112,14 +113,18 @@ impl ValueFormat {
 
 /// Gives a value of a file the form that it has in events from a pump. This needs the column's
 /// whole definition.
-pub(crate) fn fit(value: Value, column: &Column) -> Result<Value, String> {
+pub(crate) fn to_column_type(value: Value, column: &Column) -> Result<Value, String> {
     let ty = &column.ty;
     Ok(match value {
         Value::Text(bytes) | Value::Bytes(bytes) => {
             let text = || std::str::from_utf8(&bytes).map_err(|error| error.to_string());
+            if ty.is_text() || ty.tp == tp::VECTOR_FLOAT32 {
+                return Ok(Value::Text(bytes));
+            }
+            if ty.is_bytes() {
+                return Ok(Value::Bytes(bytes));
+            }
             match ty.tp {
-                _ if ty.is_text() || ty.tp == tp::VECTOR_FLOAT32 => Value::Text(bytes),
-                _ if ty.is_bytes() => Value::Bytes(bytes),
                 tp::NEW_DECIMAL => Value::Decimal(text()?.into()),
                 tp::JSON => json_value(text()?)?,
                 _ => column.value_of(&bytes).map_err(|error| error.to_string())?,

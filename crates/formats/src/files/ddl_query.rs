@@ -7,11 +7,13 @@ use binlog_catalog::{Ddl, SchemaChange, TableKind};
 /// The text that a binlog file has for a DDL. None: the DDL gets no record of its own.
 pub fn ddl_query(ddl: &Ddl) -> Option<String> {
     let DdlText { database, query, .. } = ddl_text(ddl)?;
-    Some(match ddl.job_type {
-        job_type::CREATE_SCHEMA => format!("{query};"),
-        _ if database.is_empty() => query,
-        _ => format!("use {}; {query};", backtick(database)),
-    })
+    if ddl.job_type == job_type::CREATE_SCHEMA {
+        return Some(format!("{query};"));
+    }
+    if database.is_empty() {
+        return Some(query);
+    }
+    Some(format!("use {}; {query};", backtick(database)))
 }
 
 /// A DDL as the Go version executes it.

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use jiff::tz::TimeZone;
 use prost::Message as _;
 
-use crate::files::column::{ValueFormat, column, fit, is_virtual};
+use crate::files::column::{ValueFormat, column, is_virtual, to_column_type};
 use crate::files::{Error, Part};
 
 /// Converts records of binlog files to events. The records of our drainer give the same events as a
@@ -154,15 +154,15 @@ impl Decoder {
     ) -> Result<RowChange, String> {
         let schema = event.schema_name.unwrap_or_default();
         let table = event.table_name.unwrap_or_default();
-        let place = format!("{schema}.{table}");
+        let full_name = format!("{schema}.{table}");
         let kind = pb_binlog::EventType::try_from(event.tp)
-            .map_err(|_| format!("{place}: unknown event type {}", event.tp))?;
+            .map_err(|_| format!("{full_name}: unknown event type {}", event.tp))?;
         let entries: Vec<pb_binlog::Column> = event
             .row
             .into_iter()
             .map(|bytes| {
                 pb_binlog::Column::decode(bytes)
-                    .map_err(|e| format!("{place}: cannot decode a column: {e}"))
+                    .map_err(|e| format!("{full_name}: cannot decode a column: {e}"))
             })
             .collect::<Result<_, String>>()?;
         let is_defined = definition.is_some();
@@ -171,36 +171,40 @@ impl Decoder {
         let format = if is_defined { &ValueFormat::Text } else { &self.format };
         let converts_timestamps =
             is_defined || has_details && matches!(format, ValueFormat::Typed(_));
-        let update = kind == pb_binlog::EventType::Update;
+        let is_update = kind == pb_binlog::EventType::Update;
         let width = table.table.columns.len();
         let mut before: Row = vec![None; width];
-        let mut after: Row = vec![None; if update { width } else { 0 }];
+        let mut after: Row = vec![None; if is_update { width } else { 0 }];
         // The entries are in the order of the columns, but some may be missing.
         let mut columns = table.table.columns.iter().enumerate();
         for pb in entries {
             let Some((at, column)) = columns.find(|(_, column)| column.name == pb.name) else {
-                return Err(format!("{place}: the table's definition has no column {}", pb.name));
+                return Err(format!(
+                    "{full_name}: the table's definition has no column {}",
+                    pb.name
+                ));
             };
             if is_defined && is_virtual(column) {
                 continue;
             }
             let read = |bytes: Option<Bytes>, utc_offset: Option<i32>| {
                 let bytes = bytes.unwrap_or_default();
-                let value = match utc_offset {
-                    _ if !converts_timestamps || column.ty.tp != tp::TIMESTAMP => {
-                        format.value(column, bytes)
-                    }
-                    Some(seconds) => {
-                        ValueFormat::at_utc_offset(seconds).and_then(|at| at.value(column, bytes))
-                    }
-                    None => ValueFormat::Text.value(column, bytes),
+                let value = if !converts_timestamps || column.ty.tp != tp::TIMESTAMP {
+                    format.value(column, bytes)
+                } else if let Some(seconds) = utc_offset {
+                    ValueFormat::at_utc_offset(seconds).and_then(|at| at.value(column, bytes))
+                } else {
+                    ValueFormat::Text.value(column, bytes)
                 };
-                let value =
-                    if is_defined { value.and_then(|value| fit(value, column)) } else { value };
-                value.map_err(|e| format!("{place}, column {}: {e}", column.name))
+                let value = if is_defined {
+                    value.and_then(|value| to_column_type(value, column))
+                } else {
+                    value
+                };
+                value.map_err(|e| format!("{full_name}, column {}: {e}", column.name))
             };
             before[at] = Some(read(pb.value, pb.value_utc_offset)?);
-            if update {
+            if is_update {
                 after[at] = Some(read(pb.changed_value, pb.changed_value_utc_offset)?);
             }
         }
@@ -234,10 +238,12 @@ impl Decoder {
         };
         let mut columns: Vec<Column> =
             entries.iter().enumerate().map(new_column).collect::<Result<_, String>>()?;
-        let generated = self
-            .generated
-            .get(&(schema.to_lowercase(), name.to_lowercase()))
-            .filter(|_| !has_details);
+        // Our drainer flags generated columns. For the Go version, only earlier DDLs reveal them.
+        let generated = if has_details {
+            None
+        } else {
+            self.generated.get(&(schema.to_lowercase(), name.to_lowercase()))
+        };
         let mut key = Vec::new();
         for (column, pb) in columns.iter_mut().zip(entries) {
             if has_flag(pb, ColumnFlag::Generated)
@@ -253,7 +259,7 @@ impl Decoder {
                 });
             }
         }
-        let indexes = Vec::from_iter((!key.is_empty()).then(|| primary_key(key)));
+        let indexes = if key.is_empty() { Vec::new() } else { vec![primary_key(key)] };
         let column_sets = self.tables.entry((schema.clone(), name.clone())).or_default();
         if let Some(known) = column_sets
             .iter()

@@ -52,12 +52,14 @@ impl Archive {
         let mut files = list_files_at(&dir)?;
         let mut corrupt_starts = Vec::new();
         for file in &mut files {
-            let (first, is_corrupt) = match file.name.first {
-                Some(first) => (Some(first), false),
-                None => first_commit_ts(&dir.join(&file.name.text), &spool_dir)?,
+            let start = match file.name.first {
+                Some(first) => FileStart { commit_ts: Some(first), is_corrupt: false },
+                None => read_start(&dir.join(&file.name.text), &spool_dir)?,
             };
-            file.first = first;
-            corrupt_starts.extend(is_corrupt.then_some(file.name.index));
+            file.first = start.commit_ts;
+            if start.is_corrupt {
+                corrupt_starts.push(file.name.index);
+            }
         }
         if files.is_empty() {
             return Err(Error::NoFile { dir: dir.path().to_owned() });
@@ -155,15 +157,26 @@ fn list_files_at(dir: &Location) -> Result<Vec<FileInfo>, Error> {
     Ok(files)
 }
 
-/// The commit_ts of a file's first intact record, and whether corrupt bytes come before it.
-fn first_commit_ts(file: &Location, spool_dir: &Path) -> Result<(Option<CommitTs>, bool), Error> {
+/// How a file begins.
+struct FileStart {
+    /// The commit_ts of the first intact record, if there is one.
+    commit_ts: Option<CommitTs>,
+    /// Whether the file begins with corrupt bytes.
+    is_corrupt: bool,
+}
+
+fn read_start(file: &Location, spool_dir: &Path) -> Result<FileStart, Error> {
     let path = file.path();
     let mut is_corrupt = false;
     let mut first_record = || {
         let mut reader = RecordReader::new(open(file)?, spool_dir.to_owned());
         match reader.read() {
             Err(ReadError::Corrupt(CorruptRecord::Torn { have })) if !reader.has_later_record() => {
-                tracing::warn!(path = %path.display(), bytes = have, "the file has only an incomplete record");
+                tracing::warn!(
+                    path = %path.display(),
+                    bytes = have,
+                    "the file has only an incomplete record"
+                );
                 is_corrupt = true;
                 Ok(None)
             }
@@ -182,10 +195,10 @@ fn first_commit_ts(file: &Location, spool_dir: &Path) -> Result<(Option<CommitTs
                 &mut Splitter::new(record.payload),
                 &mut Definitions::new(),
             )?;
-            Ok((part.map(|part| part.commit_ts()), is_corrupt))
+            Ok(FileStart { commit_ts: part.map(|part| part.commit_ts()), is_corrupt })
         }
-        Ok(None) => Ok((None, is_corrupt)),
-        Err(ReadError::Corrupt(_)) => Ok((None, true)),
+        Ok(None) => Ok(FileStart { commit_ts: None, is_corrupt }),
+        Err(ReadError::Corrupt(_)) => Ok(FileStart { commit_ts: None, is_corrupt: true }),
         Err(failure) => Err(read_error(path, 0, CommitTs::ZERO, failure)),
     }
 }

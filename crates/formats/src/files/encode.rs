@@ -22,11 +22,25 @@ use crate::files::record_details::{RecordDetails, RowDetails};
 
 pub(crate) const BINLOG_DML_DATA: u32 = 3;
 const DML_DATA_EVENTS: u32 = 1;
+const EVENT_SCHEMA_NAME: u32 = 1;
+const EVENT_TABLE_NAME: u32 = 2;
 const EVENT_TYPE: u32 = 3;
 const EVENT_ROW: u32 = 4;
-/// The fields of a value and of its UTC offset.
-const COLUMN_VALUE: (u32, u32) = (4, 101);
-const COLUMN_CHANGED_VALUE: (u32, u32) = (5, 102);
+const COLUMN_VALUE: ValueFields = ValueFields { value: 4, utc_offset: 101 };
+const COLUMN_CHANGED_VALUE: ValueFields = ValueFields { value: 5, utc_offset: 102 };
+
+/// The protobuf field numbers for one value of a column.
+struct ValueFields {
+    value: u32,
+    utc_offset: u32,
+}
+
+/// What the record after the current one contains.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum NextRecord {
+    SameTransaction,
+    OtherEvent,
+}
 
 #[derive(Debug)]
 pub(crate) struct Encoder {
@@ -65,7 +79,7 @@ impl Encoder {
     }
 
     /// Appends the whole payload of a DDL.
-    pub(crate) fn ddl(&mut self, ddl: &Ddl, query: String, out: &mut Vec<u8>) {
+    pub(crate) fn put_ddl(&mut self, ddl: &Ddl, query: String, out: &mut Vec<u8>) {
         let ddl_query = Some(query.into());
         out.extend(
             pb_binlog::Binlog { ddl_query, ..head(BinlogType::Ddl, ddl.commit_ts) }.encode_to_vec(),
@@ -79,13 +93,14 @@ impl Encoder {
 
     /// Appends the start of the payload of a transaction, for the file with the number
     /// `file_index`.
-    pub(crate) fn transaction_start(
+    pub(crate) fn put_transaction_start(
         &mut self,
         transaction: &Transaction,
         file_index: u64,
         out: &mut Vec<u8>,
     ) {
-        if mem::replace(&mut self.file_index, file_index) != file_index {
+        if self.file_index != file_index {
+            self.file_index = file_index;
             self.forget_tables();
         }
         let details = RecordDetails {
@@ -103,13 +118,15 @@ impl Encoder {
     ///
     /// Returns the size of the rows alone. It does not depend on which definitions the file already
     /// has.
-    pub(crate) fn changes(&mut self, changes: &[RowChange], out: &mut Vec<u8>) -> u64 {
+    pub(crate) fn put_changes(&mut self, changes: &[RowChange], out: &mut Vec<u8>) -> u64 {
         let mut row_bytes = 0;
-        for changes in changes.chunk_by(|a, b| is_same(&a.table, &b.table)) {
+        for changes in changes.chunk_by(|a, b| is_same_table(&a.table, &b.table)) {
             let Some(RowChange { table, .. }) = changes.first() else { continue };
             binlog_catalog::packed::limit_cache(&mut self.layouts);
             let layout = match self.layouts.entry(table.table.id) {
-                Entry::Occupied(known) if is_same(&known.get().table, table) => known.into_mut(),
+                Entry::Occupied(known) if is_same_table(&known.get().table, table) => {
+                    known.into_mut()
+                }
                 entry => {
                     let details =
                         RecordDetails { tables: vec![table.into()], ..RecordDetails::default() };
@@ -130,14 +147,15 @@ impl Encoder {
 
     /// Appends the note that the next record has the same commit_ts, and whether it continues this
     /// transaction.
-    pub(crate) fn continuation(is_continued: bool, out: &mut Vec<u8>) {
+    pub(crate) fn put_continuation(next: NextRecord, out: &mut Vec<u8>) {
+        let is_continued = next == NextRecord::SameTransaction;
         let details =
             RecordDetails { is_continued, shares_commit_ts: true, ..RecordDetails::default() };
         out.extend(details.encode_to_vec());
     }
 }
 
-fn is_same(a: &TableRef, b: &TableRef) -> bool {
+fn is_same_table(a: &TableRef, b: &TableRef) -> bool {
     a.schema == b.schema && (Arc::ptr_eq(&a.table, &b.table) || a.table == b.table)
 }
 
@@ -168,8 +186,8 @@ impl Layout {
             fields.encode_to_vec()
         };
         let mut names = Vec::new();
-        put_nested(1, &mut names, |out| out.extend(table.schema.as_bytes()));
-        put_nested(2, &mut names, |out| out.extend(table.table.name.as_bytes()));
+        put_nested(EVENT_SCHEMA_NAME, &mut names, |out| out.extend(table.schema.as_bytes()));
+        put_nested(EVENT_TABLE_NAME, &mut names, |out| out.extend(table.table.name.as_bytes()));
         let columns = table.table.columns.iter().enumerate().map(column).collect();
         Layout {
             table: table.clone(),
@@ -215,7 +233,7 @@ impl Layout {
 }
 
 fn put_value(
-    (field, offset_field): (u32, u32),
+    fields: ValueFields,
     value: &Value,
     column: &Column,
     zone: &TimeZone,
@@ -233,14 +251,14 @@ fn put_value(
         Value::Time { kind: TimeKind::Timestamp, packed, fsp }
             if let Some((time, offset)) = in_zone(*packed, zone) =>
         {
-            sint32::encode(offset_field, &offset, out);
+            sint32::encode(fields.utc_offset, &offset, out);
             Datum::Bytes(time.text(TimeKind::Timestamp, *fsp).into())
         }
         Value::Time { .. } | Value::Duration { .. } | Value::Decimal(_) | Value::Json(_) => {
             Datum::Bytes(value.to_text(column).unwrap_or_default().into())
         }
     };
-    put_nested(field, out, |out| datum.encode(out));
+    put_nested(fields.value, out, |out| datum.encode(out));
 }
 
 /// Converts a TIMESTAMP from UTC. Returns it with the zone's offset in seconds. None: it stays as
@@ -248,8 +266,10 @@ fn put_value(
 pub fn in_zone(packed: u64, zone: &TimeZone) -> Option<(PackedTime, i32)> {
     let utc = PackedTime::unpack(packed).ok()?;
     let seconds = utc.seconds()?;
-    let offset = Some(zone.to_offset(Timestamp::from_second(seconds).ok()?).seconds())
-        .filter(|offset| *offset != 0)?;
+    let offset = zone.to_offset(Timestamp::from_second(seconds).ok()?).seconds();
+    if offset == 0 {
+        return None;
+    }
     Some((PackedTime::of_seconds(seconds + i64::from(offset), utc.micros)?, offset))
 }
 

@@ -37,8 +37,11 @@ pub(crate) fn parse(text: &str) -> Result<Value, String> {
 fn string_len(text: &str) -> usize {
     let mut escaped = false;
     for (at, c) in text.char_indices().skip(1) {
+        if escaped {
+            escaped = false;
+            continue;
+        }
         match c {
-            _ if escaped => escaped = false,
             '\\' => escaped = true,
             '"' => return at + 1,
             _ => {}

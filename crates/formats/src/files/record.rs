@@ -37,6 +37,12 @@ pub(crate) struct Payload {
     pub(crate) spooled: Span,
 }
 
+/// A payload whose checksum has been verified.
+struct CheckedPayload {
+    length: usize,
+    checksum: u32,
+}
+
 /// Reads records in order. After a corrupt record, it can search for the next good one.
 pub(crate) struct RecordReader<R> {
     from: R,
@@ -87,7 +93,7 @@ impl<R: Read> RecordReader<R> {
     /// # Errors
     /// When the file cannot be read, or the record is corrupt.
     pub(crate) fn read(&mut self) -> Result<Option<RawRecord>, ReadError> {
-        let Some((length, checksum)) = self.check()? else { return Ok(None) };
+        let Some(CheckedPayload { length, checksum }) = self.check()? else { return Ok(None) };
         let offset = self.offset;
         self.skip(HEADER_LEN);
         let buffered = Bytes::copy_from_slice(self.peek(length));
@@ -98,7 +104,7 @@ impl<R: Read> RecordReader<R> {
 
     /// Checks the next record, and stays before it. Returns the length and the checksum of its
     /// payload.
-    fn check(&mut self) -> Result<Option<(usize, u32)>, ReadError> {
+    fn check(&mut self) -> Result<Option<CheckedPayload>, ReadError> {
         let have = self.fill(HEADER_LEN)?;
         if have == 0 {
             return Ok(None);
@@ -115,10 +121,13 @@ impl<R: Read> RecordReader<R> {
         if length > MAX_PAYLOAD {
             return Err(ReadError::Corrupt(CorruptRecord::Length { length }));
         }
-        let whole = HEADER_LEN + length as usize + CHECKSUM_LEN;
-        let have =
-            if whole <= MAX_BUFFERED_RECORD { self.fill(whole)? } else { self.spool(whole)? };
-        if have < whole {
+        let record_len = HEADER_LEN + length as usize + CHECKSUM_LEN;
+        let have = if record_len <= MAX_BUFFERED_RECORD {
+            self.fill(record_len)?
+        } else {
+            self.spool(record_len)?
+        };
+        if have < record_len {
             // The length is wrong if the rest of the file is a complete record. A writer corrects
             // the highest length later.
             let rest = have.saturating_sub(HEADER_LEN + CHECKSUM_LEN) as u64;
@@ -129,7 +138,8 @@ impl<R: Read> RecordReader<R> {
                 torn(have)
             });
         }
-        Ok(Some((length as usize, self.check_payload(length)?)))
+        let checksum = self.check_payload(length)?;
+        Ok(Some(CheckedPayload { length: length as usize, checksum }))
     }
 
     /// Checks the payload of the next record, and returns its checksum.
@@ -197,7 +207,7 @@ impl<R: Read> RecordReader<R> {
         self.offset += (buffered + spooled) as u64;
     }
 
-    fn discard_read(&mut self) {
+    fn discard_consumed(&mut self) {
         self.buffer.drain(..self.at);
         self.at = 0;
     }
@@ -206,18 +216,21 @@ impl<R: Read> RecordReader<R> {
     /// end of the file.
     fn fill(&mut self, len: usize) -> Result<usize, ReadError> {
         if self.at > READ_BYTES || self.at == self.buffer.len() {
-            self.discard_read();
+            self.discard_consumed();
         }
         while self.buffer.len() - self.at < len && !(self.ended && self.spooled.span().is_empty()) {
             let from = self.buffer.len();
             self.buffer.resize(from + READ_BYTES, 0);
             let room = &mut self.buffer[from..];
-            let read = match self.spooled.span().is_empty() {
-                true => read_some(&mut self.from, room),
-                false => self.spooled.read(room),
+            let read = if self.spooled.span().is_empty() {
+                read_some(&mut self.from, room)
+            } else {
+                self.spooled.read(room)
             };
             self.buffer.truncate(from + *read.as_ref().unwrap_or(&0));
-            self.ended |= read? == 0;
+            if read? == 0 {
+                self.ended = true;
+            }
         }
         Ok((self.buffer.len() - self.at).min(len))
     }
@@ -373,7 +386,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_next_good_record_is_found(first: Vec<u8>, junk: Vec<u8>, second: Vec<u8>, cut in 0usize..64) {
+        fn the_next_good_record_is_found(
+            first: Vec<u8>,
+            junk: Vec<u8>,
+            second: Vec<u8>,
+            cut in 0usize..64,
+        ) {
             let mut bytes = record(&first);
             bytes.truncate(bytes.len().saturating_sub(1 + cut));
             bytes.extend(&junk);

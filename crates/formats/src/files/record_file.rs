@@ -26,14 +26,15 @@ impl RecordFile {
 
     /// The total size of the complete records.
     pub fn len(&self) -> u64 {
-        self.file.complete()
+        self.file.complete_len()
     }
 
     /// Adds bytes to the payload of the unfinished record. Begins a record if there is none.
     pub fn add(&mut self, bytes: &[u8]) -> io::Result<()> {
         if self.file.end() == self.len() {
             self.file.add(|out| {
-                out.extend(MAGIC.to_le_bytes().into_iter().chain(MAX_PAYLOAD.to_le_bytes()))
+                out.extend(MAGIC.to_le_bytes());
+                out.extend(MAX_PAYLOAD.to_le_bytes());
             })?;
             self.checksum = 0;
         }
@@ -45,7 +46,7 @@ impl RecordFile {
     pub fn finish(&mut self) -> io::Result<()> {
         let length = self.file.end() - self.len() - HEADER_LEN as u64;
         self.file.add(|out| out.extend(self.checksum.to_le_bytes()))?;
-        self.file.correct(size_of_val(&MAGIC), &length.to_le_bytes())?;
+        self.file.overwrite(size_of_val(&MAGIC), &length.to_le_bytes())?;
         self.file.finish()
     }
 

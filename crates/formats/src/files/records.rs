@@ -45,9 +45,7 @@ pub struct Records {
     definitions: Definitions,
     /// The record whose parts are being read.
     record: Option<CurrentRecord>,
-    /// The identity of a transaction that continues in the next part, and the number of its rows so
-    /// far.
-    continued: Option<((CommitTs, StartTs), u64)>,
+    continued: Option<ContinuedTransaction>,
     /// The commit_ts of the last part, if more with this commit_ts must follow.
     unfinished: Option<CommitTs>,
     spool_dir: PathBuf,
@@ -66,6 +64,13 @@ struct CurrentRecord {
     offset: u64,
     start_ts: StartTs,
     parts: Splitter,
+}
+
+/// A transaction that continues in the next part.
+#[derive(Clone, Copy)]
+struct ContinuedTransaction {
+    identity: (CommitTs, StartTs),
+    rows_read: u64,
 }
 
 struct Seen {
@@ -132,12 +137,13 @@ impl Records {
         // The records before the range are decoded, too. They may define the tables of later rows.
         while let Some(mut part) = self.next_part()? {
             let identity = (part.commit_ts(), part.start_ts);
-            let continued = self.continued.filter(|(continued, _)| *continued == identity);
-            let before = continued.map_or(0, |(_, rows)| rows);
+            let continued = self.continued.filter(|txn| txn.identity == identity);
+            let before = continued.map_or(0, |txn| txn.rows_read);
             part.chunk = Chunk { before, through: part.chunk.through.map(|rows| before + rows) };
-            self.continued = part.chunk.through.map(|rows| (identity, rows));
+            self.continued =
+                part.chunk.through.map(|rows_read| ContinuedTransaction { identity, rows_read });
             self.unfinished =
-                (self.continued.is_some() || part.shares_commit_ts).then_some(identity.0);
+                (self.continued.is_some() || part.shares_commit_ts).then_some(part.commit_ts());
             if part.commit_ts() > self.range.through {
                 self.early_end = None;
                 self.record = None;
@@ -202,7 +208,7 @@ impl Records {
             else {
                 continue;
             };
-            if self.is_duplicate(&part, checksum)? {
+            if self.skip_if_duplicate(&part, checksum)? {
                 continue;
             }
             if part.start_ts == StartTs::ZERO {
@@ -269,7 +275,7 @@ impl Records {
     }
 
     /// Whether the record is a duplicate. If not, remembers it.
-    fn is_duplicate(&mut self, part: &Part, checksum: u32) -> Result<bool, Error> {
+    fn skip_if_duplicate(&mut self, part: &Part, checksum: u32) -> Result<bool, Error> {
         let commit_ts = part.commit_ts();
         let has_details = part.binlog.has_details();
         let from = self.seen.partition_point(|seen| seen.commit_ts < commit_ts);

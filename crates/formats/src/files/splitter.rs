@@ -51,13 +51,13 @@ impl Splitter {
         match self {
             Splitter::Small(payload) => Ok(payload.take()),
             Splitter::Large(fields) if fields.from.limit() == 0 => Ok(None),
-            Splitter::Large(fields) => fields.part().map(Some),
+            Splitter::Large(fields) => fields.read_part().map(Some),
         }
     }
 }
 
 impl Fields {
-    fn part(&mut self) -> io::Result<Bytes> {
+    fn read_part(&mut self) -> io::Result<Bytes> {
         let mut part = self.head.clone();
         let mut field = Vec::new();
         let mut has_rows = false;
@@ -70,9 +70,9 @@ impl Fields {
                 );
                 break;
             }
-            let key = self.varint()?;
+            let key = self.read_varint()?;
             if key == ROWS_KEY && !is_row {
-                let len = self.length()?;
+                let len = self.read_length()?;
                 self.rows_end = Some(self.from.limit() - len);
                 continue;
             }
@@ -95,9 +95,9 @@ impl Fields {
         field.clear();
         encode_varint(key, field);
         match key & 7 {
-            VARINT => encode_varint(self.varint()?, field),
+            VARINT => encode_varint(self.read_varint()?, field),
             LENGTH_DELIMITED => {
-                let len = self.length()?;
+                let len = self.read_length()?;
                 encode_varint(len, field);
                 self.from.by_ref().take(len).read_to_end(field)?;
             }
@@ -106,8 +106,8 @@ impl Fields {
         Ok(())
     }
 
-    fn length(&mut self) -> io::Result<u64> {
-        match self.varint()? {
+    fn read_length(&mut self) -> io::Result<u64> {
+        match self.read_varint()? {
             len if len <= self.from.limit() => Ok(len),
             len => Err(io::Error::other(format!(
                 "a field of {len} bytes does not fit into the record"
@@ -115,7 +115,7 @@ impl Fields {
         }
     }
 
-    fn varint(&mut self) -> io::Result<u64> {
+    fn read_varint(&mut self) -> io::Result<u64> {
         let mut byte = [0];
         varint::read(|| self.from.read_exact(&mut byte).map(|()| byte[0]))?
             .ok_or_else(|| io::Error::other("a number has more than ten bytes"))

@@ -25,10 +25,12 @@ pub(crate) struct LastRecords {
 impl LastRecords {
     /// Whether the files have the next record of a stream that is written again. Call this once for
     /// each.
-    pub(crate) fn has_next(&mut self, commit_ts: CommitTs) -> bool {
-        let is_among_last = commit_ts == self.commit_ts && self.count > 0;
-        self.count -= u32::from(is_among_last);
-        is_among_last || commit_ts < self.commit_ts
+    pub(crate) fn skip_if_written(&mut self, commit_ts: CommitTs) -> bool {
+        if commit_ts == self.commit_ts && self.count > 0 {
+            self.count -= 1;
+            return true;
+        }
+        commit_ts < self.commit_ts
     }
 
     pub(crate) fn add(&mut self, other: LastRecords) {
@@ -51,13 +53,13 @@ pub(crate) enum Record {
 
 /// Finds the last records of a file that is no longer written.
 pub(crate) fn last_records(path: &Path) -> io::Result<LastRecords> {
-    Ok(scan(&File::open(path)?, None)?.0)
+    Ok(scan(&File::open(path)?, None)?.last)
 }
 
 /// Cuts off what a crash has damaged, and finds the last records before it.
 pub(crate) fn repair(path: &Path, checkpoint: Option<CommitTs>) -> io::Result<LastRecords> {
     let file = OpenOptions::new().read(true).write(true).open(path)?;
-    let (last, cut_at) = scan(&file, checkpoint)?;
+    let ScannedFile { last, cut_at } = scan(&file, checkpoint)?;
     if cut_at == Some(0) && !may_be_binlog_file(&file)? {
         return Err(io::Error::other(
             "it has the name of a binlog file, but other contents; move it away",
@@ -74,13 +76,18 @@ fn may_be_binlog_file(file: &File) -> io::Result<bool> {
     Ok(start.iter().zip(MAGIC.to_le_bytes()).all(|(found, expected)| [0, expected].contains(found)))
 }
 
-/// Checks the records of a file. Returns the last ones, and the offset of the first damage after
-/// the checkpoint.
+struct ScannedFile {
+    last: LastRecords,
+    /// The offset of the first damage after the checkpoint.
+    cut_at: Option<u64>,
+}
+
+/// Checks the records of a file, and finds where to truncate it.
 ///
 /// Everything up to the checkpoint was synced, and nobody will write it again. So damage there must
 /// stay, for readers to report. Without a checkpoint, only damage after the last intact record
 /// counts.
-fn scan(file: &File, checkpoint: Option<CommitTs>) -> io::Result<(LastRecords, Option<u64>)> {
+fn scan(file: &File, checkpoint: Option<CommitTs>) -> io::Result<ScannedFile> {
     let file_len = file.metadata()?.len();
     let mut reader = BufReader::with_capacity(1 << 20, file);
     let mut last = LastRecords::default();
@@ -95,20 +102,22 @@ fn scan(file: &File, checkpoint: Option<CommitTs>) -> io::Result<(LastRecords, O
             }
             Record::Intact { commit_ts, len } => {
                 last.add(LastRecords { commit_ts, count: 1 });
-                offset = offset + len;
+                offset += len;
                 cut_at = None;
             }
             Record::Damaged(commit_ts) => {
                 let was_synced = commit_ts
                     .zip(checkpoint)
                     .is_some_and(|(commit_ts, checkpoint)| commit_ts <= checkpoint);
-                cut_at = cut_at.or(Some(offset).filter(|_| !was_synced));
+                if cut_at.is_none() && !was_synced {
+                    cut_at = Some(offset);
+                }
                 offset = next_record(file, offset + 1)?.unwrap_or(file_len);
                 reader.seek(SeekFrom::Start(offset))?;
             }
         }
     }
-    Ok((last, cut_at))
+    Ok(ScannedFile { last, cut_at })
 }
 
 /// Reads past the next record. Needs little memory, whatever its size.
@@ -143,7 +152,10 @@ fn parse_commit_ts(first_fields: &[u8]) -> Option<CommitTs> {
     let [0x08, _, 0x10, rest @ ..] = first_fields else { return None };
     // A power failure can leave zeros in the middle of the number, which make it end early.
     let is_whole = rest.iter().find(|byte| **byte < 0x80).is_some_and(|last| *last != 0);
-    decode_varint(&mut &*rest).ok().filter(|_| is_whole).map(CommitTs::new)
+    if !is_whole {
+        return None;
+    }
+    decode_varint(&mut &*rest).ok().map(CommitTs::new)
 }
 
 /// Corrects the first bytes of a payload of `length` bytes, if one flipped bit in them explains the

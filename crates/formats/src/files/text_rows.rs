@@ -3,7 +3,7 @@
 use binlog_catalog::ddl::TextSchema;
 use binlog_catalog::{ChangeKind, Column, Row, RowChange, Table};
 
-use super::column::{fit, is_virtual};
+use super::column::{is_virtual, to_column_type};
 use super::decode::has_definition;
 
 /// Gives a row the whole definition of its table, if it has only its own columns.
@@ -49,8 +49,10 @@ fn complete_values(values: Row, in_file: &Table, table: &Table) -> Result<Row, S
                 found.ty.name()
             ));
         };
-        let value =
-            value.filter(|_| !is_virtual(column)).map(|value| fit(value, column)).transpose();
+        if is_virtual(column) {
+            continue;
+        }
+        let value = value.map(|value| to_column_type(value, column)).transpose();
         row[column.offset] = value.map_err(|why| format!("column {}: {why}", column.name))?;
     }
     Ok(row)

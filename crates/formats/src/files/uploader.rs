@@ -151,7 +151,9 @@ impl Worker {
             if let Some(file) = file {
                 self.upload(&file)?;
             }
-            if let Some(Err(error)) = to_delete.map(|old| self.delete(old)) {
+            if let Some(old) = to_delete
+                && let Err(error) = self.delete(old)
+            {
                 tracing::warn!(%error, "cannot delete old binlog files; trying again in an hour");
             }
         }
@@ -193,7 +195,10 @@ impl Worker {
         let old = objects.iter().take_while(|(name, object)| {
             name.index < keep_from && object.modified_millis <= through_millis
         });
-        for (name, _) in old.take_while(|_| !self.must_stop()) {
+        for (name, _) in old {
+            if self.must_stop() {
+                break;
+            }
             self.lock.check()?;
             self.bucket.delete(&name.text)?;
             tracing::info!(

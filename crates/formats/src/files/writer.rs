@@ -15,7 +15,7 @@ use jiff::tz::TimeZone;
 use crate::append_file::delete_if_old;
 use crate::files::ddl_query::ddl_query;
 use crate::files::directory::list_files;
-use crate::files::encode::Encoder;
+use crate::files::encode::{Encoder, NextRecord};
 use crate::files::record::MAX_PAYLOAD;
 use crate::files::record_file::RecordFile;
 use crate::files::tail::{self, LastRecords};
@@ -72,8 +72,8 @@ impl Writer {
     /// When the directory cannot be read or written.
     pub fn open(options: WriterOptions, checkpoint: Option<CommitTs>) -> Result<Self, Error> {
         let files = list_files(&options.dir)?;
-        let is_plain = |file: &&FileInfo| !file.name.text.contains('.');
-        let mut newest = files.iter().rev().take_while(is_plain);
+        let is_uncompressed = |file: &&FileInfo| !file.name.text.contains('.');
+        let mut newest = files.iter().rev().take_while(is_uncompressed);
         let mut existing = LastRecords::default();
         if let Some(FileInfo { path, .. }) = newest.next() {
             existing = tail::repair(path, checkpoint).map_err(Error::writing(path))?;
@@ -92,7 +92,7 @@ impl Writer {
             existing.add(earlier);
         }
         let (index, path) = match files.last() {
-            Some(last) if is_plain(&last) => (last.name.index, last.path.clone()),
+            Some(last) if is_uncompressed(&last) => (last.name.index, last.path.clone()),
             last => new_path(&options, last.map_or(0, |last| last.name.index + 1)),
         };
         let file = open_file(&options.dir, &path)?;
@@ -126,10 +126,10 @@ impl Writer {
             }
             Event::Ddl(ddl) => {
                 let Some(query) = ddl_query(ddl) else { return Ok(()) };
-                self.finish_record_before(ddl.commit_ts, false)?;
-                self.encoder.ddl(ddl, query, &mut self.payload);
+                self.finish_record_before(ddl.commit_ts, NextRecord::OtherEvent)?;
+                self.encoder.put_ddl(ddl, query, &mut self.payload);
                 self.add_payload(ddl.commit_ts, ddl.start_ts)?;
-                self.finish_record()
+                self.finish_record_and_rotate()
             }
             Event::Transaction(transaction) => {
                 let commit_ts = transaction.commit_ts;
@@ -144,11 +144,21 @@ impl Writer {
                     // next one.
                     let is_full = written.is_some_and(|bytes| bytes >= MAX_PAYLOAD / 4 * 3);
                     if is_full || written.is_none() {
-                        self.finish_record_before(commit_ts, is_full)?;
-                        self.encoder.transaction_start(transaction, self.index, &mut self.payload);
+                        let next = if is_full {
+                            NextRecord::SameTransaction
+                        } else {
+                            NextRecord::OtherEvent
+                        };
+                        self.finish_record_before(commit_ts, next)?;
+                        self.encoder.put_transaction_start(
+                            transaction,
+                            self.index,
+                            &mut self.payload,
+                        );
                     }
-                    let row_bytes = self.encoder.changes(changes, &mut self.payload);
-                    self.add_payload(commit_ts, start_ts)?.row_bytes += row_bytes;
+                    let row_bytes = self.encoder.put_changes(changes, &mut self.payload);
+                    let record = self.add_payload(commit_ts, start_ts)?;
+                    record.row_bytes += row_bytes;
                 }
                 Ok(())
             }
@@ -162,7 +172,7 @@ impl Writer {
     /// When a file cannot be written.
     pub fn sync(&mut self, complete_through: CommitTs) -> Result<(), Error> {
         if self.unfinished.as_ref().is_some_and(|record| record.commit_ts <= complete_through) {
-            self.finish_record()?;
+            self.finish_record_and_rotate()?;
         }
         self.file.sync().map_err(Error::writing(&self.path))
     }
@@ -207,7 +217,7 @@ impl Writer {
             start_ts,
             bytes: 0,
             row_bytes: 0,
-            is_skipped: existing.has_next(commit_ts),
+            is_skipped: existing.skip_if_written(commit_ts),
         });
         record.bytes += self.payload.len() as u64;
         if record.bytes > MAX_PAYLOAD {
@@ -222,26 +232,26 @@ impl Writer {
 
     /// Finishes the record, because one with the commit_ts `next` follows. If they share it, they
     /// stay in one file. So a missing file never hides a part of a commit_ts.
-    fn finish_record_before(&mut self, next: CommitTs, is_continued: bool) -> Result<(), Error> {
-        let Some(record) = self.unfinished.as_ref().filter(|record| record.commit_ts == next)
+    fn finish_record_before(&mut self, commit_ts: CommitTs, next: NextRecord) -> Result<(), Error> {
+        let Some(record) = self.unfinished.as_ref().filter(|record| record.commit_ts == commit_ts)
         else {
-            return self.finish_record();
+            return self.finish_record_and_rotate();
         };
-        Encoder::continuation(is_continued, &mut self.payload);
-        self.add_payload(next, record.start_ts)?;
-        self.end_record().map(drop)
+        Encoder::put_continuation(next, &mut self.payload);
+        self.add_payload(commit_ts, record.start_ts)?;
+        self.finish_record().map(drop)
     }
 
     /// Finishes the record, and the file if it is full.
-    fn finish_record(&mut self) -> Result<(), Error> {
-        if self.end_record()? && self.file.len() >= self.options.max_file_bytes {
+    fn finish_record_and_rotate(&mut self) -> Result<(), Error> {
+        if self.finish_record()? && self.file.len() >= self.options.max_file_bytes {
             self.next_file()?;
         }
         Ok(())
     }
 
     /// Returns whether a record was written.
-    fn end_record(&mut self) -> Result<bool, Error> {
+    fn finish_record(&mut self) -> Result<bool, Error> {
         let Some(record) = self.unfinished.take() else { return Ok(false) };
         if record.is_skipped {
             self.encoder.forget_tables();
@@ -257,7 +267,9 @@ impl Writer {
         self.file.sync().map_err(Error::writing(&self.path))?;
         let (index, path) = new_path(&self.options, self.index + 1);
         self.file = open_file(&self.options.dir, &path)?;
-        Ok((mem::replace(&mut self.index, index), mem::replace(&mut self.path, path)))
+        let synced_index = mem::replace(&mut self.index, index);
+        let synced_path = mem::replace(&mut self.path, path);
+        Ok((synced_index, synced_path))
     }
 
     /// The number of the current file.

@@ -40,7 +40,7 @@ impl Encoder {
     }
 
     fn transaction(&mut self, txn: &Transaction) -> Binlog {
-        let of_one_table = txn.changes.chunk_by(|a, b| is_same(&a.table, &b.table));
+        let of_one_table = txn.changes.chunk_by(|a, b| is_same_table(&a.table, &b.table));
         let tables = of_one_table.filter_map(|changes| self.table(changes)).collect();
         Binlog {
             tp: BinlogType::Dml.into(),
@@ -61,7 +61,7 @@ impl Encoder {
         let describe = || (table.clone(), table::encode(table));
         binlog_catalog::packed::limit_cache(&mut self.tables);
         let known = self.tables.entry(table.table.id).or_insert_with(describe);
-        if !is_same(&known.0, table) {
+        if !is_same_table(&known.0, table) {
             *known = describe();
         }
         let row = |row: &Row| {
@@ -98,7 +98,7 @@ impl From<DdlText<'_>> for DdlData {
     }
 }
 
-pub(crate) fn is_same(a: &TableRef, b: &TableRef) -> bool {
+pub(crate) fn is_same_table(a: &TableRef, b: &TableRef) -> bool {
     Arc::ptr_eq(&a.table, &b.table) && (Arc::ptr_eq(&a.schema, &b.schema) || a.schema == b.schema)
 }
 

@@ -129,7 +129,7 @@ fn moved_from_default_database(ddl: &Ddl) -> Option<&TableRef> {
     let is_name = |token: &Token<'_>, name: &str| {
         token.text.replace('`', "").to_lowercase() == name.replace('`', "").to_lowercase()
     };
-    let has_database = |old: &TableRef| {
+    let is_qualified = |old: &TableRef| {
         tokens(&ddl.query).collect::<Vec<_>>().windows(3).any(|name| {
             is_name(&name[0], &old.schema)
                 && name[1].is_symbol('.')
@@ -138,7 +138,7 @@ fn moved_from_default_database(ddl: &Ddl) -> Option<&TableRef> {
     };
     ddl.changes.iter().find_map(|change| match change {
         SchemaChange::RenameTable { before, after }
-            if before.schema != after.schema && !has_database(before) =>
+            if before.schema != after.schema && !is_qualified(before) =>
         {
             Some(before)
         }

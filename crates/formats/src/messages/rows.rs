@@ -6,7 +6,7 @@ use jiff::tz::TimeZone;
 use prost::Message as _;
 use prost::encoding::{self, WireType};
 
-use crate::messages::encode::{images, is_same};
+use crate::messages::encode::{images, is_same_table};
 use crate::messages::field::Field;
 use crate::messages::message::{self, Binlog, BinlogType, MutationType};
 use crate::messages::table;
@@ -26,7 +26,7 @@ pub(crate) struct RowsMessage {
     bytes: Vec<u8>,
     max_bytes: usize,
     /// How many bytes were thrown away because the message is too large. The error names the size.
-    dropped: usize,
+    dropped_bytes: usize,
     data_start: usize,
     table: Option<OpenTable>,
 }
@@ -49,13 +49,13 @@ impl RowsMessage {
         };
         let mut bytes = head.encode_to_vec();
         encoding::encode_key(BINLOG_DML_DATA, WireType::LengthDelimited, &mut bytes);
-        RowsMessage { data_start: bytes.len(), bytes, max_bytes, dropped: 0, table: None }
+        RowsMessage { data_start: bytes.len(), bytes, max_bytes, dropped_bytes: 0, table: None }
     }
 
     pub(crate) fn add(&mut self, changes: &[RowChange], zone: &TimeZone) {
         let mut fields = Vec::new();
         for change in changes {
-            if !self.table.as_ref().is_some_and(|open| is_same(&open.table, &change.table)) {
+            if !self.table.as_ref().is_some_and(|open| is_same_table(&open.table, &change.table)) {
                 self.begin_table(&change.table);
             }
             let (tp, first, second) = images(&change.kind);
@@ -67,8 +67,8 @@ impl RowsMessage {
             }
             let (first, rest) = fields.split_at(first_count);
             write_mutation(tp, first, second.map(|_| rest), &mut self.bytes);
-            if self.dropped + self.bytes.len() > self.max_bytes {
-                self.dropped += self.bytes.len();
+            if self.dropped_bytes + self.bytes.len() > self.max_bytes {
+                self.dropped_bytes += self.bytes.len();
                 self.bytes.clear();
             }
         }
@@ -78,7 +78,7 @@ impl RowsMessage {
     pub(crate) fn finish(mut self) -> Result<Vec<u8>, usize> {
         self.end_table();
         self.insert_length(self.data_start);
-        let size = self.dropped + self.bytes.len();
+        let size = self.dropped_bytes + self.bytes.len();
         if size > self.max_bytes { Err(size) } else { Ok(self.bytes) }
     }
 
@@ -100,7 +100,7 @@ impl RowsMessage {
 
     /// Puts the length of the bytes from `start` on in front of them.
     fn insert_length(&mut self, start: usize) {
-        if self.dropped == 0 {
+        if self.dropped_bytes == 0 {
             let mut length = Vec::new();
             encoding::encode_varint((self.bytes.len() - start) as u64, &mut length);
             self.bytes.splice(start..start, length);

@@ -39,6 +39,10 @@ pub fn read_message(from: &mut impl BufRead) -> io::Result<Option<Binlog>> {
 
 fn copy_varint(from: &mut impl BufRead, to: &mut Vec<u8>) -> io::Result<u64> {
     let mut byte = [0];
-    let next_byte = || from.read_exact(&mut byte).map(|()| byte[0]).inspect(|byte| to.push(*byte));
+    let next_byte = || -> io::Result<u8> {
+        from.read_exact(&mut byte)?;
+        to.push(byte[0]);
+        Ok(byte[0])
+    };
     varint::read(next_byte)?.ok_or_else(|| io::Error::other("a number has more than 64 bits"))
 }

@@ -43,15 +43,22 @@ pub(super) struct ColumnFormat {
     encoding: Option<&'static Encoding>,
 }
 
+/// A string in the character set of a column.
+pub(super) struct EncodedText<'a> {
+    pub(super) bytes: Cow<'a, [u8]>,
+    /// Whether invalid UTF-8, or characters that the character set lacks, were replaced.
+    is_lossy: bool,
+}
+
 impl ColumnFormat {
     pub(super) fn of(ty: &ColumnType) -> Self {
-        let of_charset = || {
+        let charset_default = || {
             COLLATIONS.into_iter().find(|(name, ..)| name.split('_').next() == Some(&ty.charset))
         };
-        let (name, collation, character) = COLLATIONS
+        let (name, collation, bytes_per_char) = COLLATIONS
             .into_iter()
             .find(|(name, ..)| *name == ty.collate)
-            .or_else(of_charset)
+            .or_else(charset_default)
             .unwrap_or(COLLATIONS[0]);
         let encoding = match name.split('_').next() {
             Some("binary") => None,
@@ -61,14 +68,14 @@ impl ColumnFormat {
             _ => Some(UTF_8),
         };
         let length = usize::try_from(ty.flen).unwrap_or(0);
-        let bytes = length.saturating_mul(character);
+        let byte_length = length.saturating_mul(bytes_per_char);
         let bits = length.clamp(1, 64);
-        let [low, high, ..] = bytes.to_le_bytes();
-        let length_width = 1 + usize::from(bytes > 255);
+        let [low, high, ..] = byte_length.to_le_bytes();
+        let length_width = 1 + usize::from(byte_length > 255);
         let plain = |width| (ty.tp, Vec::new(), width);
         let sized = |code, width: u8| (code, vec![width], width.into());
         let time = |code| (code, vec![ty.fsp()], ty.fsp().div_ceil(2).into());
-        let listed = |width: usize| (tp::STRING, vec![ty.tp, width as u8], width);
+        let enum_or_set = |width: usize| (tp::STRING, vec![ty.tp, width as u8], width);
         let (code, metadata, width) = match ty.tp {
             tp::TINY | tp::YEAR => plain(1),
             tp::SHORT => plain(2),
@@ -77,18 +84,20 @@ impl ColumnFormat {
             tp::LONGLONG => plain(8),
             tp::FLOAT | tp::JSON => sized(ty.tp, 4),
             tp::DOUBLE => sized(ty.tp, 8),
-            tp::NEW_DECIMAL => (
-                ty.tp,
-                vec![if length == 0 { 10 } else { length as u8 }, ty.decimal.max(0) as u8],
-                0,
-            ),
+            tp::NEW_DECIMAL => {
+                let precision = if length == 0 { 10 } else { length as u8 };
+                let scale = ty.decimal.max(0) as u8;
+                (ty.tp, vec![precision, scale], 0)
+            }
             tp::BIT => (ty.tp, vec![bits as u8 % 8, bits as u8 / 8], bits.div_ceil(8)),
             tp::DATE | tp::NEW_DATE => (tp::DATE, Vec::new(), 0),
             tp::TIMESTAMP => time(TIMESTAMP2),
             tp::DATETIME => time(DATETIME2),
             tp::DURATION => time(TIME2),
-            tp::ENUM => listed(1 + usize::from(ty.elems.len() > 255)),
-            tp::SET => listed(if ty.elems.len() > 32 { 8 } else { ty.elems.len().div_ceil(8) }),
+            tp::ENUM => enum_or_set(1 + usize::from(ty.elems.len() > 255)),
+            tp::SET => {
+                enum_or_set(if ty.elems.len() > 32 { 8 } else { ty.elems.len().div_ceil(8) })
+            }
             tp::VARCHAR | tp::VAR_STRING => (tp::VARCHAR, vec![low, high], length_width),
             tp::STRING => (ty.tp, vec![ty.tp ^ (high & 3) << 4, low], length_width),
             tp::TINY_BLOB => sized(tp::BLOB, 1),
@@ -97,34 +106,43 @@ impl ColumnFormat {
             _ => sized(tp::BLOB, 4),
         };
         let max_bytes =
-            if matches!(code, tp::BLOB | tp::JSON) { (1 << (8 * width)) - 1 } else { bytes };
+            if matches!(code, tp::BLOB | tp::JSON) { (1 << (8 * width)) - 1 } else { byte_length };
         ColumnFormat { code, metadata, collation, width, max_bytes, encoding }
     }
 
-    /// Converts TiDB's UTF-8 to the column's character set. Also returns whether it has replaced
-    /// characters.
-    pub(super) fn text<'a>(&self, text: &'a [u8]) -> (Cow<'a, [u8]>, bool) {
-        match (self.encoding, std::str::from_utf8(text)) {
-            (None, _) => (text.into(), false),
-            (Some(encoding), Ok(text)) => {
-                let (bytes, _, is_changed) = encoding.encode(text);
-                (bytes, is_changed)
-            }
-            (Some(encoding), Err(_)) => {
-                (encoding.encode(&String::from_utf8_lossy(text)).0.into_owned().into(), true)
-            }
+    /// Converts TiDB's UTF-8 to the column's character set.
+    pub(super) fn encode_text<'a>(&self, text: &'a [u8]) -> EncodedText<'a> {
+        let Some(encoding) = self.encoding else {
+            return EncodedText { bytes: text.into(), is_lossy: false };
+        };
+        if let Ok(text) = std::str::from_utf8(text) {
+            let (bytes, _, is_lossy) = encoding.encode(text);
+            return EncodedText { bytes, is_lossy };
         }
+        let repaired = String::from_utf8_lossy(text);
+        let (bytes, ..) = encoding.encode(&repaired);
+        EncodedText { bytes: Cow::Owned(bytes.into_owned()), is_lossy: true }
     }
 
+    /// Appends `bytes` with a length prefix. Returns `None` if they are too long for the column.
     fn put_bytes(&self, out: &mut Vec<u8>, bytes: &[u8]) -> Option<()> {
         out.put_uint_le(bytes.len() as u64, self.width);
-        (bytes.len() <= self.max_bytes).then(|| out.extend_from_slice(bytes))
+        if bytes.len() > self.max_bytes {
+            return None;
+        }
+        out.extend_from_slice(bytes);
+        Some(())
     }
 
-    /// Appends a value that is not NULL. `None`: the column cannot hold it. With `may_change`, it
-    /// holds any character.
-    pub(super) fn put(&self, out: &mut Vec<u8>, value: &Value, may_change: bool) -> Option<()> {
-        let micros_in_unit = || 100_i64.pow(3 - self.width as u32);
+    /// Appends a value that is not NULL. `None`: the column cannot hold it. With
+    /// `replace_unstorable_chars`, it holds any character.
+    pub(super) fn put(
+        &self,
+        out: &mut Vec<u8>,
+        value: &Value,
+        replace_unstorable_chars: bool,
+    ) -> Option<()> {
+        let micros_per_unit = || 100_i64.pow(3 - self.width as u32);
         match (self.code, value) {
             (tp::TINY | tp::SHORT | tp::INT24 | tp::LONG | tp::LONGLONG, Value::Int(number)) => {
                 out.put_int_le(*number, self.width)
@@ -143,19 +161,19 @@ impl ColumnFormat {
                 out.put(encode_decimal(text, self.metadata[0], self.metadata[1]).ok()?)
             }
             (tp::VARCHAR | tp::STRING | tp::BLOB, Value::Text(bytes) | Value::Bytes(bytes)) => {
-                let (bytes, is_changed) = self.text(bytes);
-                self.put_bytes(out, &bytes).filter(|()| may_change || !is_changed)?;
+                let text = self.encode_text(bytes);
+                self.put_bytes(out, &text.bytes)?;
+                if text.is_lossy && !replace_unstorable_chars {
+                    return None;
+                }
             }
             (tp::JSON, Value::Json(json)) => self.put_bytes(out, &json.to_mysql().ok()?)?,
             (tp::DATE | DATETIME2 | TIMESTAMP2, Value::Time { packed, .. }) => {
                 let time = PackedTime::unpack(*packed).ok()?;
                 match self.code {
                     DATETIME2 => out.put_uint((1 << 39) + (packed >> 24), 5),
-                    TIMESTAMP2 => out.put_i32(if *packed == 0 {
-                        0
-                    } else {
-                        time.seconds()?.try_into().ok()?
-                    }),
+                    TIMESTAMP2 if *packed == 0 => out.put_i32(0),
+                    TIMESTAMP2 => out.put_i32(time.seconds()?.try_into().ok()?),
                     _ => out.put_uint_le(
                         u64::from(time.year) << 9
                             | u64::from(time.month) << 5
@@ -163,14 +181,17 @@ impl ColumnFormat {
                         3,
                     ),
                 }
-                out.put_int(i64::from(time.micros) / micros_in_unit(), self.width);
+                out.put_int(i64::from(time.micros) / micros_per_unit(), self.width);
             }
             // One number in fixed point, shifted so that its bytes sort.
             (TIME2, Value::Duration { nanos, .. }) => {
                 let packed = Duration { nanos: *nanos }.pack();
-                let clock = packed / (1 << 24);
-                let fraction = packed % (1 << 24) / micros_in_unit();
-                out.put_int(((clock + (1 << 23)) << (8 * self.width)) + fraction, 3 + self.width);
+                let whole_part = packed / (1 << 24);
+                let fraction = packed % (1 << 24) / micros_per_unit();
+                out.put_int(
+                    ((whole_part + (1 << 23)) << (8 * self.width)) + fraction,
+                    3 + self.width,
+                );
             }
             _ => return None,
         }

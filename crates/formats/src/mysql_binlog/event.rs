@@ -36,13 +36,13 @@ pub mod kind {
 
 /// Appends a length-encoded integer.
 pub fn put_length(out: &mut Vec<u8>, length: usize) {
-    let (mark, width) = match length {
+    let (prefix, width) = match length {
         ..=250 => return out.push(length as u8),
         251..=0xffff => (0xfc, 2),
         0x1_0000..=0xff_ffff => (0xfd, 3),
         _ => (0xfe, 8),
     };
-    out.push(mark);
+    out.push(prefix);
     out.put_uint_le(length as u64, width);
 }
 
@@ -121,7 +121,11 @@ impl Event<'_> {
 
     /// The GTID, if the event begins a group.
     pub fn gtid(&self) -> Option<Gtid> {
-        let mut body = self.body().get(1..).filter(|_| self.header.kind == kind::GTID)?;
+        if self.header.kind != kind::GTID {
+            return None;
+        }
+        // The first byte holds flags.
+        let mut body = self.body().get(1..)?;
         Some(Gtid {
             uuid: Uuid::from_u128(body.try_get_u128().ok()?),
             number: body.try_get_u64_le().ok()?,
@@ -132,11 +136,11 @@ impl Event<'_> {
     pub fn commit_ts(&self) -> Option<CommitTs> {
         let number = match self.header.kind {
             kind::XID => self.body().try_get_u64_le().ok(),
-            kind::QUERY => String::from_utf8_lossy(self.body().strip_suffix(b" */")?)
-                .rsplit_once(COMMIT_TS_COMMENT)?
-                .1
-                .parse()
-                .ok(),
+            kind::QUERY => {
+                let text = String::from_utf8_lossy(self.body().strip_suffix(b" */")?);
+                let (_, digits) = text.rsplit_once(COMMIT_TS_COMMENT)?;
+                digits.parse().ok()
+            }
             _ => None,
         };
         number.map(CommitTs::new)
@@ -146,13 +150,23 @@ impl Event<'_> {
 /// The body of the event that describes the format.
 pub fn format_description() -> Vec<u8> {
     /// The length of the fixed part of each type of event.
-    const FIXED_LENGTHS: [u8; 41] = [
+    const POST_HEADER_LENGTHS: [u8; 41] = [
         0, 13, 0, 8, 0, 0, 0, 0, 4, 0, 4, 0, 0, 0, 98, 0, 4, 26, 8, 0, 0, 0, 8, 8, 8, 2, 0, 0, 0,
         10, 10, 10, 42, 42, 0, 18, 52, 0, 10, 40, 0,
     ];
     const CRC32: u8 = 1;
+    const BINLOG_VERSION: &[u8] = &[4, 0];
+    const NO_CREATION_TIME: &[u8] = &[0; 4];
     let version = format!("{SERVER_VERSION:\0<50}");
-    [&[4, 0], version.as_bytes(), &[0; 4], &[HEADER_LEN as u8], &FIXED_LENGTHS, &[CRC32]].concat()
+    [
+        BINLOG_VERSION,
+        version.as_bytes(),
+        NO_CREATION_TIME,
+        &[HEADER_LEN as u8],
+        &POST_HEADER_LENGTHS,
+        &[CRC32],
+    ]
+    .concat()
 }
 
 /// The body of the event that says where the binlog goes on.
@@ -160,22 +174,29 @@ pub fn rotate(file: &str, offset: u64) -> Vec<u8> {
     [&offset.to_le_bytes(), file.as_bytes()].concat()
 }
 
-/// `earlier` groups are in the file. A replica applies each after the one before.
+/// How a group logs its changes. The number is the flags byte of its GTID event.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum GroupFormat {
+    Rows = 0,
+    Statement = 1,
+}
+
+/// Appends the body of a GTID event. `earlier_groups` is the number of groups in the file so far.
 pub(super) fn put_gtid(
     out: &mut Vec<u8>,
     gtid: Gtid,
-    earlier: u64,
+    earlier_groups: u64,
     commit_ts: CommitTs,
-    has_statement: bool,
+    format: GroupFormat,
 ) {
     const LOGICAL_CLOCK: u8 = 2;
     const UNKNOWN_LENGTH: u8 = 0;
-    out.push(has_statement.into());
+    out.push(format as u8);
     out.put_u128(gtid.uuid.as_u128());
     out.put_u64_le(gtid.number);
     out.push(LOGICAL_CLOCK);
-    out.put_u64_le(earlier);
-    out.put_u64_le(earlier + 1);
+    out.put_u64_le(earlier_groups);
+    out.put_u64_le(earlier_groups + 1);
     out.put_uint_le(commit_ts.ts().physical() * 1000, 7);
     out.push(UNKNOWN_LENGTH);
     out.put_u32_le(VERSION_NUMBER);
@@ -196,31 +217,35 @@ impl Query<'_> {
     /// The flag that keeps mysqlbinlog from printing USE.
     pub(super) const SUPPRESS_USE: u16 = 8;
 
-    /// With `ends_at`, the event ends its group.
-    pub(super) fn put(&self, out: &mut Vec<u8>, ends_at: Option<CommitTs>) {
+    /// With `group_commit_ts`, the event ends its group.
+    pub(super) fn put(&self, out: &mut Vec<u8>, group_commit_ts: Option<CommitTs>) {
         // The settings of a sink's session, each after its code.
         const NO_FOREIGN_KEY_CHECKS: &[u8] = &[0, 0, 0, 0, 4];
         const ZERO_IDS_AND_INVALID_DATES: &[u8] = &[1, 0, 0, 8, 2, 0, 0, 0, 0];
         const UTF8MB4: &[u8] = &[4, 46, 0, 46, 0, 46, 0];
         const EXPLICIT_TIMESTAMP_DEFAULTS: &[u8] = &[16, 1];
+        const TIME_ZONE_CODE: u8 = 5;
         let zone = self.time_zone.unwrap_or("+00:00").as_bytes();
         let settings = [
             NO_FOREIGN_KEY_CHECKS,
             ZERO_IDS_AND_INVALID_DATES,
             UTF8MB4,
-            &[5, zone.len() as u8],
+            &[TIME_ZONE_CODE, zone.len() as u8],
             zone,
             EXPLICIT_TIMESTAMP_DEFAULTS,
         ];
-        out.extend([0; 8]);
-        out.extend([self.database.len() as u8, 0, 0]);
+        out.put_u32_le(0); // Thread id.
+        out.put_u32_le(0); // Execution time.
+        out.push(self.database.len() as u8);
+        out.put_u16_le(0); // Error code.
         out.put_u16_le(settings.iter().map(|setting| setting.len() as u16).sum());
-        for part in
-            settings.into_iter().chain([self.database.as_bytes(), &[0], self.sql.as_bytes()])
-        {
-            out.extend_from_slice(part);
+        for setting in settings {
+            out.extend_from_slice(setting);
         }
-        if let Some(commit_ts) = ends_at {
+        out.extend_from_slice(self.database.as_bytes());
+        out.push(0);
+        out.extend_from_slice(self.sql.as_bytes());
+        if let Some(commit_ts) = group_commit_ts {
             out.extend(format!("{COMMIT_TS_COMMENT}{commit_ts} */").bytes());
         }
     }

@@ -37,10 +37,14 @@ impl GtidSet {
     /// Reads the form that events and requests have.
     pub fn decode(mut bytes: &[u8]) -> Option<Self> {
         let mut ranges = Vec::new();
-        for _ in 0..bytes.try_get_u64_le().ok()? {
+        let uuid_count = bytes.try_get_u64_le().ok()?;
+        for _ in 0..uuid_count {
             let uuid = Uuid::from_u128(bytes.try_get_u128().ok()?);
-            for _ in 0..bytes.try_get_u64_le().ok()? {
-                ranges.push((uuid, bytes.try_get_u64_le().ok()?..bytes.try_get_u64_le().ok()?));
+            let range_count = bytes.try_get_u64_le().ok()?;
+            for _ in 0..range_count {
+                let start = bytes.try_get_u64_le().ok()?;
+                let end = bytes.try_get_u64_le().ok()?;
+                ranges.push((uuid, start..end));
             }
         }
         Some(GtidSet(ranges))
@@ -50,22 +54,17 @@ impl GtidSet {
         out.put_u64_le(self.0.len() as u64);
         for (uuid, numbers) in &self.0 {
             out.put_u128(uuid.as_u128());
-            [1, numbers.start, numbers.end].into_iter().for_each(|number| out.put_u64_le(number));
+            out.put_u64_le(1); // The number of ranges of this UUID.
+            out.put_u64_le(numbers.start);
+            out.put_u64_le(numbers.end);
         }
     }
 
     /// The GTID after the highest one of a server.
     pub fn next(&self, uuid: Uuid) -> Gtid {
-        Gtid {
-            uuid,
-            number: self
-                .0
-                .iter()
-                .filter(|range| range.0 == uuid)
-                .map(|range| range.1.end)
-                .max()
-                .unwrap_or(1),
-        }
+        let ranges = self.0.iter().filter(|(server, _)| *server == uuid);
+        let number = ranges.map(|(_, numbers)| numbers.end).max().unwrap_or(1);
+        Gtid { uuid, number }
     }
 
     pub(super) fn push(&mut self, Gtid { uuid, number }: Gtid) {

@@ -24,9 +24,10 @@ pub fn file_name(number: u64) -> String {
 pub fn file_numbers(dir: &Path) -> io::Result<Vec<u64>> {
     let mut numbers = Vec::new();
     for entry in std::fs::read_dir(dir)? {
-        numbers.extend(
-            Position::new(&entry?.file_name().to_string_lossy(), 0).map(|position| position.file),
-        );
+        let name = entry?.file_name();
+        if let Some(position) = Position::new(&name.to_string_lossy(), 0) {
+            numbers.push(position.file);
+        }
     }
     numbers.sort_unstable();
     Ok(numbers)
@@ -85,16 +86,16 @@ pub struct FileReader {
     file: File,
     position: Position,
     end: u64,
-    /// Its bytes after the first `used` are those at `position`.
+    /// Its bytes after the first `consumed` are those at `position`.
     buffer: Vec<u8>,
-    used: usize,
+    consumed: usize,
 }
 
 impl FileReader {
     /// Opens a file at an event. It reads nothing after `limit`.
     pub fn open(dir: &Path, position: Position, limit: Position) -> io::Result<Self> {
         let file = File::open(dir.join(file_name(position.file)))?;
-        let mut reader = FileReader { file, position, end: 0, buffer: Vec::new(), used: 0 };
+        let mut reader = FileReader { file, position, end: 0, buffer: Vec::new(), consumed: 0 };
         reader.set_limit(limit)?;
         Ok(reader)
     }
@@ -103,9 +104,9 @@ impl FileReader {
     pub fn at_first_group(dir: &Path, file: u64, limit: Position) -> io::Result<(Self, Point)> {
         let mut reader = FileReader::open(dir, Position::start_of(file), limit)?;
         reader.next_event()?;
-        let earlier =
+        let previous_gtids =
             reader.next_event()?.filter(|event| event.header.kind == kind::PREVIOUS_GTIDS);
-        let gtids = earlier
+        let gtids = previous_gtids
             .and_then(|event| GtidSet::decode(event.body()))
             .ok_or_else(|| reader.damage())?;
         let point = Point { position: reader.position, gtids, commit_ts: CommitTs::ZERO };
@@ -136,17 +137,17 @@ impl FileReader {
     }
 
     fn peek(&mut self, len: usize) -> io::Result<&[u8]> {
-        if self.buffer.len() - self.used < len {
+        if self.buffer.len() - self.consumed < len {
             let left = usize::try_from(self.end - self.position.offset).unwrap_or(usize::MAX);
             if left < len {
                 return Err(self.damage());
             }
             self.buffer.resize(len.max(READ_BYTES).min(left), 0);
             self.buffer.shrink_to(READ_BYTES);
-            self.used = 0;
+            self.consumed = 0;
             self.file.read_exact_at(&mut self.buffer, self.position.offset)?;
         }
-        Ok(&self.buffer[self.used..][..len])
+        Ok(&self.buffer[self.consumed..][..len])
     }
 
     /// `None`: the file or the limit ends here.
@@ -157,17 +158,17 @@ impl FileReader {
         let header = self.peek(HEADER_LEN)?.first_chunk().map(Header::parse).unwrap_or_default();
         let len = header.len as usize;
         let end = self.position.offset + u64::from(header.len);
-        let has_checksum = |(bytes, checksum): (&[u8], &[u8; CHECKSUM_LEN])| {
+        let checksum_matches = |(bytes, checksum): (&[u8], &[u8; CHECKSUM_LEN])| {
             crc32fast::hash(bytes).to_le_bytes() == *checksum
         };
         let is_plausible =
             header.end == end as u32 && (HEADER_LEN + CHECKSUM_LEN..=MAX_EVENT_LEN).contains(&len);
-        if !is_plausible || !self.peek(len)?.split_last_chunk().is_some_and(has_checksum) {
+        if !is_plausible || !self.peek(len)?.split_last_chunk().is_some_and(checksum_matches) {
             return Err(self.damage());
         }
         self.position.offset = end;
-        self.used = self.used + len;
-        Ok(Some(Event { header, bytes: &self.buffer[self.used - len..self.used] }))
+        self.consumed += len;
+        Ok(Some(Event { header, bytes: &self.buffer[self.consumed - len..self.consumed] }))
     }
 
     /// Moves `point` past the next group. Returns false if no whole group follows.

@@ -1,12 +1,14 @@
 //! Describes a table for the row events that follow, and writes their rows.
 
-use binlog_catalog::{Column, ColumnType, Row, TableRef, Value, tp};
+use std::collections::BTreeMap;
+
+use binlog_catalog::{Column, ColumnType, Row, Table, TableRef, Value, tp};
 use bytes::BufMut as _;
 
 use super::column::ColumnFormat;
 use super::event::{put_counted, put_length};
 
-/// The fields of `binlog_row_metadata = FULL`.
+// The type codes of the optional metadata that MySQL writes with `binlog_row_metadata = FULL`.
 const SIGNEDNESS: u8 = 1;
 const CHARSETS: u8 = 3;
 const NAMES: u8 = 4;
@@ -39,6 +41,67 @@ fn put_bits(out: &mut Vec<u8>, bits: impl IntoIterator<Item = bool>) {
     }
 }
 
+/// Encodes the optional metadata fields, by their type codes. `stored` has the visible columns with
+/// their MySQL types, and `formats` has their formats in the same order.
+fn optional_metadata(
+    table: &Table,
+    stored: &[Column],
+    formats: &[(usize, ColumnFormat)],
+) -> BTreeMap<u8, Vec<u8>> {
+    let mut fields = BTreeMap::<u8, Vec<u8>>::new();
+    let mut unsigned_bits = Vec::new();
+    let mut enum_and_set_collations = Vec::new();
+    for (Column { name, ty, .. }, (_, format)) in stored.iter().zip(formats) {
+        put_counted(fields.entry(NAMES).or_default(), name.as_bytes());
+        if ty.is_integer() || matches!(ty.tp, tp::FLOAT | tp::DOUBLE | tp::NEW_DECIMAL | tp::YEAR) {
+            unsigned_bits.push(ty.is_unsigned() || ty.tp == tp::YEAR);
+        } else if matches!(ty.tp, tp::ENUM | tp::SET) {
+            enum_and_set_collations.push(format.collation);
+            let field = if ty.tp == tp::SET { SET_VALUES } else { ENUM_VALUES };
+            let out = fields.entry(field).or_default();
+            put_length(out, ty.elems.len());
+            for value in &ty.elems {
+                put_counted(out, &format.encode_text(value.as_bytes()).bytes);
+            }
+        } else if matches!(format.code, tp::VARCHAR | tp::STRING | tp::BLOB) {
+            put_length(fields.entry(CHARSETS).or_default(), format.collation);
+        }
+    }
+
+    if let Some(&default) = enum_and_set_collations.first() {
+        let out = fields.entry(ENUM_AND_SET_CHARSETS).or_default();
+        put_length(out, default);
+        for (index, &collation) in enum_and_set_collations.iter().enumerate() {
+            if collation != default {
+                put_length(out, index);
+                put_length(out, collation);
+            }
+        }
+    }
+
+    // Unlike the other bitmaps, these two begin with the highest bit of each byte.
+    for (field, bits) in [(SIGNEDNESS, unsigned_bits), (VISIBILITY, vec![true; stored.len()])] {
+        let out = fields.entry(field).or_default();
+        put_bits(out, bits);
+        for byte in out {
+            *byte = byte.reverse_bits();
+        }
+    }
+
+    let key = table.row_key().map(|key| key.columns.as_slice()).unwrap_or_default();
+    let has_prefix = key.iter().any(|part| part.prefix.is_some());
+    let key_field = if has_prefix { PRIMARY_KEY_WITH_PREFIXES } else { PRIMARY_KEY };
+    for part in key {
+        let out = fields.entry(key_field).or_default();
+        let visible_index = stored.partition_point(|column| column.offset < part.offset);
+        put_length(out, visible_index);
+        if has_prefix {
+            put_length(out, part.prefix.unwrap_or(0) as usize);
+        }
+    }
+    fields
+}
+
 impl TableMap {
     /// `stored_type` gives the type that a column has in MySQL.
     pub fn new(
@@ -60,64 +123,14 @@ impl TableMap {
             put_counted(&mut body, name.as_bytes());
             body.push(0);
         }
-        put_counted(&mut body, &Vec::from_iter(columns.iter().map(|(_, format)| format.code)));
-        put_counted(
-            &mut body,
-            &Vec::from_iter(columns.iter().flat_map(|(_, format)| format.metadata.clone())),
-        );
+        let type_codes = Vec::from_iter(columns.iter().map(|(_, format)| format.code));
+        put_counted(&mut body, &type_codes);
+        let type_metadata =
+            Vec::from_iter(columns.iter().flat_map(|(_, format)| format.metadata.clone()));
+        put_counted(&mut body, &type_metadata);
         put_bits(&mut body, stored.iter().map(|column| !column.ty.is_not_null()));
 
-        let mut fields = std::collections::BTreeMap::<u8, Vec<u8>>::new();
-        let mut signs = Vec::new();
-        let mut collations = Vec::new();
-        for (Column { name, ty, .. }, (_, format)) in stored.iter().zip(&columns) {
-            put_counted(fields.entry(NAMES).or_default(), name.as_bytes());
-            if ty.is_integer()
-                || matches!(ty.tp, tp::FLOAT | tp::DOUBLE | tp::NEW_DECIMAL | tp::YEAR)
-            {
-                signs.push(ty.is_unsigned() || ty.tp == tp::YEAR);
-            } else if matches!(ty.tp, tp::ENUM | tp::SET) {
-                collations.push(format.collation);
-                let values = fields
-                    .entry(if ty.tp == tp::SET { SET_VALUES } else { ENUM_VALUES })
-                    .or_default();
-                put_length(values, ty.elems.len());
-                ty.elems
-                    .iter()
-                    .for_each(|value| put_counted(values, &format.text(value.as_bytes()).0));
-            } else if matches!(format.code, tp::VARCHAR | tp::STRING | tp::BLOB) {
-                put_length(fields.entry(CHARSETS).or_default(), format.collation);
-            }
-        }
-        let exceptions = collations
-            .iter()
-            .enumerate()
-            .filter(|(_, collation)| Some(*collation) != collations.first());
-        for number in collations
-            .first()
-            .copied()
-            .into_iter()
-            .chain(exceptions.flat_map(|(index, collation)| [index, *collation]))
-        {
-            put_length(fields.entry(ENUM_AND_SET_CHARSETS).or_default(), number);
-        }
-        // These have the highest bit of each byte first.
-        for (field, bits) in [(SIGNEDNESS, signs), (VISIBILITY, vec![true; stored.len()])] {
-            let bytes = fields.entry(field).or_default();
-            put_bits(bytes, bits);
-            bytes.iter_mut().for_each(|byte| *byte = byte.reverse_bits());
-        }
-        let key = table.row_key().map(|key| key.columns.as_slice()).unwrap_or_default();
-        let has_prefix = key.iter().any(|part| part.prefix.is_some());
-        for part in key {
-            let out = fields
-                .entry(if has_prefix { PRIMARY_KEY_WITH_PREFIXES } else { PRIMARY_KEY })
-                .or_default();
-            put_length(out, stored.partition_point(|column| column.offset < part.offset));
-            if has_prefix {
-                put_length(out, part.prefix.unwrap_or(0) as usize);
-            }
-        }
+        let fields = optional_metadata(table, &stored, &columns);
         for (field, bytes) in fields.iter().filter(|(_, bytes)| !bytes.is_empty()) {
             body.push(*field);
             put_counted(&mut body, bytes);
@@ -146,12 +159,17 @@ impl TableMap {
         }
     }
 
-    /// Appends the values that a row has. With `may_change`, it replaces characters that a column
-    /// cannot hold.
+    /// Appends the values that a row has. With `replace_unstorable_chars`, it replaces characters
+    /// that a column cannot hold.
     ///
     /// # Errors
     /// The position of a column that cannot hold its value.
-    pub fn put_row(&self, out: &mut Vec<u8>, row: &Row, may_change: bool) -> Result<(), usize> {
+    pub fn put_row(
+        &self,
+        out: &mut Vec<u8>,
+        row: &Row,
+        replace_unstorable_chars: bool,
+    ) -> Result<(), usize> {
         let values = || {
             self.columns
                 .iter()
@@ -160,7 +178,7 @@ impl TableMap {
         put_bits(out, values().map(|(.., value)| matches!(value, Value::Null)));
         let mut values = values().filter(|(.., value)| !matches!(value, Value::Null));
         values.try_for_each(|(offset, format, value)| {
-            format.put(out, value, may_change).ok_or(offset)
+            format.put(out, value, replace_unstorable_chars).ok_or(offset)
         })
     }
 }

@@ -11,7 +11,9 @@ use std::time::Duration;
 
 use binlog_types::CommitTs;
 
-use super::event::{self, CHECKSUM_LEN, HEADER_LEN, Header, MAGIC, MAX_EVENT_LEN, Query, kind};
+use super::event::{
+    self, CHECKSUM_LEN, GroupFormat, HEADER_LEN, Header, MAGIC, MAX_EVENT_LEN, Query, kind,
+};
 use super::gtid::{Gtid, GtidSet, Uuid};
 use super::reader::{FileReader, Point, Position, file_name, file_numbers};
 use crate::append_file::{AppendFile, delete_if_old, repair_end};
@@ -32,8 +34,16 @@ pub struct Writer {
     body: Vec<u8>,
 }
 
-/// Reads a file up to its end or its first damage. Returns the end of its groups, and their number.
-fn scan(dir: &Path, file: u64, last: &mut LastRecords) -> io::Result<(Point, u64)> {
+/// The complete groups of a file.
+#[derive(Default)]
+struct ScannedFile {
+    /// The end of the last complete group.
+    end: Point,
+    groups: u64,
+}
+
+/// Reads a file up to its end or its first corrupt event, and adds each group to `last`.
+fn scan(dir: &Path, file: u64, last: &mut LastRecords) -> io::Result<ScannedFile> {
     let (mut reader, mut end) =
         FileReader::at_first_group(dir, file, Position::start_of(u64::MAX))?;
     let mut groups = 0;
@@ -41,7 +51,7 @@ fn scan(dir: &Path, file: u64, last: &mut LastRecords) -> io::Result<(Point, u64
         match reader.next_group(&mut end) {
             Ok(true) => last.add(LastRecords { commit_ts: end.commit_ts, count: 1 }),
             Err(error) if error.kind() != io::ErrorKind::InvalidData => return Err(error),
-            _ => return Ok((end, groups)),
+            _ => return Ok(ScannedFile { end, groups }),
         }
         groups += 1;
     }
@@ -52,12 +62,12 @@ fn create_file(
     options: &WriterOptions,
     server_id: u32,
     file: u64,
-    earlier: &GtidSet,
+    previous_gtids: &GtidSet,
 ) -> io::Result<AppendFile> {
     const IGNORABLE: u16 = 0x80;
     let mut bytes = MAGIC.to_vec();
     let mut gtids = Vec::new();
-    earlier.encode(&mut gtids);
+    previous_gtids.encode(&mut gtids);
     for (kind, flags, body) in [
         (kind::FORMAT_DESCRIPTION, 0, event::format_description()),
         (kind::PREVIOUS_GTIDS, IGNORABLE, gtids),
@@ -81,7 +91,7 @@ impl Writer {
         let mut files = file_numbers(&options.dir)?;
         let mut existing = LastRecords::default();
         let last = files.pop().map(|file| scan(&options.dir, file, &mut existing)).transpose()?;
-        let (mut end, groups_in_file) = last.unwrap_or_default();
+        let ScannedFile { mut end, groups: groups_in_file } = last.unwrap_or_default();
         if end.position < synced {
             return Err(io::Error::other(format!(
                 "the files were synced up to {synced}, but are intact only up to {}. Move them \
@@ -89,16 +99,15 @@ impl Writer {
                 end.position
             )));
         }
-        if let Some(file) = files.pop().filter(|_| groups_in_file == 0) {
-            end.commit_ts = scan(&options.dir, file, &mut existing)?.0.commit_ts;
+        if groups_in_file == 0
+            && let Some(file) = files.pop()
+        {
+            end.commit_ts = scan(&options.dir, file, &mut existing)?.end.commit_ts;
         }
         let path = options.dir.join(file_name(end.position.file));
         let file = OpenOptions::new().write(true).open(&path)?;
-        repair_end(
-            &file,
-            &path,
-            (file.metadata()?.len() > end.position.offset).then_some(end.position.offset),
-        )?;
+        let has_torn_end = file.metadata()?.len() > end.position.offset;
+        repair_end(&file, &path, has_torn_end.then_some(end.position.offset))?;
         Ok(Writer {
             options,
             server_id,
@@ -124,26 +133,29 @@ impl Writer {
         query: Query<'_>,
         changes_rows: bool,
     ) -> io::Result<()> {
-        self.begin_group(uuid, commit_ts, true)?;
+        self.begin_group(uuid, commit_ts, GroupFormat::Statement)?;
         if !changes_rows {
-            self.build(kind::QUERY, |body| query.put(body, Some(commit_ts)))?;
+            self.add_with(kind::QUERY, |body| query.put(body, Some(commit_ts)))?;
             return self.end_group();
         }
         for query in [Query { sql: "BEGIN", ..query }, query] {
-            self.build(kind::QUERY, |body| query.put(body, None))?;
+            self.add_with(kind::QUERY, |body| query.put(body, None))?;
         }
         self.commit()
     }
 
     /// Begins a transaction.
     pub fn begin(&mut self, uuid: Uuid, commit_ts: CommitTs) -> io::Result<()> {
-        self.begin_group(uuid, commit_ts, false)?;
-        self.build(kind::QUERY, |body| Query { sql: "BEGIN", ..Query::default() }.put(body, None))
+        self.begin_group(uuid, commit_ts, GroupFormat::Rows)?;
+        self.add_with(kind::QUERY, |body| {
+            Query { sql: "BEGIN", ..Query::default() }.put(body, None)
+        })
     }
 
     /// Adds an event to the transaction.
     pub fn add(&mut self, kind: u8, body: &[u8]) -> io::Result<()> {
-        self.group.map_or(Ok(()), |(_, commit_ts)| self.append(kind, commit_ts, body))
+        let Some((_, commit_ts)) = self.group else { return Ok(()) };
+        self.append(kind, commit_ts, body)
     }
 
     /// Ends the transaction.
@@ -156,7 +168,7 @@ impl Writer {
     /// Makes all whole groups durable. No further group may have a commit_ts at or below
     /// `complete_through`.
     pub fn sync(&mut self, complete_through: CommitTs) -> io::Result<()> {
-        self.rotate(complete_through)?;
+        self.rotate_if_full(complete_through)?;
         self.file.sync()
     }
 
@@ -182,17 +194,17 @@ impl Writer {
         &mut self,
         uuid: Uuid,
         commit_ts: CommitTs,
-        has_statement: bool,
+        format: GroupFormat,
     ) -> io::Result<()> {
-        if self.existing.has_next(commit_ts) {
+        if self.existing.skip_if_written(commit_ts) {
             return Ok(());
         }
-        self.rotate(commit_ts.ts().prev().into())?;
+        self.rotate_if_full(commit_ts.ts().prev().into())?;
         let gtid = self.end.gtids.next(uuid);
-        let earlier = self.groups_in_file;
+        let earlier_groups = self.groups_in_file;
         self.group = Some((gtid, commit_ts));
-        self.build(kind::GTID, |body| {
-            event::put_gtid(body, gtid, earlier, commit_ts, has_statement)
+        self.add_with(kind::GTID, |body| {
+            event::put_gtid(body, gtid, earlier_groups, commit_ts, format)
         })
     }
 
@@ -206,9 +218,9 @@ impl Writer {
     }
 
     /// Begins the next file if this one is full. The groups of one commit_ts stay in one file.
-    fn rotate(&mut self, complete_through: CommitTs) -> io::Result<()> {
+    fn rotate_if_full(&mut self, complete_through: CommitTs) -> io::Result<()> {
         let is_full =
-            self.groups_in_file > 0 && self.file.complete() >= self.options.max_file_bytes;
+            self.groups_in_file > 0 && self.file.complete_len() >= self.options.max_file_bytes;
         if !is_full || self.group.is_some() || self.end.commit_ts > complete_through {
             return Ok(());
         }
@@ -226,11 +238,13 @@ impl Writer {
         Ok(())
     }
 
-    fn build(&mut self, kind: u8, write: impl FnOnce(&mut Vec<u8>)) -> io::Result<()> {
+    fn add_with(&mut self, kind: u8, write: impl FnOnce(&mut Vec<u8>)) -> io::Result<()> {
         let mut body = std::mem::take(&mut self.body);
         body.clear();
         write(&mut body);
-        self.add(kind, &body).map(|()| self.body = body)
+        self.add(kind, &body)?;
+        self.body = body;
+        Ok(())
     }
 
     fn append(&mut self, kind: u8, commit_ts: CommitTs, body: &[u8]) -> io::Result<()> {

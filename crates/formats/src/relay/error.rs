@@ -45,7 +45,10 @@ pub enum Error {
         through: CommitTs,
     },
     /// A record has the right checksum, but is no message of a relay log.
-    #[error("{} has a record at commit_ts {commit_ts} that does not belong in a relay log: {why}", path.display())]
+    #[error(
+        "{} has a record at commit_ts {commit_ts} that does not belong in a relay log: {why}",
+        path.display()
+    )]
     Unreadable {
         /// The file.
         path: PathBuf,

@@ -84,15 +84,15 @@ impl OpenLog {
         let end = log.find_end()?;
         log.last_complete = end.commit_ts;
         // If the original has written to the log since, the coverage is out of date.
-        match coverage.filter(|_| end.is_ours) {
-            Some(coverage) => {
+        match coverage {
+            Some(coverage) if end.is_ours => {
                 let lacks_tail = coverage.last_record > end.commit_ts.max(coverage.after);
                 let through =
                     if lacks_tail { end.commit_ts } else { coverage.through.max(end.commit_ts) };
                 log.range = Range { after: coverage.after.min(through), through };
                 log.cluster = Some(coverage.cluster);
             }
-            None => log.range = Range { after: log.before_first_record()?, through: end.commit_ts },
+            _ => log.range = Range { after: log.before_first_record()?, through: end.commit_ts },
         }
         Ok(log)
     }

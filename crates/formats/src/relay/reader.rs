@@ -46,7 +46,7 @@ pub struct Reader {
     next_file: u64,
     file: Option<(PathBuf, CheckedRecords)>,
     /// The place after the record that is being read.
-    record: Option<Bookmark>,
+    record_end: Option<Bookmark>,
     /// Whether the last message says that the next record has the same commit_ts.
     is_continued: bool,
     /// The end of the last commit_ts that is read completely.
@@ -86,7 +86,7 @@ impl Reader {
             files: files.into_iter(),
             next_file: from.file,
             file: None,
-            record: None,
+            record_end: None,
             is_continued: false,
             complete: from,
             through,
@@ -145,7 +145,7 @@ impl Reader {
     /// As [`Reader::next_events`].
     pub fn next_message(&mut self) -> Result<Option<Binlog>, Error> {
         loop {
-            if let (Some(end), Some((_, records))) = (self.record, &mut self.file) {
+            if let (Some(end), Some((_, records))) = (self.record_end, &mut self.file) {
                 match read_message(records.payload()) {
                     Ok(Some(message)) => {
                         self.is_continued = message.is_continued;
@@ -156,9 +156,9 @@ impl Reader {
                     Err(error) => return Err(self.unreadable(error.to_string())),
                 }
             }
-            self.record =
+            self.record_end =
                 if self.complete.commit_ts < self.through { self.next_record()? } else { None };
-            if self.record.is_none() {
+            if self.record_end.is_none() {
                 if self.through < CommitTs::MAX && self.complete.commit_ts < self.through {
                     let path = self.dir.clone();
                     let offset = self.complete.offset;
@@ -231,7 +231,11 @@ impl Reader {
 
     fn unreadable(&self, why: String) -> Error {
         let path = self.file.as_ref().map_or(&self.dir, |(path, _)| path).clone();
-        Error::Unreadable { path, commit_ts: self.record.unwrap_or(self.complete).commit_ts, why }
+        Error::Unreadable {
+            path,
+            commit_ts: self.record_end.unwrap_or(self.complete).commit_ts,
+            why,
+        }
     }
 }
 
