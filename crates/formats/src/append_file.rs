@@ -1,5 +1,5 @@
-//! What all binlog files share, whatever their format: appending, syncing, cutting a torn end, and
-//! the retention.
+//! File operations that all binlog formats share: buffered appends, syncs, truncating a torn end,
+//! and deleting old files.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -9,14 +9,14 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use binlog_types::ClockHandle;
 
-/// The buffer is written when it has this size.
+/// The buffer is flushed when it reaches this size.
 const BUFFER_BYTES: usize = 1 << 20;
 
 /// A file that grows by whole records. A record can be larger than memory.
 #[derive(Debug)]
 pub(crate) struct AppendFile {
     file: File,
-    /// The bytes after the first `written` bytes of the file.
+    /// Appended bytes that are not in the file yet. They belong at the offset `written_len`.
     buffer: Vec<u8>,
     written_len: u64,
     synced_len: u64,
@@ -43,18 +43,20 @@ impl AppendFile {
         self.complete_len
     }
 
+    /// The offset after the last appended byte, including the unfinished record.
     pub(crate) fn end(&self) -> u64 {
         self.written_len + self.buffer.len() as u64
     }
 
-    /// Lets `append` add bytes to the unfinished record.
+    /// Adds bytes to the unfinished record. The callback appends them to the write buffer.
     pub(crate) fn add(&mut self, append: impl FnOnce(&mut Vec<u8>)) -> io::Result<()> {
         append(&mut self.buffer);
         let is_large = self.end() - self.complete_len >= BUFFER_BYTES as u64;
         if is_large { self.flush_to(self.end()) } else { Ok(()) }
     }
 
-    /// Replaces bytes at an offset in the unfinished record. They reach the file after all others.
+    /// Overwrites bytes at `offset`, counted from the start of the unfinished record. If that part
+    /// is already flushed, flushes the rest of the record first.
     pub(crate) fn overwrite(&mut self, offset: usize, bytes: &[u8]) -> io::Result<()> {
         let offset = self.complete_len + offset as u64;
         if let Some(at) = offset.checked_sub(self.written_len) {
@@ -75,8 +77,8 @@ impl AppendFile {
     pub(crate) fn sync(&mut self) -> io::Result<()> {
         if self.synced_len < self.complete_len {
             self.flush_to(self.complete_len)?;
-            // After a failed sync, Linux keeps the bytes in memory but never writes them. The next
-            // start must not find them.
+            // After a failed sync, Linux keeps the bytes in memory but never writes them. Truncate
+            // them, or the next start would take them for durable.
             if let Err(error) = self.file.sync_data() {
                 let _ = self.file.set_len(self.synced_len);
                 return Err(error);
@@ -105,7 +107,7 @@ impl AppendFile {
     }
 }
 
-/// Cuts off what a crash has left behind, if anything, and makes the rest durable.
+/// Truncates the file at `cut_at`, if given, to remove a torn write. Then syncs the file.
 pub(crate) fn repair_end(file: &File, path: &Path, cut_at: Option<u64>) -> io::Result<()> {
     if let Some(offset) = cut_at {
         tracing::warn!(

@@ -11,8 +11,8 @@ use crate::backup::full_backup::{Backup, BackupKind, TableName, checked_tso};
 
 /// The size limit for a metadata file. Even a backup with millions of tables stays below it.
 const MAX_META_BYTES: u64 = 2 << 30;
-/// The field of `BackupMeta` that lists the data files. In a `MetaFile`, it has raw ranges, which
-/// are not needed either.
+/// The field of `BackupMeta` that lists the data files. The reader drops it. In a `MetaFile`, the
+/// same field number holds raw ranges, which are not needed either.
 const FILES_FIELD: u64 = 4;
 /// The most metadata files that are read for the list of tables.
 const MAX_META_FILES: usize = 1000;
@@ -75,8 +75,8 @@ pub(crate) fn read(file: &Location) -> Result<Backup, String> {
     parse(&read_without_file_list(file).map_err(|e| e.to_string())?, &file.directory())
 }
 
-/// Reads a metadata file without the fields that list data files, which take most of its size. In a
-/// file that is no protocol buffer, the result ends early, and cannot be decoded.
+/// Reads a metadata file without the fields that list data files, which take most of its size. If
+/// the file is not protobuf, reading stops early, and decoding the result fails.
 fn read_without_file_list(file: &Location) -> io::Result<Vec<u8>> {
     let mut content = file.open()?;
     let mut bytes = Vec::new();
@@ -91,6 +91,7 @@ fn read_without_file_list(file: &Location) -> io::Result<Vec<u8>> {
     loop {
         let start = bytes.len();
         let Some(key) = copy_varint(&mut content, &mut bytes)? else { return Ok(bytes) };
+        // A protobuf key is a field number and a wire type.
         let length = match (key >> 3, key & 7) {
             (1.., 0) => copy_varint(&mut content, &mut bytes)?.map(|_| 0),
             (1.., 1) => Some(8),
@@ -106,7 +107,7 @@ fn read_without_file_list(file: &Location) -> io::Result<Vec<u8>> {
     }
 }
 
-/// Copies a variable-length number, and returns it. `None`: there is no whole one.
+/// Copies a varint to `out`, and returns its value. Returns `None` if it is truncated or too long.
 fn copy_varint(content: &mut impl io::BufRead, out: &mut Vec<u8>) -> io::Result<Option<u64>> {
     let mut byte = [0];
     let next_byte = || -> io::Result<u8> {

@@ -50,7 +50,7 @@ pub(crate) fn open(
     Ok(BufReader::with_capacity(BUFFER_BYTES, plain))
 }
 
-/// Says in plain words that a compressed file is not whole.
+/// Wraps a decompressor, and gives its error for a truncated file a clear message.
 struct ExplainTruncation<R>(R);
 
 impl<R: Read> Read for ExplainTruncation<R> {

@@ -37,7 +37,7 @@ pub(crate) struct FileChecksum {
 }
 
 impl Checksums {
-    /// Reads the file of a backup. None: the backup has none.
+    /// Reads `checksums.json` from `dir`. Returns `None` if the backup has no such file.
     pub(crate) fn read(dir: &Location) -> Result<Option<Self>, Error> {
         let file = dir.join(FILE_NAME);
         let mut content = match file.open() {

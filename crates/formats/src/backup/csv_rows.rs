@@ -68,7 +68,8 @@ impl CsvRows {
         let mut is_quoted = false;
         let mut is_empty_line = true;
         let mut row_bytes = 0;
-        // The start of the value as the file has it. Only a value without quotes can be NULL.
+        // The first bytes of the value, with quotes and escapes. They are compared with the NULL
+        // marker, so a quoted value is never NULL.
         let mut raw_prefix = Vec::new();
         let null = self.form.null_word().to_vec();
         loop {

@@ -1,4 +1,4 @@
-//! The errors of this crate.
+//! Why a backup cannot be read.
 
 use std::path::PathBuf;
 
@@ -35,7 +35,7 @@ impl Error {
         Error::Invalid { path: location.path().to_owned(), why: why.into() }
     }
 
-    /// For `map_err`.
+    /// Returns a closure for `map_err` that wraps an I/O error in [`Error::Read`].
     pub(crate) fn reading(location: &Location) -> impl Fn(std::io::Error) -> Self {
         move |source| Error::Read { path: location.path().to_owned(), source }
     }

@@ -61,7 +61,7 @@ pub struct OtherObject {
     pub name: String,
     /// The CREATE statement.
     pub statement: String,
-    /// Whether it is a sequence. Create these before the tables.
+    /// Whether it is a sequence. Create sequences before the tables.
     pub is_sequence: bool,
     /// The last value that a sequence has handed out, if the backup has it.
     pub last_value: Option<i64>,
@@ -285,9 +285,9 @@ fn table_of<'a>(
     tables.get_mut(name)
 }
 
-/// Whether a file of an unknown kind is named like rows of one of the tables, as
-/// `shop.orders.000000000.parquet` is. A file that belongs to a known one, such as
-/// `shop.orders.sql.md5`, is not.
+/// Whether a file of an unknown kind is named like a data file of one of the tables, such as
+/// `shop.orders.000000000.parquet`. A companion of a known file, such as `shop.orders.sql.md5`,
+/// does not count.
 fn may_have_rows(name: &str, tables: &BTreeMap<String, BackupTable>) -> bool {
     let mut stems = name.match_indices('.').filter_map(|(dot, _)| name.get(..dot));
     !stems.clone().any(|stem| matches!(file_name::parse(stem), Ok(Some(_))))

@@ -1,9 +1,9 @@
-//! How the files of a dump write backslashes and NULL. Dumpling has options for both, and does not
-//! record them.
+//! Detects how the files of a dump write backslashes and NULL. Dumpling has options for both, and
+//! does not record them.
 //!
-//! Its default form never has a raw line end or a doubled quote in a string, and has only a few
-//! escapes. In CSV it quotes everything except numbers and NULL. See `escapeSQL` and `escapeCSV` in
-//! <https://github.com/pingcap/tidb/blob/v6.5.0/dumpling/export/sql_type.go>.
+//! By default, Dumpling never writes a raw newline or a doubled quote in a string, and uses only a
+//! few escapes. In CSV it quotes everything except numbers and NULL. See `escapeSQL` and
+//! `escapeCSV` in <https://github.com/pingcap/tidb/blob/v6.5.0/dumpling/export/sql_type.go>.
 
 use std::collections::BTreeSet;
 use std::io::{self, BufRead, Read as _};
@@ -17,7 +17,7 @@ use crate::backup::files::DataFile;
 /// TiDB's largest row has 120 MiB, and takes twice that in hexadecimal digits.
 const DEFAULT_MAX_ROW_BYTES: usize = 256 << 20;
 const DEFAULT_NULL: &[u8] = b"\\N";
-/// A longer value without quotes is no word for NULL.
+/// The maximum length of a NULL marker.
 const MAX_NULL_BYTES: usize = 64;
 // The characters that Dumpling writes after a backslash.
 const CSV_ESCAPES: &[u8] = b"0rn\\\"";
@@ -40,18 +40,18 @@ impl Default for DumpForm {
     }
 }
 
-/// What the files have shown so far.
+/// What the files that were read so far reveal about the dump's form.
 #[derive(Debug, Default)]
 struct Evidence {
     has_escapes: Option<bool>,
-    /// The first few values of CSV files that have no quotes and are no numbers.
+    /// Unquoted CSV values that are not numbers: the first two, and any usual NULL marker.
     null_candidates: BTreeSet<Vec<u8>>,
     has_quotes: bool,
 }
 
 impl DumpForm {
-    /// Finds what is not known yet, and reads the files as far as that takes. Adds the bytes that
-    /// it reads to `bytes_read`.
+    /// Detects `has_escapes` and `null` where they are `None`. Reads only as much of the files as
+    /// it needs, and adds that amount to `bytes_read`.
     ///
     /// # Errors
     /// If a file cannot be read, or if the files do not tell how they write NULL.
@@ -106,7 +106,7 @@ impl Evidence {
         self.has_escapes.is_some() && (!needs_null || self.null_candidates.contains(DEFAULT_NULL))
     }
 
-    /// The word for NULL. `None`: the files are ambiguous.
+    /// Chooses the NULL marker. Returns `None` if the files are ambiguous.
     fn null(&self) -> Option<Vec<u8>> {
         let may_be_null = |word: &Vec<u8>| word.is_empty() || word.eq_ignore_ascii_case(b"null");
         if self.null_candidates.contains(DEFAULT_NULL) {
@@ -170,7 +170,8 @@ impl Evidence {
         Ok(())
     }
 
-    /// Reads a string after its opening quote.
+    /// Reads a string after its opening quote, and notes whether it proves or rules out backslash
+    /// escapes. `escapes` lists the characters that may follow a backslash.
     fn read_string(
         &mut self,
         bytes: &mut Bytes<impl Iterator<Item = io::Result<u8>>>,
@@ -214,7 +215,7 @@ fn take(bytes: &mut Bytes<impl Iterator<Item = io::Result<u8>>>, wanted: u8) -> 
     bytes.next_if(|byte| byte.as_ref().is_ok_and(|byte| *byte == wanted)).is_some()
 }
 
-/// Skips the bytes up to and with `end`, which has one or two.
+/// Skips past the next occurrence of `end`, which must be one or two bytes long.
 fn skip_through(
     bytes: &mut Bytes<impl Iterator<Item = io::Result<u8>>>,
     end: &[u8],

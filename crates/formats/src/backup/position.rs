@@ -29,8 +29,8 @@ impl Backup {
         Self::read_with_tso(path, None)
     }
 
-    /// Like [`Backup::read`]. A dump whose metadata has no TSO gets the one that the user has
-    /// `given`.
+    /// Like [`Backup::read`]. If the metadata of a dump has no TSO, uses `given`, which comes from
+    /// the user.
     ///
     /// # Errors
     /// As [`Backup::read`].

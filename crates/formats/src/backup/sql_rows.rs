@@ -209,7 +209,8 @@ impl SqlRows {
                 Some(b'\\') => {
                     out.extend(self.take()?);
                     if quote != b'`' {
-                        // The server always reads escapes.
+                        // The server treats every backslash as an escape. So double the backslash
+                        // if the dump has no escapes.
                         out.extend(if self.form.escapes() { self.take()? } else { Some(b'\\') });
                     }
                 }

@@ -14,11 +14,11 @@ use binlog_types::{ClockHandle, CommitTs};
 use crate::files::uploader::{OldObjects, Uploader};
 use crate::files::{Error, Writer, WriterOptions, upload_dir};
 
-/// With this many closed files on the disk, the caller should append no more.
+/// The backpressure limit: how many closed files may wait for their upload.
 const MAX_WAITING_FILES: usize = 4;
 /// How long a writer that stops waits for the last uploads.
 const LAST_UPLOADS_TIMEOUT: Duration = Duration::from_secs(12);
-/// How long it then waits for the release of its lock.
+/// How long a writer that stops waits for the release of its lock.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Where and when a [`BucketWriter`] uploads.
@@ -41,7 +41,7 @@ pub struct BucketWriter {
     uploader: Uploader,
     options: UploadOptions,
     clock: ClockHandle,
-    /// `None`: the current file is empty.
+    /// The first record of the current file, or `None` while the file is empty.
     first_record: Option<FirstRecord>,
     /// The commit_ts of the last event.
     last_commit_ts: CommitTs,
@@ -52,13 +52,13 @@ pub struct BucketWriter {
 #[derive(Clone, Copy, Debug)]
 struct FirstRecord {
     commit_ts: CommitTs,
-    /// By the monotonic clock.
+    /// A reading of the monotonic clock.
     written_at: Duration,
 }
 
 impl BucketWriter {
-    /// Locks the prefix, and continues after its last object. The directory of `spool` is for this
-    /// writer alone. Its `max_file_bytes` is not used.
+    /// Locks the prefix, and continues after its last object. Nothing else may use `spool.dir`.
+    /// `spool.max_file_bytes` is ignored.
     ///
     /// # Errors
     /// When another writer has the lock, or the bucket or the directory cannot be read or written.
@@ -105,7 +105,7 @@ impl BucketWriter {
         self.writer.last_existing()
     }
 
-    /// Whether the caller should append more now. It should not while the uploads are far behind.
+    /// Whether the caller should append more events. False while the uploads are far behind.
     pub fn has_room(&self) -> bool {
         self.uploader.waiting() < MAX_WAITING_FILES
     }
@@ -127,9 +127,10 @@ impl BucketWriter {
         Ok(())
     }
 
-    /// Says that no further event has a commit_ts at or below `complete_through`. Returns a number:
-    /// these events are in the bucket as soon as [`BucketWriter::uploaded`] reaches it. Call this
-    /// regularly, because it closes an old file.
+    /// Declares that no further event has a commit_ts at or below `complete_through`. Returns the
+    /// count that [`BucketWriter::uploaded`] must reach until all these events are in the bucket.
+    ///
+    /// Call this regularly, because it also closes a file that has reached its maximum age.
     ///
     /// # Errors
     /// When the local file cannot be written, or an upload has failed for good.
@@ -188,6 +189,7 @@ impl BucketWriter {
         self.writer.close()
     }
 
+    /// Whether the current file is large or old enough for its upload.
     fn is_due(&self) -> bool {
         self.first_record.is_some_and(|first| {
             self.writer.file_bytes() >= self.options.object_bytes

@@ -30,7 +30,7 @@ pub enum CheckedRecord {
     },
 }
 
-/// Reads a file at an offset of its own.
+/// A reader with its own offset, so that several readers can share one file handle.
 #[derive(Debug)]
 struct SharedFile {
     file: Arc<File>,
@@ -61,7 +61,7 @@ impl Seek for SharedFile {
 /// memory.
 #[derive(Debug)]
 pub struct CheckedRecords {
-    /// Its limit is the unread rest of the current payload.
+    /// The file reader, limited to the unread rest of the current payload.
     payload: Take<BufReader<SharedFile>>,
     payload_end: u64,
     next_offset: u64,

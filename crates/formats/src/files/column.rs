@@ -59,7 +59,7 @@ pub(crate) enum ValueFormat {
 }
 
 impl ValueFormat {
-    /// The form for a TIMESTAMP whose UTC offset the file tells, in seconds.
+    /// The format for a TIMESTAMP that is stored with its UTC offset, given in seconds.
     pub(crate) fn at_utc_offset(seconds: i32) -> Result<Self, String> {
         Ok(ValueFormat::Typed(
             Offset::from_seconds(seconds).map_err(|e| e.to_string())?.to_time_zone(),
@@ -111,8 +111,8 @@ impl ValueFormat {
     }
 }
 
-/// Gives a value of a file the form that it has in events from a pump. This needs the column's
-/// whole definition.
+/// Converts a value from a file to the type that it has in events from a pump. This needs the
+/// column's whole definition.
 pub(crate) fn to_column_type(value: Value, column: &Column) -> Result<Value, String> {
     let ty = &column.ty;
     Ok(match value {
@@ -137,8 +137,8 @@ pub(crate) fn to_column_type(value: Value, column: &Column) -> Result<Value, Str
     })
 }
 
-/// Whether rows have no value for the column. The files have NULL there, or a value that the Go
-/// version has computed.
+/// Whether the column is a virtual generated one, for which events have no value. The files have
+/// NULL there, or a value that the Go version has computed.
 pub(crate) fn is_virtual(column: &Column) -> bool {
     column.is_generated() && !column.generated_stored
 }

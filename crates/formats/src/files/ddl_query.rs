@@ -27,7 +27,7 @@ pub struct DdlText<'a> {
     pub query: String,
 }
 
-/// Returns the text. None: the Go version must not execute the DDL.
+/// Returns the DDL's text, or `None` if the Go version must not execute the DDL.
 pub fn ddl_text(ddl: &Ddl) -> Option<DdlText<'_>> {
     // A DDL that was skipped or filtered has no changes. The real DDL of an early index drop
     // follows later.
@@ -36,7 +36,7 @@ pub fn ddl_text(ddl: &Ddl) -> Option<DdlText<'_>> {
     }
     let drops_database =
         ddl.changes.iter().any(|change| matches!(change, SchemaChange::DropDatabase { .. }));
-    // TiDB's job has the name in lower case.
+    // TiDB's job has the database name in lower case. Take the real spelling from the changes.
     let is_default =
         |(database, _): &(&str, &str)| database.to_lowercase() == ddl.schema.to_lowercase();
     let (database, table) =
@@ -48,7 +48,8 @@ pub fn ddl_text(ddl: &Ddl) -> Option<DdlText<'_>> {
     Some(DdlText { database, table, query })
 }
 
-/// Replaces a DROP DATABASE if the filter selects only some of its tables. The others must stay.
+/// Builds a DROP TABLE in place of a DROP DATABASE, for a filter that selects only some tables of
+/// the database. The other tables must stay.
 fn drop_selected_tables(changes: &[SchemaChange]) -> Option<String> {
     let name = |change: &SchemaChange| match change {
         SchemaChange::DropTable(dropped) if dropped.table.kind == TableKind::Table => {

@@ -96,7 +96,7 @@ impl Decoder {
         self.tables.clear();
     }
 
-    /// Converts a record. It has one event, unless early index drops come before it.
+    /// Converts a record to its event, preceded by any early index drops that the record carries.
     ///
     /// # Errors
     /// [`Error::Unreadable`].

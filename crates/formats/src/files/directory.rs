@@ -107,8 +107,8 @@ impl Archive {
 
     /// Returns a reader for the records of `range`. It opens only files that may have such records.
     pub fn records(&self, range: Range) -> Records {
-        // Nothing tells the commit_ts of a corrupt record, so it may belong to any range that ends
-        // after the file before.
+        // A corrupt record has an unknown commit_ts. So a file that begins with one may belong to
+        // any range that ends after the previous file.
         let is_corrupt = |f: &FileInfo| self.corrupt_starts.contains(&f.name.index);
         let nonempty_files: Vec<&FileInfo> =
             self.files.iter().filter(|f| f.first.is_some() || is_corrupt(f)).collect();

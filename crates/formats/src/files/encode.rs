@@ -46,12 +46,12 @@ pub(crate) enum NextRecord {
 pub(crate) struct Encoder {
     /// The time zone in which TIMESTAMPs are written.
     zone: TimeZone,
-    /// The tables that the file with the number `file_index` has defined.
+    /// The tables whose definitions are already in the current file, number `file_index`.
     layouts: HashMap<TableId, Layout>,
     file_index: u64,
-    /// The early index drops for the next record. They get no record of their own, because a
-    /// restarted drainer may produce other ones, and the writer recognises the records that it has
-    /// written by counting them.
+    /// The early index drops that the next record will carry. They get no record of their own,
+    /// because a restarted drainer may produce different ones. That would break the writer, which
+    /// counts records to skip those that it has already written.
     early_index_drops: Vec<DdlDetails>,
 }
 
@@ -69,7 +69,7 @@ impl Encoder {
         Encoder { zone, layouts: HashMap::new(), file_index: 0, early_index_drops: Vec::new() }
     }
 
-    /// Defines each table again before its next row.
+    /// Clears the layouts, so that each table's definition is written again before its next row.
     pub(crate) fn forget_tables(&mut self) {
         self.layouts.clear();
     }
@@ -145,8 +145,8 @@ impl Encoder {
         row_bytes
     }
 
-    /// Appends the note that the next record has the same commit_ts, and whether it continues this
-    /// transaction.
+    /// Appends the flag that the next record has the same commit_ts. A second flag says whether
+    /// that record continues this transaction.
     pub(crate) fn put_continuation(next: NextRecord, out: &mut Vec<u8>) {
         let is_continued = next == NextRecord::SameTransaction;
         let details =
@@ -261,8 +261,8 @@ fn put_value(
     put_nested(fields.value, out, |out| datum.encode(out));
 }
 
-/// Converts a TIMESTAMP from UTC. Returns it with the zone's offset in seconds. None: it stays as
-/// it is.
+/// Converts a TIMESTAMP from UTC to `zone`. Returns the local time and the zone's offset in
+/// seconds. Returns `None` if the offset is 0 or the value cannot be converted.
 pub fn in_zone(packed: u64, zone: &TimeZone) -> Option<(PackedTime, i32)> {
     let utc = PackedTime::unpack(packed).ok()?;
     let seconds = utc.seconds()?;

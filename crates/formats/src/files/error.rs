@@ -1,4 +1,4 @@
-//! The errors of this crate.
+//! Why binlog files cannot be read or written.
 
 use std::path::{Path, PathBuf};
 
@@ -42,7 +42,7 @@ pub enum Error {
         /// The object.
         url: String,
     },
-    /// A few rows are larger than a record can be.
+    /// The rows that are encoded in one step exceed the size limit of a record.
     #[error(
         "the rows of the transaction at commit_ts {commit_ts} are too large for a record of 2 GiB"
     )]
@@ -112,7 +112,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// For `map_err`.
+    /// Returns a closure for `map_err` that wraps an I/O error in [`Error::Write`].
     pub(crate) fn writing(path: &Path) -> impl FnOnce(std::io::Error) -> Self {
         move |cause| Error::Write { path: path.to_owned(), cause }
     }

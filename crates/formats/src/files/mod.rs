@@ -9,8 +9,13 @@
 //! ```
 //!
 //! A payload is a `pb_binlog.Binlog`: the row changes of a transaction, or the text of a DDL. Each
-//! row has its column names and types. The files have no cluster id. Only those of our drainer have
-//! table definitions.
+//! row has its column names and types. The files have no cluster id. Only the files of our drainer
+//! have table definitions.
+//!
+//! To write, `encode.rs` turns events into payloads, and `record_file.rs` frames them. `tail.rs`
+//! finds where to continue after a crash, and `uploader.rs` moves closed files to a bucket. To
+//! read, `byte_stream.rs` decompresses a file, `record.rs` verifies its records, `splitter.rs` cuts
+//! large ones into parts, and `decode.rs` turns the parts into events.
 //!
 //! - [`Writer`] appends events to the files of a directory, [`BucketWriter`] to those in a bucket.
 //! - [`Archive`] lists the files of a directory, [`FileName`] parses their names.

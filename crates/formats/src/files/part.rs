@@ -27,8 +27,8 @@ pub struct Part {
     pub bytes: usize,
     /// The fields that both drainers write.
     pub binlog: pb_binlog::Binlog,
-    /// The Go version writes no start_ts. Its records with the same commit_ts get 0, 1, 2, …, to
-    /// tell them apart.
+    /// The record's start_ts. The Go version writes none, so its records with the same commit_ts
+    /// get 0, 1, 2, …, to tell them apart.
     pub start_ts: StartTs,
     /// The early index drops before the record, and then its own DDL. Empty in records of the Go
     /// version.
@@ -86,7 +86,8 @@ impl Part {
             .map(|ddl| ddl.into_ddl(commit_ts))
             .collect::<Result<_, _>>()?;
         // Sinks need each event's identity to be above the last one. An early index drop may come
-        // from an earlier record, which the filter has removed.
+        // from an earlier record, which the filter has removed. So give it a start_ts just below
+        // that of this record.
         for (early, distance) in ddls.iter_mut().rev().filter(|ddl| ddl.early_index_drop).zip(1..) {
             early.start_ts = StartTs::new(details.start_ts.saturating_sub(distance));
         }

@@ -17,8 +17,9 @@ pub const MAX_PAYLOAD: u64 = i32::MAX as u64;
 /// How many bytes to read at once. The buffer grows in these steps, so a corrupt length cannot
 /// cause a large allocation.
 const READ_BYTES: usize = 1 << 16;
-/// A larger record waits in a spool while its checksum is verified. Reading it twice would need no
-/// spool. But a compressed file cannot go back, and a file can change.
+/// The largest record that is verified in memory. A larger one is spooled to a temporary file.
+/// Reading the binlog file twice is no option: a compressed file cannot seek, and a file can change
+/// between the reads.
 const MAX_BUFFERED_RECORD: usize = 16 << 20;
 
 /// A record with the right checksum.
@@ -30,7 +31,7 @@ pub(crate) struct RawRecord {
     pub(crate) payload: Payload,
 }
 
-/// The encoded `pb_binlog.Binlog`: its start, and for a large record the rest.
+/// An encoded `pb_binlog.Binlog`. It begins in memory. If it is large, it continues in the spool.
 #[derive(Debug)]
 pub(crate) struct Payload {
     pub(crate) buffered: Bytes,
@@ -102,8 +103,7 @@ impl<R: Read> RecordReader<R> {
         Ok(Some(RawRecord { offset, checksum, payload: Payload { buffered, spooled } }))
     }
 
-    /// Checks the next record, and stays before it. Returns the length and the checksum of its
-    /// payload.
+    /// Verifies the next record without consuming it. Returns `None` at the end of the file.
     fn check(&mut self) -> Result<Option<CheckedPayload>, ReadError> {
         let have = self.fill(HEADER_LEN)?;
         if have == 0 {
@@ -128,8 +128,9 @@ impl<R: Read> RecordReader<R> {
             self.spool(record_len)?
         };
         if have < record_len {
-            // The length is wrong if the rest of the file is a complete record. A writer corrects
-            // the highest length later.
+            // If the rest of the file has a valid checksum, the record is complete and its length
+            // is corrupt. The exception is `MAX_PAYLOAD`, the writer's placeholder for an
+            // unfinished record.
             let rest = have.saturating_sub(HEADER_LEN + CHECKSUM_LEN) as u64;
             let is_complete = length < MAX_PAYLOAD && rest > 0 && self.check_payload(rest).is_ok();
             return Err(if is_complete {
@@ -189,7 +190,8 @@ impl<R: Read> RecordReader<R> {
         )
     }
 
-    /// The buffered and spooled bytes, without the next `len`, which must be in the buffer.
+    /// Returns the buffered and spooled bytes, after skipping `len` bytes. The skipped bytes must
+    /// be in the buffer.
     fn bytes_after(&self, len: usize) -> io::Chain<&[u8], Span> {
         self.buffer.get(self.at + len..).unwrap_or_default().chain(self.spooled.span().clone())
     }

@@ -9,7 +9,8 @@ use prost::Message;
 
 use crate::files::{DdlDetails, TableDetails};
 
-/// A second view of a payload. Protobuf joins the fields of both views into one message.
+/// Our fields of a payload. The same bytes decode as this message and as `pb_binlog.Binlog`,
+/// because each ignores the other's fields.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct RecordDetails {
     #[prost(message, optional, tag = "3")]
@@ -32,14 +33,14 @@ pub(crate) struct RecordDetails {
     pub(crate) shares_commit_ts: bool,
 }
 
-/// A second view of `pb_binlog.DMLData`.
+/// Our fields of a `pb_binlog.DMLData`.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct RowsDetails {
     #[prost(message, repeated, tag = "1")]
     pub(crate) events: Vec<RowDetails>,
 }
 
-/// A second view of `pb_binlog.Event`: which definition the row has.
+/// Our fields of a `pb_binlog.Event`. They identify the table definition of the row.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct RowDetails {
     #[prost(int64, tag = "100")]

@@ -8,8 +8,8 @@ use crate::files::record::{HEADER_LEN, MAGIC, MAX_PAYLOAD};
 
 /// A file that is open for appending. A record can be larger than memory.
 ///
-/// A record begins with its length, which is known only at its end. Until then, the file has the
-/// highest possible length there. So readers take the record for an incomplete one.
+/// A record begins with its length, which is known only at its end. Until then, the length field
+/// holds [`MAX_PAYLOAD`] as a placeholder, so readers see an incomplete record.
 #[derive(Debug)]
 #[expect(clippy::len_without_is_empty, reason = "the length is a size in bytes")]
 pub struct RecordFile {

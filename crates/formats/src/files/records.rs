@@ -119,7 +119,7 @@ impl Records {
         self.unfinished.map_or(self.highest_commit_ts, |commit_ts| commit_ts.ts().prev().into())
     }
 
-    /// Whether our drainer has written the last record so far.
+    /// Whether the last record that was read is from our drainer, and not from the Go version.
     pub fn last_has_details(&self) -> bool {
         self.seen.back().is_some_and(|seen| seen.has_details)
     }
@@ -274,15 +274,15 @@ impl Records {
         }
     }
 
-    /// Whether the record is a duplicate. If not, remembers it.
+    /// Returns true if the record is a duplicate, and counts it. Otherwise remembers the record.
     fn skip_if_duplicate(&mut self, part: &Part, checksum: u32) -> Result<bool, Error> {
         let commit_ts = part.commit_ts();
         let has_details = part.binlog.has_details();
         let from = self.seen.partition_point(|seen| seen.commit_ts < commit_ts);
         let mut same_commit_ts =
             self.seen.range(from..).take_while(|seen| seen.commit_ts == commit_ts);
-        // The Go version may repeat what our drainer has written, with other bytes. Ours never
-        // repeats a record.
+        // The Go version may repeat what our drainer has written, with a different checksum. Our
+        // drainer never repeats a record.
         if !has_details && same_commit_ts.any(|seen| seen.checksum == checksum || seen.has_details)
         {
             self.duplicates += 1;

@@ -13,8 +13,7 @@ use prost::Message;
 pub struct TableDetails {
     #[prost(string, tag = "1")]
     schema: String,
-    /// The name and the id count more than those in `json`. Some DDL jobs change them without a new
-    /// JSON.
+    /// `name` and `id` override the values in `json`. Some DDL jobs change them without a new JSON.
     #[prost(string, tag = "2")]
     name: String,
     #[prost(int64, tag = "3")]
@@ -43,7 +42,7 @@ impl TableDetails {
     /// Why the message is not a table definition.
     pub fn into_table(self) -> Result<TableRef, String> {
         let TableDetails { schema, name, id, version, json } = self;
-        // The copy lets the caller free the record.
+        // Copy the JSON, or the table would keep the whole record's buffer alive.
         let table = meta::parse_table(&Bytes::copy_from_slice(&json), SchemaVersion(version))
             .map_err(|error| format!("the definition of {schema}.{name}: {error}"))?;
         Ok(TableRef {

@@ -1,5 +1,5 @@
-//! Splits the payload of a large record into smaller payloads. Each has the first fields, and some
-//! of the rows.
+//! Splits the payload of a large record into smaller payloads. Each part repeats the leading
+//! fields, and has some of the rows.
 
 use std::io::{self, BufReader, Read};
 
@@ -28,10 +28,11 @@ pub(crate) enum Splitter {
 /// Reads a payload field by field.
 pub(crate) struct Fields {
     from: io::Take<BufReader<Box<dyn Read + Send>>>,
-    /// The numbers before the first rows, such as the commit_ts.
+    /// The encoded varint fields before the first row, such as the commit_ts. Each part repeats
+    /// them.
     head: Vec<u8>,
-    /// How many bytes are left at the end of the current list of rows. `None`: before the first
-    /// list.
+    /// The value that `from.limit()` has at the end of the current list of rows. It is `None`
+    /// before the first list.
     rows_end: Option<u64>,
 }
 

@@ -23,8 +23,9 @@ pub(crate) struct LastRecords {
 }
 
 impl LastRecords {
-    /// Whether the files have the next record of a stream that is written again. Call this once for
-    /// each.
+    /// Returns true if the files already contain the next record of a replayed stream. Call this
+    /// exactly once for each record, because it counts down the records that share the last
+    /// commit_ts.
     pub(crate) fn skip_if_written(&mut self, commit_ts: CommitTs) -> bool {
         if commit_ts == self.commit_ts && self.count > 0 {
             self.count -= 1;
@@ -47,7 +48,7 @@ pub(crate) enum Record {
         commit_ts: CommitTs,
         len: u64,
     },
-    /// It is damaged or incomplete. Its commit_ts may still be readable.
+    /// The record is damaged or incomplete. Its commit_ts may still be readable.
     Damaged(Option<CommitTs>),
 }
 
@@ -69,7 +70,8 @@ pub(crate) fn repair(path: &Path, checkpoint: Option<CommitTs>) -> io::Result<La
     Ok(last)
 }
 
-/// Whether the file starts with the magic number, or with what a crash can leave of it.
+/// Whether the file starts with the magic number. A crash may have left zeros in place of some of
+/// its bytes.
 fn may_be_binlog_file(file: &File) -> io::Result<bool> {
     let mut start = [0; size_of_val(&MAGIC)];
     file.read_at(&mut start, 0)?;
@@ -85,8 +87,8 @@ struct ScannedFile {
 /// Checks the records of a file, and finds where to truncate it.
 ///
 /// Everything up to the checkpoint was synced, and nobody will write it again. So damage there must
-/// stay, for readers to report. Without a checkpoint, only damage after the last intact record
-/// counts.
+/// stay, for readers to report. Without a checkpoint, only damage after the last intact record is
+/// truncated.
 fn scan(file: &File, checkpoint: Option<CommitTs>) -> io::Result<ScannedFile> {
     let file_len = file.metadata()?.len();
     let mut reader = BufReader::with_capacity(1 << 20, file);
@@ -120,7 +122,8 @@ fn scan(file: &File, checkpoint: Option<CommitTs>) -> io::Result<ScannedFile> {
     Ok(ScannedFile { last, cut_at })
 }
 
-/// Reads past the next record. Needs little memory, whatever its size.
+/// Verifies and consumes the next record. `available` is the number of bytes left in the file.
+/// Needs little memory, whatever the record's size.
 pub(crate) fn check_record(reader: &mut impl Read, available: u64) -> io::Result<Record> {
     let overhead = (HEADER_LEN + CHECKSUM_LEN) as u64;
     if available < overhead {
@@ -139,7 +142,8 @@ pub(crate) fn check_record(reader: &mut impl Read, available: u64) -> io::Result
     io::copy(&mut payload, &mut io::sink())?;
     let difference = payload.crc32c() ^ u32::from_le_bytes(read_array(reader)?);
     if difference != 0 {
-        // A wrong commit_ts could make a synced record look like the remains of a crash.
+        // A wrong commit_ts could make a synced record look like a torn write. So try to correct a
+        // flipped bit in it.
         let corrected = correct_bit(&first_fields, length, difference);
         return Ok(Record::Damaged(corrected.map_or(commit_ts, |fields| parse_commit_ts(&fields))));
     }
@@ -149,6 +153,7 @@ pub(crate) fn check_record(reader: &mut impl Read, available: u64) -> io::Result
 }
 
 fn parse_commit_ts(first_fields: &[u8]) -> Option<CommitTs> {
+    // The key of the type, the type, and the key of the commit_ts.
     let [0x08, _, 0x10, rest @ ..] = first_fields else { return None };
     // A power failure can leave zeros in the middle of the number, which make it end early.
     let is_whole = rest.iter().find(|byte| **byte < 0x80).is_some_and(|last| *last != 0);
@@ -158,8 +163,9 @@ fn parse_commit_ts(first_fields: &[u8]) -> Option<CommitTs> {
     decode_varint(&mut &*rest).ok().map(CommitTs::new)
 }
 
-/// Corrects the first bytes of a payload of `length` bytes, if one flipped bit in them explains the
-/// `difference` between its computed and its stored checksum.
+/// Returns `first` with one bit corrected, if that bit explains the checksum mismatch. `first` is
+/// the start of a payload of `length` bytes. `difference` is the XOR of the computed and the stored
+/// checksum.
 fn correct_bit(first: &[u8], length: u64, difference: u32) -> Option<Vec<u8>> {
     let checksum = crc32c::crc32c(first);
     let rest_len = length as usize - first.len();
@@ -177,8 +183,8 @@ fn correct_bit(first: &[u8], length: u64, difference: u32) -> Option<Vec<u8>> {
 pub(crate) fn is_interrupted(mut file: &File, offset: u64) -> io::Result<bool> {
     let mut header = [0; HEADER_LEN];
     file.read_at(&mut header, offset)?;
-    // A writer corrects this length when a large record is complete. Reading such a record would
-    // copy it to a temporary file.
+    // `MAX_PAYLOAD` is the writer's placeholder for an unfinished record. Decide here, because
+    // reading such a record would copy it to a temporary file.
     if header[..] == [&MAGIC.to_le_bytes()[..], &MAX_PAYLOAD.to_le_bytes()].concat() {
         return Ok(true);
     }

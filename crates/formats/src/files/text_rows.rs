@@ -6,7 +6,8 @@ use binlog_catalog::{ChangeKind, Column, Row, RowChange, Table};
 use super::column::{is_virtual, to_column_type};
 use super::decode::has_definition;
 
-/// Gives a row the whole definition of its table, if it has only its own columns.
+/// Attaches the whole table definition from `schema` to a row that lacks one, and converts the
+/// values to match.
 ///
 /// # Errors
 /// When the definition is not known, or the row does not match it.

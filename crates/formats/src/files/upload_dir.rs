@@ -28,7 +28,8 @@ pub(crate) fn list_objects(bucket: &Bucket) -> Result<Vec<(FileName, Object)>, E
 
 /// Gives a synced file its final name, durably.
 pub(crate) fn close_file(path: &Path, index: u64, first: CommitTs) -> Result<FileInfo, Error> {
-    // The name does not depend on the writer. So if two upload the same number, one of them fails.
+    // The name does not depend on the writer. So if two writers upload the same number, one of them
+    // fails.
     let time = Timestamp::from_millisecond(first.ts().physical() as i64).unwrap_or_default();
     let text = format!("{}-{first}", FileName::new(index, TimeZone::UTC.to_datetime(time)));
     let closed = path.with_file_name(&text);
@@ -54,7 +55,8 @@ pub(crate) fn prepare(dir: &Path, bucket: &Bucket) -> Result<Vec<PathBuf>, Error
         tracing::info!(file = file.name.text, "uploaded a binlog file of the last run");
         objects.push(file.name.clone());
     }
-    // Newest first: after a crash in between, `interrupted_upload` decides as it did now.
+    // Delete the newest file first. After a crash in this loop, the oldest file is still the same,
+    // so `interrupted_upload` makes the same decision.
     for FileInfo { path, .. } in files.iter().rev() {
         fs::remove_file(path).map_err(Error::writing(path))?;
     }
@@ -63,7 +65,8 @@ pub(crate) fn prepare(dir: &Path, bucket: &Bucket) -> Result<Vec<PathBuf>, Error
         let path = dir.join(&name.text);
         let bytes = download(bucket, &name.text, &path)?;
         copies.push(path);
-        // Files that somebody has copied from a directory can end with an empty one.
+        // The last object can be empty if somebody has copied the files from a directory. Then the
+        // writer also needs the object before it.
         if bytes > 0 {
             break;
         }
@@ -94,11 +97,11 @@ fn download(bucket: &Bucket, name: &str, path: &Path) -> Result<u64, Error> {
     copy().map_err(|error| error.downcast().map_or_else(Error::writing(path), Error::Bucket))
 }
 
-/// The closed file that continues the objects. There is none if another writer has continued them
-/// since.
+/// Finds the closed file whose number follows the last object. There is none if another writer has
+/// added objects since.
 fn interrupted_upload<'a>(files: &'a [FileInfo], objects: &[FileName]) -> Option<&'a FileInfo> {
     let next_index = objects.last().map_or(0, |name| name.index + 1);
-    // Only the oldest file can have been under way. A later one may not fit: another writer gives
-    // its objects the same names, but can end them elsewhere.
+    // Uploads run in order, so only the oldest file can have been in flight. A later file may not
+    // fit: another writer uses the same names, but may split the stream at other points.
     files.first().filter(|file| file.name.index == next_index && file.name.first.is_some())
 }

@@ -22,9 +22,9 @@ const MAX_PAUSE: Duration = Duration::from_secs(10);
 /// Selects the oldest objects for deletion. The newest object always stays.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OldObjects {
-    /// Those that were written at or before this time, in milliseconds since 1970.
+    /// Selects objects that were written at or before this time, in milliseconds since 1970.
     pub(crate) through_millis: u64,
-    /// Only those with a lower number.
+    /// Objects with this number or a higher one are kept.
     pub(crate) keep_from: u64,
 }
 

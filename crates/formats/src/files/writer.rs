@@ -46,7 +46,7 @@ pub struct Writer {
     path: PathBuf,
     index: u64,
     unfinished: Option<Unfinished>,
-    /// The last records that the files had at the start, without those that were skipped since.
+    /// The last records that were in the files at the start. A replay up to them is skipped.
     existing: LastRecords,
     payload: Vec<u8>,
 }
@@ -57,8 +57,8 @@ struct Unfinished {
     commit_ts: CommitTs,
     start_ts: StartTs,
     bytes: u64,
-    /// The size of its rows alone. It decides where a record ends, so that each run decides the
-    /// same.
+    /// The size of the rows, without table definitions. Unlike `bytes`, it is the same in a replay,
+    /// so it decides where a large transaction is split.
     row_bytes: u64,
     /// The files already have this record.
     is_skipped: bool,
@@ -230,8 +230,8 @@ impl Writer {
         Ok(record)
     }
 
-    /// Finishes the record, because one with the commit_ts `next` follows. If they share it, they
-    /// stay in one file. So a missing file never hides a part of a commit_ts.
+    /// Finishes the current record before one with `commit_ts` begins. Records with the same
+    /// commit_ts stay in one file, so a missing file never hides a part of a commit_ts.
     fn finish_record_before(&mut self, commit_ts: CommitTs, next: NextRecord) -> Result<(), Error> {
         let Some(record) = self.unfinished.as_ref().filter(|record| record.commit_ts == commit_ts)
         else {
@@ -242,7 +242,7 @@ impl Writer {
         self.finish_record().map(drop)
     }
 
-    /// Finishes the record, and the file if it is full.
+    /// Finishes the current record. Begins the next file if this one is full.
     fn finish_record_and_rotate(&mut self) -> Result<(), Error> {
         if self.finish_record()? && self.file.len() >= self.options.max_file_bytes {
             self.next_file()?;
@@ -250,7 +250,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Returns whether a record was written.
+    /// Finishes the current record. Returns false if there is none, or if it was skipped.
     fn finish_record(&mut self) -> Result<bool, Error> {
         let Some(record) = self.unfinished.take() else { return Ok(false) };
         if record.is_skipped {

@@ -45,7 +45,7 @@ struct TableOutline {
     unique_keys: Vec<Key>,
 }
 
-/// The chunks of a message that has only the original's fields.
+/// Splits a message into chunks. It reads only the fields that the original writes.
 #[derive(Debug)]
 pub struct Chunks {
     /// The message without its rows.

@@ -1,4 +1,4 @@
-//! Makes events of messages.
+//! Decodes messages to events.
 
 use std::collections::HashMap;
 use std::mem;
@@ -17,7 +17,7 @@ const MAX_TABLES: usize = 4096;
 /// The event of a message.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Decoded {
-    /// The event that an [`Encoder`](crate::messages::Encoder) has made the message of.
+    /// The message is from our [`Encoder`](crate::messages::Encoder), so the event is complete.
     Exact(Event),
     /// The message is the original's, so the event lacks much:
     ///
@@ -29,18 +29,18 @@ pub enum Decoded {
 }
 
 impl Decoded {
-    /// The event, however complete it is.
+    /// Returns the event, whether it is exact or partial.
     pub fn into_event(self) -> Event {
         let (Decoded::Exact(event) | Decoded::Partial(event)) = self;
         event
     }
 }
 
-/// Makes events of messages.
+/// Decodes messages to events, and caches their table definitions.
 #[derive(Debug)]
 pub struct Decoder {
     zone: TimeZone,
-    /// By their encoded descriptions.
+    /// A cache of decoded tables. The key is the encoded table message without its rows.
     tables: HashMap<Vec<u8>, TableRef>,
 }
 

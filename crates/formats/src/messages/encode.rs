@@ -1,4 +1,4 @@
-//! Makes messages of events.
+//! Encodes events as messages.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -13,11 +13,11 @@ use crate::messages::message::{
 };
 use crate::messages::{table, value};
 
-/// Makes messages of events.
+/// Encodes events as messages with details, for the relay log.
 #[derive(Debug)]
 pub struct Encoder {
     zone: TimeZone,
-    /// The tables since the last DDL, each with its description.
+    /// A cache of table messages without rows. Each DDL clears it.
     tables: HashMap<TableId, (TableRef, message::Table)>,
 }
 
@@ -79,7 +79,7 @@ impl Encoder {
     }
 }
 
-/// The rows of a change, in the order of a [`Mutation`].
+/// Returns the `tp`, `row` and `change_row` of the [`Mutation`] for a change.
 pub(crate) fn images(change: &ChangeKind) -> (MutationType, &Row, Option<&Row>) {
     match change {
         ChangeKind::Insert(new) => (MutationType::Insert, new, None),
@@ -102,8 +102,8 @@ pub(crate) fn is_same_table(a: &TableRef, b: &TableRef) -> bool {
     Arc::ptr_eq(&a.table, &b.table) && (Arc::ptr_eq(&a.schema, &b.schema) || a.schema == b.schema)
 }
 
-/// If the original must not execute the DDL, the message looks like a transaction without rows to
-/// it.
+/// Encodes a DDL. If the original must not execute it, the DDL is only in the details, and the
+/// original sees an empty transaction.
 fn ddl_message(ddl: &Ddl) -> Binlog {
     let ddl_data = ddl_text(ddl).map(DdlData::from);
     Binlog {

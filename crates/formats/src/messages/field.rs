@@ -10,8 +10,8 @@ use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint};
 use crate::files::conventions::in_zone;
 use crate::messages::message;
 
-/// Borrows its bytes where it can. A [`message::Column`] is large, and making one for each value is
-/// slow.
+/// A lightweight form of [`message::Column`], which borrows its bytes where it can. Building the
+/// large message struct for each value would be slow.
 #[derive(Debug)]
 pub(crate) enum Field<'a> {
     Null,
@@ -23,8 +23,8 @@ pub(crate) enum Field<'a> {
 }
 
 impl<'a> Field<'a> {
-    /// Converts a value of `column`. A TIMESTAMP becomes a local time in `zone`. No value becomes
-    /// the column's first default.
+    /// Converts a value of `column`. A TIMESTAMP becomes a local time in `zone`. A missing value
+    /// becomes the default that the column had when it was added.
     pub(crate) fn of(value: Option<&'a Value>, column: &Column, zone: &TimeZone) -> Self {
         let Some(value) = value else {
             let default =

@@ -158,7 +158,8 @@ pub struct Column {
     /// Not always UTF-8. A TIMESTAMP is in the writer's time zone.
     #[prost(bytes = "bytes", optional, tag = "6")]
     pub string_value: Option<Bytes>,
-    /// The row has no value. The other fields have the one that the original would write.
+    /// The row has no value for this column. The fields 1 to 6 then hold the substitute that the
+    /// original would write.
     #[prost(bool, tag = "100")]
     pub is_absent: bool,
     /// A TIMESTAMP in UTC, packed as TiDB does.

@@ -2,8 +2,12 @@
 //! writes to its relay log and to Kafka. Opens no files.
 //!
 //! A message has the rows of a transaction, with the names, types and keys of their tables, or the
-//! text of a DDL. Those of our relay log also have *details*, in fields that the original ignores.
-//! With them, a message gives back the same event.
+//! text of a DDL. The messages of our relay log also have *details*, in fields that the original
+//! ignores. The details let a message be decoded to exactly the event that it came from.
+//!
+//! The encoder and the decoder convert definitions in `table.rs`, and values in `value.rs`. The
+//! packer writes protobuf bytes directly, in `rows.rs`. `field.rs` decides for both writers how the
+//! original represents a value.
 //!
 //! - [`message`] defines the messages.
 //! - [`Packer`] makes the messages for Kafka, which have no details.

@@ -1,8 +1,9 @@
 //! Makes the messages for Kafka: exactly the original's bytes, without details.
 //!
 //! Consumers drop a message whose commit_ts is not above that of the last one. So all chunks of a
-//! transaction, and all transactions with one commit_ts, become one message. A DDL cannot share its
-//! message. If it shares its commit_ts, the later message states the next higher one.
+//! transaction, and all transactions with one commit_ts, become one message. A DDL always needs a
+//! message of its own. If it shares its commit_ts with another event, the later message *states* a
+//! commit_ts that is higher by one.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -22,7 +23,7 @@ use crate::messages::rows::RowsMessage;
 pub struct Packed {
     /// The commit_ts of its events.
     pub commit_ts: CommitTs,
-    /// The message. An error has the approximate size of a message that is too large.
+    /// The encoded message. If it is too large, `Err` holds its approximate size.
     pub bytes: Result<Vec<u8>, usize>,
 }
 
@@ -31,24 +32,24 @@ pub struct Packed {
 pub struct Packer {
     zone: TimeZone,
     max_bytes: usize,
-    /// The transactions of a commit_ts that may have more.
+    /// The unfinished message. More transactions with its commit_ts may still arrive.
     open: Option<(CommitTs, RowsMessage)>,
     finished: Vec<Packed>,
     last_stated: CommitTs,
-    /// For each message with a raised commit_ts: from the true one to the stated one.
+    /// `real..stated` for each message that states a higher commit_ts than its real one.
     raised: VecDeque<Range<CommitTs>>,
 }
 
 impl Packer {
-    /// Creates a packer that writes TIMESTAMPs as local times in `zone`. It keeps no message of
-    /// more than `max_bytes`.
+    /// Creates a packer that writes TIMESTAMPs as local times in `zone`. A message above
+    /// `max_bytes` is discarded, and only its size is reported.
     pub fn new(zone: TimeZone, max_bytes: usize) -> Self {
         let finished = Vec::new();
         let raised = VecDeque::new();
         Packer { zone, max_bytes, open: None, finished, last_stated: CommitTs::ZERO, raised }
     }
 
-    /// Adds the next event. One that changes nothing gets no message.
+    /// Adds the next event. An event that changes nothing gets no message.
     pub fn add(&mut self, event: &Event) {
         match event {
             Event::Transaction(txn) if txn.changes.is_empty() => {}
@@ -95,13 +96,13 @@ impl Packer {
 
     /// Whether a new packer that starts after `position` would state the same commit_ts values as
     /// this one. If not, consumers could drop its first message, so `position` must not become the
-    /// checkpoint. Positions must not fall.
+    /// checkpoint. `position` must not decrease between calls.
     pub fn can_resume_after(&mut self, position: CommitTs) -> bool {
         while self.raised.pop_front_if(|raised| raised.end <= position).is_some() {}
         !self.raised.front().is_some_and(|raised| raised.contains(&position))
     }
 
-    /// Returns the commit_ts that the next message states.
+    /// Finishes the open message. Returns the commit_ts that the next message states.
     fn begin_message(&mut self, commit_ts: CommitTs) -> CommitTs {
         self.finish_through(CommitTs::MAX);
         let stated = commit_ts.max(CommitTs::new(self.last_stated.raw() + 1));
@@ -124,7 +125,8 @@ impl Packer {
 }
 
 /// Finds a table that a RENAME moves to another database, and that the statement names without its
-/// old database. The statement works only there. TiDB's job and the original name the new database.
+/// old database. Such a statement needs the old database as its default, but TiDB's job and the
+/// original name the new one.
 fn moved_from_default_database(ddl: &Ddl) -> Option<&TableRef> {
     let is_name = |token: &Token<'_>, name: &str| {
         token.text.replace('`', "").to_lowercase() == name.replace('`', "").to_lowercase()

@@ -36,7 +36,7 @@ pub(crate) struct RowsMessage {
 struct OpenTable {
     table: TableRef,
     start: usize,
-    /// These follow the rows.
+    /// The unique keys, which are encoded after the rows.
     keys: Vec<message::Key>,
 }
 
@@ -98,7 +98,7 @@ impl RowsMessage {
         }
     }
 
-    /// Puts the length of the bytes from `start` on in front of them.
+    /// Inserts a varint length prefix for `bytes[start..]` at `start`.
     fn insert_length(&mut self, start: usize) {
         if self.dropped_bytes == 0 {
             let mut length = Vec::new();

@@ -1,7 +1,7 @@
 //! Reads messages that follow each other without a separator.
 //!
-//! Protobuf reads such bytes as one message with the tables of all. So a large transaction can be
-//! written and read in chunks, while the original sees a single message.
+//! Protobuf merges concatenated messages into one message with all their tables. So a large
+//! transaction can be written and read in chunks, while the original sees a single message.
 
 use std::io::{self, BufRead, Read as _};
 
@@ -11,16 +11,17 @@ use prost::Message as _;
 
 use crate::messages::message::Binlog;
 
-/// Each message begins with this key, that of field 1.
+/// The protobuf key of field 1, which marks the start of each message.
 const FIRST_KEY: u8 = 0x08;
 
 /// Reads the next message. `None`: there are no more bytes.
 ///
 /// # Errors
-/// When reading fails, or the bytes are no message.
+/// When reading fails, or the bytes are not a message.
 pub fn read_message(from: &mut impl BufRead) -> io::Result<Option<Binlog>> {
     let mut bytes = Vec::new();
     while from.fill_buf()?.first().is_some_and(|next| *next != FIRST_KEY || bytes.is_empty()) {
+        // The low three bits of a key are the wire type, which gives the length of the value.
         let len = match copy_varint(from, &mut bytes)? & 7 {
             0 => copy_varint(from, &mut bytes).map(|_| 0)?,
             1 => 8,

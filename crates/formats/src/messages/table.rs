@@ -12,7 +12,8 @@ use prost::Message as _;
 use crate::files::{TableDetails, conventions};
 use crate::messages::message::{self, ColumnInfo, Key};
 
-/// TiKV stores a definition in one entry, so it is far smaller than this.
+/// The size limit for a decompressed definition. A real one fits into one TiKV entry, so it is far
+/// smaller.
 const MAX_DEFINITION_BYTES: u64 = 128 << 20;
 
 /// Describes a table, without rows.

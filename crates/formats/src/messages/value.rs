@@ -25,7 +25,7 @@ pub(crate) fn encode(value: Option<&Value>, column: &Column, zone: &TimeZone) ->
     fields
 }
 
-/// Converts a value of `column` back. The original's TIMESTAMPs are local times in `zone`.
+/// Decodes a value of `column`. The original's TIMESTAMPs are local times in `zone`.
 pub(crate) fn decode(
     fields: message::Column,
     column: &Column,

@@ -8,8 +8,8 @@ use binlog_catalog::{ColumnType, Value, tp};
 use bytes::BufMut as _;
 use encoding_rs::{Encoding, GB18030, GBK, UTF_8, WINDOWS_1252};
 
-/// MySQL's collations that TiDB has too, each with its id and the bytes of its longest character.
-/// The default of a character set comes first.
+/// The collations that MySQL and TiDB share, as (name, id, maximum bytes per character). For each
+/// character set, the default collation comes first.
 pub const COLLATIONS: [(&str, usize, usize); 15] = [
     ("binary", 63, 1),
     ("utf8mb4_0900_ai_ci", 255, 4),
@@ -27,19 +27,25 @@ pub const COLLATIONS: [(&str, usize, usize); 15] = [
     ("gb18030_chinese_ci", 248, 4),
     ("gb18030_bin", 249, 4),
 ];
+// MySQL's type codes for the temporal types with fractional seconds.
 const TIMESTAMP2: u8 = 17;
 const DATETIME2: u8 = 18;
 const TIME2: u8 = 19;
 
+/// How the binlog describes one column and encodes its values.
 #[derive(Debug)]
 pub(super) struct ColumnFormat {
+    /// The type code in the table map.
     pub(super) code: u8,
+    /// The type's parameters in the table map, such as length, precision or scale.
     pub(super) metadata: Vec<u8>,
     pub(super) collation: usize,
-    /// The bytes of a number, of a length, or of the fraction of a second.
+    /// A size in bytes. For a number, it is the size of the value. For a string, it is the size of
+    /// the length prefix. For a time, it is the size of the fractional seconds.
     width: usize,
+    /// The longest string that the column can hold.
     max_bytes: usize,
-    /// `None`: bytes.
+    /// The character set, or `None` for a binary column.
     encoding: Option<&'static Encoding>,
 }
 
@@ -72,6 +78,7 @@ impl ColumnFormat {
         let bits = length.clamp(1, 64);
         let [low, high, ..] = byte_length.to_le_bytes();
         let length_width = 1 + usize::from(byte_length > 255);
+        // Each of these helpers returns (code, metadata, width).
         let plain = |width| (ty.tp, Vec::new(), width);
         let sized = |code, width: u8| (code, vec![width], width.into());
         let time = |code| (code, vec![ty.fsp()], ty.fsp().div_ceil(2).into());
@@ -99,6 +106,8 @@ impl ColumnFormat {
                 enum_or_set(if ty.elems.len() > 32 { 8 } else { ty.elems.len().div_ceil(8) })
             }
             tp::VARCHAR | tp::VAR_STRING => (tp::VARCHAR, vec![low, high], length_width),
+            // A CHAR can have more than 255 bytes. MySQL XORs the two high bits of the length into
+            // the type byte.
             tp::STRING => (ty.tp, vec![ty.tp ^ (high & 3) << 4, low], length_width),
             tp::TINY_BLOB => sized(tp::BLOB, 1),
             tp::BLOB => sized(tp::BLOB, 2),
@@ -134,14 +143,16 @@ impl ColumnFormat {
         Some(())
     }
 
-    /// Appends a value that is not NULL. `None`: the column cannot hold it. With
-    /// `replace_unstorable_chars`, it holds any character.
+    /// Appends a value that is not NULL. Returns `None` if the column cannot hold the value. A
+    /// character outside the column's character set fails too, unless `replace_unstorable_chars` is
+    /// set.
     pub(super) fn put(
         &self,
         out: &mut Vec<u8>,
         value: &Value,
         replace_unstorable_chars: bool,
     ) -> Option<()> {
+        // Each byte of fractional seconds holds two decimal digits.
         let micros_per_unit = || 100_i64.pow(3 - self.width as u32);
         match (self.code, value) {
             (tp::TINY | tp::SHORT | tp::INT24 | tp::LONG | tp::LONGLONG, Value::Int(number)) => {
@@ -171,6 +182,7 @@ impl ColumnFormat {
             (tp::DATE | DATETIME2 | TIMESTAMP2, Value::Time { packed, .. }) => {
                 let time = PackedTime::unpack(*packed).ok()?;
                 match self.code {
+                    // TiDB's packed time without its microseconds, plus MySQL's sign bit.
                     DATETIME2 => out.put_uint((1 << 39) + (packed >> 24), 5),
                     TIMESTAMP2 if *packed == 0 => out.put_i32(0),
                     TIMESTAMP2 => out.put_i32(time.seconds()?.try_into().ok()?),
@@ -183,7 +195,8 @@ impl ColumnFormat {
                 }
                 out.put_int(i64::from(time.micros) / micros_per_unit(), self.width);
             }
-            // One number in fixed point, shifted so that its bytes sort.
+            // A TIME is one signed fixed-point number. MySQL adds a bias of 2^23 to the whole part,
+            // so that the big-endian bytes sort like the values.
             (TIME2, Value::Duration { nanos, .. }) => {
                 let packed = Duration { nanos: *nanos }.pack();
                 let whole_part = packed / (1 << 24);

@@ -1,20 +1,21 @@
-//! The bytes of single events, as MySQL 8.0 writes them.
+//! Encodes and parses single events, in the layout of MySQL 8.0.
 
 use binlog_types::CommitTs;
 use bytes::{Buf as _, BufMut as _};
 
 use super::gtid::{Gtid, Uuid};
 
-/// Clients choose their dialect by this text, so it must not name TiDB.
+/// The server version that clients see. They choose their SQL dialect by it, so it must not name
+/// TiDB.
 pub const SERVER_VERSION: &str = "8.0.40-drainer";
 const VERSION_NUMBER: u32 = 80_040;
-/// The start of a file.
+/// The first four bytes of every binlog file.
 pub const MAGIC: [u8; 4] = *b"\xfebin";
-/// The bytes before the body of an event.
+/// The size of an event's header.
 pub const HEADER_LEN: usize = 19;
-/// The bytes after it.
+/// The size of the CRC-32 that ends an event.
 pub const CHECKSUM_LEN: usize = 4;
-/// The highest `max_allowed_packet` of a replica.
+/// The size limit of an event, which is the highest `max_allowed_packet` that a replica can have.
 pub(super) const MAX_EVENT_LEN: usize = 1 << 30;
 const COMMIT_TS_COMMENT: &str = " /* commit_ts ";
 
@@ -46,26 +47,27 @@ pub fn put_length(out: &mut Vec<u8>, length: usize) {
     out.put_uint_le(length as u64, width);
 }
 
-/// Appends bytes after their length.
+/// Appends a length-encoded string: the length, then the bytes.
 pub fn put_counted(out: &mut Vec<u8>, bytes: &[u8]) {
     put_length(out, bytes.len());
     out.extend_from_slice(bytes);
 }
 
-/// The start of an event.
+/// The header that all events share.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Header {
-    /// The time since 1970.
+    /// The event's Unix timestamp.
     pub seconds: u32,
     /// One of [`kind`].
     pub kind: u8,
-    /// The server that has written it.
+    /// The id of the server that wrote the event.
     pub server_id: u32,
     /// The size of the whole event.
     pub len: u32,
-    /// The lower 32 bits of the offset after it. 0: it is in no file.
+    /// The file offset after the event, cut to 32 bits (MySQL's `log_pos`). It is 0 for an
+    /// artificial event, which is in no file.
     pub end: u32,
-    /// Its flags.
+    /// MySQL's `LOG_EVENT_*` flags.
     pub flags: u16,
 }
 
@@ -82,7 +84,7 @@ impl Header {
         }
     }
 
-    /// Appends the event with this body. It computes `len` itself.
+    /// Appends an event with this header and `body`. Ignores `self.len`, and writes the real size.
     pub fn put(self, out: &mut Vec<u8>, body: &[u8], has_checksum: bool) {
         let start = out.len();
         out.put_u32_le(self.seconds);
@@ -97,24 +99,25 @@ impl Header {
         }
     }
 
-    /// Appends the event that a file has at `offset`.
+    /// Like [`Self::put`], for an event that begins at `offset` in a file. Computes `end`, and adds
+    /// a checksum.
     pub(super) fn put_at(self, out: &mut Vec<u8>, offset: u64, body: &[u8]) {
         let end = offset + (HEADER_LEN + body.len() + CHECKSUM_LEN) as u64;
         Header { end: end as u32, ..self }.put(out, body, true);
     }
 }
 
-/// An event whose checksum is right.
+/// An event whose checksum has been verified.
 #[derive(Clone, Copy, Debug)]
 pub struct Event<'a> {
-    /// Its header.
+    /// The parsed header.
     pub header: Header,
-    /// All of it.
+    /// The whole event: header, body and checksum.
     pub bytes: &'a [u8],
 }
 
 impl Event<'_> {
-    /// What lies between the header and the checksum.
+    /// The bytes between the header and the checksum.
     pub fn body(&self) -> &[u8] {
         &self.bytes[HEADER_LEN..self.bytes.len() - CHECKSUM_LEN]
     }
@@ -147,7 +150,7 @@ impl Event<'_> {
     }
 }
 
-/// The body of the event that describes the format.
+/// The body of the FORMAT_DESCRIPTION event, which is the first event of every file.
 pub fn format_description() -> Vec<u8> {
     /// The length of the fixed part of each type of event.
     const POST_HEADER_LENGTHS: [u8; 41] = [
@@ -169,7 +172,7 @@ pub fn format_description() -> Vec<u8> {
     .concat()
 }
 
-/// The body of the event that says where the binlog goes on.
+/// The body of a ROTATE event, which tells a reader to continue at `offset` in `file`.
 pub fn rotate(file: &str, offset: u64) -> Vec<u8> {
     [&offset.to_le_bytes(), file.as_bytes()].concat()
 }
@@ -195,19 +198,22 @@ pub(super) fn put_gtid(
     out.put_u128(gtid.uuid.as_u128());
     out.put_u64_le(gtid.number);
     out.push(LOGICAL_CLOCK);
+    // `last_committed` and `sequence_number`. Each group depends on the previous one, so a replica
+    // applies the groups serially.
     out.put_u64_le(earlier_groups);
     out.put_u64_le(earlier_groups + 1);
+    // The commit time in microseconds.
     out.put_uint_le(commit_ts.ts().physical() * 1000, 7);
     out.push(UNKNOWN_LENGTH);
     out.put_u32_le(VERSION_NUMBER);
 }
 
-/// A statement that names the database of each table.
+/// The statement of a QUERY event.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Query<'a> {
-    /// The database by which clients filter it.
+    /// The default database. Clients use it for their replication filters.
     pub database: &'a str,
-    /// The text.
+    /// The statement. Each table name in it must include the database.
     pub sql: &'a str,
     /// The session's time zone. `None`: UTC.
     pub time_zone: Option<&'a str>,
@@ -217,9 +223,11 @@ impl Query<'_> {
     /// The flag that keeps mysqlbinlog from printing USE.
     pub(super) const SUPPRESS_USE: u16 = 8;
 
-    /// With `group_commit_ts`, the event ends its group.
+    /// Appends the body of a QUERY event. Pass `group_commit_ts` if the event ends its group. The
+    /// commit_ts then follows the statement as a comment.
     pub(super) fn put(&self, out: &mut Vec<u8>, group_commit_ts: Option<CommitTs>) {
-        // The settings of a sink's session, each after its code.
+        // Status variables, which give a replica the same session settings as our SQL sink. Each is
+        // a one-byte code followed by the value.
         const NO_FOREIGN_KEY_CHECKS: &[u8] = &[0, 0, 0, 0, 4];
         const ZERO_IDS_AND_INVALID_DATES: &[u8] = &[1, 0, 0, 8, 2, 0, 0, 0, 0];
         const UTF8MB4: &[u8] = &[4, 46, 0, 46, 0, 46, 0];

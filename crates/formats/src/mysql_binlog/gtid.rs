@@ -9,9 +9,9 @@ pub use uuid::Uuid;
 /// The id of a group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Gtid {
-    /// The server.
+    /// The UUID of the server that wrote the group.
     pub uuid: Uuid,
-    /// It counts from 1.
+    /// The group's sequence number under this UUID, starting at 1.
     pub number: u64,
 }
 
@@ -29,12 +29,14 @@ impl fmt::Display for Gtid {
     }
 }
 
-/// Ranges of GTIDs. In our files, each UUID has one range, and the newest comes last.
+/// A set of GTIDs, as ranges of numbers for each UUID. In our files, each UUID has one range, and
+/// the newest UUID comes last.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GtidSet(Vec<(Uuid, Range<u64>)>);
 
 impl GtidSet {
-    /// Reads the form that events and requests have.
+    /// Parses the binary form, which PREVIOUS_GTIDS events and dump requests use. Returns `None` if
+    /// `bytes` is too short.
     pub fn decode(mut bytes: &[u8]) -> Option<Self> {
         let mut ranges = Vec::new();
         let uuid_count = bytes.try_get_u64_le().ok()?;
@@ -60,13 +62,14 @@ impl GtidSet {
         }
     }
 
-    /// The GTID after the highest one of a server.
+    /// The GTID that follows the set's highest one for `uuid`. For a new UUID, the number is 1.
     pub fn next(&self, uuid: Uuid) -> Gtid {
         let ranges = self.0.iter().filter(|(server, _)| *server == uuid);
         let number = ranges.map(|(_, numbers)| numbers.end).max().unwrap_or(1);
         Gtid { uuid, number }
     }
 
+    /// Adds a GTID. Extends the last range if the GTID follows it directly.
     pub(super) fn push(&mut self, Gtid { uuid, number }: Gtid) {
         match self.0.last_mut() {
             Some((last, numbers)) if *last == uuid && numbers.end == number => {
@@ -76,12 +79,12 @@ impl GtidSet {
         }
     }
 
-    /// Whether it has this GTID.
+    /// Whether the set contains `gtid`.
     pub fn contains(&self, gtid: Gtid) -> bool {
         self.0.iter().any(|(uuid, numbers)| *uuid == gtid.uuid && numbers.contains(&gtid.number))
     }
 
-    /// Whether each range of `other` lies in one of its own.
+    /// Whether each range of `other` lies within a single range of this set.
     pub fn includes(&self, other: &GtidSet) -> bool {
         other.0.iter().all(|(uuid, part)| {
             self.0

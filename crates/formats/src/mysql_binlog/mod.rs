@@ -1,8 +1,13 @@
 //! MySQL's binlog files, in row format with GTIDs and checksums:
 //! <https://dev.mysql.com/doc/dev/mysql-server/latest/page_protocol_replication_binlog_event.html>.
 //!
-//! A *group* is the events of one GTID. Its last event has the commit_ts: as the XID, or in a
-//! comment of its DDL.
+//! A *group* is the events of one GTID: a transaction or a DDL. The last event of a group carries
+//! TiDB's commit_ts, as the XID of a transaction or in a comment after the DDL.
+//!
+//! [`Writer`] appends groups and assigns their GTIDs (`gtid.rs`). [`FileReader`] reads them back,
+//! for clients and for the writer's crash recovery. Both use [`event`] for the layout of single
+//! events. [`TableMap`] encodes a table's definition and its rows, and `column.rs` encodes each
+//! value.
 
 mod column;
 pub mod event;

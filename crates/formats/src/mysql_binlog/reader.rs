@@ -1,5 +1,5 @@
-//! Lists the files of a directory, and reads their events. It checks each event's place and
-//! checksum.
+//! Lists the binlog files of a directory, and reads their events. The reader verifies the end
+//! offset and the checksum of each event.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
@@ -33,23 +33,24 @@ pub fn file_numbers(dir: &Path) -> io::Result<Vec<u64>> {
     Ok(numbers)
 }
 
-/// A place in the files.
+/// A binlog position: a file, and an offset in it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Position {
     /// The number of the file.
     pub file: u64,
-    /// The bytes before it.
+    /// The byte offset in the file.
     pub offset: u64,
 }
 
 impl Position {
-    /// `None`: no file has such a name.
+    /// Makes a position from a file name and an offset. Returns `None` if `name` does not have the
+    /// form of [`file_name`].
     pub fn new(name: &str, offset: u64) -> Option<Self> {
         let file = name.strip_prefix(PREFIX)?.parse().ok()?;
         (file_name(file) == name).then_some(Position { file, offset })
     }
 
-    /// The first event of a file.
+    /// The position of the first event of a file.
     pub fn start_of(file: u64) -> Self {
         Position { file, offset: MAGIC.len() as u64 }
     }
@@ -61,38 +62,41 @@ impl fmt::Display for Position {
     }
 }
 
-/// A place between two groups.
+/// A boundary between two groups, as a position, a GTID set and a commit_ts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Point {
-    /// Where it is.
+    /// The position of the boundary.
     pub position: Position,
-    /// The groups before it.
+    /// The GTIDs of all groups before the boundary.
     pub gtids: GtidSet,
-    /// The commit_ts of the last one. Zero: that is in an earlier file.
+    /// The commit_ts of the last group before the boundary. It is zero if that group is in an
+    /// earlier file.
     pub commit_ts: CommitTs,
 }
 
 impl Point {
-    /// The GTID of the last group.
+    /// The GTID of the last group before the boundary.
     pub fn last_gtid(&self) -> Option<Gtid> {
         let next = self.gtids.next(self.gtids.uuids().next_back()?);
         Some(Gtid { number: next.number.checked_sub(1)?, ..next })
     }
 }
 
-/// Reads one file. Damage is an error of the kind [`io::ErrorKind::InvalidData`].
+/// Reads the events of one file. Reports a corrupt or truncated event as
+/// [`io::ErrorKind::InvalidData`].
 #[derive(Debug)]
 pub struct FileReader {
     file: File,
     position: Position,
+    /// The offset at which reading stops.
     end: u64,
-    /// Its bytes after the first `consumed` are those at `position`.
+    /// The read-ahead buffer. `buffer[consumed..]` holds the file's bytes from `position` on.
     buffer: Vec<u8>,
     consumed: usize,
 }
 
 impl FileReader {
-    /// Opens a file at an event. It reads nothing after `limit`.
+    /// Opens a file at `position`, where an event must begin. The reader stops at `limit`.
     pub fn open(dir: &Path, position: Position, limit: Position) -> io::Result<Self> {
         let file = File::open(dir.join(file_name(position.file)))?;
         let mut reader = FileReader { file, position, end: 0, buffer: Vec::new(), consumed: 0 };
@@ -103,6 +107,7 @@ impl FileReader {
     /// Opens a file at its first group, and returns that point.
     pub fn at_first_group(dir: &Path, file: u64, limit: Position) -> io::Result<(Self, Point)> {
         let mut reader = FileReader::open(dir, Position::start_of(file), limit)?;
+        // Skip the FORMAT_DESCRIPTION event.
         reader.next_event()?;
         let previous_gtids =
             reader.next_event()?.filter(|event| event.header.kind == kind::PREVIOUS_GTIDS);
@@ -113,7 +118,8 @@ impl FileReader {
         Ok((reader, point))
     }
 
-    /// Lets it read up to `limit`.
+    /// Sets the position at which reading stops. If `limit` is in another file, the reader reads
+    /// its own file to the end.
     pub fn set_limit(&mut self, limit: Position) -> io::Result<()> {
         self.end = if limit.file == self.position.file {
             limit.offset
@@ -123,12 +129,12 @@ impl FileReader {
         if self.position.offset > self.end { Err(self.damage()) } else { Ok(()) }
     }
 
-    /// The place of the next event.
+    /// The position of the next event.
     pub fn position(&self) -> Position {
         self.position
     }
 
-    /// The error for a file that lacks the next event.
+    /// Makes the error that says that no intact event begins at the current position.
     pub fn damage(&self) -> io::Error {
         io::Error::new(
             io::ErrorKind::InvalidData,
@@ -136,6 +142,7 @@ impl FileReader {
         )
     }
 
+    /// Returns the next `len` bytes without consuming them.
     fn peek(&mut self, len: usize) -> io::Result<&[u8]> {
         if self.buffer.len() - self.consumed < len {
             let left = usize::try_from(self.end - self.position.offset).unwrap_or(usize::MAX);
@@ -150,7 +157,7 @@ impl FileReader {
         Ok(&self.buffer[self.consumed..][..len])
     }
 
-    /// `None`: the file or the limit ends here.
+    /// Reads the next event. Returns `None` at the limit or at the end of the file.
     pub fn next_event(&mut self) -> io::Result<Option<Event<'_>>> {
         if self.position.offset == self.end {
             return Ok(None);
@@ -187,7 +194,8 @@ impl FileReader {
     }
 }
 
-/// Finds the end of the last group that `is_reached`. That must hold for all groups before it, too.
+/// Finds the last group for which `is_reached` is true, and returns its end. The predicate must be
+/// monotonic: if it is true for a group, it is true for all earlier groups.
 pub fn find_last(
     dir: &Path,
     limit: Position,

@@ -1,4 +1,4 @@
-//! Describes a table for the row events that follow, and writes their rows.
+//! Encodes the TABLE_MAP event, which describes a table, and the row events that refer to it.
 
 use std::collections::BTreeMap;
 
@@ -16,12 +16,12 @@ const SET_VALUES: u8 = 5;
 const ENUM_VALUES: u8 = 6;
 const PRIMARY_KEY: u8 = 8;
 const PRIMARY_KEY_WITH_PREFIXES: u8 = 9;
-/// The first collation, and then the exceptions. Debezium 3.0 fails on the other form, a plain
-/// list.
+/// A default collation, then (column, collation) for each column that differs. MySQL also allows a
+/// plain list of collations, but Debezium 3.0 fails on it.
 const ENUM_AND_SET_CHARSETS: u8 = 10;
 const VISIBILITY: u8 = 12;
 
-/// One definition of a table.
+/// The TABLE_MAP event for one version of a table, and the encoder of its rows.
 #[derive(Debug)]
 pub struct TableMap {
     id: u64,
@@ -30,7 +30,7 @@ pub struct TableMap {
     body: Vec<u8>,
 }
 
-/// Appends bits, the lowest of each byte first.
+/// Appends a bitmap, filling each byte from its lowest bit.
 fn put_bits(out: &mut Vec<u8>, bits: impl IntoIterator<Item = bool>) {
     let start = out.len();
     for (index, bit) in bits.into_iter().enumerate() {
@@ -103,7 +103,7 @@ fn optional_metadata(
 }
 
 impl TableMap {
-    /// `stored_type` gives the type that a column has in MySQL.
+    /// Builds the table map. `stored_type` gives the type that a column has in MySQL.
     pub fn new(
         TableRef { schema, table }: &TableRef,
         stored_type: impl Fn(&Column) -> ColumnType,
@@ -138,12 +138,13 @@ impl TableMap {
         TableMap { id, columns, body }
     }
 
-    /// The body of its event.
+    /// The body of the TABLE_MAP event.
     pub fn body(&self) -> &[u8] {
         &self.body
     }
 
-    /// Appends the start of a row event, whose rows have values in the same columns as `images`.
+    /// Appends the part of a row event that precedes the rows. For each of `images`, a bitmap says
+    /// which columns are present. All rows of the event must have the same columns.
     pub fn put_rows_start<'a>(&self, out: &mut Vec<u8>, images: impl Iterator<Item = &'a Row>) {
         const ENDS_STATEMENT_WITHOUT_FOREIGN_KEY_CHECKS: u16 = 3;
         const NO_EXTRA_DATA: u16 = 2;
@@ -159,8 +160,8 @@ impl TableMap {
         }
     }
 
-    /// Appends the values that a row has. With `replace_unstorable_chars`, it replaces characters
-    /// that a column cannot hold.
+    /// Appends one row image: a NULL bitmap, then the values. With `replace_unstorable_chars`, a
+    /// character outside its column's character set is replaced, and is not an error.
     ///
     /// # Errors
     /// The position of a column that cannot hold its value.

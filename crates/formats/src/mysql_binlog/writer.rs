@@ -1,8 +1,8 @@
-//! Appends groups to the files of a directory, and numbers them.
+//! Appends groups to the files of a directory, and assigns their GTIDs.
 //!
 //! **Invariant:** the files have each group once, and a synced group never changes. After a crash,
-//! the caller writes the groups after its checkpoint again, and the writer skips those that the
-//! files have.
+//! the caller writes the groups after its checkpoint again, and the writer skips those that are
+//! already in the files.
 
 use std::fs::OpenOptions;
 use std::io;
@@ -28,9 +28,12 @@ pub struct Writer {
     file: AppendFile,
     end: Point,
     groups_in_file: u64,
+    /// The last groups that were in the files at the start. A replay up to them is skipped.
     existing: LastRecords,
-    /// The unfinished group. `None`: there is none, or the files have it.
+    /// The group that is being written. It is `None` between groups, and while a replayed group is
+    /// skipped.
     group: Option<(Gtid, CommitTs)>,
+    /// A reusable buffer for event bodies.
     body: Vec<u8>,
 }
 
@@ -57,7 +60,8 @@ fn scan(dir: &Path, file: u64, last: &mut LastRecords) -> io::Result<ScannedFile
     }
 }
 
-/// A file gets its name only with its whole header.
+/// Creates a file with its two header events. The file appears by a rename, so a crash cannot leave
+/// a partial header.
 fn create_file(
     options: &WriterOptions,
     server_id: u32,
@@ -83,7 +87,8 @@ fn create_file(
 }
 
 impl Writer {
-    /// Continues the last file. Everything before `synced` must be intact.
+    /// Opens the last file for appending, and truncates it after its last complete group. Fails if
+    /// that would remove anything before `synced`.
     pub fn open(options: WriterOptions, server_id: u32, synced: Position) -> io::Result<Self> {
         if synced == Position::default() && file_numbers(&options.dir)?.is_empty() {
             create_file(&options, server_id, 1, &GtidSet::default())?;
@@ -99,6 +104,7 @@ impl Writer {
                 end.position
             )));
         }
+        // Right after a rotation, the last group is in the previous file.
         if groups_in_file == 0
             && let Some(file) = files.pop()
         {
@@ -125,7 +131,8 @@ impl Writer {
         &self.end
     }
 
-    /// Writes a statement as a group of its own.
+    /// Writes a statement as a group of its own. A statement that `changes_rows` is wrapped in a
+    /// transaction.
     pub fn statement(
         &mut self,
         uuid: Uuid,
@@ -172,7 +179,8 @@ impl Writer {
         self.file.sync()
     }
 
-    /// As [`crate::files::Writer::delete_old_files`].
+    /// Deletes the oldest files whose last write is at least `retention` ago. Keeps the current
+    /// file, and the files from the number `keep_from` on.
     pub fn delete_old_files(&self, retention: Duration, keep_from: u64) -> io::Result<()> {
         for file in file_numbers(&self.options.dir)? {
             let path = self.options.dir.join(file_name(file));
@@ -238,6 +246,7 @@ impl Writer {
         Ok(())
     }
 
+    /// Like [`Self::add`], but the callback writes the body into a reused buffer.
     fn add_with(&mut self, kind: u8, write: impl FnOnce(&mut Vec<u8>)) -> io::Result<()> {
         let mut body = std::mem::take(&mut self.body);
         body.clear();

@@ -1,8 +1,8 @@
 //! Reads and writes the file `relay.checkpoint`, which says for which checkpoints the relay log is
 //! complete.
 //!
-//! The records cannot tell: a log whose drainer has continued without it looks like the log of an
-//! idle cluster.
+//! The records alone cannot show this. If the drainer has continued with the relay log turned off,
+//! the log looks like the log of an idle cluster.
 
 use std::path::Path;
 use std::{fs, io};
@@ -30,8 +30,9 @@ pub struct Coverage {
     pub needed_through: CommitTs,
     /// Whether the checkpoint at `through` is consistent.
     pub is_consistent: bool,
-    /// The files have a record with this commit_ts, unless it is deleted. Without this, a copy that
-    /// lacks its last records would look like the log of an idle cluster. 0: not known.
+    /// The commit_ts of the last record that was written, or 0 if unknown. The files must contain
+    /// that record unless it was purged. This check tells a truncated copy from the log of an idle
+    /// cluster.
     #[serde(default)]
     pub last_record: CommitTs,
 }
@@ -46,7 +47,8 @@ impl Coverage {
         self.is_consistent && !is_consistent && commit_ts == self.through
     }
 
-    /// `None`: there is no file. The Go version writes none.
+    /// Reads the file from `dir`. Returns `None` if it does not exist, as in a log of the Go
+    /// version.
     ///
     /// # Errors
     /// When the file is damaged, or cannot be read.

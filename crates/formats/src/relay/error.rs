@@ -44,7 +44,7 @@ pub enum Error {
         /// The last commit_ts before the file.
         through: CommitTs,
     },
-    /// A record has the right checksum, but is no message of a relay log.
+    /// A record has the right checksum, but is not a message of a relay log.
     #[error(
         "{} has a record at commit_ts {commit_ts} that does not belong in a relay log: {why}",
         path.display()
@@ -60,7 +60,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// For `map_err`.
+    /// Returns a closure for `map_err` that wraps an I/O error in [`Error::File`].
     pub fn file(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
         move |source| Error::File { action, path: path.to_owned(), source }
     }

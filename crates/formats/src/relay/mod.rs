@@ -1,7 +1,8 @@
 //! Reads the relay log of a drainer, ours or the original's. The drainer has the only writer.
 //!
 //! The files have the names and the framing of binlog files. Their payloads are
-//! [messages](crate::messages).
+//! [messages](crate::messages). [`OpenLog`] combines the files with their [`Coverage`] to find the
+//! log's range, and hands out [`Reader`]s for it.
 //!
 //! - [`Reader`] reads the events after a [`Bookmark`].
 //! - [`Coverage`] is the file that says for which range the log is complete.

@@ -16,9 +16,10 @@ use crate::files::FileInfo;
 use crate::files::framing::{CheckedRecord, CheckedRecords, list_files};
 use crate::messages::message::Binlog;
 
-/// A running drainer may delete a file, or complete a record, just while we look at it.
+/// How often opening is tried. It can race with a running drainer that deletes a file or completes
+/// a record.
 const ATTEMPTS: u32 = 3;
-/// The start of a record, which shows what kind of message it has.
+/// How much of a record is read to detect its format.
 const PEEKED_BYTES: u64 = 64 << 20;
 
 /// A relay log as it was when it was opened. Nothing in its directory is changed.
@@ -56,8 +57,8 @@ impl OpenLog {
     }
 
     fn open_once(dir: &Path) -> Result<Self, Error> {
-        // The drainer writes the events before the coverage that names them. So the files are
-        // opened after it.
+        // The drainer writes events first, and then the coverage that includes them. Loading the
+        // coverage first ensures that the files have everything it claims.
         let coverage = Coverage::load(dir)?;
         let first_file = coverage.map_or(0, |coverage| coverage.first_file);
         let mut files = Vec::new();
@@ -97,7 +98,7 @@ impl OpenLog {
         Ok(log)
     }
 
-    /// Reads the last file that has a complete commit_ts.
+    /// Finds the last commit_ts whose events are all in the log. Reads the newest file first.
     fn find_end(&self) -> Result<End, Error> {
         for file in self.files.iter().rev() {
             let mut reader = self.reader_from(
@@ -127,7 +128,7 @@ impl OpenLog {
         &self.dir
     }
 
-    /// The log has all events of this range that its drainer has got.
+    /// The range for which the log has every event that its drainer received.
     pub fn range(&self) -> Range {
         self.range
     }
@@ -162,7 +163,7 @@ struct End {
     is_ours: bool,
 }
 
-/// The first record of a file. `None`: it has none, or cannot be read.
+/// Reads the payload of a file's first record. Returns `None` if there is no intact first record.
 fn first_payload(file: &FileInfo) -> Option<Vec<u8>> {
     // A relay log is never compressed or encrypted.
     if file.name.text.contains('.') {
@@ -175,8 +176,8 @@ fn first_payload(file: &FileInfo) -> Option<Vec<u8>> {
     Some(payload)
 }
 
-/// Whether a record is a message of a relay log. The two formats number their fields alike, but
-/// nest them differently.
+/// Whether a record is a message of a relay log. The relay log and the binlog files number their
+/// fields alike, but nest them differently.
 fn is_message(payload: &[u8]) -> bool {
     let Ok(message) = Binlog::decode(payload) else { return false };
     let has_ddl = message.ddl_data.is_some_and(|ddl| ddl.ddl_query.is_some());

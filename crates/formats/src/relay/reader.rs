@@ -18,10 +18,10 @@ use crate::messages::{Decoded, Decoder, read_message};
 /// [`Reader::next_events`] returns when it has read this many bytes.
 const BATCH_BYTES: usize = 1 << 20;
 
-/// A place between two records. All events up to `commit_ts` are before it.
+/// A boundary between two records. All events up to `commit_ts` lie before the boundary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bookmark {
-    /// The last commit_ts before the place.
+    /// The last commit_ts before the boundary.
     pub commit_ts: CommitTs,
     /// The number of the file.
     pub file: u64,
@@ -33,7 +33,7 @@ pub struct Bookmark {
 #[derive(Clone, Debug)]
 pub(super) struct LogFile {
     pub(super) info: FileInfo,
-    /// `None`: the reader opens the file when it gets there.
+    /// The open file, or `None` if the reader should open it on demand.
     pub(super) handle: Option<Arc<File>>,
 }
 
@@ -45,21 +45,22 @@ pub struct Reader {
     files: IntoIter<LogFile>,
     next_file: u64,
     file: Option<(PathBuf, CheckedRecords)>,
-    /// The place after the record that is being read.
+    /// The end of the record that is being read.
     record_end: Option<Bookmark>,
     /// Whether the last message says that the next record has the same commit_ts.
     is_continued: bool,
     /// The end of the last commit_ts that is read completely.
     complete: Bookmark,
     through: CommitTs,
-    /// It is not known yet whether this damage has destroyed an event that is needed.
+    /// A deferred error. It is dropped if the next intact record shows that no needed event was
+    /// lost.
     damage: Option<Error>,
     decoder: Decoder,
 }
 
 impl Reader {
-    /// Reads from `from` up to and including the commit_ts `through`, which the log must have.
-    /// `CommitTs::MAX`: to its end.
+    /// Reads from `from` up to and including the commit_ts `through`, which the log must have. Pass
+    /// `CommitTs::MAX` to read the whole rest of the log.
     ///
     /// # Errors
     /// When the directory cannot be read.
@@ -95,15 +96,17 @@ impl Reader {
         }
     }
 
-    /// Passes over the files that end at or below the start, without reading them. A retention may
-    /// keep thousands. Call this first, and only for a log of our drainer: the Go version writes
-    /// earlier events again after a restart.
+    /// Skips the files that end at or below the bookmark. A long retention may keep thousands of
+    /// them.
+    ///
+    /// Call this before reading, and only for a log of our drainer. The binary search needs sorted
+    /// files, but the Go version repeats earlier events after a restart.
     pub fn skip_earlier_files(&mut self) {
         let begins_earlier = |file: &LogFile| {
             first_commit_ts(&file.info.path).is_some_and(|first| first <= self.complete.commit_ts)
         };
         let earlier = self.files.as_slice().partition_point(begins_earlier);
-        // The last of them may go on above the start.
+        // Keep the last file that begins earlier, because it may also have later events.
         if let Some(skipped) = earlier.checked_sub(2).and_then(|last| self.files.nth(last)) {
             self.next_file = skipped.info.name.index + 1;
         }
@@ -114,7 +117,7 @@ impl Reader {
         self.complete
     }
 
-    /// Returns the next events. Empty: there are no more.
+    /// Returns the next events, or an empty list at the end.
     ///
     /// # Errors
     /// When a file is damaged or missing.
@@ -139,7 +142,7 @@ impl Reader {
         decoded.map_err(|why| self.unreadable(why))
     }
 
-    /// Returns the next message. `None`: there are no more.
+    /// Returns the next message, or `None` at the end.
     ///
     /// # Errors
     /// As [`Reader::next_events`].
@@ -170,7 +173,7 @@ impl Reader {
         }
     }
 
-    /// Moves to the next record with new events, and returns the place after it.
+    /// Moves to the next record with new events, and returns its end.
     fn next_record(&mut self) -> Result<Option<Bookmark>, Error> {
         loop {
             let Some((path, records)) = &mut self.file else {
@@ -183,7 +186,8 @@ impl Reader {
                 Some(CheckedRecord::Intact { commit_ts, end })
                     if commit_ts <= self.complete.commit_ts =>
                 {
-                    // All later events follow this record, so the damage before it does not matter.
+                    // All unread events come after this record, so earlier damage has lost none of
+                    // them.
                     self.damage = None;
                     self.complete.offset = end;
                 }
@@ -191,7 +195,8 @@ impl Reader {
                     let end = Bookmark { commit_ts, file: self.complete.file, offset: end };
                     return self.damage.take().map_or(Ok(Some(end)), Err);
                 }
-                // A crash has interrupted the last write. So the sink has not got these events.
+                // A crash has torn the last write of the log. Events reach the sink only after they
+                // are written, so these were never applied.
                 Some(CheckedRecord::Damaged { is_interrupted: true, .. })
                     if self.files.len() == 0 => {}
                 Some(CheckedRecord::Damaged { offset, .. }) => {
@@ -204,7 +209,7 @@ impl Reader {
         }
     }
 
-    /// Returns false if there is no further file.
+    /// Opens the next file. Returns false if there is none.
     fn open_next_file(&mut self) -> Result<bool, Error> {
         let Some(LogFile { info, handle }) = self.files.next() else { return Ok(false) };
         let FileInfo { path, name, .. } = info;
