@@ -23,7 +23,7 @@ pub(crate) struct Assembly {
     memory: usize,
     /// The run with the lowest change first.
     runs: BinaryHeap<Reverse<Run>>,
-    last_run: u64,
+    last_run_number: u64,
 }
 
 impl Assembly {
@@ -39,8 +39,8 @@ impl Assembly {
 
     /// Adds the changes in a file. If the same change was added before, these images replace it.
     pub(crate) fn add_run(&mut self, run: SortedRun) {
-        self.last_run += 1;
-        self.runs.push(Reverse(Run { run, number: self.last_run }));
+        self.last_run_number += 1;
+        self.runs.push(Reverse(Run { run, number: self.last_run_number }));
     }
 
     /// Whether a change is in memory. Those in files are not found.
@@ -77,7 +77,7 @@ impl Assembly {
             let Some(change) = self.take_first(resolved)? else { return Ok(None) };
             // The same change may be in several runs.
             while let Some(Reverse(next)) = self.runs.peek()
-                && order(next.run.first()) == order(&change)
+                && sort_key(next.run.first()) == sort_key(&change)
             {
                 self.take_first_of_runs()?;
             }
@@ -90,7 +90,7 @@ impl Assembly {
     fn take_first(&mut self, resolved: CommitTs) -> io::Result<Option<Change>> {
         let in_memory =
             self.in_memory.first_key_value().map(|((transaction, key), _)| (*transaction, &**key));
-        let in_runs = self.runs.peek().map(|Reverse(next)| order(next.run.first()));
+        let in_runs = self.runs.peek().map(|Reverse(next)| sort_key(next.run.first()));
         let is_in_runs = match (in_memory, in_runs) {
             (Some(in_memory), Some(in_runs)) => in_runs < in_memory,
             (in_memory, _) => in_memory.is_none(),
@@ -111,12 +111,14 @@ impl Assembly {
     fn take_first_of_runs(&mut self) -> io::Result<Option<Change>> {
         let Some(Reverse(Run { run, number })) = self.runs.pop() else { return Ok(None) };
         let (first, rest) = run.take_first()?;
-        self.runs.extend(rest.map(|run| Reverse(Run { run, number })));
+        if let Some(run) = rest {
+            self.runs.push(Reverse(Run { run, number }));
+        }
         Ok(Some(first))
     }
 }
 
-fn order(change: &Change) -> (RecordId, &[u8]) {
+fn sort_key(change: &Change) -> (RecordId, &[u8]) {
     (change.transaction, &change.key)
 }
 
@@ -129,7 +131,7 @@ struct Run {
 
 impl Ord for Run {
     fn cmp(&self, other: &Self) -> Ordering {
-        let by_change = order(self.run.first()).cmp(&order(other.run.first()));
+        let by_change = sort_key(self.run.first()).cmp(&sort_key(other.run.first()));
         by_change.then(other.number.cmp(&self.number))
     }
 }

@@ -35,14 +35,11 @@ impl BatchWriter {
             // The first snapshot has the version 0, so that it is valid for readers with any
             // checkpoint. After a crash and a gap, parts of an older one may have taken that
             // version.
-            let is_free = is_first
+            let can_use_version_zero = is_first
                 && (store.watermark() == snapshot.ts.into()
                     || store.schema_ids(SchemaVersion(-1))?.is_empty());
-            put_snapshot(
-                &store,
-                snapshot,
-                if is_free { SchemaVersion(0) } else { snapshot.version },
-            )?;
+            let version = if can_use_version_zero { SchemaVersion(0) } else { snapshot.version };
+            put_snapshot(&store, snapshot, version)?;
         }
         Ok(BatchWriter { records: store.capture_after(snapshot.ts.into())?, store })
     }
@@ -125,12 +122,11 @@ fn put_snapshot(
         }
     }
     for id in newest.into_values() {
-        let vanished = read(id)?.filter(|object| !object.dropped);
-        part.extend(
-            vanished.map(|object| {
-                stamped(SchemaObject { dropped: true, json: Bytes::new(), ..object })
-            }),
-        );
+        if let Some(object) = read(id)?
+            && !object.dropped
+        {
+            part.push(stamped(SchemaObject { dropped: true, json: Bytes::new(), ..object }));
+        }
     }
     put_schema(store, &part, snapshot.version)
 }

@@ -131,7 +131,7 @@ impl Capture {
         let batch =
             self.recorder.next_batch(&mut self.subscriber.feed, self.subscriber.resolved)?;
         if self.recorder.schema.has_new_ids() {
-            let ids = self.recorder.schema.take_new_ids(self.subscriber.feed.waiting_writes());
+            let ids = self.recorder.schema.take_new_ids(self.subscriber.feed.buffered_writes());
             self.subscriber.add_ranges(
                 ids.into_iter().map(KeyRange::of_table).collect(),
                 batch.complete_through,

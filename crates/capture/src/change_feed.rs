@@ -11,7 +11,7 @@ use binlog_types::{ClusterId, CommitTs, StartTs};
 
 use crate::assembly::Assembly;
 use crate::change::Change;
-use crate::coverage::{Action, Coverage, End, Region};
+use crate::coverage::{Action, Coverage, EndReason, Region};
 use crate::error::Error;
 use crate::key_range::{KeyFilter, KeyRange};
 use crate::matching::{Matching, Mismatch};
@@ -37,7 +37,7 @@ pub struct ChangeFeed {
     assembly: Assembly,
     limit: MemoryLimit,
     /// How much was received since the memory was last measured.
-    unmeasured: usize,
+    unmeasured_bytes: usize,
 }
 
 /// How much memory to use.
@@ -71,7 +71,7 @@ impl ChangeFeed {
             subscribed: BTreeMap::new(),
             assembly: Assembly::default(),
             limit,
-            unmeasured: 0,
+            unmeasured_bytes: 0,
         }
     }
 
@@ -150,8 +150,8 @@ impl ChangeFeed {
                 }
             }
         }
-        if self.unmeasured > self.limit.max_bytes / 8 {
-            self.unmeasured = 0;
+        if self.unmeasured_bytes > self.limit.max_bytes / 8 {
+            self.unmeasured_bytes = 0;
             self.limit_memory().map_err(|source| self.file_error(source))?;
         }
         Ok(())
@@ -189,7 +189,7 @@ impl ChangeFeed {
     }
 
     /// The keys and new values of the changes that wait in memory.
-    pub(crate) fn waiting_writes(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
+    pub(crate) fn buffered_writes(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
         self.assembly.writes_in_memory()
     }
 
@@ -244,7 +244,7 @@ impl ChangeFeed {
                 self.coverage.scan_ended(region, now);
                 matching.end_scan(&mut self.assembly)
             } else if self.filter.matches(&row.key) {
-                self.unmeasured += row.key.len() + row.value.len() + row.old_value.len();
+                self.unmeasured_bytes += row.key.len() + row.value.len() + row.old_value.len();
                 matching.add(row, &mut self.assembly)
             } else {
                 Ok(())
@@ -257,7 +257,7 @@ impl ChangeFeed {
                 Err(mismatch) => {
                     tracing::warn!(region, reason = %mismatch, "subscribing a region again");
                     self.subscribed.remove(&region);
-                    self.coverage.renew(region, now);
+                    self.coverage.resubscribe(region, now);
                     return Ok(());
                 }
             }
@@ -284,17 +284,20 @@ impl ChangeFeed {
         self.subscribed.remove(&region);
         if error.duplicate_request.is_some() {
             // The earlier subscription goes on, so it must be ended first.
-            self.coverage.renew(region, now);
+            self.coverage.resubscribe(region, now);
             return Ok(());
         }
         let leader = error.not_leader.and_then(|errorpb::NotLeader { leader, .. }| leader);
-        let end = match (leader, error.server_is_busy) {
-            (Some(leader), _) if leader.store_id != 0 => End::NewLeader { store: leader.store_id },
-            (_, Some(busy)) => {
-                End::Busy { pause: Duration::from_millis(busy.backoff_ms.min(5_000)) }
-            }
-            _ if error.congested.is_some() => End::Busy { pause: Duration::ZERO },
-            _ => End::Moved,
+        let end = if let Some(leader) = leader
+            && leader.store_id != 0
+        {
+            EndReason::NewLeader { store: leader.store_id }
+        } else if let Some(busy) = error.server_is_busy {
+            EndReason::Busy { pause: Duration::from_millis(busy.backoff_ms.min(5_000)) }
+        } else if error.congested.is_some() {
+            EndReason::Busy { pause: Duration::ZERO }
+        } else {
+            EndReason::Moved
         };
         self.coverage.ended(region, end, now);
         Ok(())

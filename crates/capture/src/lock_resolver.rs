@@ -31,10 +31,11 @@ pub async fn resolve_locks(
     let through = through.min(pd.ts().await?);
     let mut next_key = Some(start);
     while let Some(start) = next_key {
-        let locks;
-        (locks, next_key) = tikv.scan_locks(&start, &end, through).await?;
+        let page = tikv.scan_locks(&start, &end, through).await?;
+        next_key = page.next_key;
         // Other locks, such as pessimistic ones, do not hold back the resolved timestamp.
-        let prewrites = locks
+        let prewrites = page
+            .locks
             .iter()
             .filter(|lock| matches!(Op::try_from(lock.lock_type), Ok(Op::Put | Op::Del)));
         let transactions: BTreeMap<u64, &LockInfo> =
@@ -51,7 +52,11 @@ pub async fn resolve_locks(
                 Outcome::RolledBack => None,
             };
             tikv.resolve_locks(&lock.key, start_ts, commit_ts).await?;
-            tracing::info!(%start_ts, committed = commit_ts.is_some(), "resolved locks that TiDB had left behind");
+            tracing::info!(
+                %start_ts,
+                committed = commit_ts.is_some(),
+                "resolved locks that TiDB had left behind"
+            );
         }
         if any_alive {
             return Ok(true);
@@ -67,8 +72,9 @@ async fn find_outcome(
     lock: &LockInfo,
     rollback_after: Duration,
 ) -> Result<Outcome, Error> {
+    let ttl = Duration::from_millis(lock.lock_ttl);
     let mut resolution = LockResolution::new(
-        Lock { start_ts, primary: lock.primary_lock.clone(), ttl_ms: lock.lock_ttl },
+        Lock { start_ts, primary: lock.primary_lock.clone(), ttl },
         rollback_after,
     );
     loop {
@@ -124,7 +130,9 @@ fn primary_status(status: TxnStatus, async_lock: Option<LockInfo>) -> PrimarySta
         secondaries: lock.secondaries,
     });
     match status {
-        TxnStatus::Locked { ttl_ms } => PrimaryStatus::Locked { ttl_ms, async_commit },
+        TxnStatus::Locked { ttl_ms } => {
+            PrimaryStatus::Locked { ttl: Duration::from_millis(ttl_ms), async_commit }
+        }
         TxnStatus::Committed(commit_ts) => PrimaryStatus::Committed(commit_ts),
         // TiDB's GC resolves all locks before it deletes an outcome. This transaction still has a
         // lock.
@@ -137,9 +145,8 @@ fn secondary_status(answer: &SecondaryLocks) -> SecondaryStatus {
     match answer {
         SecondaryLocks::Locked(locks) => {
             let highest = locks.iter().map(|lock| CommitTs::new(lock.min_commit_ts)).max();
-            SecondaryStatus::Locked {
-                min_commit_ts: highest.filter(|_| locks.iter().all(|lock| lock.use_async_commit)),
-            }
+            let all_async = locks.iter().all(|lock| lock.use_async_commit);
+            SecondaryStatus::Locked { min_commit_ts: if all_async { highest } else { None } }
         }
         SecondaryLocks::Committed(commit_ts) => SecondaryStatus::Committed(*commit_ts),
         SecondaryLocks::RolledBack => SecondaryStatus::RolledBack,

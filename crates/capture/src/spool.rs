@@ -93,7 +93,9 @@ fn read_change(input: &mut impl Read) -> io::Result<Change> {
         commit_ts: CommitTs::new(u64::from_be_bytes(read_array(input)?)),
         start_ts: StartTs::new(u64::from_be_bytes(read_array(input)?)),
     };
-    let [key, new, old] = [read_part(input)?, read_part(input)?, read_part(input)?];
+    let key = read_part(input)?;
+    let new = read_part(input)?;
+    let old = read_part(input)?;
     Ok(Change { transaction, key: key.unwrap_or_default(), images: Images { new, old } })
 }
 

@@ -129,14 +129,14 @@ impl Subscriber {
                     self.feed.receive(store, message, now)?;
                 }
                 Input::StreamEnded { store, stream, status } if self.is_open(store, stream) => {
-                    self.report_end(store, &status);
+                    self.handle_stream_end(store, &status);
                     self.close(store, now);
                 }
                 Input::Message { .. } | Input::StreamEnded { .. } => {}
                 Input::Regions(regions) => self.feed.regions_found(regions, now),
                 Input::Locks { region, any_alive } => {
                     if let Err(error) = &any_alive
-                        && may_warn(&mut self.warned_about_locks_at)
+                        && claim_warning(&mut self.warned_about_locks_at)
                     {
                         tracing::warn!(region, %error, "cannot look for locks of dead \
                             transactions; trying again");
@@ -237,7 +237,7 @@ impl Subscriber {
     }
 
     /// Logs why a stream has ended, and chooses the method for the next one.
-    fn report_end(&mut self, id: u64, status: &Status) {
+    fn handle_stream_end(&mut self, id: u64, status: &Status) {
         let store = self.stores.entry(id).or_default();
         if status.code() == Code::Unimplemented && store.method == Method::V2 {
             store.method = Method::V1;
@@ -245,7 +245,7 @@ impl Subscriber {
                 store = id,
                 "the store is older than TiKV 7.3, so the capture uses EventFeed"
             );
-        } else if may_warn(&mut store.warned_at) {
+        } else if claim_warning(&mut store.warned_at) {
             tracing::warn!(
                 store = id,
                 error = status.message(),
@@ -263,7 +263,7 @@ impl Subscriber {
 }
 
 /// Whether the last warning is long enough ago. If so, notes the time of the next one.
-fn may_warn(warned_at: &mut Option<Instant>) -> bool {
+fn claim_warning(warned_at: &mut Option<Instant>) -> bool {
     let is_due = warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL);
     if is_due {
         *warned_at = Some(Instant::now());

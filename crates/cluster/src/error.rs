@@ -161,7 +161,10 @@ pub enum Error {
         cause: Arc<io::Error>,
     },
     /// The directory contains no embedded cluster.
-    #[error("{} is not a cluster directory yet; start a pump with this cluster-dir first", path.display())]
+    #[error(
+        "{} is not a cluster directory yet; start a pump with this cluster-dir first",
+        path.display()
+    )]
     NoCluster {
         /// The directory.
         path: PathBuf,
@@ -222,11 +225,11 @@ fn tried_for(waited: &Duration) -> String {
 pub(crate) fn status_text(status: &Status) -> String {
     let message =
         if status.message().is_empty() { status.code().description() } else { status.message() };
-    let mut first_cause = status.source();
-    while let Some(cause) = first_cause.and_then(|cause| cause.source()) {
-        first_cause = Some(cause);
+    let mut root_cause = status.source();
+    while let Some(cause) = root_cause.and_then(|cause| cause.source()) {
+        root_cause = Some(cause);
     }
-    first_cause.map_or_else(|| message.to_owned(), |cause| format!("{message}: {cause}"))
+    root_cause.map_or_else(|| message.to_owned(), |cause| format!("{message}: {cause}"))
 }
 
 /// Formats a key in hex.

@@ -40,6 +40,7 @@ pub use schema::{
 };
 pub use tidb_server::{BinlogStatus, TidbServer};
 pub use tikv::{
-    CheckTxnStatus, KeyValue, ROLLBACK_AFTER, SecondaryLocks, TikvClient, TxnStatus, expiry_time,
+    CheckTxnStatus, KeyValue, LockPage, ROLLBACK_AFTER, SecondaryLocks, TikvClient, TxnStatus,
+    expiry_time,
 };
 pub use tls::grpc_client_tls;

@@ -31,10 +31,10 @@ use binlog_types::{ClockHandle, JobId, SchemaVersion, Ts};
 
 pub use self::collations::compares_bytes;
 pub use self::error::{FollowError, SchemaStorageError};
-use self::reader::{MetaReader, RawJob};
+use self::reader::{MetaReader, RawJob, TablePage};
 pub use self::requests::JobRequests;
 pub use self::snapshot::SchemaSnapshot;
-use self::version_tracker::{CreatedDatabase, TableInDdl, VersionTracker, object_key};
+use self::version_tracker::{CreatedDatabase, IndexDrops, TableInDdl, VersionTracker, object_key};
 use crate::{PdClient, TikvClient};
 
 /// Jobs do not finish in id order, so after a schema change the follower rereads this many ids
@@ -85,13 +85,16 @@ pub struct SchemaFollower<K> {
     tracker: VersionTracker,
     /// The highest job id that was read. None before the first poll.
     highest_job: Option<i64>,
-    /// The schema version and the time at which the `JOB_OVERLAP` window was last reread.
-    last_overlap: (SchemaVersion, Duration),
+    /// The schema version at which the `JOB_OVERLAP` window was last reread.
+    overlap_version: SchemaVersion,
+    /// When that window was last reread, on the monotonic clock.
+    overlap_read_at: Duration,
     /// The timestamp of the last poll; zero before the first. Versions that this poll did not see
     /// are newer than it.
     last_poll_ts: Ts,
-    /// The history is needed only after this version and timestamp. See `starting_after`.
-    start: (SchemaVersion, Ts),
+    /// The history is needed only after this version and `start_ts`. See `starting_after`.
+    start_version: SchemaVersion,
+    start_ts: Ts,
     /// Whether the snapshot was read.
     has_snapshot: bool,
 }
@@ -102,8 +105,6 @@ impl<K: SchemaStorage> SchemaFollower<K> {
     pub fn new(pd: PdClient, storage: K, requests: Arc<JobRequests>, clock: ClockHandle) -> Self {
         let reader = MetaReader::new(TikvClient::new(pd.clone()));
         let tracker = VersionTracker::new(storage.complete_version());
-        let last_overlap = (SchemaVersion(-1), Duration::ZERO);
-        let start = (SchemaVersion(0), Ts::ZERO);
         SchemaFollower {
             storage,
             clock,
@@ -112,9 +113,11 @@ impl<K: SchemaStorage> SchemaFollower<K> {
             requests,
             tracker,
             highest_job: None,
-            last_overlap,
+            overlap_version: SchemaVersion(-1),
+            overlap_read_at: Duration::ZERO,
             last_poll_ts: Ts::ZERO,
-            start,
+            start_version: SchemaVersion(0),
+            start_ts: Ts::ZERO,
             has_snapshot: false,
         }
     }
@@ -124,7 +127,8 @@ impl<K: SchemaStorage> SchemaFollower<K> {
     /// all jobs, because they contain the definitions of the objects.
     #[must_use]
     pub fn starting_after(mut self, version: SchemaVersion, ts: Ts) -> Self {
-        self.start = (version, ts);
+        self.start_version = version;
+        self.start_ts = ts;
         self
     }
 
@@ -140,8 +144,7 @@ impl<K: SchemaStorage> SchemaFollower<K> {
         self.read_jobs(version, read_ts).await?;
         self.read_requested_jobs(requested_jobs, read_ts).await?;
         if !self.has_snapshot {
-            let (version, ts) = self.start;
-            self.tracker.skip_versions_before(version, ts);
+            self.tracker.skip_versions_before(self.start_version, self.start_ts);
         }
         self.read_diffs(version, read_ts).await?;
         if !self.has_snapshot {
@@ -182,10 +185,11 @@ impl<K: SchemaStorage> SchemaFollower<K> {
             None => self.storage.highest_job()?,
         };
         let now = self.clock.monotonic();
-        let (last_version, last_time) = self.last_overlap;
-        let overlap = version != last_version
-            || (!self.tracker.all_complete() && now.saturating_sub(last_time) >= OVERLAP_INTERVAL);
-        let mut first_id = if overlap { highest_job - JOB_OVERLAP } else { highest_job + 1 }.max(0);
+        let is_due = now.saturating_sub(self.overlap_read_at) >= OVERLAP_INTERVAL;
+        let rereads_overlap =
+            version != self.overlap_version || (!self.tracker.all_complete() && is_due);
+        let first_id = if rereads_overlap { highest_job - JOB_OVERLAP } else { highest_job + 1 };
+        let mut first_id = first_id.max(0);
         let mut highest = highest_job;
         loop {
             let page = self.reader.jobs(first_id, read_ts).await?;
@@ -199,8 +203,9 @@ impl<K: SchemaStorage> SchemaFollower<K> {
             self.storage.save_highest_job(highest).await?;
             self.highest_job = Some(highest);
         }
-        if overlap {
-            self.last_overlap = (version, now);
+        if rereads_overlap {
+            self.overlap_version = version;
+            self.overlap_read_at = now;
         }
         self.tracker.forget_jobs(highest - JOB_OVERLAP);
         Ok(())
@@ -280,7 +285,8 @@ impl<K: SchemaStorage> SchemaFollower<K> {
             self.add_if_new(&mut objects, database, &created)?;
             let mut start_key = None;
             loop {
-                let (tables, next) = self.reader.tables(id, start_key, read_ts).await?;
+                let TablePage { tables, next_key } =
+                    self.reader.tables(id, start_key, read_ts).await?;
                 for table in tables {
                     self.add_if_new(&mut objects, table, &created)?;
                 }
@@ -289,10 +295,10 @@ impl<K: SchemaStorage> SchemaFollower<K> {
                         .save(std::mem::take(&mut objects), self.tracker.complete_through())
                         .await?;
                 }
-                if next.is_none() {
+                if next_key.is_none() {
                     break;
                 }
-                start_key = next;
+                start_key = next_key;
             }
         }
         Ok(())
@@ -327,14 +333,22 @@ impl<K: SchemaStorage> SchemaFollower<K> {
                 // A DDL is running on the table. Rows are decoded with the previous version until
                 // the DDL's job provides the final definition.
                 Some(table) if !meta::has_no_running_ddl(&table.json) => {
-                    tracing::debug!(table = %change.table, version = %change.version, "skipped a table that a DDL is changing");
+                    tracing::debug!(
+                        table = %change.table,
+                        version = %change.version,
+                        "skipped a table that a DDL is changing"
+                    );
                 }
                 Some(table) => objects.push(table),
                 None if change.was_dropped() => objects.push(change.drop_marker()),
                 // The table is not visible at `table_ts`, perhaps because of TiKV's GC. Keep using
                 // its previous definition.
                 None => {
-                    tracing::debug!(table = %change.table, version = %change.version, "no table of that version");
+                    tracing::debug!(
+                        table = %change.table,
+                        version = %change.version,
+                        "no table of that version"
+                    );
                 }
             }
         }
@@ -353,10 +367,9 @@ impl<K: SchemaStorage> SchemaFollower<K> {
         for CreatedDatabase { id, version, newer_than } in
             self.tracker.databases_without_job(through)
         {
-            let database = self.reader.database(id, version, read_ts).await?;
-            databases.extend(
-                database.map(|object| SchemaObject { finished_ts: newer_than.raw(), ..object }),
-            );
+            if let Some(database) = self.reader.database(id, version, read_ts).await? {
+                databases.push(SchemaObject { finished_ts: newer_than.raw(), ..database });
+            }
         }
         Ok(databases)
     }
@@ -369,9 +382,10 @@ impl<K: SchemaStorage> SchemaFollower<K> {
         read_ts: Ts,
     ) -> Result<Vec<SchemaObject>, FollowError> {
         let steps = self.tracker.steps_of_early_jobs(through);
-        let running = match steps.iter().any(|(_, job)| job.is_none()) {
-            true => self.reader.running_jobs(read_ts).await?,
-            false => Vec::new(),
+        let running = if steps.iter().any(|(_, job)| job.is_none()) {
+            self.reader.running_jobs(read_ts).await?
+        } else {
+            Vec::new()
         };
         let mut marks = Vec::new();
         for (diff, ended) in steps {
@@ -386,8 +400,9 @@ impl<K: SchemaStorage> SchemaFollower<K> {
                     .await?
                     .map(|t| t.json),
             };
-            let mark = table.map(|table| job.mark_in_effect(diff.version, &table)).transpose();
-            marks.extend(mark.map_err(|cause| FollowError::InvalidObject {
+            let Some(table) = table else { continue };
+            let mark = job.mark_in_effect(diff.version, &table);
+            marks.push(mark.map_err(|cause| FollowError::InvalidObject {
                 object: format!("DDL job {}", job.id),
                 cause,
             })?);
@@ -403,7 +418,8 @@ impl<K: SchemaStorage> SchemaFollower<K> {
         through: SchemaVersion,
         read_ts: Ts,
     ) -> Result<Vec<SchemaObject>, FollowError> {
-        let (mut objects, running_ddls) = self.tracker.enforced_indexes(through);
+        let IndexDrops { finished_ddls: mut objects, running_ddls } =
+            self.tracker.index_drops(through);
         for in_ddl in running_ddls {
             let TableInDdl { database, table, version, .. } = in_ddl;
             let Some(object) = self.reader.table(database, table, version, read_ts).await? else {

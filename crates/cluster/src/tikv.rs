@@ -19,7 +19,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 use tracing::debug;
 
-pub use self::locks::SecondaryLocks;
+pub use self::locks::{LockPage, SecondaryLocks};
 pub use self::outcome::{CheckTxnStatus, ROLLBACK_AFTER, TxnStatus, expiry_time};
 use self::regions::{Connection, RegionInfo, Regions};
 use crate::attempts::Attempts;
@@ -105,7 +105,7 @@ impl TikvClient {
             && (end.is_empty() || next_key.as_slice() < end)
         {
             let batch_limit = MAX_PAIRS_PER_REQUEST.min(limit - pairs_read.len() as u32);
-            let (pairs, region_end) =
+            let RegionScan { pairs, region_end } =
                 self.scan_region(&next_key, end, batch_limit, read_ts).await?;
             let mut lock_error = None;
             let count = pairs.len();
@@ -133,14 +133,14 @@ impl TikvClient {
         Ok(pairs_read)
     }
 
-    /// Reads the part of the range that is in one region. Returns the end of that part.
+    /// Reads the part of the range that is in one region.
     async fn scan_region(
         &self,
         start: &[u8],
         end: &[u8],
         limit: u32,
         read_ts: Ts,
-    ) -> Result<(Vec<Result<KeyValue, KeyError>>, Vec<u8>), Error> {
+    ) -> Result<RegionScan, Error> {
         const CALL_NAME: &str = "KvScan";
         let send = |mut store: Grpc<Channel>, region: &RegionInfo| {
             let ends_in_region =
@@ -160,7 +160,7 @@ impl TikvClient {
             self.call_region(CALL_NAME, start, send, |answer| answer.region_error.as_ref()).await;
         let (answer, region) = answer?;
         if let Some(error) = answer.error {
-            return Ok((vec![Err(error)], region.end));
+            return Ok(RegionScan { pairs: vec![Err(error)], region_end: region.end });
         }
         let mut pairs = Vec::with_capacity(answer.pairs.len());
         let mut last_key = start.to_vec();
@@ -181,7 +181,7 @@ impl TikvClient {
             last_key = pair.key.to_vec();
             pairs.push(Ok(KeyValue { key: pair.key, value: pair.value }));
         }
-        Ok((pairs, region.end))
+        Ok(RegionScan { pairs, region_end: region.end })
     }
 
     /// Sends a request to the region of `key`. Retries, following region moves, until it succeeds
@@ -281,6 +281,14 @@ impl TikvClient {
     }
 }
 
+/// The result of one scan request to a region.
+struct RegionScan {
+    /// The pairs in key order. An error, such as a lock conflict, ends the list.
+    pairs: Vec<Result<KeyValue, KeyError>>,
+    /// The first key of the next region; empty for the last region.
+    region_end: Vec<u8>,
+}
+
 enum Attempt<R> {
     Served(R, RegionInfo),
     /// The call failed, but the next attempt may succeed.
@@ -324,16 +332,16 @@ async fn wait_for_lock(
     error: &KeyError,
     attempts: &mut Attempts,
 ) -> Result<(), Error> {
-    match &error.locked {
-        Some(lock) if attempts.wait(Duration::ZERO).await => {
-            debug!(call, key = %hex(&lock.key), start_ts = lock.lock_version, "waiting for a lock");
-            Ok(())
-        }
-        Some(lock) => Err(Error::KeyLocked {
+    let Some(lock) = &error.locked else {
+        return Err(Error::KeyRefused { call, key: hex(key), why: format!("{error:?}") });
+    };
+    if !attempts.wait(Duration::ZERO).await {
+        return Err(Error::KeyLocked {
             key: hex(if lock.key.is_empty() { key } else { &lock.key }),
             start_ts: StartTs::new(lock.lock_version),
             waited: attempts.elapsed(),
-        }),
-        None => Err(Error::KeyRefused { call, key: hex(key), why: format!("{error:?}") }),
+        });
     }
+    debug!(call, key = %hex(&lock.key), start_ts = lock.lock_version, "waiting for a lock");
+    Ok(())
 }

@@ -22,7 +22,7 @@ use std::time::Duration;
 use binlog_proto::metapb::RegionEpoch;
 use binlog_types::{CommitTs, StartTs, Ts};
 
-use self::pause::pause;
+use self::pause::retry_pause;
 use self::pieces::{Pieces, Waiting};
 pub use self::subscription::Region;
 use self::subscription::{LockCheck, State, Subscription};
@@ -34,9 +34,9 @@ use crate::key_range::KeyRange;
 const MAX_SCANS: usize = 32;
 /// After this time without progress, a subscription counts as lost. After failures, wait up to six
 /// times as long.
-const SILENCE: Duration = Duration::from_secs(60);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The same while a scan waits or runs. A new request would have to wait again, so be patient.
-const SCAN_SILENCE: Duration = Duration::from_secs(600);
+const SCAN_IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 /// After this time without progress, look for locks of dead transactions.
 const LOCK_AGE: Duration = Duration::from_secs(4);
 /// The pause before looking for locks again.
@@ -48,7 +48,7 @@ const MAX_LOCK_CHECKS: usize = 16;
 const PLAN_INTERVAL: Duration = Duration::from_millis(20);
 /// The search for silent regions and for locks visits all regions. It then pauses this long for
 /// each.
-const SWEEP_PAUSE: Duration = Duration::from_micros(10);
+const SWEEP_PAUSE_PER_REGION: Duration = Duration::from_micros(10);
 
 /// What the caller must do.
 #[derive(Clone, Debug, PartialEq)]
@@ -99,7 +99,7 @@ pub struct Request {
 
 /// Why a subscription has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum End {
+pub(crate) enum EndReason {
     /// Another store leads the region now.
     NewLeader { store: u64 },
     /// The store asks to try again later.
@@ -124,7 +124,7 @@ pub(crate) struct Coverage {
     /// The last request id for each region.
     request_ids: HashMap<u64, u64>,
     /// What PD was asked for. There is one request at a time.
-    asked: Option<KeyRange>,
+    pending_lookup: Option<KeyRange>,
     actions: VecDeque<Action>,
     /// When to look for new actions.
     plan_at: Duration,
@@ -150,8 +150,9 @@ impl Coverage {
             ranges.get(next).is_some_and(|range| range.start < region.range.end)
         };
         let regions = self.subscriptions.values().map(|subscription| &subscription.region);
-        for region in Vec::from_iter(regions.filter(has_new_keys).map(|region| region.id)) {
-            self.renew(region, now);
+        let affected: Vec<u64> = regions.filter(has_new_keys).map(|region| region.id).collect();
+        for region in affected {
+            self.resubscribe(region, now);
         }
         self.pieces.add(ranges, after);
     }
@@ -180,7 +181,7 @@ impl Coverage {
 
     /// Takes PD's answer to [`Action::FindRegions`]. Without any region, the request has failed.
     pub(crate) fn regions_found(&mut self, regions: Vec<Region>, now: Duration) {
-        let Some(mut answered) = self.asked.take() else { return };
+        let Some(mut answered) = self.pending_lookup.take() else { return };
         if let Some(last) = regions.last().filter(|last| last.range.end > answered.start) {
             answered.end = last.range.end.clone().min(answered.end);
         }
@@ -223,8 +224,11 @@ impl Coverage {
     /// its last row. New transactions also arrive from a region whose resolved timestamp is stuck.
     pub(crate) fn changes_arrived(&mut self, region: u64, start_ts: StartTs, now: Duration) {
         let Some(subscription) = self.subscriptions.get_mut(&region) else { return };
-        let ahead = start_ts.ts().physical().saturating_sub(subscription.resolved.ts().physical());
-        if subscription.state == State::Scanning || Duration::from_millis(ahead) < SILENCE {
+        let ahead_millis =
+            start_ts.ts().physical().saturating_sub(subscription.resolved.ts().physical());
+        if subscription.state == State::Scanning
+            || Duration::from_millis(ahead_millis) < IDLE_TIMEOUT
+        {
             subscription.alive_at = now;
         }
     }
@@ -232,7 +236,7 @@ impl Coverage {
     /// TiKV has sent all older changes of the region.
     pub(crate) fn scan_ended(&mut self, region: u64, now: Duration) {
         if let Some(subscription) = self.subscriptions.get_mut(&region) {
-            end_scan(&mut self.scans, subscription);
+            release_scan_slot(&mut self.scans, subscription);
             subscription.state = State::Live;
             subscription.alive_at = now;
             subscription.locks = LockCheck::Due { at: now + LOCK_AGE };
@@ -268,24 +272,24 @@ impl Coverage {
     }
 
     /// TiKV has ended the subscription.
-    pub(crate) fn ended(&mut self, region: u64, end: End, now: Duration) {
+    pub(crate) fn ended(&mut self, region: u64, end: EndReason, now: Duration) {
         let Some(subscription) = self.subscriptions.remove(&region) else { return };
-        end_scan(&mut self.scans, &subscription);
+        release_scan_slot(&mut self.scans, &subscription);
         self.tally.remove(subscription.resolved);
         let Subscription { mut region, range, resolved, failures, .. } = subscription;
         let failures = failures.saturating_add(1);
-        let mut ask_at = now + pause(failures, region.id);
+        let mut ask_at = now + retry_pause(failures, region.id);
         let waiting = Waiting { resolved, failures, ask_at };
         match end {
-            End::NewLeader { store } => region.store = store,
-            End::Busy { pause } => ask_at = ask_at.max(now + pause),
-            End::Moved => return self.pieces.release(&range, waiting),
+            EndReason::NewLeader { store } => region.store = store,
+            EndReason::Busy { pause } => ask_at = ask_at.max(now + pause),
+            EndReason::Moved => return self.pieces.release(&range, waiting),
         }
         self.plan(region, range, waiting, ask_at);
     }
 
     /// Ends a subscription that cannot continue, and starts another one.
-    pub(crate) fn renew(&mut self, region: u64, now: Duration) {
+    pub(crate) fn resubscribe(&mut self, region: u64, now: Duration) {
         if let Some(Subscription { region: Region { id, store, .. }, request_id, .. }) =
             self.subscriptions.get(&region)
         {
@@ -294,7 +298,7 @@ impl Coverage {
                 region: *id,
                 request_id: *request_id,
             });
-            self.ended(region, End::Moved, now);
+            self.ended(region, EndReason::Moved, now);
         }
     }
 
@@ -307,7 +311,7 @@ impl Coverage {
             self.subscriptions.values().filter(|subscription| subscription.region.store == store);
         let lost: Vec<u64> = lost.map(|subscription| subscription.region.id).collect();
         for region in &lost {
-            self.ended(*region, End::Moved, now);
+            self.ended(*region, EndReason::Moved, now);
         }
         self.actions.retain(|action| match action {
             Action::Subscribe(request) => request.store != store,
@@ -327,32 +331,34 @@ impl Coverage {
     }
 
     fn plan_actions(&mut self, now: Duration) {
-        if self.asked.is_none() {
-            self.asked = self.pieces.to_ask(now);
-            self.actions.extend(self.asked.clone().map(Action::FindRegions));
+        if self.pending_lookup.is_none() {
+            self.pending_lookup = self.pieces.next_lookup(now);
+            if let Some(range) = &self.pending_lookup {
+                self.actions.push_back(Action::FindRegions(range.clone()));
+            }
         }
         if now < self.sweep_at {
             return self.subscribe(now);
         }
-        self.sweep_at =
-            now + SWEEP_PAUSE * u32::try_from(self.subscriptions.len()).unwrap_or(u32::MAX);
-        for region in self.silent(now) {
+        self.sweep_at = now
+            + SWEEP_PAUSE_PER_REGION * u32::try_from(self.subscriptions.len()).unwrap_or(u32::MAX);
+        for region in self.silent_regions(now) {
             tracing::info!(
                 region,
                 "a region has sent nothing for a long time; subscribing it again"
             );
-            self.renew(region, now);
+            self.resubscribe(region, now);
         }
         self.subscribe(now);
         self.check_locks(now);
     }
 
-    fn silent(&self, now: Duration) -> Vec<u64> {
+    fn silent_regions(&self, now: Duration) -> Vec<u64> {
         let is_silent = |subscription: &&Subscription| {
             let limit = match subscription.state {
                 State::Planned { .. } => return false,
-                State::Scanning => SCAN_SILENCE,
-                State::Live => SILENCE,
+                State::Scanning => SCAN_IDLE_TIMEOUT,
+                State::Live => IDLE_TIMEOUT,
             };
             // A message may be on its way for longer than the limit. Then each new request would
             // only delay the next one.
@@ -403,18 +409,18 @@ impl Coverage {
         due.sort_by_key(|subscription| subscription.resolved);
         for subscription in due.into_iter().take(MAX_LOCK_CHECKS.saturating_sub(running)) {
             subscription.locks = LockCheck::Running;
-            let age = LOCK_AGE.as_millis() as u64;
+            let age_millis = LOCK_AGE.as_millis() as u64;
             self.actions.push_back(Action::ResolveLocks {
                 region: subscription.region.id,
                 range: subscription.range.clone(),
-                through: Ts::compose(subscription.resolved.ts().physical() + age, 0),
+                through: Ts::compose(subscription.resolved.ts().physical() + age_millis, 0),
             });
         }
     }
 }
 
 /// Frees the place that a subscription has among the scans of its store.
-fn end_scan(scans: &mut BTreeMap<u64, Scans>, subscription: &Subscription) {
+fn release_scan_slot(scans: &mut BTreeMap<u64, Scans>, subscription: &Subscription) {
     let scans = scans.entry(subscription.region.store).or_default();
     match subscription.state {
         State::Planned { at } => _ = scans.planned.remove(&(at, subscription.region.id)),

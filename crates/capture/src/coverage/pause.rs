@@ -12,7 +12,7 @@ const MAX: Duration = Duration::from_secs(2);
 ///
 /// The pause is shorter by up to a half, depending on `region`. So regions that failed together do
 /// not all return at the same moment.
-pub(super) fn pause(failures: u32, region: u64) -> Duration {
+pub(super) fn retry_pause(failures: u32, region: u64) -> Duration {
     let mut backoff = Backoff::new(FIRST, MAX);
     let full = (0..failures.min(10)).fold(FIRST, |_, _| backoff.next_pause());
     // The upper bits of this product are spread evenly, also for regions with successive ids.
@@ -31,10 +31,11 @@ mod tests {
                 [(1, 50), (2, 100), (5, 800), (6, 1600), (7, 2000), (u32::MAX, 2000)]
             {
                 let full = Duration::from_millis(full);
-                assert!((full / 2..=full).contains(&pause(failures, region)));
+                assert!((full / 2..=full).contains(&retry_pause(failures, region)));
             }
         }
-        let shorter = (0..1000).filter(|region| pause(7, *region) < MAX.mul_f64(0.75)).count();
+        let shorter =
+            (0..1000).filter(|region| retry_pause(7, *region) < MAX.mul_f64(0.75)).count();
         assert!((400..600).contains(&shorter), "{shorter}");
     }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use binlog_types::CommitTs;
 use bytes::Bytes;
 
-use super::pause::pause;
+use super::pause::retry_pause;
 use crate::key_range::KeyRange;
 
 #[derive(Debug, Default)]
@@ -58,7 +58,7 @@ impl Pieces {
     }
 
     /// Returns a range from the first to the last piece for which PD should be asked now.
-    pub(super) fn to_ask(&self, now: Duration) -> Option<KeyRange> {
+    pub(super) fn next_lookup(&self, now: Duration) -> Option<KeyRange> {
         let is_due = |piece: &Piece| piece.waiting.is_some_and(|waiting| waiting.ask_at <= now);
         let mut due = self.waiting().filter(|(_, piece)| is_due(piece));
         let (start, first) = due.next()?;
@@ -75,16 +75,16 @@ impl Pieces {
         }
         self.cut(&region.start);
         self.cut(&region.end);
-        let mut together: Option<Waiting> = None;
+        let mut merged: Option<Waiting> = None;
         let mut ranges: Vec<KeyRange> = Vec::new();
         for start in self.starts_in(region) {
             let Some(Piece { end, waiting: Some(waiting) }) = self.by_start.remove(&start) else {
                 continue;
             };
             self.waiting.remove(&start);
-            let together = together.get_or_insert(waiting);
-            together.resolved = together.resolved.min(waiting.resolved);
-            together.failures = together.failures.max(waiting.failures);
+            let merged = merged.get_or_insert(waiting);
+            merged.resolved = merged.resolved.min(waiting.resolved);
+            merged.failures = merged.failures.max(waiting.failures);
             match ranges.last_mut() {
                 // Join pieces that touch. Otherwise, each split of a region would add a piece for
                 // good.
@@ -97,7 +97,7 @@ impl Pieces {
         self.by_start.extend(
             ranges.into_iter().map(|range| (range.start, Piece { end: range.end, waiting: None })),
         );
-        Some((range, together?))
+        Some((range, merged?))
     }
 
     /// Takes all pieces in `range` away from their subscription.
@@ -114,7 +114,7 @@ impl Pieces {
             let waiting = self.by_start.get_mut(&start).and_then(|piece| piece.waiting.as_mut());
             if let Some(waiting) = waiting.filter(|waiting| waiting.ask_at <= now) {
                 waiting.failures = waiting.failures.saturating_add(1);
-                waiting.ask_at = now + pause(waiting.failures, 0);
+                waiting.ask_at = now + retry_pause(waiting.failures, 0);
             }
         }
     }
@@ -140,7 +140,9 @@ impl Pieces {
         let Some(piece) = self.last_before(key).filter(|piece| piece.end > *key) else { return };
         let rest =
             Piece { end: std::mem::replace(&mut piece.end, key.clone()), waiting: piece.waiting };
-        self.waiting.extend(rest.waiting.map(|_| key.clone()));
+        if rest.waiting.is_some() {
+            self.waiting.insert(key.clone());
+        }
         self.by_start.insert(key.clone(), rest);
     }
 }

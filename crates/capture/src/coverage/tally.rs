@@ -15,9 +15,10 @@ impl Tally {
     }
 
     pub(super) fn remove(&mut self, resolved: CommitTs) {
-        match self.0.entry(resolved) {
-            Entry::Occupied(count) if *count.get() == 1 => _ = count.remove(),
-            entry => _ = entry.and_modify(|count| *count -= 1),
+        let Entry::Occupied(mut count) = self.0.entry(resolved) else { return };
+        *count.get_mut() -= 1;
+        if *count.get() == 0 {
+            count.remove();
         }
     }
 

@@ -6,7 +6,7 @@ use binlog_proto::metapb::RegionEpoch;
 use binlog_types::{CommitTs, StartTs, Ts};
 use bytes::Bytes;
 
-use super::{Action, Coverage, End, MAX_SCANS, Region, Request};
+use super::{Action, Coverage, EndReason, MAX_SCANS, Region, Request};
 use crate::key_range::KeyRange;
 
 fn seconds(seconds: u64) -> Duration {
@@ -62,7 +62,7 @@ fn a_region_that_splits_and_merges_keeps_its_resolved_timestamp() {
     coverage.advance(2, ts(40), seconds(1));
     assert_eq!(coverage.resolved(), ts(40));
 
-    coverage.ended(1, End::Moved, seconds(1));
+    coverage.ended(1, EndReason::Moved, seconds(1));
     coverage.advance(2, ts(90), seconds(2));
     assert_eq!(coverage.resolved(), ts(50), "the keys of region 1 have no subscription");
     assert_eq!(actions(&mut coverage, seconds(2)), [Action::FindRegions(range("b", "k"))]);
@@ -71,12 +71,12 @@ fn a_region_that_splits_and_merges_keeps_its_resolved_timestamp() {
     assert_eq!(requests(&mut coverage, seconds(2)), halves);
 
     coverage.advance(1, ts(70), seconds(3));
-    coverage.ended(3, End::Moved, seconds(3));
+    coverage.ended(3, EndReason::Moved, seconds(3));
     let merged = || vec![region(1, "", "k")];
     assert_eq!(actions(&mut coverage, seconds(4)), [Action::FindRegions(range("d", "k"))]);
     coverage.regions_found(merged(), seconds(4));
     assert_eq!(actions(&mut coverage, seconds(4)), [], "region 1 still has its old subscription");
-    coverage.ended(1, End::Moved, seconds(4));
+    coverage.ended(1, EndReason::Moved, seconds(4));
     assert_eq!(actions(&mut coverage, seconds(5)), [Action::FindRegions(range("b", "k"))]);
     coverage.regions_found(merged(), seconds(5));
     assert_eq!(requests(&mut coverage, seconds(5)), [(1, 3, "b".into(), "k".into(), 50)]);
@@ -88,7 +88,7 @@ fn one_subscription_has_all_wanted_keys_of_its_region() {
     let wanted = vec![range("b", "c"), range("e", "f"), range("x", "y")];
     let mut coverage = subscribed(wanted, vec![region(1, "", "m"), region(2, "m", "z")]);
     coverage.advance(1, ts(20), seconds(1));
-    coverage.ended(1, End::Moved, seconds(1));
+    coverage.ended(1, EndReason::Moved, seconds(1));
     assert_eq!(actions(&mut coverage, seconds(2)), [Action::FindRegions(range("b", "f"))]);
     coverage.regions_found(vec![region(1, "", "m")], seconds(2));
     assert_eq!(requests(&mut coverage, seconds(2)), [(1, 2, "b".into(), "f".into(), 20)]);
@@ -129,10 +129,10 @@ fn regions_without_the_requested_keys_do_not_cause_requests_without_a_pause() {
 #[test]
 fn a_busy_store_and_a_new_leader_get_the_same_region() {
     let mut coverage = subscribed(vec![range("b", "y")], vec![region(1, "", "z")]);
-    coverage.ended(1, End::Busy { pause: seconds(3) }, seconds(1));
+    coverage.ended(1, EndReason::Busy { pause: seconds(3) }, seconds(1));
     assert_eq!(actions(&mut coverage, seconds(3)), []);
     assert_eq!(requests(&mut coverage, seconds(4)), [(1, 2, "b".into(), "y".into(), 10)]);
-    coverage.ended(1, End::NewLeader { store: 7 }, seconds(4));
+    coverage.ended(1, EndReason::NewLeader { store: 7 }, seconds(4));
     let again = actions(&mut coverage, seconds(5));
     assert!(matches!(&again[..], [Action::Subscribe(request)] if request.store == 7), "{again:?}");
     assert!(coverage.store_failed(1, seconds(5)).is_empty(), "the region has moved");

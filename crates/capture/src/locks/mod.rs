@@ -34,8 +34,8 @@ pub struct Lock {
     pub start_ts: StartTs,
     /// The transaction's primary key.
     pub primary: Bytes,
-    /// The lock's lifetime, counted from the start of the transaction, in milliseconds.
-    pub ttl_ms: u64,
+    /// The lock's lifetime, counted from the start of the transaction.
+    pub ttl: Duration,
 }
 
 /// What to ask TiKV.
@@ -62,8 +62,8 @@ pub enum Question {
 pub enum PrimaryStatus {
     /// The primary key still has its lock.
     Locked {
-        /// The lock's lifetime, counted from the start of the transaction, in milliseconds.
-        ttl_ms: u64,
+        /// The lock's lifetime, counted from the start of the transaction.
+        ttl: Duration,
         /// Only for async commits.
         async_commit: Option<AsyncCommit>,
     },
@@ -146,20 +146,20 @@ impl LockResolution {
             PrimaryStatus::Committed(commit_ts) => return Some(Outcome::Committed(commit_ts)),
             PrimaryStatus::RolledBack => return Some(Outcome::RolledBack),
             // TiKV does not roll back an async commit by itself.
-            PrimaryStatus::Locked { ttl_ms, async_commit: Some(async_commit) }
-                if !force_sync_commit && self.has_expired(ttl_ms, now) =>
+            PrimaryStatus::Locked { ttl, async_commit: Some(async_commit) }
+                if !force_sync_commit && self.has_expired(ttl, now) =>
             {
                 self.min_commit_ts = async_commit.min_commit_ts;
-                self.question = match self.has_expired(ttl_ms, self.expiry_time(now)) {
-                    true => Question::Secondaries(async_commit.secondaries),
-                    false => Question::Prewrites(async_commit.secondaries),
+                let may_roll_back = self.has_expired(ttl, self.expiry_time(now));
+                self.question = if may_roll_back {
+                    Question::Secondaries(async_commit.secondaries)
+                } else {
+                    Question::Prewrites(async_commit.secondaries)
                 };
             }
             PrimaryStatus::Locked { .. } => return Some(Outcome::Alive),
             // The transaction may still be about to lock its primary key.
-            PrimaryStatus::NotFound
-                if !self.has_expired(self.lock.ttl_ms, self.expiry_time(now)) =>
-            {
+            PrimaryStatus::NotFound if !self.has_expired(self.lock.ttl, self.expiry_time(now)) => {
                 return Some(Outcome::Alive);
             }
             PrimaryStatus::NotFound => {
@@ -215,7 +215,8 @@ impl LockResolution {
         Some(ended.unwrap_or(Outcome::Committed(min_commit_ts)))
     }
 
-    fn has_expired(&self, ttl_ms: u64, now: Ts) -> bool {
-        now.physical() >= self.lock.start_ts.ts().physical().saturating_add(ttl_ms)
+    fn has_expired(&self, ttl: Duration, now: Ts) -> bool {
+        let ttl_millis = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
+        now.physical() >= self.lock.start_ts.ts().physical().saturating_add(ttl_millis)
     }
 }

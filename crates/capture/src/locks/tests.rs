@@ -80,7 +80,7 @@ impl Tikv {
                     (1..self.keys.len()).map(|key| Bytes::from(vec![key as u8])).collect();
                 let async_commit =
                     min_commit_ts.map(|min_commit_ts| AsyncCommit { min_commit_ts, secondaries });
-                PrimaryStatus::Locked { ttl_ms: TTL_MS, async_commit }
+                PrimaryStatus::Locked { ttl: Duration::from_millis(TTL_MS), async_commit }
             }
             Key::Free if !rollback_if_not_exist => PrimaryStatus::NotFound,
             Key::Free | Key::Locked { .. } => {
@@ -179,7 +179,7 @@ impl Resolver {
         let lock = Lock {
             start_ts: StartTs::from(tikv.start_ts),
             primary: Bytes::from_static(&[0]),
-            ttl_ms: TTL_MS,
+            ttl: Duration::from_millis(TTL_MS),
         };
         let mut resolution = self
             .resolution

@@ -54,8 +54,15 @@ enum Spooled {
     Committed(CommitTs),
 }
 
+/// Identifies the rows that were imported as files into one table or partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Import {
+    key_id: i64,
+    commit_ts: CommitTs,
+}
+
 #[derive(Debug)]
-struct EarlyCommit {
+struct KeyCommit {
     transaction: RecordId,
     key: Box<[u8]>,
     op: OpType,
@@ -67,14 +74,14 @@ pub(crate) struct Matching {
     /// The last resolved timestamp of this subscription.
     resolved: CommitTs,
     is_scanning: bool,
-    /// The id and the timestamp of the last imported row.
-    last_import: Option<(i64, u64)>,
+    /// The import of the last imported row. Its other rows need no further notice.
+    last_import: Option<Import>,
     /// The prewrites in memory.
     open: BTreeMap<StartTs, Prewrites>,
     memory: usize,
     spooled: BTreeMap<StartTs, Spooled>,
     /// Commits and rollbacks that wait for the end of the scan.
-    early_commits: Vec<EarlyCommit>,
+    early_commits: Vec<KeyCommit>,
     early_rollbacks: Vec<(StartTs, Box<[u8]>)>,
 }
 
@@ -122,7 +129,7 @@ impl Matching {
         match row.r#type() {
             LogType::Prewrite => self.add_prewrite(start_ts, key, images(row), assembly),
             LogType::Commit => {
-                let commit = EarlyCommit { transaction, key, op: row.op_type() };
+                let commit = KeyCommit { transaction, key, op: row.op_type() };
                 if let Some(commit) = self.commit(commit, assembly)? {
                     if !self.is_scanning {
                         return Err(Mismatch::MissingPrewrite);
@@ -136,12 +143,11 @@ impl Matching {
             // the recorder write a notice. See `put` in
             // <https://github.com/tikv/tikv/blob/v8.5.0/components/sst_importer/src/sst_writer.rs>.
             LogType::Committed if row.start_ts == row.commit_ts => {
-                let import = split_row_key(&key).map(|(id, _)| (id, row.commit_ts));
+                let import = split_row_key(&key)
+                    .map(|(key_id, _)| Import { key_id, commit_ts: transaction.commit_ts });
                 let is_ahead = transaction.commit_ts > self.after.max(self.resolved);
-                if import.is_some()
-                    && is_ahead
-                    && std::mem::replace(&mut self.last_import, import) != import
-                {
+                if import.is_some() && is_ahead && self.last_import != import {
+                    self.last_import = import;
                     let images = Images { new: Some(Box::default()), old: None };
                     assembly.add(Change { transaction, key, images });
                 }
@@ -170,7 +176,7 @@ impl Matching {
         self.is_scanning = false;
         for commit in std::mem::take(&mut self.early_commits) {
             // Without a prewrite, the scan must have returned the finished change.
-            if let Some(EarlyCommit { transaction, key, .. }) = self.commit(commit, assembly)?
+            if let Some(KeyCommit { transaction, key, .. }) = self.commit(commit, assembly)?
                 && transaction.commit_ts > self.after
                 && !assembly.contains(transaction, &key)
             {
@@ -248,9 +254,9 @@ impl Matching {
     /// Commits a prewrite. Returns the commit if its prewrite is missing.
     fn commit(
         &mut self,
-        commit: EarlyCommit,
+        commit: KeyCommit,
         assembly: &mut Assembly,
-    ) -> Result<Option<EarlyCommit>, Mismatch> {
+    ) -> Result<Option<KeyCommit>, Mismatch> {
         let start_ts = commit.transaction.start_ts;
         if self.spooled.contains_key(&start_ts) {
             self.commit_spooled(commit.transaction, assembly)?;

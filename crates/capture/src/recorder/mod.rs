@@ -61,9 +61,9 @@ pub(crate) struct Recorder {
     last_id: Option<RecordId>,
     /// The last transaction that has made new keys to subscribe. The feed repeats the changes with
     /// its commit_ts.
-    widened_by: Option<RecordId>,
+    keys_added_by: Option<RecordId>,
     /// The first change after that transaction. Changes of the new keys may come before it.
-    early_change: Option<Change>,
+    deferred_change: Option<Change>,
     complete_through: CommitTs,
     directory: PathBuf,
 }
@@ -94,8 +94,8 @@ impl Recorder {
             open: None,
             ready: VecDeque::new(),
             last_id: None,
-            widened_by: None,
-            early_change: None,
+            keys_added_by: None,
+            deferred_change: None,
             complete_through: after,
             directory,
         }
@@ -113,7 +113,7 @@ impl Recorder {
         resolved: CommitTs,
     ) -> Result<Batch, Error> {
         let batch = self.convert(|| feed.next_change(resolved), resolved)?;
-        if let Some(change) = self.early_change.take() {
+        if let Some(change) = self.deferred_change.take() {
             feed.put_back(change);
         }
         Ok(batch)
@@ -138,8 +138,8 @@ impl Recorder {
                     self.finish_transaction(&mut batch, Some(change.transaction))?;
                 }
                 if self.schema.has_new_ids() {
-                    self.early_change = Some(change);
-                } else if Some(change.transaction) > self.widened_by {
+                    self.deferred_change = Some(change);
+                } else if Some(change.transaction) > self.keys_added_by {
                     self.add(change)?;
                 }
             } else if self.open.is_some() {
@@ -151,7 +151,9 @@ impl Recorder {
         }
         let unfinished =
             self.ready.front().map(|record| record.id).or(self.open.as_ref().map(|open| open.id));
-        if let Some(id) = unfinished.or(self.widened_by.filter(|_| self.schema.has_new_ids())) {
+        let awaiting_subscription =
+            if self.schema.has_new_ids() { self.keys_added_by } else { None };
+        if let Some(id) = unfinished.or(awaiting_subscription) {
             self.complete_through = id.commit_ts.ts().prev().into();
         }
         Ok(Batch {
@@ -173,9 +175,11 @@ impl Recorder {
         match split_row_key(&key) {
             None => {
                 let value = || str::from_utf8(images.new.as_deref()?).ok()?.parse::<i64>().ok();
-                open.notice
-                    .sequences
-                    .extend(sequence_of_key(&key).and_then(|id| Some((id, value()?))));
+                if let Some(sequence) = sequence_of_key(&key)
+                    && let Some(value) = value()
+                {
+                    open.notice.sequences.insert(sequence, value);
+                }
                 open.schema_writes
                     .add_key(&key, images.new)
                     .map_err(error("a change of the schema"))
@@ -222,8 +226,8 @@ impl Recorder {
                     || format!("a row of {}", target.name),
                     id.commit_ts,
                 ))?;
-                let added =
-                    row.map_or(Ok(()), |row| open.rows.add(target.id, row, &self.directory));
+                let Some(row) = row else { return Ok(()) };
+                let added = open.rows.add(target.id, row, &self.directory);
                 added.map_err(|source| self.file_error(source))
             }
         }
@@ -251,11 +255,11 @@ impl Recorder {
         if schema_writes.is_empty() {
             // An async commit may leave no identity for a second record. A later write then gives
             // the notice.
-            let is_free = id.start_ts.raw() < commit_ts.raw()
+            let is_id_unused = id.start_ts.raw() < commit_ts.raw()
                 && self.last_id < Some(id)
                 && next.is_none_or(|next| id < next);
             // Like a DDL, a notice reaches every reader, whichever tables it selects.
-            if is_free && !notice.is_empty() {
+            if is_id_unused && !notice.is_empty() {
                 self.push(&mut id, Payload::from(notice.into_payload(version)), None);
             }
             return Ok(());
@@ -269,7 +273,7 @@ impl Recorder {
         let update = update
             .map_err(Error::undecodable(|| "a change of the schema".to_owned(), commit_ts))?;
         if self.schema.has_new_ids() {
-            self.widened_by = Some(transaction);
+            self.keys_added_by = Some(transaction);
         }
         batch.schema_objects.extend(update.objects);
         self.early_jobs.recorded.extend(update.early_jobs);

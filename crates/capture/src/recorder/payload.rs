@@ -54,7 +54,9 @@ impl Payload {
     pub(super) fn take(&mut self, max_bytes: usize) -> io::Result<Bytes> {
         let wanted = self.len.min(max_bytes as u64) as usize;
         let mut out = Vec::with_capacity(wanted);
-        while let Some(piece) = self.pieces.front_mut().filter(|_| out.len() < wanted) {
+        while out.len() < wanted
+            && let Some(piece) = self.pieces.front_mut()
+        {
             let start = out.len();
             let room = wanted - out.len();
             let is_used_up = match piece {

@@ -28,7 +28,7 @@ const NO_DDL: &[u8] = &[7 << 3, 0, 8 << 3, 0];
 #[derive(Debug, Default)]
 pub(super) struct TransactionRows {
     tables: BTreeMap<TableId, TableRows>,
-    /// The bytes in all `TableRows::recent`.
+    /// The bytes in all `TableRows::in_memory`.
     memory: usize,
     spool: Option<Spool>,
 }
@@ -37,7 +37,7 @@ pub(super) struct TransactionRows {
 #[derive(Debug, Default)]
 struct TableRows {
     in_file: Payload,
-    recent: Vec<u8>,
+    in_memory: Vec<u8>,
     /// The number of rows of each of the [`KINDS`].
     counts: [usize; 3],
     unique_updates: UniqueUpdates,
@@ -66,7 +66,7 @@ impl TransactionRows {
         directory: &Path,
     ) -> io::Result<()> {
         let rows = self.tables.entry(table).or_default();
-        let before = rows.recent.len();
+        let before = rows.in_memory.len();
         match row.split {
             None => rows.push(&row.mutation),
             Some(split) => {
@@ -81,14 +81,14 @@ impl TransactionRows {
                 }
             }
         }
-        self.memory += rows.recent.len() - before;
+        self.memory += rows.in_memory.len() - before;
         if self.memory > MEMORY_BYTES { self.spool(directory) } else { Ok(()) }
     }
 
     fn spool(&mut self, directory: &Path) -> io::Result<()> {
         let spool = self.spool.get_or_insert_with(|| Spool::new(directory));
-        for rows in self.tables.values_mut().filter(|rows| !rows.recent.is_empty()) {
-            rows.in_file.push_span(spool.append(&std::mem::take(&mut rows.recent))?);
+        for rows in self.tables.values_mut().filter(|rows| !rows.in_memory.is_empty()) {
+            rows.in_file.push_span(spool.append(&std::mem::take(&mut rows.in_memory))?);
         }
         self.memory = 0;
         Ok(())
@@ -119,10 +119,10 @@ impl TableRows {
         };
         self.counts[kind] += 1;
         // Room for a small transaction, so that the buffer need not grow row by row.
-        if self.recent.is_empty() {
-            self.recent.reserve((16 * row.len()).min(8 << 10));
+        if self.in_memory.is_empty() {
+            self.in_memory.reserve((16 * row.len()).min(8 << 10));
         }
-        prost::encoding::bytes::encode(KINDS[kind].1, row, &mut self.recent);
+        prost::encoding::bytes::encode(KINDS[kind].1, row, &mut self.in_memory);
     }
 
     fn finish(mut self, id: TableId) -> Payload {
@@ -131,11 +131,11 @@ impl TableRows {
         }
         // The field `sequence` has the kind of each change.
         for ((kind, _), count) in KINDS.into_iter().zip(self.counts) {
-            self.recent.extend(std::iter::repeat_n([7 << 3, kind as u8], count).flatten());
+            self.in_memory.extend(std::iter::repeat_n([7 << 3, kind as u8], count).flatten());
         }
         let mut mutation = Payload::from(number_field(1, id.0));
         mutation.append(self.in_file);
-        mutation.push(self.recent);
+        mutation.push(self.in_memory);
         mutation
     }
 }

@@ -17,7 +17,7 @@ use binlog_types::{CommitTs, SchemaVersion};
 use bytes::Bytes;
 
 pub(crate) use self::tables::RowTarget;
-use self::tables::Tables;
+use self::tables::{DdlStep, Tables};
 pub(crate) use self::writes::SchemaWrites;
 use crate::error::Error;
 
@@ -45,7 +45,7 @@ impl Schema {
         snapshot: &SchemaSnapshot,
         selection: Option<TableFilter>,
     ) -> Result<Self, Error> {
-        Self::fill(Tables::new(selection), snapshot)
+        Self::from_snapshot(Tables::new(selection), snapshot)
     }
 
     /// Starts with a snapshot, for a capture of the tables that `filter` selects.
@@ -53,8 +53,8 @@ impl Schema {
         let mut tables = Tables::new(None);
         let mut only = only_tables::OnlyTables::new(filter);
         only.add(&[meta::JOB_TABLE_ID]);
-        tables.only = Some(only);
-        Self::fill(tables, snapshot)
+        tables.only_tables = Some(only);
+        Self::from_snapshot(tables, snapshot)
     }
 
     /// How many tables have a selected name.
@@ -63,12 +63,12 @@ impl Schema {
     }
 
     pub(crate) fn captures_all(&self) -> bool {
-        self.tables.only.is_none()
+        self.tables.only_tables.is_none()
     }
 
     /// Whether selected tables have keys that are not subscribed.
     pub(crate) fn has_new_ids(&self) -> bool {
-        self.tables.only.as_ref().is_some_and(|only| !only.new_ids.is_empty())
+        self.tables.only_tables.as_ref().is_some_and(|only| !only.new_ids.is_empty())
     }
 
     /// Returns the ids of those keys, in order. Includes the ids that the `later_writes` will make.
@@ -76,12 +76,13 @@ impl Schema {
         &mut self,
         later_writes: impl Iterator<Item = (&'a [u8], &'a [u8])>,
     ) -> Vec<i64> {
-        self.tables.foresee(later_writes);
-        self.tables.only.iter_mut().flat_map(|only| std::mem::take(&mut only.new_ids)).collect()
+        self.tables.add_upcoming_ids(later_writes);
+        let Some(only) = &mut self.tables.only_tables else { return Vec::new() };
+        std::mem::take(&mut only.new_ids).into_iter().collect()
     }
 
-    fn fill(mut tables: Tables, snapshot: &SchemaSnapshot) -> Result<Self, Error> {
-        let filled = tables.replace(&[], &snapshot.objects, true);
+    fn from_snapshot(mut tables: Tables, snapshot: &SchemaSnapshot) -> Result<Self, Error> {
+        let filled = tables.apply_step(&[], &snapshot.objects, DdlStep::Last);
         filled.map_err(Error::undecodable(|| "the schema".to_owned(), snapshot.ts.into()))?;
         Ok(Schema { version: snapshot.version, tables })
     }
@@ -121,14 +122,18 @@ impl Schema {
         let SchemaWrites { version, written, removed, ended_jobs, cleaned_up_jobs } = writes;
         self.version = self.version.max(version);
         let mut update = SchemaUpdate::default();
-        let lost_unique_index = self.tables.replace(&removed, &written, !ended_jobs.is_empty())?;
+        let step = if ended_jobs.is_empty() { DdlStep::Intermediate } else { DdlStep::Last };
+        let lost_unique_index = self.tables.apply_step(&removed, &written, step)?;
         let stamped = |object: &SchemaObject, version: i64| SchemaObject {
             schema_version: version,
             finished_ts: commit_ts.raw(),
             ..object.clone()
         };
-        for table in lost_unique_index.into_iter().filter(|_| ended_jobs.is_empty()) {
-            update.objects.push(meta::enforced_indexes_object(&stamped(table, self.version.0))?);
+        if step == DdlStep::Intermediate {
+            for table in lost_unique_index {
+                let table = stamped(table, self.version.0);
+                update.objects.push(meta::enforced_indexes_object(&table)?);
+            }
         }
         for job in cleaned_up_jobs {
             self.tables.end_ddl(job.table_id);
@@ -139,7 +144,9 @@ impl Schema {
                 .iter()
                 .find(|object| (object.kind(), object.id) == (ObjectKind::Table, job.table_id));
             // Readers must change the table before they get the first rows of its new shape.
-            if let Some(table) = table.filter(|_| job.is_cleaning_up()) {
+            if let Some(table) = table
+                && job.is_cleaning_up()
+            {
                 update.early_jobs.push(job.id);
                 job = job.completed(self.version, &table.json)?;
             } else if job.has_truncated_partitions() {

@@ -36,7 +36,7 @@ pub(super) struct Tables {
     by_copy_id: HashMap<i64, TableId>,
     selection: Option<Selection>,
     /// `None`: the rows of all tables are captured.
-    pub(super) only: Option<OnlyTables>,
+    pub(super) only_tables: Option<OnlyTables>,
 }
 
 #[derive(Debug)]
@@ -69,6 +69,15 @@ struct Selection {
     key_ids: BTreeSet<i64>,
 }
 
+/// Whether readers learn of a DDL with one of its steps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum DdlStep {
+    /// Readers still know the tables as they were before the DDL.
+    Intermediate,
+    /// The job ends or takes effect, so readers get the new definitions.
+    Last,
+}
+
 impl Tables {
     pub(super) fn new(selection: Option<TableFilter>) -> Self {
         let selection = selection.map(|filter| Selection {
@@ -82,7 +91,9 @@ impl Tables {
     pub(super) fn selected_count(&self) -> usize {
         let is_selected = |entry: &&Entry| {
             let database = self.database_names.get(&entry.database).map_or("", String::as_str);
-            self.only.as_ref().is_none_or(|only| only.filter.allows(database, &entry.table.name))
+            self.only_tables
+                .as_ref()
+                .is_none_or(|only| only.filter.allows(database, &entry.table.name))
         };
         self.tables.values().filter(is_selected).count()
     }
@@ -100,7 +111,8 @@ impl Tables {
         };
         let Entry { database, table, before_ddl, .. } = self.tables.get(&id)?;
         let database = self.database_names.get(database).filter(|name| *name != SYSTEM_DATABASE)?;
-        if self.only.as_ref().is_some_and(|only| !only.filter.allows(database, &table.name)) {
+        if self.only_tables.as_ref().is_some_and(|only| !only.filter.allows(database, &table.name))
+        {
             return None;
         }
         Some(free.insert(RowTarget {
@@ -127,11 +139,11 @@ impl Tables {
     }
 
     /// Applies one step of a DDL. Returns the written tables that have lost a unique index.
-    pub(super) fn replace<'a>(
+    pub(super) fn apply_step<'a>(
         &mut self,
         removed: &[MetaKey],
         written: &'a [SchemaObject],
-        is_last_step: bool,
+        step: DdlStep,
     ) -> Result<Vec<&'a SchemaObject>, Error> {
         // Remove all old entries first, because an id can move from one table to another.
         let mut previous: Vec<Entry> = Vec::new();
@@ -164,9 +176,12 @@ impl Tables {
             }) {
                 lost_unique_index.push(object);
             }
-            let before_ddl = old
-                .filter(|_| !is_last_step)
-                .map(|old| old.before_ddl.as_ref().unwrap_or(&old.table).clone());
+            let before_ddl = match step {
+                DdlStep::Intermediate => {
+                    old.map(|old| old.before_ddl.as_ref().unwrap_or(&old.table).clone())
+                }
+                DdlStep::Last => None,
+            };
             let key_ids = key_ids_of(&table);
             let mut copy_ids = Vec::new();
             if table.partitioned {
@@ -181,14 +196,18 @@ impl Tables {
     /// Adds the keys of the selected tables that later DDLs write. Each new subscription takes a
     /// second, so many DDLs in a row should share one. What this misses is found when its DDL is
     /// applied.
-    pub(super) fn foresee<'a>(&mut self, writes: impl Iterator<Item = (&'a [u8], &'a [u8])>) {
-        let (Some(only), mut new_databases) = (&mut self.only, HashMap::new()) else { return };
+    pub(super) fn add_upcoming_ids<'a>(
+        &mut self,
+        writes: impl Iterator<Item = (&'a [u8], &'a [u8])>,
+    ) {
+        let Some(only) = &mut self.only_tables else { return };
+        let mut new_databases = HashMap::new();
         for (key, json) in writes {
             match MetaKey::parse(key) {
                 Some(MetaKey::Database(id)) => {
-                    new_databases.extend(
-                        meta::parse_database(json, SchemaVersion(0)).map(|new| (id, new.name)),
-                    );
+                    if let Ok(database) = meta::parse_database(json, SchemaVersion(0)) {
+                        new_databases.insert(id, database.name);
+                    }
                 }
                 Some(MetaKey::Table { database, .. }) => {
                     if let Some(database) =
@@ -219,7 +238,7 @@ impl Tables {
     fn insert(&mut self, entry: Entry) {
         let id = entry.table.id;
         if let (Some(only), Some(database)) =
-            (&mut self.only, self.database_names.get(&entry.database))
+            (&mut self.only_tables, self.database_names.get(&entry.database))
             && is_needed(only, database, &entry.table)
         {
             only.add(&entry.key_ids);
@@ -233,7 +252,9 @@ impl Tables {
         }
         self.by_key_id.extend(entry.key_ids.iter().map(|key_id| (*key_id, id)));
         self.by_copy_id.extend(entry.copy_ids.iter().map(|copy_id| (*copy_id, id)));
-        self.in_ddl.extend(entry.before_ddl.as_ref().map(|_| id));
+        if entry.before_ddl.is_some() {
+            self.in_ddl.insert(id);
+        }
         self.tables.insert(id, entry);
     }
 

@@ -44,8 +44,10 @@ impl SchemaWrites {
             }
             (MetaKey::Diff(version), Some(_)) => self.version = self.version.max(version),
             (MetaKey::FinishedJob(_), Some(json)) => {
-                self.ended_jobs
-                    .extend(Some(JobStep::parse(json.into())?).filter(|job| job.local_mode));
+                let job = JobStep::parse(json.into())?;
+                if job.local_mode {
+                    self.ended_jobs.push(job);
+                }
             }
             (MetaKey::Diff(_) | MetaKey::FinishedJob(_), None) => {}
         }
@@ -56,9 +58,9 @@ impl SchemaWrites {
     pub(crate) fn add_job_row(&mut self, images: Images) -> Result<(), Error> {
         let parse =
             |row: Option<Box<[u8]>>| row.map(|row| JobStep::of_row(&row.into())).transpose();
-        let is_of_interest = |job: &JobStep| job.has_ended() || job.is_cleaning_up();
-        let Some(job) = parse(images.new)?.filter(is_of_interest) else { return Ok(()) };
-        match parse(images.old)?.filter(is_of_interest) {
+        let has_ended_or_cleans_up = |job: &JobStep| job.has_ended() || job.is_cleaning_up();
+        let Some(job) = parse(images.new)?.filter(has_ended_or_cleans_up) else { return Ok(()) };
+        match parse(images.old)?.filter(has_ended_or_cleans_up) {
             None => self.ended_jobs.push(job),
             Some(before) if before.is_cleaning_up() && job.has_ended() => {
                 self.cleaned_up_jobs.push(job)

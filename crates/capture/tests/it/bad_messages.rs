@@ -19,9 +19,8 @@ fn subscribed(limit: MemoryLimit) -> ChangeFeed {
     let region = metapb::Region { id: 5, ..metapb::Region::default() };
     let leader = metapb::Peer { id: 6, store_id: 1 };
     client.regions_found(vec![Region::new(&region, Some(leader)).unwrap()], NOW);
-    assert!(
-        matches!(client.next_action(NOW), Some(Action::Subscribe(request)) if request.request_id == 1)
-    );
+    let action = client.next_action(NOW);
+    assert!(matches!(action, Some(Action::Subscribe(request)) if request.request_id == 1));
     client
 }
 
@@ -57,7 +56,8 @@ fn changes_of_an_unknown_kind_are_not_skipped() {
         );
         let expected = (5, kind, operation);
         assert!(
-            matches!(result, Err(Error::UnknownChange { region, kind, operation }) if (region, kind, operation) == expected),
+            matches!(result, Err(Error::UnknownChange { region, kind, operation })
+                if (region, kind, operation) == expected),
             "{result:?}"
         );
     }
@@ -102,7 +102,8 @@ fn changes_that_cannot_be_written_to_a_file_are_an_error() {
     let mut client = subscribed(MemoryLimit { max_bytes: 1000, directory: directory.clone() });
     let result = client.receive(1, message(5, 1, vec![committed(&[1; 2000])]), NOW);
     assert!(
-        matches!(&result, Err(Error::TemporaryFile { directory: named, .. }) if *named == directory),
+        matches!(&result, Err(Error::TemporaryFile { directory: named, .. })
+                if *named == directory),
         "{result:?}"
     );
 }

@@ -82,7 +82,7 @@ impl Batcher {
         let request = match queue.as_ref() {
             Some(sender) => match sender.send(request) {
                 Ok(()) => return,
-                Err(mpsc::error::SendError(waiter)) => waiter,
+                Err(mpsc::error::SendError(unsent)) => unsent,
             },
             None => request,
         };
@@ -100,12 +100,10 @@ async fn serve_requests<S: TimestampSource>(
 ) {
     let mut next_request: Option<TimestampRequest> = None;
     loop {
-        let Some(first) = (match next_request.take() {
-            Some(waiter) => Some(waiter),
-            None => queue.recv().await,
-        }) else {
-            return;
-        };
+        if next_request.is_none() {
+            next_request = queue.recv().await;
+        }
+        let Some(first) = next_request.take() else { return };
         let mut count = first.count;
         let mut batch = vec![first];
         while let Ok(request) = queue.try_recv() {

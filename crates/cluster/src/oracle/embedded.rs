@@ -22,7 +22,13 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub(super) struct EmbeddedSource {
     cluster: EmbeddedCluster,
-    connection: Option<(String, StoreClient<Channel>)>,
+    connection: Option<Connection>,
+}
+
+#[derive(Debug)]
+struct Connection {
+    host: String,
+    client: StoreClient<Channel>,
 }
 
 impl EmbeddedSource {
@@ -30,15 +36,15 @@ impl EmbeddedSource {
         EmbeddedSource { cluster, connection: None }
     }
 
-    fn connection(&mut self) -> Result<&mut (String, StoreClient<Channel>), Error> {
+    fn connection(&mut self) -> Result<&mut Connection, Error> {
         let connection = match self.connection.take() {
-            Some(host) => host,
+            Some(connection) => connection,
             None => {
                 let no_oracle = || Error::NoOracle { path: self.cluster.dir().to_owned() };
                 let host = self.cluster.oracle_host()?.ok_or_else(no_oracle)?;
                 let url = normalize_url(&host, false)?;
                 let client = StoreClient::new(channel(&url, None)?);
-                (host, client)
+                Connection { host, client }
             }
         };
         Ok(self.connection.insert(connection))
@@ -46,10 +52,10 @@ impl EmbeddedSource {
 
     async fn fetch_once(&mut self, count: u32) -> Result<TimestampBlock, Error> {
         let cluster_id = self.cluster.cluster_id().0;
-        let (endpoint, client) = self.connection()?;
+        let Connection { host, client } = self.connection()?;
         let call_error = |status| Error::CallFailed {
             call: "Store/Tso",
-            endpoint: endpoint.clone(),
+            endpoint: host.clone(),
             waited: Duration::ZERO,
             status: Box::new(status),
         };
@@ -63,11 +69,7 @@ impl EmbeddedSource {
         if answer.count != count || answer.last < u64::from(count) {
             let why =
                 format!("{} timestamps up to {}, instead of {count}", answer.count, answer.last);
-            return Err(Error::InvalidAnswer {
-                call: "Store/Tso",
-                endpoint: endpoint.clone(),
-                why,
-            });
+            return Err(Error::InvalidAnswer { call: "Store/Tso", endpoint: host.clone(), why });
         }
         Ok(TimestampBlock { last: Ts::new(answer.last), count, step: 1 })
     }

@@ -79,8 +79,12 @@ impl LeaderClient {
                     let leader = tokio::sync::Mutex::new(leader);
                     return Ok(LeaderClient { cluster_id, tls, members, leader });
                 }
-                Err(error) if !attempts.wait(Duration::ZERO).await => return Err(error),
-                Err(error) => debug!(%error, "looking for PD's leader"),
+                Err(error) => {
+                    if !attempts.wait(Duration::ZERO).await {
+                        return Err(error);
+                    }
+                    debug!(%error, "looking for PD's leader");
+                }
             }
         }
     }
@@ -104,7 +108,9 @@ impl LeaderClient {
     /// Returns the leader. If it is not known, asks each member once.
     pub(super) async fn leader(&self) -> Result<Leader, Error> {
         let mut last_leader = self.leader.lock().await;
-        if let Some(leader) = last_leader.leader.as_ref().filter(|_| !last_leader.has_failed) {
+        if let Some(leader) = &last_leader.leader
+            && !last_leader.has_failed
+        {
             return Ok(leader.clone());
         }
         let mut members = self.member_urls();
@@ -125,8 +131,9 @@ impl LeaderClient {
     /// leader again. Does nothing if another task has already found another leader.
     pub(super) async fn note_failure(&self, url: &str) {
         let mut last_leader = self.leader.lock().await;
-        last_leader.has_failed |=
-            last_leader.leader.as_ref().is_some_and(|leader| leader.url == url);
+        if last_leader.leader.as_ref().is_some_and(|leader| leader.url == url) {
+            last_leader.has_failed = true;
+        }
     }
 
     /// Calls the leader. Retries, following leader changes, until the call succeeds or times out.

@@ -64,9 +64,9 @@ impl Registry {
 /// lease, but updates its entry every few seconds. It cannot be running at `own_host`, because this
 /// process listens there.
 fn is_recent_original(entry: &NodeStatus, own_host: &str, now_millis: u64) -> bool {
-    let changed_at = Ts::new(u64::try_from(entry.update_ts).unwrap_or(0)).physical();
+    let changed_at_millis = Ts::new(u64::try_from(entry.update_ts).unwrap_or(0)).physical();
     let changed_recently =
-        Duration::from_millis(now_millis.saturating_sub(changed_at)) < ORIGINAL_STOP_TIME;
+        Duration::from_millis(now_millis.saturating_sub(changed_at_millis)) < ORIGINAL_STOP_TIME;
     entry.owner().is_none() && changed_recently && entry.host != own_host
 }
 

@@ -392,13 +392,13 @@ impl Etcd {
                 client
             }
         };
-        if self.start_reading_members() {
+        if self.claim_member_refresh() {
             Box::pin(self.add_members(client.clone())).await;
         }
         Ok(client)
     }
 
-    fn start_reading_members(&self) -> bool {
+    fn claim_member_refresh(&self) -> bool {
         let mut endpoints = self.endpoints.lock();
         let is_due =
             endpoints.members_read_at.is_none_or(|last| last.elapsed() >= MEMBERS_INTERVAL);

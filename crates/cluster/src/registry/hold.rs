@@ -62,7 +62,9 @@ impl Hold {
     pub(super) fn release(&mut self, holder: Option<&str>, now: Ts) {
         self.holders.retain(|name, end| holder.is_some_and(|holder| holder != name) && now < *end);
         self.end_ts = self.holders.values().copied().max().unwrap_or_default();
-        self.start_ts = self.start_ts.filter(|_| !self.holders.is_empty());
+        if self.holders.is_empty() {
+            self.start_ts = None;
+        }
     }
 }
 

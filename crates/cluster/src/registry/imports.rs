@@ -52,19 +52,20 @@ struct Imports {
 impl Imports {
     /// Notes the keys under [`TASK_PREFIX`].
     fn with_keys(mut self, keys: &[String], now: CommitTs, captures: bool) -> Self {
-        let is_named = |key: &String| captures && key.starts_with(IMPORT_INTO);
-        if keys.iter().any(is_named) {
+        let has_known_table = |key: &String| captures && key.starts_with(IMPORT_INTO);
+        if keys.iter().any(has_known_table) {
             self.named_last_seen = self.named_last_seen.max(Some(now));
         }
-        let unnamed: Vec<String> = keys.iter().filter(|key| !is_named(key)).cloned().collect();
-        self.with(&unnamed, now)
+        let without_table: Vec<String> =
+            keys.iter().filter(|key| !has_known_table(key)).cloned().collect();
+        self.with_running(&without_table, now)
     }
 
     fn last_seen(&self) -> Option<CommitTs> {
         self.tasks.values().map(|import| import.last_seen).chain(self.named_last_seen).max()
     }
 
-    fn with(self, running: &[String], now: CommitTs) -> Self {
+    fn with_running(self, running: &[String], now: CommitTs) -> Self {
         let mut tasks = self.tasks;
         for name in running {
             let import =
@@ -137,8 +138,9 @@ mod tests {
     fn the_frozen_imports_are_read_and_written() {
         let frozen = include_str!("../../../../testdata/formats/imports-1.json").trim_end();
         let running = ["lightning/a".to_owned()];
-        let written =
-            Imports::default().with(&running, CommitTs::new(10)).with(&running, CommitTs::new(20));
+        let written = Imports::default()
+            .with_running(&running, CommitTs::new(10))
+            .with_running(&running, CommitTs::new(20));
         assert_eq!(serde_json::to_string(&written).unwrap(), frozen);
         let read: Imports = serde_json::from_str(frozen).unwrap();
         let ranges = [(0, 9), (0, 10), (19, 30), (20, 30)];
@@ -162,7 +164,8 @@ mod tests {
 
     #[test]
     fn a_full_list_forgets_no_time() {
-        let add = |imports: Imports, at: u64| imports.with(&[at.to_string()], CommitTs::new(at));
+        let add =
+            |imports: Imports, at: u64| imports.with_running(&[at.to_string()], CommitTs::new(at));
         let imports = (1..=2 * MAX_IMPORTS as u64).fold(Imports::default(), add);
         assert_eq!((imports.tasks.len(), is_doubted(&imports, 0, 1)), (MAX_IMPORTS, true));
     }

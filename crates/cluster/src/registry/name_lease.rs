@@ -49,12 +49,10 @@ impl Registry {
             Backend::Etcd(etcd) => Handle::Etcd(etcd.claim(kind, &holder, ttl).await?),
             Backend::Directory(directory) => {
                 let holder = holder.clone();
-                Handle::File {
-                    _lock: run_blocking(directory, move |d| {
-                        lock_name_file(d.root(), kind, &holder)
-                    })
-                    .await?,
-                }
+                let lock =
+                    run_blocking(directory, move |d| lock_name_file(d.root(), kind, &holder))
+                        .await?;
+                Handle::File { _lock: lock }
             }
         };
         Ok(NameLease { registry: self.clone(), kind, holder, ttl, handle })
@@ -114,7 +112,11 @@ impl NameLease {
             }
         }
         if let Err(error) = self.revoke().await {
-            tracing::debug!(%error, "cannot release the lease on this {}'s name; it expires by itself", self.kind);
+            tracing::debug!(
+                %error,
+                "cannot release the lease on this {}'s name; it expires by itself",
+                self.kind
+            );
         }
         Ok(())
     }

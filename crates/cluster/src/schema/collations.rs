@@ -67,15 +67,15 @@ async fn find_settings_table(reader: &MetaReader, read_ts: Ts) -> Result<Option<
         }
         let mut start_key = None;
         loop {
-            let (tables, next) = reader.tables(database.id, start_key, read_ts).await?;
-            for table in tables {
+            let page = reader.tables(database.id, start_key, read_ts).await?;
+            for table in page.tables {
                 if meta::parse_table(&table.json, SchemaVersion(0)).map_err(schema_error)?.name
                     == "tidb"
                 {
                     return Ok(Some(table.id));
                 }
             }
-            match next {
+            match page.next_key {
                 Some(next) => start_key = Some(next),
                 None => return Ok(None),
             }

@@ -27,6 +27,14 @@ pub(super) struct RawJob {
     pub(super) json: Bytes,
 }
 
+/// Some tables of a database.
+#[derive(Debug)]
+pub(super) struct TablePage {
+    pub(super) tables: Vec<SchemaObject>,
+    /// The key at which the next page starts; `None` on the last page.
+    pub(super) next_key: Option<Bytes>,
+}
+
 impl MetaReader {
     pub(super) fn new(tikv: TikvClient) -> Self {
         MetaReader { tikv }
@@ -116,14 +124,13 @@ impl MetaReader {
         database.transpose().map_err(invalid_object(format!("database {id}")))
     }
 
-    /// Reads a page of a database's tables, with the version 0. Also returns the start of the next
-    /// page.
+    /// Reads a page of a database's tables, with the version 0.
     pub(super) async fn tables(
         &self,
         database: i64,
         start_key: Option<Bytes>,
         read_ts: Ts,
-    ) -> Result<(Vec<SchemaObject>, Option<Bytes>), FollowError> {
+    ) -> Result<TablePage, FollowError> {
         let (start, end) = meta::tables_range(database);
         let pairs = self.tikv.scan(&start_key.unwrap_or(start), &end, PAGE_SIZE, read_ts).await?;
         let mut tables = Vec::new();
@@ -132,7 +139,7 @@ impl MetaReader {
             tables
                 .extend(table.map_err(invalid_object(format!("a table of database {database}")))?);
         }
-        Ok((tables, next_page_start(&pairs)))
+        Ok(TablePage { tables, next_key: next_page_start(&pairs) })
     }
 
     /// Reads one table, and labels it with `version`. `None` if it does not exist.
@@ -152,8 +159,10 @@ impl MetaReader {
 
 /// The start of the page after `pairs`. None: there are no more pairs.
 fn next_page_start(pairs: &[KeyValue]) -> Option<Bytes> {
-    let is_full = pairs.len() >= PAGE_SIZE as usize;
-    let last_pair = pairs.last().filter(|_| is_full)?;
+    if pairs.len() < PAGE_SIZE as usize {
+        return None;
+    }
+    let last_pair = pairs.last()?;
     let mut next_key = last_pair.key.to_vec();
     next_key.push(0);
     Some(next_key.into())

@@ -67,12 +67,14 @@ impl JobRequests {
         let now = self.clock.monotonic();
         let mut requests = self.requests.lock();
         requests.retain(|_, request| request.expires_at > now);
-        let due = requests.iter_mut().filter(|(_, request)| request.next_attempt <= now);
-        due.map(|(job, request)| {
-            request.next_attempt = now + request.backoff.next_pause();
-            *job
-        })
-        .collect()
+        let mut due = Vec::new();
+        for (job, request) in requests.iter_mut() {
+            if request.next_attempt <= now {
+                request.next_attempt = now + request.backoff.next_pause();
+                due.push(*job);
+            }
+        }
+        due
     }
 
     /// Removes the request for a job that was found.

@@ -36,9 +36,9 @@ impl SchemaSnapshot {
             let mut start_key = None;
             objects.push(database);
             loop {
-                let (tables, next) = reader.tables(id, start_key, ts).await?;
-                objects.extend(tables.into_iter().map(binlog_catalog::packed::pack));
-                start_key = next;
+                let page = reader.tables(id, start_key, ts).await?;
+                objects.extend(page.tables.into_iter().map(binlog_catalog::packed::pack));
+                start_key = page.next_key;
                 if start_key.is_none() {
                     break;
                 }

@@ -29,7 +29,7 @@ use binlog_catalog::meta::{
 use binlog_proto::store::{ObjectKind, SchemaObject};
 use binlog_types::{SchemaVersion, TableId, Ts};
 
-use self::diffs::{created_by, is_intermediate, tables_of};
+use self::diffs::{ChangedTable, created_by, is_intermediate, tables_of};
 
 /// How long the tracker waits for the job of a version.
 const JOB_TIMEOUT: Duration = Duration::from_secs(5);
@@ -55,7 +55,7 @@ struct OpenVersion {
     job: Option<JobVersion>,
     /// The table whose job was rolled back in this version. Its definition is the same as before
     /// the job.
-    undone_table: Option<i64>,
+    rolled_back_table: Option<i64>,
     /// A job exchanged a partition. The job contains only one of the two tables; the diff names
     /// both.
     is_exchange: bool,
@@ -94,7 +94,7 @@ pub(super) struct TableWithoutJob {
 impl OpenVersion {
     /// Whether a job on the table ended with this version.
     fn ends_job_on(&self, table: i64) -> bool {
-        self.undone_table == Some(table)
+        self.rolled_back_table == Some(table)
             || self.job.as_ref().is_some_and(|job| job.tables.contains(&table))
     }
 }
@@ -125,6 +125,15 @@ pub(super) struct CreatedDatabase {
     pub(super) version: SchemaVersion,
     /// A lower bound for the time at which the version was created; zero if unknown.
     pub(super) newer_than: Ts,
+}
+
+/// The intermediate versions of DDLs that may drop unique indexes.
+#[derive(Debug)]
+pub(super) struct IndexDrops {
+    /// For finished DDLs, the unique indexes that are left.
+    pub(super) finished_ddls: Vec<SchemaObject>,
+    /// For running DDLs, the tables whose unique indexes the caller has to read from TiKV.
+    pub(super) running_ddls: Vec<TableInDdl>,
 }
 
 /// A table at an intermediate version of a running DDL that may drop unique indexes.
@@ -190,7 +199,8 @@ impl VersionTracker {
             if job.version.0 > 0 {
                 self.note_finished(job, []);
                 if job.version > self.complete_through {
-                    self.versions.entry(job.version).or_default().undone_table = Some(job.table_id);
+                    self.versions.entry(job.version).or_default().rolled_back_table =
+                        Some(job.table_id);
                 }
             }
             return;
@@ -302,7 +312,7 @@ impl VersionTracker {
         for (&open_version, open) in self.versions.range_mut(..=version) {
             let first_seen = *open.first_seen.get_or_insert(now);
             let is_settled = open.job.is_some()
-                || open.undone_table.is_some()
+                || open.rolled_back_table.is_some()
                 || match &open.diff {
                     None => false,
                     Some(None) => true,
@@ -369,12 +379,12 @@ impl VersionTracker {
             if let Some(diff) = diff
                 && open_version <= through
             {
-                for &(database, table, id_removed) in &tables {
+                for &ChangedTable { database, table, id_removed } in &tables {
                     let next = next_changes.get(&table);
                     let is_wanted = match (&open.job, next) {
                         (Some(job), _) => !job.tables.contains(&table),
                         (None, None) => {
-                            open.undone_table.is_none()
+                            open.rolled_back_table.is_none()
                                 && !is_intermediate(&self.last_finished, open_version, diff)
                         }
                         (None, Some(_)) => false,
@@ -399,27 +409,15 @@ impl VersionTracker {
             let job = open.job.as_ref();
             let started = job.map(|job| job.first_step_at).filter(|started| *started > Ts::ZERO);
             let by_job = job.into_iter().flat_map(|job| job.tables.iter().copied());
-            next_changes.extend(
-                tables
-                    .iter()
-                    .map(|(_, table, _)| *table)
-                    .chain(by_job)
-                    .map(|table| (table, started)),
-            );
+            let by_diff = tables.iter().map(|changed| changed.table);
+            next_changes.extend(by_diff.chain(by_job).map(|table| (table, started)));
         }
         without_job.reverse();
         without_job
     }
 
     /// Finds the intermediate versions, up to `through`, of DDLs that may drop unique indexes.
-    /// Returns two lists:
-    ///
-    /// - for finished DDLs, the unique indexes that are left;
-    /// - for running DDLs, the tables whose unique indexes the caller has to read from TiKV.
-    pub(super) fn enforced_indexes(
-        &self,
-        through: SchemaVersion,
-    ) -> (Vec<SchemaObject>, Vec<TableInDdl>) {
+    pub(super) fn index_drops(&self, through: SchemaVersion) -> IndexDrops {
         let mut finished_ddls = Vec::new();
         let mut running_ddls = Vec::new();
         // For each table, the unique indexes left after its next finished job; `None` if that job
@@ -439,15 +437,16 @@ impl VersionTracker {
                 let table_in_ddl =
                     TableInDdl { database, table, version, newer_than: open.newer_than };
                 match next_indexes.get(&table.0) {
-                    Some(enforced_indexes) => {
-                        finished_ddls.extend(enforced_indexes.map(|enforced_indexes| {
-                            table_in_ddl.object_of_version(enforced_indexes.clone())
-                        }))
+                    Some(&Some(indexes)) => {
+                        finished_ddls.push(table_in_ddl.object_of_version(indexes.clone()));
                     }
+                    Some(None) => {}
                     None => running_ddls.push(table_in_ddl),
                 }
             }
-            next_indexes.extend(open.undone_table.map(|table| (table, None)));
+            if let Some(table) = open.rolled_back_table {
+                next_indexes.insert(table, None);
+            }
             if let Some(job) = &open.job {
                 next_indexes.extend(
                     job.tables.iter().map(|table| (*table, job.enforced_indexes.get(table))),
@@ -456,7 +455,7 @@ impl VersionTracker {
         }
         finished_ddls.reverse();
         running_ddls.reverse();
-        (finished_ddls, running_ddls)
+        IndexDrops { finished_ddls, running_ddls }
     }
 
     /// Records that everything up to `version` is stored.

@@ -25,9 +25,17 @@ pub enum SecondaryLocks {
     RolledBack,
 }
 
+/// The result of one call of [`TikvClient::scan_locks`].
+#[derive(Debug)]
+pub struct LockPage {
+    /// The locks that were found.
+    pub locks: Vec<LockInfo>,
+    /// The key at which to continue; `None` at the end of the range.
+    pub next_key: Option<Vec<u8>>,
+}
+
 impl TikvClient {
     /// Reads the first locks in `[start, end)` of transactions that started at or before `through`.
-    /// Also returns the key at which to continue; `None` at the end of the range.
     ///
     /// # Errors
     /// When no store has answered in time, or the store refused the request.
@@ -36,7 +44,7 @@ impl TikvClient {
         start: &[u8],
         end: &[u8],
         through: Ts,
-    ) -> Result<(Vec<LockInfo>, Option<Vec<u8>>), Error> {
+    ) -> Result<LockPage, Error> {
         const CALL_NAME: &str = "KvScanLock";
         let end_in = |region: &RegionInfo| {
             if region.contains(end) { end.to_vec() } else { region.end.clone() }
@@ -60,10 +68,8 @@ impl TikvClient {
             }
             _ => end_in(&region),
         };
-        Ok((
-            answer.locks,
-            Some(next).filter(|next| start < next.as_slice() && next.as_slice() < end),
-        ))
+        let has_more = start < next.as_slice() && next.as_slice() < end;
+        Ok(LockPage { locks: answer.locks, next_key: has_more.then_some(next) })
     }
 
     /// Checks the secondary keys of an async commit. Returns one answer for each region.
@@ -135,7 +141,6 @@ impl TikvClient {
 }
 
 fn check_refusal(call: &'static str, key: &[u8], error: Option<&KeyError>) -> Result<(), Error> {
-    error.map_or(Ok(()), |error| {
-        Err(Error::KeyRefused { call, key: hex(key), why: format!("{error:?}") })
-    })
+    let Some(error) = error else { return Ok(()) };
+    Err(Error::KeyRefused { call, key: hex(key), why: format!("{error:?}") })
 }

@@ -64,7 +64,8 @@ async fn the_last_request_decides_the_final_state_in_a_directory() {
 async fn a_node_notices_that_another_process_has_its_name() {
     let etcd = Etcd::start().unwrap();
     let registry = Registry::etcd(&[etcd.url()], &TlsConfig::default()).await.unwrap();
-    let (node, other) = (node(&registry, "a"), node(&registry, "b"));
+    let other = node(&registry, "b");
+    let node = node(&registry, "a");
     let mut lease = node.claim_name(HEARTBEAT, Ts::new(1)).await.unwrap();
     etcd.expire_leases().await.unwrap();
     let mut others = other.claim_name(HEARTBEAT, Ts::new(1)).await.unwrap();

@@ -12,12 +12,12 @@ pub(super) fn is_intermediate(
     version: SchemaVersion,
     diff: &SchemaDiff,
 ) -> bool {
-    let later = |key: i64| last_finished.get(&key).is_some_and(|last| *last > version);
+    let has_later_job = |key: i64| last_finished.get(&key).is_some_and(|last| *last > version);
     let tables = tables_of(diff);
     if tables.is_empty() {
-        later(-diff.schema_id)
+        has_later_job(-diff.schema_id)
     } else {
-        tables.iter().any(|(_, table, _)| later(*table))
+        tables.iter().any(|changed| has_later_job(changed.table))
     }
 }
 
@@ -27,17 +27,30 @@ fn changes_of(diff: &SchemaDiff) -> impl Iterator<Item = (i64, TableId, i64, Tab
     std::iter::once(own_change).chain(diff.affected.iter().copied())
 }
 
-/// All tables that a diff names, as (database, table, is_old_id). `is_old_id`: the id appears only
-/// as an old id.
-pub(super) fn tables_of(diff: &SchemaDiff) -> Vec<(i64, i64, bool)> {
-    let new = changes_of(diff).map(|(database, table, ..)| (database, table.0, false));
-    let old = changes_of(diff).map(|(database, _, old_database, old_table)| {
-        (if old_database == 0 { database } else { old_database }, old_table.0, true)
+/// A table that a diff names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct ChangedTable {
+    pub(super) database: i64,
+    pub(super) table: i64,
+    /// Whether the diff has the id only as an old id.
+    pub(super) id_removed: bool,
+}
+
+/// Returns each table that a diff names once.
+pub(super) fn tables_of(diff: &SchemaDiff) -> Vec<ChangedTable> {
+    let new = changes_of(diff).map(|(database, table, ..)| ChangedTable {
+        database,
+        table: table.0,
+        id_removed: false,
     });
-    let mut tables: Vec<(i64, i64, bool)> = Vec::new();
-    for (database, table, is_old_id) in new.chain(old) {
-        if table != 0 && !tables.iter().any(|(_, known, _)| *known == table) {
-            tables.push((database, table, is_old_id));
+    let old = changes_of(diff).map(|(database, _, old_database, old_table)| {
+        let database = if old_database == 0 { database } else { old_database };
+        ChangedTable { database, table: old_table.0, id_removed: true }
+    });
+    let mut tables: Vec<ChangedTable> = Vec::new();
+    for changed in new.chain(old) {
+        if changed.table != 0 && !tables.iter().any(|known| known.table == changed.table) {
+            tables.push(changed);
         }
     }
     tables

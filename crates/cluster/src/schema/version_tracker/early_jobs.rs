@@ -20,7 +20,9 @@ impl VersionTracker {
         // runs from newest to oldest.
         let mut next_jobs: HashMap<i64, Option<&JobStep>> = HashMap::new();
         for (&version, open) in self.versions.iter().rev() {
-            next_jobs.extend(open.undone_table.map(|table| (table, None)));
+            if let Some(table) = open.rolled_back_table {
+                next_jobs.insert(table, None);
+            }
             let tables = open.job.iter().flat_map(|job| &job.tables);
             next_jobs.extend(tables.map(|table| (*table, open.early_job.as_ref())));
             if let Some(Some(diff)) = &open.diff

@@ -156,7 +156,10 @@ fn only_a_replaced_table_id_counts_as_dropped() {
     let mut replaced = diff(1, 11).unwrap();
     replaced.old_table_id = TableId(10);
     replaced.affected = vec![(1, TableId(10), 0, TableId(0)), (1, TableId(13), 0, TableId(12))];
-    let tables = tables_of(&replaced);
+    let tables: Vec<_> = tables_of(&replaced)
+        .iter()
+        .map(|changed| (changed.database, changed.table, changed.id_removed))
+        .collect();
     assert_eq!(tables, [(1, 11, false), (1, 10, false), (1, 13, false), (1, 12, true)]);
     let without_job = |id_removed, next_change| TableWithoutJob {
         database: 1,
@@ -219,7 +222,7 @@ fn many_versions_are_processed_quickly() {
     }
     let begun = std::time::Instant::now();
     let through = tracker.find_complete_through(v(VERSIONS), JOB_TIMEOUT);
-    let (finished_ddls, running_ddls) = tracker.enforced_indexes(through);
+    let IndexDrops { finished_ddls, running_ddls } = tracker.index_drops(through);
     let without_job = tracker.tables_without_job(through, v(VERSIONS));
     println!("{VERSIONS} versions: {:?}", begun.elapsed());
     assert_eq!((finished_ddls.len() as i64 + running_ddls.len() as i64, without_job.len()), (0, 0));
