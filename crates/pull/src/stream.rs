@@ -170,7 +170,12 @@ impl MergedStream {
             } else {
                 self.merge.add_member(&id)
             };
-            tracing::info!(pump = %id, host = member.host, after = %after.complete_through(), "reading from the pump");
+            tracing::info!(
+                pump = %id,
+                host = member.host,
+                after = %after.complete_through(),
+                "reading from the pump"
+            );
             let receiver = self.new_receiver(member, after, last_seen_store, pump_budget);
             let options = PumpOptions {
                 connect: self.options.connect.clone(),
@@ -187,7 +192,7 @@ impl MergedStream {
 
     fn update_status(&self) {
         *self.status.inboxes.lock() =
-            self.pull_tasks.values().map(|s| Arc::clone(&s.inbox)).collect();
+            self.pull_tasks.values().map(|task| Arc::clone(&task.inbox)).collect();
         self.stream_wakeup.notify_one();
     }
 
@@ -196,7 +201,9 @@ impl MergedStream {
     pub fn add_feeds(&mut self, feeds: Vec<FeedMember>) {
         let members = self.pull_tasks.len() + feeds.len();
         let pump_budget = (self.options.memory_budget / members.max(1)).max(MIN_PUMP_BUDGET);
-        self.pull_tasks.values().for_each(|task| task.memory_budget.set_limit(pump_budget));
+        for task in self.pull_tasks.values() {
+            task.memory_budget.set_limit(pump_budget);
+        }
         for FeedMember { id, feed, replica_gaps } in feeds {
             let id = self.unused_id(&id);
             let is_replica = replica_gaps.is_some();
@@ -204,7 +211,9 @@ impl MergedStream {
                 if is_replica { self.merge.add_replica(&id) } else { self.merge.add_member(&id) };
             let member = Member { id: id.clone(), host: "its directory".to_owned(), is_replica };
             let receiver = self.new_receiver(member, after, None, pump_budget);
-            replica_gaps.into_iter().flatten().for_each(|gap| receiver.inbox.add_gap(gap));
+            for gap in replica_gaps.unwrap_or_default() {
+                receiver.inbox.add_gap(gap);
+            }
             self.pull_tasks.insert(id, PullTaskHandle::spawn_feed(receiver, feed));
         }
         self.update_status();
@@ -282,7 +291,9 @@ impl MergedStream {
                     self.merge.add_gaps(id, received.gaps);
                     self.merge.add_records(id, received.records, received.through)?;
                 }
-                Err(error) if task.inbox.member.is_replica && self.merge.live_replicas() > 1 => {
+                Err(error)
+                    if task.inbox.member.is_replica && self.merge.live_replica_count() > 1 =>
+                {
                     tracing::error!(pump = %id, %error, "a pump that captures has failed; \
                         continuing with the others. It is read again after a restart");
                     self.merge.remove_member(id);
@@ -299,7 +310,7 @@ impl MergedStream {
         }
         let max_batch_bytes = (self.options.memory_budget / 8).clamp(64 << 10, MAX_BATCH_BYTES);
         let batch = self.merge.next_batch(max_batch_bytes)?;
-        if batch.is_none() && self.pull_tasks.values().any(|s| s.inbox.has_failed()) {
+        if batch.is_none() && self.pull_tasks.values().any(|task| task.inbox.has_failed()) {
             // All records before the failure are taken. Try again at once, because the next
             // `take_records` returns the error.
             self.stream_wakeup.notify_one();

@@ -1,5 +1,7 @@
 //! A batch of records that is being decoded.
 
+use std::time::Duration;
+
 use binlog_catalog::{ChangeKind, Event, LargeTransaction, Row, RowChange, Value};
 use binlog_types::{CommitTs, JobId, SchemaVersion};
 use tokio::time::Instant;
@@ -62,7 +64,7 @@ impl BatchInProgress {
 
     /// Notes which part of the schema the record at `next_index` lacks. The wait begins when it
     /// first lacks this part.
-    pub(crate) fn wait_for_schema(
+    pub(crate) fn note_missing_schema(
         &mut self,
         missing: MissingSchema,
         commit_ts: CommitTs,
@@ -73,6 +75,11 @@ impl BatchInProgress {
         let schema_wait =
             self.schema_wait.filter(|wait| wait.missing == missing).unwrap_or(new_wait);
         *self.schema_wait.insert(schema_wait)
+    }
+
+    /// Like [`Self::note_missing_schema`], but returns how long the record has lacked this part.
+    pub(crate) fn track_wait(&mut self, missing: MissingSchema, commit_ts: CommitTs) -> Duration {
+        self.note_missing_schema(missing, commit_ts).since.elapsed()
     }
 
     pub(crate) fn return_or_yield(&self) -> NextAction {

@@ -42,9 +42,16 @@ pub struct EventStream {
     decoded_batch: Option<EventBatch>,
     /// The end of the stream, if it has one.
     through: Option<CommitTs>,
-    /// While a DDL has come before its record: the position before the first such DDL, and the
-    /// schema version there.
-    before_early_ddl: Option<(CommitTs, SchemaVersion)>,
+    /// Set while the stream has returned a DDL ahead of its record: the position before the first
+    /// such DDL.
+    before_early_ddl: Option<RestartPoint>,
+}
+
+/// A position at which a reader can restart, and the schema version there.
+#[derive(Clone, Copy, Debug)]
+struct RestartPoint {
+    position: CommitTs,
+    schema_version: SchemaVersion,
 }
 
 impl EventStream {
@@ -185,20 +192,21 @@ impl EventStream {
         batch.has_events_above = self.highest_commit_ts > batch.complete_through;
         // A reader that restarts at `complete_through` gets the DDLs above it again, so it must
         // start with the schema before them.
-        batch.schema_version = match batch.has_events_above {
-            true => self.schema_before_highest,
-            false => self.interpreter.schema_version(),
+        batch.schema_version = if batch.has_events_above {
+            self.schema_before_highest
+        } else {
+            self.interpreter.schema_version()
         };
         // A reader that restarted between an early DDL and its record would get the DDL again, at
         // another place.
-        if let Some((before, schema_version)) = self.before_early_ddl {
+        if let Some(RestartPoint { position, schema_version }) = self.before_early_ddl {
             if batch.is_last
-                || !self.interpreter.is_inside_ddl(batch.complete_through)
-                    && !batch.has_events_above
+                || (!self.interpreter.is_inside_ddl(batch.complete_through)
+                    && !batch.has_events_above)
             {
                 self.before_early_ddl = None;
-            } else if batch.complete_through > before {
-                batch.complete_through = before;
+            } else if batch.complete_through > position {
+                batch.complete_through = position;
                 batch.schema_version = schema_version;
                 batch.has_events_above = true;
             }

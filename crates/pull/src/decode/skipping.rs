@@ -32,7 +32,7 @@ pub(super) fn interpret_record(
         });
     match (interpreted, skip_doubts) {
         (Err(error), Some(doubts)) => {
-            doubts.push(unreadable_skip(commit_ts, &error.to_string()));
+            doubts.push(report_unreadable_skip(commit_ts, &error.to_string()));
             Ok(Interpreted::Skipped(SkipReason::NoEffect(error.to_string())))
         }
         (interpreted, _) => interpreted,
@@ -49,16 +49,16 @@ pub(super) fn without_effect(event: Event) -> Option<Event> {
 }
 
 /// Returns a doubt for each selected table of a skipped event.
-pub(super) fn doubts_of_skip(interpreter: &mut Interpreter, event: &Event) -> Vec<Doubt> {
+pub(super) fn report_skipped_event(interpreter: &mut Interpreter, event: &Event) -> Vec<Doubt> {
     let mut tables: Vec<&TableRef> = match event {
         Event::Transaction(txn) => txn.changes.iter().map(|change| &change.table).collect(),
         Event::Ddl(ddl) => ddl.changes.iter().flat_map(|change| change.tables()).collect(),
     };
     tables.dedup_by(|a, b| (&a.schema, &a.table.name) == (&b.schema, &b.table.name));
-    skipped_tables(interpreter, tables.into_iter(), event.commit_ts())
+    report_skipped_tables(interpreter, tables.into_iter(), event.commit_ts())
 }
 
-pub(super) fn skipped_tables<'a>(
+pub(super) fn report_skipped_tables<'a>(
     interpreter: &mut Interpreter,
     tables: impl Iterator<Item = &'a TableRef>,
     commit_ts: CommitTs,
@@ -73,7 +73,7 @@ pub(super) fn skipped_tables<'a>(
 }
 
 /// Returns the doubt for a skipped record whose tables are not known.
-pub(super) fn unreadable_skip(commit_ts: CommitTs, why: &str) -> Doubt {
+pub(super) fn report_unreadable_skip(commit_ts: CommitTs, why: &str) -> Doubt {
     tracing::warn!(%commit_ts, why, "skipped as the operator ordered: its changes are not applied");
     Doubt::about_all(
         commit_ts,

@@ -43,7 +43,9 @@ impl MemberQueue {
 
     pub(super) fn accept_gaps(&mut self, through: CommitTs) {
         self.accepted_through = self.accepted_through.max(through);
-        self.gaps.iter_mut().for_each(|gap| gap.range.after = gap.range.after.max(through));
+        for gap in &mut self.gaps {
+            gap.range.after = gap.range.after.max(through);
+        }
         self.gaps.retain(|gap| !gap.range.is_empty());
     }
 

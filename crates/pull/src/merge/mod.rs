@@ -128,7 +128,9 @@ impl Merge {
             let budgeted = self.take_record(&member)?;
             bytes += budgeted.permit.bytes().max(budgeted.record.memory_bytes());
             self.returned_through = next;
-            batch.spool_files.extend(budgeted.spool_file.map(|file| (batch.records.len(), file)));
+            if let Some(file) = budgeted.spool_file {
+                batch.spool_files.insert(batch.records.len(), file);
+            }
             batch.records.push(budgeted.record);
             batch.permits.push(budgeted.permit);
         }
@@ -224,14 +226,14 @@ impl Merge {
         }
     }
 
-    pub(crate) fn live_replicas(&self) -> usize {
+    pub(crate) fn live_replica_count(&self) -> usize {
         self.members.values().filter(|member| member.is_live && member.is_replica).count()
     }
 
     /// The position up to which the replicas together have sent everything. None: there is no live
     /// replica.
     fn replicas_through(&self) -> Option<RecordId> {
-        if self.live_replicas() == 0 {
+        if self.live_replica_count() == 0 {
             return None;
         }
         let mut position = self.returned_through;

@@ -51,7 +51,7 @@ struct LastSeenPump {
     cluster: ClusterId,
     store: Option<LastSeenStore>,
     /// The incarnation of the pump whose captured tables the caller knows.
-    checked_tables: Option<u64>,
+    checked_incarnation: Option<u64>,
 }
 
 type CallResult<T> = Result<tonic::Response<T>, Status>;
@@ -142,7 +142,7 @@ impl PumpClient {
         }
         let channel = endpoint.connect().await.map_err(|e| unavailable(text_with_causes(&e)))?;
         let last_seen =
-            Arc::new(Mutex::new(LastSeenPump { cluster, store: None, checked_tables: None }));
+            Arc::new(Mutex::new(LastSeenPump { cluster, store: None, checked_incarnation: None }));
         Ok(PumpClient { name: name.clone(), host: host.to_owned(), channel, last_seen })
     }
 
@@ -266,7 +266,7 @@ impl PumpClient {
             selection: selection.cloned(),
         };
         let mut request = tonic::Request::new(request);
-        if let Some(incarnation) = self.last_seen.lock().checked_tables {
+        if let Some(incarnation) = self.last_seen.lock().checked_incarnation {
             request.metadata_mut().insert(CapturedTables::CHECKED, incarnation.into());
         }
         let mut client = self.store_client();
@@ -298,7 +298,7 @@ impl PumpClient {
         }
         let request = binlog_proto::store::CapturedRequest { cluster_id: self.cluster().0 };
         let captured = self.call(TablesClient::new(self.channel.clone()).captured(request)).await?;
-        self.last_seen.lock().checked_tables = Some(hello.incarnation);
+        self.last_seen.lock().checked_incarnation = Some(hello.incarnation);
         Ok(captured.into())
     }
 

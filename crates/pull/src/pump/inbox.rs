@@ -93,7 +93,9 @@ impl Inbox {
     pub fn add_gap(&self, mut gap: Gap) {
         let mut state = self.state.lock();
         gap.range.after = gap.range.after.max(state.received_through.complete_through());
-        state.gaps.extend(Some(gap).filter(|gap| !gap.range.is_empty()));
+        if !gap.range.is_empty() {
+            state.gaps.push(gap);
+        }
         self.stream_wakeup.notify_one();
     }
 
@@ -156,15 +158,20 @@ impl Inbox {
         self.stream_wakeup.notify_one();
     }
 
-    pub(crate) fn set_status(&self, activity: impl Into<String>, is_connected: bool) {
+    /// Marks the pump as connected, and says what the receiving task is doing.
+    pub(crate) fn set_connected(&self, activity: &str) {
         let mut state = self.state.lock();
-        state.activity = activity.into();
-        state.is_connected = is_connected;
-        state.disconnected_since = if is_connected {
-            None
-        } else {
-            state.disconnected_since.or_else(|| Some(Instant::now()))
-        };
+        state.activity = activity.to_owned();
+        state.is_connected = true;
+        state.disconnected_since = None;
+    }
+
+    /// Marks the pump as disconnected while the receiving task waits to retry.
+    pub(crate) fn set_disconnected(&self, error_text: String) {
+        let mut state = self.state.lock();
+        state.activity = error_text;
+        state.is_connected = false;
+        state.disconnected_since.get_or_insert_with(Instant::now);
     }
 
     pub(crate) fn fail(&self, error: Error) {
@@ -187,9 +194,9 @@ impl Inbox {
 }
 
 /// Reports to the stream if the receiving task panics. Otherwise the stream would wait for ever.
-pub(crate) struct PanicNotice(pub(crate) Arc<Inbox>);
+pub(crate) struct PanicGuard(pub(crate) Arc<Inbox>);
 
-impl Drop for PanicNotice {
+impl Drop for PanicGuard {
     fn drop(&mut self) {
         if std::thread::panicking() {
             self.0.fail(Error::TaskPanicked { pump: self.0.member.id.clone() });

@@ -41,6 +41,12 @@ pub(crate) struct PumpOptions {
     pub(crate) large_message_slot: Arc<Semaphore>,
 }
 
+/// The budget that is reserved for a large transaction before it is received.
+struct LargePermits {
+    memory: Permit,
+    disk: Permit,
+}
+
 /// Why [`receive`] returned.
 enum ReceiveEnd {
     /// The end of the range was received, or the one large transaction.
@@ -72,16 +78,15 @@ pub(crate) async fn pull(receiver: &Receiver, options: &PumpOptions) -> Result<(
                 let mut disk_permit = Permit::default();
                 receiver.reserve_memory(&mut permit, RECORD_OVERHEAD).await;
                 receiver.reserve_disk(&mut disk_permit, LARGE_PAYLOAD_BYTES).await;
-                receiver.inbox.set_status(
+                receiver.inbox.set_connected(
                     "waiting until a large transaction of another pump is in its temporary file",
-                    true,
                 );
                 let _slot = options.large_message_slot.acquire().await;
                 tracing::warn!(after = %receiver.inbox.position(), "the next transaction is large, \
                     and an original pump sends it in one message: all of it must fit into memory \
                     before it is written to a temporary file");
-                receive(receiver, options, &client, usize::MAX, Some((permit, disk_permit)))
-                    .await?;
+                let permits = LargePermits { memory: permit, disk: disk_permit };
+                receive(receiver, options, &client, usize::MAX, Some(permits)).await?;
                 if receiver.is_done() {
                     return Ok(());
                 }
@@ -97,7 +102,7 @@ async fn receive(
     options: &PumpOptions,
     client: &PumpClient,
     max_message_bytes: usize,
-    mut permits: Option<(Permit, Permit)>,
+    mut permits: Option<LargePermits>,
 ) -> Result<ReceiveEnd, Error> {
     let mut original_client =
         OriginalClient::new(client.channel.clone()).max_decoding_message_size(max_message_bytes);
@@ -114,7 +119,7 @@ async fn receive(
     };
     let mut stream =
         original_client.pull_binlogs(request).await.map_err(status_error)?.into_inner();
-    receiver.inbox.set_status("connected (PullBinlogs), waiting for its next binlog", true);
+    receiver.inbox.set_connected("connected (PullBinlogs), waiting for its next binlog");
     loop {
         let response = match stream.message().await {
             Ok(Some(response)) => response,
@@ -135,14 +140,14 @@ async fn receive(
         let is_needed =
             receiver.through.is_none_or(|through| commit_ts <= through) && !record.is_fake();
         match (permits.take(), &receiver.spool_dir) {
-            (Some((mut permit, mut disk_permit)), Some(directory)) if is_needed => {
+            (Some(LargePermits { mut memory, mut disk }), Some(directory)) if is_needed => {
                 let appended = directory.append(None, encode_buffers(body)).await;
                 let spool_file = appended.map_err(Error::spool_failed)?;
-                disk_permit.raise_to(spool_file.len() as usize);
-                permit.attach_disk_permit(disk_permit);
+                disk.raise_to(spool_file.len() as usize);
+                memory.attach_disk_permit(disk);
                 receiver.add_record(BudgetedRecord {
                     spool_file: Some(Arc::new(spool_file)),
-                    ..BudgetedRecord::new(record, permit)
+                    ..BudgetedRecord::new(record, memory)
                 });
                 receiver.inbox.advance(commit_ts);
                 return Ok(ReceiveEnd::Done);

@@ -11,7 +11,7 @@ use tracing::Instrument as _;
 
 use crate::pump::budget::ByteBudget;
 use crate::pump::feed::{Feed, RecordFeed};
-use crate::pump::inbox::{Inbox, PanicNotice};
+use crate::pump::inbox::{Inbox, PanicGuard};
 use crate::pump::original_pump::{self, PumpOptions};
 use crate::pump::receiver::Receiver;
 use crate::reader_state::check_accepted;
@@ -46,10 +46,10 @@ impl PullTaskHandle {
         let inbox = Arc::clone(&receiver.inbox);
         let memory_budget = Arc::clone(&receiver.memory_budget);
         let task = tokio::spawn(async move {
-            let _notice = PanicNotice(Arc::clone(&receiver.inbox));
-            receiver.inbox.set_status("reading its directory", true);
+            let _guard = PanicGuard(Arc::clone(&receiver.inbox));
+            receiver.inbox.set_connected("reading its directory");
             match receiver.receive(RecordFeed::Other(feed)).await {
-                Ok(()) => receiver.inbox.set_status("done", true),
+                Ok(()) => receiver.inbox.set_connected("done"),
                 // The thread that sends to the feed has panicked.
                 Err(Error::ClosedTooEarly { pump, .. }) => {
                     receiver.inbox.fail(Error::TaskPanicked { pump })
@@ -77,14 +77,14 @@ struct PullTask {
 
 impl PullTask {
     async fn run(self) {
-        let _notice = PanicNotice(Arc::clone(&self.receiver.inbox));
+        let _guard = PanicGuard(Arc::clone(&self.receiver.inbox));
         let mut backoff = Backoff::new(FIRST_RETRY_PAUSE, MAX_RETRY_PAUSE);
         let mut last_logged: Option<(String, Instant)> = None;
         loop {
             let received_before = self.inbox().received_through();
             let error = match self.pull_once().await {
                 Ok(()) => {
-                    self.inbox().set_status("done", true);
+                    self.inbox().set_connected("done");
                     return;
                 }
                 Err(error) if error.is_retryable() => error,
@@ -101,10 +101,15 @@ impl PullTask {
                 *text != error_text || at.elapsed() >= LOG_INTERVAL
             };
             if last_logged.as_ref().is_none_or(should_log) {
-                tracing::warn!(host = self.inbox().member.host, position = %self.inbox().position(), error = error_text, "cannot read from the pump; trying again");
+                tracing::warn!(
+                    host = self.inbox().member.host,
+                    position = %self.inbox().position(),
+                    error = error_text,
+                    "cannot read from the pump; trying again"
+                );
                 last_logged = Some((error_text.clone(), Instant::now()));
             }
-            self.inbox().set_status(error_text, false);
+            self.inbox().set_disconnected(error_text);
             tokio::time::sleep(backoff.next_pause()).await;
         }
     }
@@ -226,7 +231,7 @@ impl PullTask {
         let stream = client
             .scan(after, through, selection, batch_bytes, Duration::ZERO, &accepted_gaps)
             .await?;
-        self.inbox().set_status("connected, waiting for its watermark", true);
+        self.inbox().set_connected("connected, waiting for its watermark");
         self.receiver.receive(RecordFeed::Pump(Box::new(stream))).await
     }
 }

@@ -109,9 +109,9 @@ impl Receiver {
             return;
         }
         self.inbox.wake_stream();
-        self.inbox.set_status("waiting for room in the memory budget", true);
+        self.inbox.set_connected("waiting for room in the memory budget");
         self.memory_budget.reserve(permit, bytes).await;
-        self.inbox.set_status("connected, receiving", true);
+        self.inbox.set_connected("connected, receiving");
     }
 
     /// Waits until `bytes` on the disk are free for large transactions.
@@ -120,9 +120,9 @@ impl Receiver {
             return;
         }
         self.inbox.wake_stream();
-        self.inbox.set_status("waiting until large transactions before this one are applied", true);
+        self.inbox.set_connected("waiting until large transactions before this one are applied");
         self.disk_budget.reserve(permit, bytes).await;
-        self.inbox.set_status("connected, receiving a large transaction", true);
+        self.inbox.set_connected("connected, receiving a large transaction");
     }
 }
 
@@ -195,13 +195,13 @@ impl<'a> FragmentReceiver<'a> {
             return self.spool_fragments().await;
         };
         let mut spool_file = None;
-        if let (Some(directory), unfinished @ Some(_)) =
-            (&self.receiver.spool_dir, self.spool_file.take())
+        if let Some(unfinished) = self.spool_file.take()
+            && let Some(directory) = &self.receiver.spool_dir
         {
             let last_payload = std::mem::take(&mut record.payload);
             self.receiver.reserve_disk(&mut self.disk_permit, last_payload.len()).await;
             let file = directory
-                .append(unfinished, vec![last_payload])
+                .append(Some(unfinished), vec![last_payload])
                 .await
                 .map_err(Error::spool_failed)?;
             self.permit.shrink_to(record.memory_bytes());

@@ -16,12 +16,14 @@ use crate::{Error, PumpClient, SchemaStart};
 
 /// How long a pump may be silent while it sends a part of the history. For the whole one, it gets
 /// [`CALL_TIMEOUT`].
-const SILENCE: Duration = Duration::from_secs(5);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// All responses to one request.
 #[derive(Debug, Default)]
 pub(crate) struct SchemaAnswer {
-    pub(crate) history: (Vec<SchemaObject>, SchemaVersion),
+    pub(crate) objects: Vec<SchemaObject>,
+    /// The version up to which the pump's history is complete.
+    pub(crate) complete_version: SchemaVersion,
     pub(crate) omitted_tables: Vec<i64>,
     pub(crate) omitted_jobs: Vec<i64>,
 }
@@ -40,7 +42,8 @@ impl PumpClient {
         start: SchemaStart,
         max_wait: Duration,
     ) -> Result<(Vec<SchemaObject>, SchemaVersion), Error> {
-        Ok(self.selected_schema(after, needed_version, start, max_wait, None).await?.history)
+        let answer = self.selected_schema(after, needed_version, start, max_wait, None).await?;
+        Ok((answer.objects, answer.complete_version))
     }
 
     /// Like [`PumpClient::schema`]. The pump may leave out other tables than `tables`.
@@ -82,7 +85,7 @@ impl PumpClient {
             wait_millis: millis(max_wait),
             ..SchemaRequest::default()
         };
-        Ok(self.call_schema(request, None).await?.history.0)
+        Ok(self.call_schema(request, None).await?.objects)
     }
 
     async fn call_schema(
@@ -90,20 +93,20 @@ impl PumpClient {
         request: SchemaRequest,
         tables: Option<TableSelection>,
     ) -> Result<SchemaAnswer, Error> {
-        let silence = if request.after_version < 0 { CALL_TIMEOUT } else { SILENCE };
-        let patience = silence + Duration::from_millis(request.wait_millis);
+        let idle_timeout = if request.after_version < 0 { CALL_TIMEOUT } else { IDLE_TIMEOUT };
+        let timeout = idle_timeout + Duration::from_millis(request.wait_millis);
         let zero = CommitTs::ZERO;
-        let selects =
+        let can_select_tables =
             tables.is_some() && self.hello().await?.features.iter().any(|name| name == "tables");
-        let mut responses = if selects {
+        let mut responses = if can_select_tables {
             let mut client =
                 TablesClient::new(self.channel.clone()).max_decoding_message_size(usize::MAX);
             let call =
                 client.selected_schema(SelectedSchemaRequest { schema: Some(request), tables });
-            self.call_with_timeout(patience, zero, call).await?.boxed()
+            self.call_with_timeout(timeout, zero, call).await?.boxed()
         } else {
             let responses =
-                self.call_with_timeout(patience, zero, self.store_client().schema(request)).await?;
+                self.call_with_timeout(timeout, zero, self.store_client().schema(request)).await?;
             responses
                 .map_ok(|schema| SelectedSchemaResponse {
                     schema: Some(schema),
@@ -113,13 +116,13 @@ impl PumpClient {
         };
         let mut answer = SchemaAnswer::default();
         while let Some(response) = self
-            .call_with_timeout(patience, zero, responses.try_next().map_ok(tonic::Response::new))
+            .call_with_timeout(timeout, zero, responses.try_next().map_ok(tonic::Response::new))
             .await?
         {
-            let (objects, complete) = &mut answer.history;
             let schema = response.schema.unwrap_or_default();
-            objects.extend(schema.objects.into_iter().chain(schema.steps).map(pack));
-            *complete = SchemaVersion(schema.complete_version).max(*complete);
+            answer.objects.extend(schema.objects.into_iter().chain(schema.steps).map(pack));
+            answer.complete_version =
+                SchemaVersion(schema.complete_version).max(answer.complete_version);
             answer.omitted_tables.extend(response.omitted_tables);
             answer.omitted_jobs.extend(response.omitted_jobs);
         }

@@ -9,7 +9,7 @@ use binlog_proto::store::{ObjectKind, SchemaObject, TableSelection};
 use binlog_types::{ClusterId, JobId, SchemaVersion};
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt as _};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 use tonic::Status;
 
 use crate::pump::schema_calls::SchemaAnswer;
@@ -32,7 +32,7 @@ pub trait SchemaSource: std::fmt::Debug + Send + Sync {
         needed_version: SchemaVersion,
         start: SchemaStart,
         max_wait: Duration,
-    ) -> BoxFuture<'_, Result<(Vec<SchemaObject>, SchemaVersion), Error>>;
+    ) -> BoxFuture<'_, Result<HistoryPart, Error>>;
 
     /// As [`SchemaFetcher::job`].
     fn job(
@@ -69,6 +69,13 @@ enum SchemaQuery {
 
 /// Schema objects, and the version up to which they are complete.
 pub type HistoryPart = (Vec<SchemaObject>, SchemaVersion);
+
+/// The result of a request to the pumps.
+enum Reply {
+    FromPumps(HistoryPart),
+    /// No pump serves the history, so the caller must read this source.
+    UseFallback(Arc<dyn SchemaSource>),
+}
 
 impl SchemaFetcher {
     /// Creates a fetcher. It connects to the pumps when it needs them.
@@ -132,11 +139,13 @@ impl SchemaFetcher {
         after: SchemaVersion,
         needed_version: SchemaVersion,
         max_wait: Duration,
-    ) -> Result<(Vec<SchemaObject>, SchemaVersion), Error> {
+    ) -> Result<HistoryPart, Error> {
         let query = SchemaQuery::Versions { after, needed_version, start: self.start };
-        match self.pumps_or_source(query, max_wait).await? {
-            Ok(answer) => Ok(answer),
-            Err(source) => source.versions(after, needed_version, self.start, max_wait).await,
+        match self.ask_or_fall_back(query, max_wait).await? {
+            Reply::FromPumps(answer) => Ok(answer),
+            Reply::UseFallback(source) => {
+                source.versions(after, needed_version, self.start, max_wait).await
+            }
         }
     }
 
@@ -157,32 +166,32 @@ impl SchemaFetcher {
                 return Ok(Some(found));
             }
         }
-        match self.pumps_or_source(SchemaQuery::Job(job), max_wait).await {
-            Ok(Ok((objects, _))) if objects.is_empty() => Ok(None),
-            Ok(Ok((objects, _))) => Ok(Some(objects)),
-            Ok(Err(source)) => source.job(job, max_wait).await,
+        match self.ask_or_fall_back(SchemaQuery::Job(job), max_wait).await {
+            Ok(Reply::FromPumps((objects, _))) if objects.is_empty() => Ok(None),
+            Ok(Reply::FromPumps((objects, _))) => Ok(Some(objects)),
+            Ok(Reply::UseFallback(source)) => source.job(job, max_wait).await,
             Err(Error::SchemaNotYet { .. }) => Ok(None),
             Err(error) => Err(error),
         }
     }
 
-    /// Returns the answer of the pumps, or as the inner error the source to read instead.
-    async fn pumps_or_source(
+    /// Asks the pumps. If none serves the history, switches to the fallback source for good.
+    async fn ask_or_fall_back(
         &mut self,
         query: SchemaQuery,
         max_wait: Duration,
-    ) -> Result<Result<HistoryPart, Arc<dyn SchemaSource>>, Error> {
+    ) -> Result<Reply, Error> {
         let without_pumps = self.uses_only_fallback || self.members.is_empty();
-        if let Some(source) = self.fallback_source.clone().filter(|_| without_pumps) {
-            return Ok(Err(source));
+        if without_pumps && let Some(source) = self.fallback_source.clone() {
+            return Ok(Reply::UseFallback(source));
         }
         match (self.ask_pumps(query, max_wait).await, &self.fallback_source) {
             (Err(Error::NoPumpHasSchema { pumps }), Some(source)) => {
                 tracing::info!(pumps, "no pump has the schema history: reading it from TiKV");
                 self.uses_only_fallback = true;
-                Ok(Err(Arc::clone(source)))
+                Ok(Reply::UseFallback(Arc::clone(source)))
             }
-            (answer, _) => answer.map(Ok),
+            (answer, _) => answer.map(Reply::FromPumps),
         }
     }
 
@@ -193,14 +202,15 @@ impl SchemaFetcher {
         max_wait: Duration,
     ) -> Result<HistoryPart, Error> {
         let cluster = self.cluster;
-        let is_first = matches!(query, SchemaQuery::Versions { after, .. } if after.0 < 0);
+        let wants_whole_history =
+            matches!(query, SchemaQuery::Versions { after, .. } if after.0 < 0);
         let mut calls: FuturesUnordered<_> = self
             .members
             .iter()
             .map(|member| {
                 let client = self.clients.get(&member.host).cloned();
                 let connect = &self.connect;
-                let tables = self.only_tables.clone().filter(|_| is_first);
+                let tables = if wants_whole_history { self.only_tables.clone() } else { None };
                 async move {
                     (
                         member,
@@ -214,7 +224,8 @@ impl SchemaFetcher {
         let mut deadline = started + Duration::from_secs(24 * 3600);
         let mut omitted_tables = Vec::new();
         let mut omitted_jobs = Vec::new();
-        let needs_snapshot = is_first && self.members.iter().all(|member| member.is_replica);
+        let needs_snapshot =
+            wants_whole_history && self.members.iter().all(|member| member.is_replica);
         let wait_for_others =
             if needs_snapshot { OTHER_REPLICAS_TIMEOUT } else { OTHER_PUMPS_TIMEOUT };
         let mut answers: Vec<HistoryPart> = Vec::new();
@@ -225,14 +236,13 @@ impl SchemaFetcher {
         while let Ok(Some((member, result))) = timeout_at(deadline, calls.next()).await {
             match result {
                 Ok((client, answer)) => {
-                    if !answer.history.0.is_empty() || matches!(query, SchemaQuery::Versions { .. })
-                    {
-                        let transfer =
+                    if !answer.objects.is_empty() || matches!(query, SchemaQuery::Versions { .. }) {
+                        let transfer_time =
                             if needs_snapshot { started.elapsed() } else { Duration::ZERO };
-                        deadline = deadline.min(Instant::now() + wait_for_others + transfer);
+                        deadline = deadline.min(Instant::now() + wait_for_others + transfer_time);
                     }
                     clients.push((member.host.clone(), client));
-                    answers.push(answer.history);
+                    answers.push((answer.objects, answer.complete_version));
                     omitted_tables.extend(answer.omitted_tables);
                     omitted_jobs.extend(answer.omitted_jobs);
                 }
@@ -252,20 +262,20 @@ impl SchemaFetcher {
             }
         }
         drop(calls);
-        self.omitted = is_first.then(|| Omitted::new(omitted_tables, omitted_jobs));
+        self.omitted = wants_whole_history.then(|| Omitted::new(omitted_tables, omitted_jobs));
         self.clients.extend(clients);
         for host in unreachable_hosts {
             self.clients.remove(&host);
         }
         if answers.is_empty() {
-            let silence = |member: &Member| Error::Rpc {
+            let timeout_error = |member: &Member| Error::Rpc {
                 pump: member.id.clone(),
                 host: member.host.clone(),
                 status: Box::new(Status::deadline_exceeded(
                     "no answer to a request for the schema history",
                 )),
             };
-            return Err(match first_error.or_else(|| self.members.first().map(silence)) {
+            return Err(match first_error.or_else(|| self.members.first().map(timeout_error)) {
                 // An unreachable pump may be one of ours, and serve the history later. Wait for it
                 // only if there is no other source.
                 Some(error)
@@ -288,14 +298,8 @@ impl SchemaFetcher {
         }
         if let SchemaQuery::Versions { after, .. } = query {
             for (objects, complete) in self.stored_histories.iter() {
-                answers.push((
-                    objects
-                        .iter()
-                        .filter(|object| object.schema_version > after.0)
-                        .cloned()
-                        .collect(),
-                    *complete,
-                ));
+                let newer = objects.iter().filter(|object| object.schema_version > after.0);
+                answers.push((newer.cloned().collect(), *complete));
             }
         }
         if needs_snapshot {
@@ -336,7 +340,7 @@ async fn ask_pump(
             client.selected_schema(after, needed_version, start, max_wait, tables).await?
         }
         SchemaQuery::Job(job) => SchemaAnswer {
-            history: (client.schema_of_job(job, max_wait).await?, SchemaVersion(0)),
+            objects: client.schema_of_job(job, max_wait).await?,
             ..Default::default()
         },
     };
@@ -348,9 +352,7 @@ async fn ask_pump(
 ///
 /// # Errors
 /// [`Error::SchemaConflict`] if two of them have different bytes for the same version of an object.
-pub fn unite_schemas(
-    answers: Vec<(Vec<SchemaObject>, SchemaVersion)>,
-) -> Result<(Vec<SchemaObject>, SchemaVersion), Error> {
+pub fn unite_schemas(answers: Vec<HistoryPart>) -> Result<HistoryPart, Error> {
     let mut united: BTreeMap<_, SchemaObject> = BTreeMap::new();
     let mut complete_version = SchemaVersion(0);
     for (objects, version) in answers {
@@ -390,7 +392,7 @@ pub fn unite_schemas(
 
 /// Waits 200 ms before the next request, because a pump may answer "not yet" at once.
 pub(crate) async fn pause_before_retry() {
-    let _ = timeout(Duration::from_millis(200), std::future::pending::<()>()).await;
+    sleep(Duration::from_millis(200)).await;
 }
 
 #[cfg(test)]
@@ -438,7 +440,9 @@ mod tests {
             kind: ObjectKind::EnforcedIndexes as i32,
             ..table(version, json)
         };
-        let (a, b, later) = (at(3, "{a}"), at(3, "{b}"), at(4, "{b}"));
+        let a = at(3, "{a}");
+        let b = at(3, "{b}");
+        let later = at(4, "{b}");
         let answers = vec![
             (vec![b.clone()], SchemaVersion(3)),
             (vec![a.clone(), b.clone(), later.clone()], SchemaVersion(4)),

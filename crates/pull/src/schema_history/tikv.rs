@@ -28,7 +28,7 @@ pub struct TikvSchema {
 
 #[derive(Debug)]
 struct FollowerTask {
-    history: ReadHistory,
+    history: CachedHistory,
     requests: Arc<JobRequests>,
     task: tokio::task::JoinHandle<()>,
 }
@@ -42,7 +42,7 @@ impl Drop for FollowerTask {
 /// The history that was read so far, without the parts that the reader already has or does not
 /// need.
 #[derive(Clone, Debug)]
-struct ReadHistory(Arc<HistoryState>);
+struct CachedHistory(Arc<HistoryState>);
 
 #[derive(Debug)]
 struct HistoryState {
@@ -107,7 +107,7 @@ impl NeededObjects {
     }
 }
 
-impl SchemaStorage for ReadHistory {
+impl SchemaStorage for CachedHistory {
     fn complete_version(&self) -> SchemaVersion {
         *self.0.complete_version.borrow()
     }
@@ -158,7 +158,7 @@ impl TikvSchema {
             requested_jobs: HashSet::new(),
             delivered_through: SchemaVersion(-1),
         };
-        let history = ReadHistory(Arc::new(HistoryState {
+        let history = CachedHistory(Arc::new(HistoryState {
             start,
             needed: Mutex::new(needed),
             complete_version: watch::Sender::new(SchemaVersion(0)),
@@ -177,7 +177,7 @@ impl TikvSchema {
     }
 
     /// The history for a reader that has all versions up to `after`.
-    fn history_after(&self, after: SchemaVersion, start: SchemaStart) -> ReadHistory {
+    fn history_after(&self, after: SchemaVersion, start: SchemaStart) -> CachedHistory {
         let mut task = self.follower_task.lock();
         let can_serve =
             |task: &FollowerTask| after >= task.history.0.needed.lock().delivered_through;
@@ -192,7 +192,7 @@ impl TikvSchema {
     }
 }
 
-async fn follow(mut follower: SchemaFollower<ReadHistory>, history: ReadHistory) {
+async fn follow(mut follower: SchemaFollower<CachedHistory>, history: CachedHistory) {
     loop {
         let is_caught_up = match follower.poll().await {
             Ok(is_caught_up) => {

@@ -79,8 +79,12 @@ impl EventStream {
             schema_wait.commit_ts
         );
         if schema_wait.last_logged.elapsed() >= LOG_INTERVAL {
-            tracing::warn!(waited_s = waited.as_secs(), commit_ts = %schema_wait.commit_ts, missing_schema, "waiting \
-                for the schema of the next record: no pump has it yet");
+            tracing::warn!(
+                waited_s = waited.as_secs(),
+                commit_ts = %schema_wait.commit_ts,
+                missing_schema,
+                "waiting for the schema of the next record: no pump has it yet"
+            );
             schema_wait.last_logged = Instant::now();
             schema_wait.pumps_asked = true;
             if let Some(decoding) = &mut self.decoding {

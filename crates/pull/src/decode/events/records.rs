@@ -6,14 +6,14 @@ use std::sync::Arc;
 use binlog_catalog::{Ddl, Event, Interpreted, InterpretedLarge, Interpreter, PayloadReader as _};
 use binlog_disk::Spool;
 
-use super::EventStream;
+use super::{EventStream, RestartPoint};
 use crate::Error;
 use crate::decode::batch_in_progress::{
     BatchInProgress, LargeInProgress, MissingSchema, NextAction, memory_of,
 };
 use crate::decode::skipping::{
-    SKIPPED_JOB_TIMEOUT, SKIPPED_VERSION_TIMEOUT, doubts_of_skip, interpret_record, skipped_tables,
-    unreadable_skip, without_effect,
+    SKIPPED_JOB_TIMEOUT, SKIPPED_VERSION_TIMEOUT, interpret_record, report_skipped_event,
+    report_skipped_tables, report_unreadable_skip, without_effect,
 };
 
 impl EventStream {
@@ -33,79 +33,68 @@ impl EventStream {
                 return self.decode_large();
             }
             let skip = self.skipped_commits.contains(commit_ts);
-            let record_is_ddl = skip && record.body().is_ok_and(|body| body.ddl_job_id > 0);
+            let is_skipped_ddl = skip && record.body().is_ok_and(|body| body.ddl_job_id > 0);
             let doubts = &mut decoding.decoded.remarks.doubts;
-            let missing_schema =
-                match interpret_record(&mut self.interpreter, record, skip.then_some(doubts))? {
-                    Interpreted::EarlyIndexDrop(ddl) => {
-                        self.add_early_ddl(ddl);
-                        return Ok(NextAction::Yield);
+            let interpreted =
+                interpret_record(&mut self.interpreter, record, skip.then_some(doubts))?;
+            let missing_schema = match interpreted {
+                Interpreted::EarlyIndexDrop(ddl) => {
+                    self.add_early_ddl(ddl);
+                    return Ok(NextAction::Yield);
+                }
+                Interpreted::Event(event) => {
+                    if skip {
+                        let doubts = report_skipped_event(&mut self.interpreter, &event);
+                        decoding.decoded.remarks.doubts.extend(doubts);
                     }
-                    Interpreted::Event(event) => {
-                        if skip {
-                            decoding
-                                .decoded
-                                .remarks
-                                .doubts
-                                .extend(doubts_of_skip(&mut self.interpreter, &event));
+                    let event = (self.filter.filter_event)(event);
+                    let event = if skip { event.and_then(without_effect) } else { event };
+                    match event {
+                        Some(event) => {
+                            decoding.decoded.memory_bytes += memory_of(&event);
+                            decoding.decoded.events.push(event);
                         }
-                        let event = (self.filter.filter_event)(event);
-                        match if skip { event.and_then(without_effect) } else { event } {
-                            Some(event) => {
-                                decoding.decoded.memory_bytes += memory_of(&event);
-                                decoding.decoded.events.push(event);
-                            }
-                            None => decoding.decoded.skipped_count += 1,
-                        }
-                        None
+                        None => decoding.decoded.skipped_count += 1,
                     }
-                    Interpreted::Skipped(reason) => {
-                        tracing::debug!(%commit_ts, ?reason, "skipped");
-                        decoding.decoded.skipped_count += 1;
-                        None
-                    }
-                    Interpreted::NeedVersion(version)
-                        if skip
-                            && decoding
-                                .wait_for_schema(MissingSchema::Version(version), commit_ts)
-                                .since
-                                .elapsed()
-                                >= SKIPPED_VERSION_TIMEOUT
-                            && !record_is_ddl =>
+                    None
+                }
+                Interpreted::Skipped(reason) => {
+                    tracing::debug!(%commit_ts, ?reason, "skipped");
+                    decoding.decoded.skipped_count += 1;
+                    None
+                }
+                Interpreted::NeedVersion(version) => {
+                    let missing = MissingSchema::Version(version);
+                    if skip
+                        && decoding.track_wait(missing, commit_ts) >= SKIPPED_VERSION_TIMEOUT
+                        && !is_skipped_ddl
                     {
-                        decoding
-                            .decoded
-                            .remarks
-                            .doubts
-                            .push(unreadable_skip(commit_ts, "its schema is missing"));
+                        let doubt = report_unreadable_skip(commit_ts, "its schema is missing");
+                        decoding.decoded.remarks.doubts.push(doubt);
                         decoding.decoded.skipped_count += 1;
                         None
+                    } else {
+                        Some(missing)
                     }
-                    Interpreted::NeedVersion(version) => Some(MissingSchema::Version(version)),
-                    // A skipped DDL still changes the schema, so its job is needed. Only if the job
-                    // does not come in time, go on without it.
-                    Interpreted::NeedJob(job)
-                        if skip
-                            && decoding
-                                .wait_for_schema(MissingSchema::Job(job), commit_ts)
-                                .since
-                                .elapsed()
-                                >= SKIPPED_JOB_TIMEOUT =>
-                    {
-                        decoding
-                            .decoded
-                            .remarks
-                            .doubts
-                            .push(unreadable_skip(commit_ts, "its DDL job is missing"));
+                }
+                // A skipped DDL still changes the schema, so its job is needed. Only if the job
+                // does not come in time, go on without it.
+                Interpreted::NeedJob(job) => {
+                    let missing = MissingSchema::Job(job);
+                    if skip && decoding.track_wait(missing, commit_ts) >= SKIPPED_JOB_TIMEOUT {
+                        let doubt = report_unreadable_skip(commit_ts, "its DDL job is missing");
+                        decoding.decoded.remarks.doubts.push(doubt);
                         decoding.decoded.skipped_count += 1;
                         None
+                    } else {
+                        Some(missing)
                     }
-                    Interpreted::NeedJob(job) => Some(MissingSchema::Job(job)),
-                };
+                }
+            };
             match missing_schema {
                 Some(missing) => {
                     return Ok(NextAction::FetchSchema(
-                        decoding.wait_for_schema(missing, commit_ts),
+                        decoding.note_missing_schema(missing, commit_ts),
                     ));
                 }
                 None => decoding.finish_record(),
@@ -134,11 +123,8 @@ impl EventStream {
             let skip = self.skipped_commits.contains(commit_ts);
             let begun = match begin_large(&mut self.interpreter) {
                 Err(error) if skip => {
-                    decoding
-                        .decoded
-                        .remarks
-                        .doubts
-                        .push(unreadable_skip(commit_ts, &error.to_string()));
+                    let doubt = report_unreadable_skip(commit_ts, &error.to_string());
+                    decoding.decoded.remarks.doubts.push(doubt);
                     decoding.skip_record();
                     return Ok(NextAction::Yield);
                 }
@@ -147,17 +133,15 @@ impl EventStream {
             match begun {
                 InterpretedLarge::Rows(large) if skip => {
                     let tables = self.interpreter.tables_of(&large);
-                    decoding.decoded.remarks.doubts.extend(skipped_tables(
-                        &mut self.interpreter,
-                        tables.iter(),
-                        commit_ts,
-                    ));
+                    let doubts =
+                        report_skipped_tables(&mut self.interpreter, tables.iter(), commit_ts);
+                    decoding.decoded.remarks.doubts.extend(doubts);
                     decoding.skip_record();
                 }
                 InterpretedLarge::NeedVersion(version) => {
                     let missing = MissingSchema::Version(version);
                     return Ok(NextAction::FetchSchema(
-                        decoding.wait_for_schema(missing, commit_ts),
+                        decoding.note_missing_schema(missing, commit_ts),
                     ));
                 }
                 InterpretedLarge::EarlyIndexDrop(ddl) => {
@@ -184,11 +168,8 @@ impl EventStream {
             LargeInProgress::Filtering(txn) => {
                 match self.interpreter.next_chunk(txn).map_err(interpret_error)? {
                     Some((chunk, _)) => {
-                        if self
-                            .filter
-                            .excludes_transaction
-                            .as_mut()
-                            .is_some_and(|excludes| excludes(&chunk))
+                        if let Some(excludes) = &mut self.filter.excludes_transaction
+                            && excludes(&chunk)
                         {
                             decoding.skip_record();
                         }
@@ -233,14 +214,17 @@ impl EventStream {
         let Some(BatchInProgress { decoded, .. }) = &mut self.decoding else { return };
         let skip = !ddl.early_index_drop && self.skipped_commits.contains(ddl.commit_ts);
         if !ddl.early_index_drop {
-            self.before_early_ddl
-                .get_or_insert((ddl.commit_ts.ts().prev().into(), self.schema_before_highest));
+            self.before_early_ddl.get_or_insert(RestartPoint {
+                position: ddl.commit_ts.ts().prev().into(),
+                schema_version: self.schema_before_highest,
+            });
         }
         let event = Event::Ddl(ddl);
         if skip {
-            decoded.remarks.doubts.extend(doubts_of_skip(&mut self.interpreter, &event));
+            decoded.remarks.doubts.extend(report_skipped_event(&mut self.interpreter, &event));
         }
         let event = (self.filter.filter_event)(event);
-        decoded.events.extend(if skip { event.and_then(without_effect) } else { event });
+        let event = if skip { event.and_then(without_effect) } else { event };
+        decoded.events.extend(event);
     }
 }
