@@ -76,12 +76,14 @@ impl Bounds {
         let stop =
             parse_bound("stop", &settings.stop_datetime, settings.stop_tso, zone, &mut notes)?;
         let stop = match (stop, parse_before(&settings.before, zone, &mut notes)?) {
-            (Some(_), Some(_)) => {
+            (Some(_), Before::Latest | Before::Through(_)) => {
                 let text = "-before and -stop (or -stop-tso, -stop-datetime) both set the end of \
                             the range: give one of them";
                 return Err(Error::InvalidSettings(text.to_owned()));
             }
-            (stop, before) => stop.or(before.flatten()),
+            (stop, Before::NotSet) => stop,
+            (None, Before::Latest) => None,
+            (None, Before::Through(ts)) => Some(ts),
         };
         let mut after = parse_tso("after-tso", settings.after_tso)?;
         let mut cluster = None;
@@ -209,27 +211,31 @@ fn parse_bound(
     Ok(Some(ts))
 }
 
-/// Reads `-before`, and returns the last TSO before it. Outer None: the flag is not set. Inner
-/// None: `latest`.
-fn parse_before(
-    text: &str,
-    zone: &TimeZone,
-    notes: &mut Vec<String>,
-) -> Result<Option<Option<Ts>>, Error> {
+/// The end of the range that `-before` gives.
+enum Before {
+    NotSet,
+    /// The range ends with the newest binlog.
+    Latest,
+    /// The last TSO before the given moment.
+    Through(Ts),
+}
+
+/// Parses `-before`, and adds a note on how it was understood.
+fn parse_before(text: &str, zone: &TimeZone, notes: &mut Vec<String>) -> Result<Before, Error> {
     let text = text.trim();
     if text.is_empty() {
-        return Ok(None);
+        return Ok(Before::NotSet);
     }
     if text.eq_ignore_ascii_case("latest") {
         notes.push("-before latest: everything there is".to_owned());
-        return Ok(Some(None));
+        return Ok(Before::Latest);
     }
     let ts = parse_ts(text, zone)
         .map_err(|e| Error::InvalidSettings(format!("-before: {e}, or latest")))?;
     let zone_note = assumed_zone_note(text, zone);
     let time = time_in_zone(ts, zone);
     notes.push(format!("stop before {text}{zone_note}: TSO {ts} ({time}), exclusive"));
-    Ok(Some(Some(ts.prev())))
+    Ok(Before::Through(ts.prev()))
 }
 
 /// Tells the user which time zone was assumed for a datetime that names none.

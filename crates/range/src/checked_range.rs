@@ -6,6 +6,7 @@ use binlog_types::{CommitTs, Gap, Range, SourceGap, local_time};
 
 use crate::error::Error;
 use crate::feed::RangeFeed;
+use crate::missing_binlogs::CompletenessCheck;
 use crate::reader::RangeReader;
 use crate::renames::Renames;
 use crate::settings::RangeSettings;
@@ -52,14 +53,16 @@ impl CheckedRange {
         let mut checked =
             Self::open_unchecked(&RangeSettings { allow_gaps, ..settings.clone() }).await?;
         if let RangeFeed::Pumps(pumps) = &mut checked.feed {
-            pumps.only_shows = true;
+            pumps.is_display_only = true;
             if crate::names::to_wire(&settings.tables).is_none() {
                 pumps.notes_on_tables(checked.range).for_each(|note| tracing::warn!("{note}"));
             }
         }
         checked.check_and_wait(checked.requested_range.after, true).await?;
-        for gap in checked.gaps.iter().filter(|_| !settings.allow_gaps) {
-            tracing::warn!("the output is incomplete, because binlogs are missing: {gap}");
+        if !settings.allow_gaps {
+            for gap in &checked.gaps {
+                tracing::warn!("the output is incomplete, because binlogs are missing: {gap}");
+            }
         }
         Ok(checked)
     }
@@ -141,7 +144,7 @@ impl CheckedRange {
         if let RangeFeed::Pumps(pumps) = &self.feed {
             pumps.check_captured(&self.filter, range)?;
         }
-        let (available, missing_binlogs) = self.feed.completeness(range);
+        let CompletenessCheck { available, missing_binlogs } = self.feed.completeness(range);
         let mut errors = Vec::with_capacity(missing_binlogs.len());
         for missing in missing_binlogs {
             self.gaps.push(missing.gap);

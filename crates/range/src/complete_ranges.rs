@@ -5,6 +5,7 @@ use binlog_types::{CommitTs, Range};
 use crate::error::Error;
 use crate::feed::RangeFeed;
 use crate::holding::Holding;
+use crate::missing_binlogs::CompletenessCheck;
 
 impl RangeFeed {
     /// What each pump, store or directory has.
@@ -25,7 +26,7 @@ impl RangeFeed {
         if range.is_empty() {
             return (range, None);
         }
-        let (available, missing_binlogs) = self.completeness(range);
+        let CompletenessCheck { available, missing_binlogs } = self.completeness(range);
         let first = missing_binlogs.into_iter().min_by_key(|missing| missing.gap.gap.range.after);
         match first {
             None => (Range { after, through: available.through }, None),

@@ -124,7 +124,8 @@ pub enum Error {
     /// complete.
     #[error(
         "the range ends at {}, but {holder} is complete only through {}. End the range there \
-         (-stop {watermark}), or try again later if the pump is running", local_time(through.ts()), local_time(watermark.ts())
+         (-stop {watermark}), or try again later if the pump is running",
+        local_time(through.ts()), local_time(watermark.ts())
     )]
     EndsAboveWatermark {
         /// The source, such as `pump p1`.

@@ -12,18 +12,27 @@ pub(crate) struct MissingBinlogs {
     pub(crate) error: Error,
 }
 
-/// The part of a range that the source has, and the binlogs that are missing.
-pub(crate) type CompletenessCheck = (Range, Vec<MissingBinlogs>);
+/// The result of checking a source for a range.
+#[derive(Debug)]
+pub(crate) struct CompletenessCheck {
+    /// The part of the range that can be read. It may still have gaps.
+    pub(crate) available: Range,
+    pub(crate) missing_binlogs: Vec<MissingBinlogs>,
+}
 
 /// Returns the gaps if they are allowed. Otherwise the first one is an error.
 pub(crate) fn gaps_or_error(
-    (range, missing_binlogs): CompletenessCheck,
+    check: CompletenessCheck,
     allow_gaps: bool,
 ) -> Result<(Range, Vec<SourceGap>), Error> {
-    let gaps = missing_binlogs
-        .into_iter()
-        .map(|missing| if allow_gaps { Ok(missing.gap) } else { Err(missing.error) });
-    Ok((range, gaps.collect::<Result<_, _>>()?))
+    let mut gaps = Vec::new();
+    for missing in check.missing_binlogs {
+        if !allow_gaps {
+            return Err(missing.error);
+        }
+        gaps.push(missing.gap);
+    }
+    Ok((check.available, gaps))
 }
 
 /// Checks whether binlogs of the range are purged.

@@ -38,14 +38,16 @@ impl NamedSources {
         let mut sources = NamedSources::default();
         let mut follows_pd = false;
         for value in values {
-            // The list was split at commas, so the further addresses of `pd://A:1,B:2` are values
-            // of their own.
             sources.reads_tikv |= value.starts_with(TIKV_SCHEME);
             // Not `https://`: without certificates, the connection would be plain against the
             // user's wish.
             let schemes = [PD_SCHEME, TIKV_SCHEME, "http://"];
-            let address = schemes.iter().find_map(|scheme| value.strip_prefix(scheme));
-            let address = address.or((follows_pd && is_address(value)).then_some(value.as_str()));
+            let mut address = schemes.iter().find_map(|scheme| value.strip_prefix(scheme));
+            // The list was split at commas, so the further addresses of `pd://A:1,B:2` are values
+            // of their own.
+            if address.is_none() && follows_pd && is_address(value) {
+                address = Some(value.as_str());
+            }
             follows_pd = address.is_some();
             let shown = without_password(value);
             match address {
@@ -76,7 +78,7 @@ impl NamedSources {
         {
             return refuse("-from tikv://… cannot be combined with other sources".to_owned());
         }
-        if sources.clusters.len() > 1 || !sources.clusters.is_empty() && !sources.pd.is_empty() {
+        if sources.clusters.len() > 1 || (!sources.clusters.is_empty() && !sources.pd.is_empty()) {
             return refuse(
                 "-from names more than one cluster: the binlogs of different clusters cannot be \
                  combined"

@@ -21,7 +21,7 @@ pub(crate) type TableName = (String, String);
 /// there for about a second.
 pub(crate) const SCHEMA_TIMEOUT: Duration = Duration::from_secs(3);
 /// How alike two names must be to count as similar, in thousandths.
-const MIN_LIKENESS: u32 = 800;
+const MIN_SIMILARITY: u32 = 800;
 /// How many names an error shows.
 const MAX_SHOWN_NAMES: usize = 5;
 
@@ -104,7 +104,7 @@ fn suggestion(requested: &str, known: &BTreeSet<TableName>) -> String {
         .filter(|(database, table)| !database.is_empty() && table.is_empty() != is_table);
     let table_of = |name: &str| name.split_once('.').map(|(_, table)| table.to_lowercase());
     // An integer, because floating-point numbers cannot be sorted.
-    let likeness_to_requested = |name: &str| {
+    let similarity_to_requested = |name: &str| {
         if is_table && table_of(name) == table_of(requested) {
             return 1000;
         }
@@ -112,11 +112,11 @@ fn suggestion(requested: &str, known: &BTreeSet<TableName>) -> String {
     };
     let mut names: Vec<(Reverse<u32>, String)> = candidates
         .map(|(database, table)| display_name(database, table))
-        .map(|name| (Reverse(likeness_to_requested(&name)), name))
+        .map(|name| (Reverse(similarity_to_requested(&name)), name))
         .collect();
     names.sort();
     let similar_count =
-        names.iter().filter(|(Reverse(likeness), _)| *likeness >= MIN_LIKENESS).count();
+        names.iter().filter(|(Reverse(similarity), _)| *similarity >= MIN_SIMILARITY).count();
     let list = |count: usize| {
         let shown = names.iter().take(count.min(MAX_SHOWN_NAMES));
         shown.map(|(_, name)| name.as_str()).collect::<Vec<_>>().join(", ")
@@ -167,10 +167,9 @@ pub(crate) fn names_in_files(
         match statement.subject {
             Subject::Database { name, .. } => add(&name, ""),
             Subject::Tables(tables) => {
-                let names = tables
-                    .iter()
-                    .map(|(database, table)| (database.as_deref().unwrap_or_default(), table));
-                names.for_each(|(database, table)| add(database, table));
+                for (database, table) in &tables {
+                    add(database.as_deref().unwrap_or_default(), table);
+                }
             }
             Subject::Other => {}
         }

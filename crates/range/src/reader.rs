@@ -46,8 +46,8 @@ pub struct RangeReader {
     source: EventSource,
     position: CommitTs,
     gaps: Vec<SourceGap>,
-    /// Seconds since the last batch.
-    idle_seconds: u64,
+    /// How long the reader has waited since the last batch.
+    idle_time: Duration,
     renames: Renames,
     totals: Arc<ScanTotals>,
     /// The doubts that no record shows. The first batch gets them.
@@ -86,7 +86,7 @@ impl RangeReader {
             source,
             position,
             gaps: Vec::new(),
-            idle_seconds: 0,
+            idle_time: Duration::ZERO,
             renames,
             totals,
             doubts: Vec::new(),
@@ -137,19 +137,27 @@ impl RangeReader {
             },
             EventSource::Pumps(stream) => loop {
                 tokio::select! {
-                    batch = stream.next() => break batch.map_err(|source| Error::ReadFailed { position, source })?,
+                    batch = stream.next() => {
+                        break batch.map_err(|source| Error::ReadFailed { position, source })?;
+                    }
                     () = tokio::time::sleep(IDLE_LOG_INTERVAL) => {
-                        self.idle_seconds += IDLE_LOG_INTERVAL.as_secs();
+                        self.idle_time += IDLE_LOG_INTERVAL;
+                        let seconds = self.idle_time.as_secs();
                         let waits_for = stream.status().waits_for();
-                        tracing::warn!(position = position.raw(), idle_seconds = self.idle_seconds, waits_for, "still waiting for new binlogs");
-                        if self.idle_seconds >= IDLE_TIMEOUT.as_secs() {
-                            return Err(Error::Stalled { position, seconds: self.idle_seconds, waits_for });
+                        tracing::warn!(
+                            position = position.raw(),
+                            idle_seconds = seconds,
+                            waits_for,
+                            "still waiting for new binlogs"
+                        );
+                        if self.idle_time >= IDLE_TIMEOUT {
+                            return Err(Error::Stalled { position, seconds, waits_for });
                         }
                     }
                 }
             },
         };
-        self.idle_seconds = 0;
+        self.idle_time = Duration::ZERO;
         batch.remarks.doubts.append(&mut self.doubts);
         if !self.renames.is_empty() {
             let events = std::mem::take(&mut batch.events).into_iter();

@@ -87,12 +87,14 @@ impl Renames {
 
     pub(crate) fn rename_remarks(&self, remarks: &mut Remarks) {
         for doubt in &mut remarks.doubts {
-            doubt.database =
-                self.new_name(&doubt.database).map_or(doubt.database.clone(), ToString::to_string);
+            if let Some(new) = self.new_name(&doubt.database) {
+                doubt.database = new.to_string();
+            }
         }
         for value in &mut remarks.sequences {
-            let schema = &mut value.sequence.schema;
-            *schema = Arc::clone(self.new_name(schema).unwrap_or(schema));
+            if let Some(new) = self.new_name(&value.sequence.schema) {
+                value.sequence.schema = Arc::clone(new);
+            }
         }
     }
 
@@ -101,8 +103,10 @@ impl Renames {
             match change {
                 SchemaChange::CreateDatabase(database) => self.rename_database(database)?,
                 SchemaChange::AlterDatabase { before, after } => {
-                    let mut databases = before.iter_mut().chain([after]);
-                    databases.try_for_each(|database| self.rename_database(database))?;
+                    if let Some(before) = before {
+                        self.rename_database(before)?;
+                    }
+                    self.rename_database(after)?;
                 }
                 SchemaChange::DropDatabase { database, tables } => {
                     self.rename_database(database)?;

@@ -3,16 +3,18 @@
 //! Archives stay for months after their pumps. Without this, the first pump that left would end
 //! every range.
 
+use std::time::Duration;
+
 use binlog_cluster::NodeStatus;
 use binlog_types::{CommitTs, Gap, GapReason, NodeId, StoreUuid, Ts};
 
-use super::store_dir::{End, StoreDir};
+use super::store_dir::{ArchiveEnd, StoreDir};
 
 /// A pump notes every five minutes which others it sees. So a pump may have run this long after the
 /// last note.
-const UNSEEN_MILLIS: u64 = 6 * 60_000;
+const MAX_UNSEEN_TIME: Duration = Duration::from_secs(6 * 60);
 /// How long a pump may take from its final upload until it is offline.
-const STOPPING_MILLIS: u64 = 60_000;
+const MAX_STOPPING_TIME: Duration = Duration::from_secs(60);
 
 /// What the registry and the running pumps say.
 #[derive(Debug, Default)]
@@ -44,7 +46,7 @@ pub(super) fn find_end(
     is_final: bool,
     dirs: &[StoreDir],
     others: &OtherPumps,
-) -> Option<End> {
+) -> Option<ArchiveEnd> {
     let store = archive.store();
     let id = store.node_id();
     let watermark = store.watermark();
@@ -77,20 +79,25 @@ pub(super) fn find_end(
         .map(|(_, seen)| CommitTs::from(*seen));
     let last_seen = dirs.iter().filter_map(|dir| seen_by(dir, &id)).max();
     // The pump may have started again after its final upload, and not reached the bucket.
-    let stopped_through = later_by(watermark, STOPPING_MILLIS);
+    let stopped_through = later_by(watermark, MAX_STOPPING_TIME);
     if is_final && (successor.is_some() || offline_since.max(last_seen) <= Some(stopped_through)) {
-        return Some(End { stopped_at: watermark, explains_through: stopped_through, newest });
+        return Some(ArchiveEnd {
+            stopped_at: watermark,
+            explains_through: stopped_through,
+            newest,
+        });
     }
-    let has_missed_it = |seen: &CommitTs| {
+    let was_absent_later = |seen: &CommitTs| {
         dirs.iter().any(|dir| seen_by(dir, &id).is_some() && dir.peers_polled_at > *seen)
     };
-    let unseen_since = last_seen.filter(has_missed_it).map(|seen| later_by(seen, UNSEEN_MILLIS));
+    let unseen_since =
+        last_seen.filter(was_absent_later).map(|seen| later_by(seen, MAX_UNSEEN_TIME));
     let stopped_at = [successor, offline_since, unseen_since]
         .into_iter()
         .flatten()
         .filter(|time| *time >= watermark)
         .min()?;
-    Some(End { stopped_at, explains_through: stopped_at, newest })
+    Some(ArchiveEnd { stopped_at, explains_through: stopped_at, newest })
 }
 
 /// When the pump of `dir` last saw the pump `id` in the registry.
@@ -98,8 +105,8 @@ fn seen_by(dir: &StoreDir, id: &NodeId) -> Option<CommitTs> {
     dir.peers.iter().find(|(peer, _)| *peer == id).map(|(_, seen)| seen.into())
 }
 
-fn later_by(ts: CommitTs, millis: u64) -> CommitTs {
-    Ts::compose(ts.ts().physical() + millis, 0).into()
+fn later_by(ts: CommitTs, duration: Duration) -> CommitTs {
+    Ts::compose(ts.ts().physical() + duration.as_millis() as u64, 0).into()
 }
 
 /// A pump that takes over a name records a gap for the time of the earlier pumps. Removes the part

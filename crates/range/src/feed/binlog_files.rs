@@ -6,7 +6,7 @@ use binlog_catalog::{SchemaChange, TableFilter};
 use binlog_formats::files::{Archive, Part};
 use binlog_types::{CommitTs, Range, TableId, local_time};
 
-use super::file_reader::FileReader;
+use super::file_reader::{FileReader, read_part};
 use crate::error::Error;
 use crate::holding::Holding;
 use crate::missing_binlogs::{CompletenessCheck, find_gap};
@@ -37,7 +37,7 @@ impl BinlogFiles {
         // Start at the last file with a record. The earlier ones need not be read.
         let after = archive.files().iter().rev().find_map(|f| f.first).unwrap_or_default();
         let mut records = archive.records(Range { after, through: CommitTs::MAX });
-        while if allow_corrupt { records.next_intact()? } else { records.next()? }.is_some() {}
+        while read_part(&mut records, allow_corrupt)?.is_some() {}
         let last_commit_ts = records.complete_through();
         let has_details = records.last_has_details();
         Ok(BinlogFiles { archive, decoding, allow_corrupt, last_commit_ts, has_details })
@@ -66,8 +66,12 @@ impl BinlogFiles {
             )
         };
         let starts_late = self.first_commit_ts() > range.after && range.after != CommitTs::ZERO;
-        let first_note = starts_late.then(|| text("first", self.first_commit_ts(), "earlier"));
-        first_note.into_iter().chain([text("last", self.last_commit_ts, "later")]).collect()
+        let mut notes = Vec::new();
+        if starts_late {
+            notes.push(text("first", self.first_commit_ts(), "earlier"));
+        }
+        notes.push(text("last", self.last_commit_ts, "later"));
+        notes
     }
 
     /// What the files have.
@@ -91,10 +95,9 @@ impl BinlogFiles {
         let holder = format!("binlog files in {}", self.archive.dir().display());
         let gaps = self.archive.gaps();
         let findings = gaps.iter().filter_map(|gap| find_gap(&holder, range, CommitTs::ZERO, gap));
-        (
-            Range { after: range.after, through: range.through.min(self.last_commit_ts) },
-            findings.collect(),
-        )
+        let available =
+            Range { after: range.after, through: range.through.min(self.last_commit_ts) };
+        CompletenessCheck { available, missing_binlogs: findings.collect() }
     }
 
     /// The names of all databases and tables in `range`. This blocks.

@@ -59,11 +59,13 @@ impl FileReader {
             return Err(error);
         }
         let mut message = ReaderMessage::default();
-        self.error = self.fill(&mut message).err();
-        match self.error.take_if(|_| message.batch.events.is_empty()) {
-            Some(error) => Err(error),
-            None => Ok(message),
+        if let Err(error) = self.fill(&mut message) {
+            if message.batch.events.is_empty() {
+                return Err(error);
+            }
+            self.error = Some(error);
         }
+        Ok(message)
     }
 
     fn fill(&mut self, ReaderMessage { batch, gaps }: &mut ReaderMessage) -> Result<(), Error> {
@@ -158,8 +160,8 @@ impl FileReader {
         // TABLE.
         let hides_ddls =
             |gap: &&Gap| gap.range.after > CommitTs::ZERO && gap.range.through < commit_ts;
-        if let Some(gap) =
-            self.archive.gaps().iter().find(hides_ddls).filter(|_| !self.allow_corrupt)
+        if !self.allow_corrupt
+            && let Some(gap) = self.archive.gaps().iter().find(hides_ddls)
         {
             let why = format!(
                 "an earlier DDL may be lost, because {}; -allow-gaps assumes that none is",
@@ -171,9 +173,7 @@ impl FileReader {
         let mut decoder = Decoder::as_written();
         let earlier = Range { after: CommitTs::ZERO, through: commit_ts.ts().prev().into() };
         let mut records = self.archive.records(earlier);
-        while let Some(part) =
-            if self.allow_corrupt { records.next_intact()? } else { records.next()? }
-        {
+        while let Some(part) = read_part(&mut records, self.allow_corrupt)? {
             if part.binlog.ddl_query.is_some()
                 && let Some(Event::Ddl(mut ddl)) = decoder.events(part)?.pop()
             {
@@ -183,6 +183,14 @@ impl FileReader {
         }
         Ok(schema)
     }
+}
+
+/// Reads the next record. With `allow_corrupt`, skips corrupt parts without reporting a gap.
+pub(super) fn read_part(
+    records: &mut Records,
+    allow_corrupt: bool,
+) -> Result<Option<Part>, ArchiveError> {
+    if allow_corrupt { records.next_intact() } else { records.next() }
 }
 
 /// Whether the filter selects a DDL that has only its text.

@@ -52,7 +52,7 @@ impl Files {
             let archive = Archive::open_with_spool(&dir, spool_dir)?;
             BinlogFiles::open(archive, decoding, allow_corrupt).map(Kind::Binlogs)
         };
-        blocking(CommitTs::ZERO, open).await.map(Files)
+        run_blocking(CommitTs::ZERO, open).await.map(Files)
     }
 
     pub(super) fn is_relay_log(&self) -> bool {
@@ -127,7 +127,7 @@ impl Files {
             Kind::Binlogs(files) => files.table_names(range),
             Kind::Relay(relay) => relay.table_names(range),
         };
-        blocking(range.after, read).await
+        run_blocking(range.after, read).await
     }
 
     /// The tables that a RECOVER or FLASHBACK in `range` brings back. This reads the whole range,
@@ -142,7 +142,7 @@ impl Files {
             Kind::Binlogs(files) => files.recovered_tables(range),
             Kind::Relay(relay) => relay.recovered_tables(range),
         };
-        blocking(range.after, find).await
+        run_blocking(range.after, find).await
     }
 
     /// Starts a thread that reads and decodes the range.
@@ -171,7 +171,7 @@ impl Files {
 }
 
 /// Runs `work`, which reads the files above `position`, on a thread that may block.
-async fn blocking<T: Send + 'static>(
+async fn run_blocking<T: Send + 'static>(
     position: CommitTs,
     work: impl FnOnce() -> Result<T, Error> + Send + 'static,
 ) -> Result<T, Error> {

@@ -112,8 +112,8 @@ pub(super) async fn read_registry(
     }
     for node in listing.nodes.into_iter().filter(|node| !stores.has_store_of(node)) {
         if node.state == NodeState::Offline {
-            offline
-                .push((node.node_id, Ts::new(u64::try_from(node.update_ts).unwrap_or_default())));
+            let last_seen = Ts::new(u64::try_from(node.update_ts).unwrap_or_default());
+            offline.push((node.node_id, last_seen));
         } else {
             nodes.push(node);
         }
@@ -220,7 +220,7 @@ pub(super) async fn original_pump_info(
 
 /// The TSO after which a pump received its first binlog: the time when it was registered. If the
 /// pump registered again and holds older records, returns the TSO just before its oldest record.
-async fn begins_after(
+async fn fetch_begins_after(
     client: &PumpClient,
     hello: &HelloResponse,
     gaps: &[Gap],
@@ -255,12 +255,10 @@ pub(super) async fn read_pump_info(
     let captured = client.captured_tables(hello).await.map_err(|e| unreachable_error(&host, &e))?;
     // The oldest record may be in an archive that does not answer. Newer ranges must be readable
     // even then.
-    let begins_after = match tokio::time::timeout(
-        OLDEST_RECORD_TIMEOUT,
-        begins_after(&client, hello, &gaps),
-    )
-    .await
-    {
+    let lookup =
+        tokio::time::timeout(OLDEST_RECORD_TIMEOUT, fetch_begins_after(&client, hello, &gaps))
+            .await;
+    let begins_after = match lookup {
         Ok(Ok(begins_after)) => begins_after,
         Ok(Err(_)) | Err(_) => CommitTs::new(hello.registration_ts),
     };

@@ -47,7 +47,7 @@ pub struct Pumps {
     /// What to do with DDL of a kind that this version does not know.
     pub(super) unknown_ddl: UnknownDdlPolicy,
     /// Whether the command only shows changes, and writes them nowhere.
-    pub(crate) only_shows: bool,
+    pub(crate) is_display_only: bool,
     /// Where large transactions wait until they are read.
     spool_dir: PathBuf,
     /// The stores of pumps that do not run.
@@ -125,8 +125,10 @@ impl Pumps {
         let has_start = range.after != CommitTs::ZERO;
         let begins_inside =
             |pump: &&PumpInfo| range.after < pump.begins_after && pump.begins_after < range.through;
-        let late = self.running.iter().filter(|pump| has_start && begins_inside(pump)).map(|pump| {
-            let (pump, at) = (&pump.member.id, local_time(pump.begins_after.ts()));
+        let late = self.running.iter().filter(|pump| has_start && begins_inside(pump));
+        let late = late.map(|pump| {
+            let at = local_time(pump.begins_after.ts());
+            let pump = &pump.member.id;
             format!(
                 "note: pump {pump} began at {at}, inside the range; if it replaced another pump, \
                  the binlogs of that pump are missing"
@@ -193,7 +195,10 @@ impl Pumps {
         if selection.counting.is_some() && self.replicas().len() > 1 {
             // Every replica would count every change. So let only one count, or else none.
             match self.running.iter().find(has_all) {
-                Some(pump) => (members, reads_stores) = (vec![pump.member.clone()], false),
+                Some(pump) => {
+                    members = vec![pump.member.clone()];
+                    reads_stores = false;
+                }
                 None => selection.counting = None,
             }
         } else if let Some(counting) = &mut selection.counting {
@@ -202,12 +207,12 @@ impl Pumps {
                 None => selection.counting = None,
             }
         }
-        let selection = Some(Arc::new(selection)).filter(|selection| !selection.is_everything());
+        let selection = if selection.is_everything() { None } else { Some(Arc::new(selection)) };
         let totals = Arc::new(ScanTotals::default());
         let mut options = StreamOptions {
             selection: selection.as_ref().map(|selection| selection.to_wire()),
             needed_tables,
-            only_schema_of: names::to_wire(&filter).filter(|_| self.only_shows),
+            only_schema_of: if self.is_display_only { names::to_wire(&filter) } else { None },
             observer: Some(Arc::<ScanTotals>::clone(&totals)),
             ..self.stream_options(range)
         };
@@ -248,9 +253,8 @@ impl Pumps {
         }
         let is_running = |id: &NodeId| self.running.iter().any(|pump| pump.member.id == *id);
         let is_offline = |id: &NodeId| self.offline.iter().any(|(pump, _)| pump == id);
-        let (stored, in_stores) =
-            self.stores.completeness(range, |id| is_running(id) || is_offline(id));
-        let mut after = stored.after;
+        let in_stores = self.stores.completeness(range, |id| is_running(id) || is_offline(id));
+        let mut after = in_stores.available.after;
         let mut missing_binlogs = Vec::new();
         for pump in &self.running {
             let holder = format!("pump {}", pump.member.id);
@@ -266,11 +270,11 @@ impl Pumps {
             |(pump, seen): &(NodeId, Ts)| find_unread_pump("the registry", pump, *seen, range);
         missing_binlogs.extend(self.offline.iter().filter_map(absent));
         missing_binlogs.extend(self.unreachable.iter().map(|pump| pump.missing_binlogs(range)));
-        missing_binlogs.extend(in_stores);
+        missing_binlogs.extend(in_stores.missing_binlogs);
         let begins_after =
             self.running.iter().map(|pump| pump.begins_after).chain(self.stores.begins_after());
         missing_binlogs.extend(find_unknown_start(begins_after, range));
-        (Range { after, through: range.through }, missing_binlogs)
+        CompletenessCheck { available: Range { after, through: range.through }, missing_binlogs }
     }
 }
 

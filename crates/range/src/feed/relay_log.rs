@@ -50,7 +50,7 @@ impl RelayLog {
             let behind = Range { after: covered.through.max(range.after), through: range.through };
             missing.push(self.missing(behind, range, "after the end of the relay log"));
         }
-        (available, missing)
+        CompletenessCheck { available, missing_binlogs: missing }
     }
 
     fn missing(&self, part: Range, requested: Range, reason: &str) -> MissingBinlogs {
@@ -98,9 +98,9 @@ impl RelayLog {
         };
         self.visit(range, |event| match event {
             Event::Transaction(txn) => {
-                txn.changes
-                    .iter()
-                    .for_each(|change| add(&change.table.schema, &change.table.table.name));
+                for change in &txn.changes {
+                    add(&change.table.schema, &change.table.table.name);
+                }
             }
             Event::Ddl(ddl) => {
                 for table in ddl.changes.iter().flat_map(SchemaChange::tables) {

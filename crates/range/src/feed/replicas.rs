@@ -23,22 +23,20 @@ impl Replica {
     fn complete_ranges(&self) -> Vec<Range> {
         let Range { after, through } = self.holding.range;
         let gaps: Vec<Range> = self.holding.gaps.iter().map(|gap| gap.range).collect();
-        without(
-            Range { after, through: if self.is_running { CommitTs::MAX } else { through } },
-            gaps,
-        )
+        let through = if self.is_running { CommitTs::MAX } else { through };
+        subtract(Range { after, through }, gaps)
     }
 
     /// Whether it has all binlogs of `range` now.
     pub(super) fn has_all(&self, range: Range) -> bool {
         range.through <= self.holding.range.through
-            && without(range, self.complete_ranges()).is_empty()
+            && subtract(range, self.complete_ranges()).is_empty()
     }
 }
 
 /// The parts of `range` that none of the replicas has.
 pub(super) fn missing_ranges(replicas: &[Replica], range: Range) -> Vec<Range> {
-    without(range, replicas.iter().flat_map(Replica::complete_ranges).collect())
+    subtract(range, replicas.iter().flat_map(Replica::complete_ranges).collect())
 }
 
 /// Finds the binlogs of `range` that all replicas lack. Also returns the part of the range after
@@ -46,14 +44,18 @@ pub(super) fn missing_ranges(replicas: &[Replica], range: Range) -> Vec<Range> {
 pub(super) fn completeness(replicas: &[Replica], range: Range) -> CompletenessCheck {
     let first = replicas.iter().min_by_key(|replica| replica.holding.range.after);
     let last = replicas.iter().max_by_key(|replica| replica.holding.range.through);
-    let (Some(first), Some(last)) = (first, last) else { return (range, Vec::new()) };
+    let (Some(first), Some(last)) = (first, last) else {
+        return CompletenessCheck { available: range, missing_binlogs: Vec::new() };
+    };
     let begins_after = first.holding.range.after;
     let watermark = last.holding.range.through;
     let is_purged = first.safe_point >= begins_after;
-    let mut missing = Vec::from_iter(match is_purged {
-        true => find_purged(&first.holding.name, range, first.safe_point),
-        false => find_unknown_start([begins_after].into_iter(), range),
-    });
+    let missing_start = if is_purged {
+        find_purged(&first.holding.name, range, first.safe_point)
+    } else {
+        find_unknown_start([begins_after].into_iter(), range)
+    };
+    let mut missing = Vec::from_iter(missing_start);
     for part in missing_ranges(replicas, Range { after: range.after.max(begins_after), ..range }) {
         let holder = last.holding.name.clone();
         if part.after >= watermark {
@@ -73,17 +75,12 @@ pub(super) fn completeness(replicas: &[Replica], range: Range) -> CompletenessCh
             ));
         }
     }
-    (
-        Range {
-            after: if is_purged { range.after.max(begins_after) } else { range.after },
-            ..range
-        },
-        missing,
-    )
+    let after = if is_purged { range.after.max(begins_after) } else { range.after };
+    CompletenessCheck { available: Range { after, ..range }, missing_binlogs: missing }
 }
 
 /// The parts of `range` that are in none of `others`.
-fn without(range: Range, mut others: Vec<Range>) -> Vec<Range> {
+fn subtract(range: Range, mut others: Vec<Range>) -> Vec<Range> {
     Range::join(&mut others);
     let mut parts = Vec::new();
     let mut after = range.after;
@@ -117,14 +114,18 @@ mod tests {
             replica(range(40, 100), 0, &[range(70, 90)]),
         ];
         let missing = |replicas: &[Replica], wanted| -> Vec<Range> {
-            completeness(replicas, wanted).1.iter().map(|missing| missing.gap.gap.range).collect()
+            completeness(replicas, wanted)
+                .missing_binlogs
+                .iter()
+                .map(|missing| missing.gap.gap.range)
+                .collect()
         };
         assert_eq!(missing(&replicas, range(40, 80)), []);
         assert_eq!(
             missing(&replicas, range(5, 110)),
             [range(5, 10), range(30, 40), range(80, 90), range(100, 110)]
         );
-        assert_eq!(completeness(&replicas, range(5, 20)).0, range(10, 20));
+        assert_eq!(completeness(&replicas, range(5, 20)).available, range(10, 20));
         // A range without a start begins where the capture began.
         assert_eq!(
             (missing(&replicas[1..], range(0, 60)), missing(&replicas[1..], range(39, 60))),

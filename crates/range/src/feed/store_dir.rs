@@ -42,14 +42,14 @@ pub struct StoreDir {
     /// When the pump last renewed the times in `peers`.
     pub(super) peers_polled_at: CommitTs,
     /// Set if the pump is known to have stopped for good.
-    pub(super) end: Option<End>,
+    pub(super) end: Option<ArchiveEnd>,
     /// `None`: only the archive is read.
     lock: Option<Arc<ReadLock>>,
 }
 
 /// What is known about the time after the last upload of a pump that has stopped for good.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct End {
+pub(super) struct ArchiveEnd {
     /// The pump has received no binlogs after this. Those between its watermark and this are lost.
     pub(super) stopped_at: CommitTs,
     /// Up to here, the archive and its gaps account for all that happened under the pump's name.
@@ -58,16 +58,22 @@ pub(super) struct End {
     pub(super) newest: CommitTs,
 }
 
+/// How to treat the unresolved prewrites in the store of a pump that does not run.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum OpenMode {
+    /// The pump may start again and resolve them. The store ends at its watermark.
+    Stopped,
+    /// The pump will never start again. They become gaps, and the store ends at its last commit.
+    Abandoned,
+}
+
 impl StoreDir {
     /// Opens a store, or the store in a pump's data directory.
-    ///
-    /// If the store `is_abandoned`, its pump will never start again and learn the outcome of the
-    /// last prewrites. So these become gaps, and the store ends at its last commit.
     ///
     /// # Errors
     /// [`Error::UnusableStore`] if a pump is running on it or it is no directory, and
     /// [`Error::StoreFailed`].
-    pub(super) fn open(dir: &Path, is_abandoned: bool) -> Result<Self, Error> {
+    pub(super) fn open(dir: &Path, mode: OpenMode) -> Result<Self, Error> {
         let inner = dir.join("binlog");
         let path = if inner.is_dir() { inner } else { dir.to_owned() };
         let unusable = |why: &str| Error::UnusableStore { path: path.clone(), why: why.to_owned() };
@@ -82,8 +88,10 @@ impl StoreDir {
         })?;
         let store_error =
             |source| Error::StoreFailed { path: path.clone(), source: Box::new(source) };
-        let store =
-            if is_abandoned { Store::open_abandoned(&path) } else { Store::open_read_only(&path) };
+        let store = match mode {
+            OpenMode::Stopped => Store::open_read_only(&path),
+            OpenMode::Abandoned => Store::open_abandoned(&path),
+        };
         let store = store.map_err(store_error)?;
         let peers = store.get_meta(KnownPumps::STORE_KEY).map_err(store_error)?.unwrap_or_default();
         let peers = KnownPumps::from_bytes(&peers)
@@ -98,7 +106,7 @@ impl StoreDir {
     /// When a store or an archive cannot be read, or a pump is running on the store.
     pub fn open_all(path: &Path) -> Result<Vec<Self>, Error> {
         match find_archives(path)? {
-            None => Ok(vec![Self::open(path, false)?]),
+            None => Ok(vec![Self::open(path, OpenMode::Stopped)?]),
             Some(archives) => archives
                 .into_iter()
                 .map(|archive| Self::of_archive(archive, &std::env::temp_dir()))
@@ -227,8 +235,8 @@ impl StoreDir {
         let snapshot = self.history.snapshot();
         let through = range.through.min(self.store().watermark());
         // Another replica may have the purged records.
-        let kept_after =
-            self.store().captured_after().map_or(CommitTs::ZERO, |_| snapshot.safe_point());
+        let is_replica = self.store().captured_after().is_some();
+        let kept_after = if is_replica { snapshot.safe_point() } else { CommitTs::ZERO };
         let mut after = range.after.min(through).max(kept_after);
         let through = through.max(kept_after);
         let mut scan = snapshot.scan(Range { after, through }, selection, false);

@@ -20,7 +20,7 @@ use tempfile::TempDir;
 
 use super::archive_ends::{OtherPumps, find_end, unexplained_gaps};
 use super::replicas::Replica;
-use super::store_dir::{StoreDir, find_archives};
+use super::store_dir::{OpenMode, StoreDir, find_archives};
 use crate::error::Error;
 use crate::holding::Holding;
 use crate::missing_binlogs::{
@@ -43,14 +43,14 @@ impl Stores {
     ///
     /// # Errors
     /// When one of the directories is no store, is in use, or belongs to another cluster.
-    pub(super) async fn open(paths: &[PathBuf], is_abandoned: bool) -> Result<Self, Error> {
+    pub(super) async fn open(paths: &[PathBuf], mode: OpenMode) -> Result<Self, Error> {
         let paths = paths.to_vec();
         run_blocking(move || {
             let mut stores = Stores::default();
             for path in &paths {
                 match find_archives(path)? {
                     Some(archives) => stores.archives.extend(archives),
-                    None => stores.add(StoreDir::open(path, is_abandoned)?)?,
+                    None => stores.add(StoreDir::open(path, mode)?)?,
                 }
             }
             Ok(stores)
@@ -78,7 +78,7 @@ impl Stores {
             ))
         })?;
         run_blocking(move || {
-            let mut are_final = Vec::new();
+            let mut archives_without_store = Vec::new();
             for archive in std::mem::take(&mut self.archives) {
                 let is_its_store =
                     |dir: &StoreDir| !dir.is_archive() && dir.store().uuid() == archive.uuid();
@@ -86,11 +86,11 @@ impl Stores {
                     self.dirs[index] =
                         self.dirs[index].clone().with_archive(archive, downloads.path())?;
                 } else if !others.has_running_store(archive.uuid()) {
-                    are_final.push((self.dirs.len(), archive.is_final()));
+                    archives_without_store.push((self.dirs.len(), archive.is_final()));
                     self.add(StoreDir::of_archive(archive, downloads.path())?)?;
                 }
             }
-            for (index, is_final) in are_final {
+            for (index, is_final) in archives_without_store {
                 self.dirs[index].end = find_end(&self.dirs[index], is_final, &self.dirs, &others);
             }
             Ok(Stores { _downloads: Some(downloads), ..self })
@@ -189,23 +189,24 @@ impl Stores {
         self.holdings().map(|holding| holding.range.through).min().unwrap_or_default()
     }
 
-    /// Finds the binlogs of `range` that are missing in the stores. `is_elsewhere` says which pumps
-    /// the caller checks itself, because they run or the registry has them as offline.
+    /// Finds the binlogs of `range` that are missing in the stores. `is_checked_by_caller` says
+    /// which pumps the caller checks itself, because they run or the registry has them as offline.
     pub(super) fn completeness(
         &self,
         range: Range,
-        is_elsewhere: impl Fn(&NodeId) -> bool,
+        is_checked_by_caller: impl Fn(&NodeId) -> bool,
     ) -> CompletenessCheck {
         let mut after = range.after;
         let mut missing_binlogs: Vec<MissingBinlogs> = Vec::new();
         for UnreadPump { id, known_by, last_seen, has_left } in pumps_without_store(&self.dirs) {
-            if is_elsewhere(&id) {
+            if is_checked_by_caller(&id) {
                 continue;
             }
-            missing_binlogs.extend(match has_left {
-                true => find_unread_pump(&known_by, &id, last_seen, range),
-                false => Some(unread_pump(&known_by, &id, last_seen, range)),
-            });
+            if has_left {
+                missing_binlogs.extend(find_unread_pump(&known_by, &id, last_seen, range));
+            } else {
+                missing_binlogs.push(unread_pump(&known_by, &id, last_seen, range));
+            }
         }
         for (dir, Holding { name: holder, gaps, .. }) in self.dirs.iter().zip(self.holdings()) {
             let safe_point = dir.history.safe_point();
@@ -225,7 +226,7 @@ impl Stores {
                 missing_binlogs.push(MissingBinlogs { gap, error });
             }
         }
-        (Range { after, through: range.through }, missing_binlogs)
+        CompletenessCheck { available: Range { after, through: range.through }, missing_binlogs }
     }
 
     /// The TSOs after which the pumps received their first binlogs.
@@ -317,9 +318,10 @@ impl SchemaSource for StoredSchema {
     ) -> BoxFuture<'_, Result<(Vec<SchemaObject>, SchemaVersion), PullError>> {
         let known = self.complete_version;
         let newer = self.objects.iter().filter(|object| object.schema_version > after.0);
-        let history = match needed_version {
-            needed if needed > known => Err(PullError::SchemaHistoryEnds { needed, known }),
-            _ => Ok((newer.cloned().collect(), known)),
+        let history = if needed_version > known {
+            Err(PullError::SchemaHistoryEnds { needed: needed_version, known })
+        } else {
+            Ok((newer.cloned().collect(), known))
         };
         Box::pin(std::future::ready(history))
     }
@@ -407,7 +409,7 @@ mod tests {
         .unwrap();
         let uuid = store.uuid().to_string();
         store.close().unwrap();
-        let stores = Stores::open(&[dir.path().to_owned()], false).await.unwrap();
+        let stores = Stores::open(&[dir.path().to_owned()], OpenMode::Stopped).await.unwrap();
         let pump = NodeStatus::new(name, "h:1", NodeState::Online);
         assert!(stores.has_store_of(&pump) && stores.has_store_of(&pump.clone().owned_by(&uuid)));
         assert!(!stores.has_store_of(&pump.owned_by("another store")));

@@ -21,7 +21,7 @@ pub(super) const NODE_NAME: &str = "reparo-from-tikv";
 const SERVICE: &str = "reparo-tikv";
 /// How long TiKV keeps its old versions after the last renewal. The user's next reparo command
 /// usually reads the same range.
-const KEEP_FOR: Duration = Duration::from_secs(1800);
+const SAFE_POINT_TTL: Duration = Duration::from_secs(1800);
 const RENEW_INTERVAL: Duration = Duration::from_secs(60);
 /// How often to tell the user how far the capture is.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
@@ -33,9 +33,9 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 pub(super) async fn capture_range(settings: &RangeSettings) -> Result<TempDir, Error> {
     let pd = settings.cluster.pd().await?;
     // Do this first: TiKV's GC may run at any moment.
-    let oldest = CommitTs::from(pd.keep_old_versions(SERVICE, KEEP_FOR).await?);
+    let oldest = CommitTs::from(pd.keep_old_versions(SERVICE, SAFE_POINT_TTL).await?);
     check_stores(&pd).await.map_err(capture_error)?;
-    let minutes = KEEP_FOR.as_secs() / 60;
+    let minutes = SAFE_POINT_TTL.as_secs() / 60;
     match oldest {
         CommitTs::ZERO => {
             tracing::info!(
@@ -68,13 +68,15 @@ pub(super) async fn capture_range(settings: &RangeSettings) -> Result<TempDir, E
     let settings = settings.clone();
     let path = directory.path().to_owned();
     // The capture blocks its thread. It ends when the caller stops waiting for it.
-    let (_waiting, given_up) = tokio::sync::oneshot::channel::<()>();
+    let (_cancel_on_drop, cancelled) = tokio::sync::oneshot::channel::<()>();
     let captured = tokio::task::spawn_blocking(move || {
         runtime.block_on(async {
             tokio::select! {
-                captured = Box::pin(fill_store(&pd, &settings, range, &path)) => captured.map_err(capture_error)?,
+                captured = Box::pin(fill_store(&pd, &settings, range, &path)) => {
+                    captured.map_err(capture_error)?;
+                }
                 error = keep_versions(&pd, range.after) => return Err(error),
-                _ = given_up => return Ok(()),
+                _ = cancelled => return Ok(()),
             }
             renew_safe_point(&pd, range.after).await
         })
@@ -137,7 +139,7 @@ async fn keep_versions(pd: &PdClient, after: CommitTs) -> Error {
 
 /// Renews the safe point, and checks that TiKV still has the versions above `after`.
 async fn renew_safe_point(pd: &PdClient, after: CommitTs) -> Result<(), Error> {
-    let oldest = CommitTs::from(pd.keep_old_versions(SERVICE, KEEP_FOR).await?);
+    let oldest = CommitTs::from(pd.keep_old_versions(SERVICE, SAFE_POINT_TTL).await?);
     if oldest > after { Err(Error::StartsBeforeTikv { after, oldest }) } else { Ok(()) }
 }
 

@@ -15,6 +15,7 @@ use crate::feed::pump_info::{
     Answer, PumpInfo, PumpResponses, Registered, UnreachablePump, ask_pumps,
     connect_pd_for_original, original_pump_info, read_pump_info, read_registry,
 };
+use crate::feed::store_dir::OpenMode;
 use crate::feed::stores::Stores;
 use crate::settings::{ClusterAccess, RunningPumps};
 
@@ -35,7 +36,8 @@ impl Pumps {
         allow_gaps: bool,
         spool_dir: &Path,
     ) -> Result<Self, Error> {
-        let stores = Stores::open(stores, allow_gaps).await?;
+        let mode = if allow_gaps { OpenMode::Abandoned } else { OpenMode::Stopped };
+        let stores = Stores::open(stores, mode).await?;
         let asks_registry = *running != RunningPumps::None && cluster.has_registry();
         let registry =
             if asks_registry { Some(read_registry(cluster, &stores).await?) } else { None };
@@ -60,8 +62,8 @@ impl Pumps {
         let mut running: Vec<PumpInfo> = Vec::with_capacity(answers.len());
         for (host, answer) in answers {
             let (info, pump_cluster) = match answer {
-                Answer::Ours(status) => {
-                    let PumpResponses { client, hello, stats } = *status;
+                Answer::Ours(responses) => {
+                    let PumpResponses { client, hello, stats } = *responses;
                     let info = read_pump_info(client, host.clone(), &hello, &stats).await?;
                     (info, ClusterId(hello.cluster_id))
                 }
@@ -117,20 +119,25 @@ impl Pumps {
             running.iter().any(|pump| pump.member.id == node.node_id)
                 || unreachable.iter().any(|pump| pump.host == node.host)
         };
-        let replicas =
+        let replica_count =
             running.iter().filter_map(PumpInfo::as_replica).chain(stores.replicas()).count();
-        if replicas > 0 && replicas < running.len() + stores.names().count() {
+        if replica_count > 0 && replica_count < running.len() + stores.names().count() {
             let text = "binlogs of TiDB and changes that were captured from TiKV cannot be read \
                         together. Restore the older ones first, then the newer ones with -continue";
             return Err(Error::InvalidSettings(text.to_owned()));
         }
-        if let Some(node) = nodes.iter().find(|node| replicas == 0 && !is_named(node)) {
+        if replica_count == 0
+            && let Some(node) = nodes.iter().find(|node| !is_named(node))
+        {
             return Err(Error::PumpNotNamed {
                 pump: node.node_id.clone(),
                 host: node.host.clone(),
             });
         }
-        if let Some(pump) = unreachable.first().filter(|_| !allow_gaps && replicas == 0) {
+        if !allow_gaps
+            && replica_count == 0
+            && let Some(pump) = unreachable.first()
+        {
             return Err(pump.error());
         }
         Ok(Pumps {
@@ -139,7 +146,7 @@ impl Pumps {
             offline,
             unreachable,
             unknown_ddl: UnknownDdlPolicy::default(),
-            only_shows: false,
+            is_display_only: false,
             spool_dir: spool_dir.to_owned(),
             stores,
             has_registry,

@@ -27,18 +27,18 @@ impl Pumps {
             .with_options(self.connect.clone(), SchemaStart::default(), self.schema_source.clone())
             .with_only_tables(required.to_wire());
         let started = Instant::now();
-        let mut is_last = false;
+        let mut is_last_attempt = false;
         loop {
             let history =
                 fetcher.versions(SchemaVersion(-1), SchemaVersion(0), names::SCHEMA_TIMEOUT).await;
             let (objects, known) =
                 history.map_err(|source| Error::ReadFailed { position: CommitTs::ZERO, source })?;
             let checked = names::check_names(required, &names::names_in_schema(objects, known)?);
-            if checked.is_ok() || is_last {
+            if checked.is_ok() || is_last_attempt {
                 return checked;
             }
-            is_last = started.elapsed() > names::SCHEMA_TIMEOUT;
-            if is_last {
+            is_last_attempt = started.elapsed() > names::SCHEMA_TIMEOUT;
+            if is_last_attempt {
                 // The error suggests similar names, so it needs all.
                 fetcher = fetcher.with_only_tables(None);
             }
@@ -65,7 +65,7 @@ impl Pumps {
         tables: &TableFilter,
         range: Range,
     ) -> Result<Option<FilterLists>, Error> {
-        if self.only_shows && names::to_wire(tables).is_none() {
+        if self.is_display_only && names::to_wire(tables).is_none() {
             return Ok(None);
         }
         for (name, captured) in self.captured_tables() {

@@ -38,7 +38,7 @@ fn source(safe_point: u64, gaps: &[(u64, u64)]) -> Pumps {
         connect: ConnectOptions::default(),
         schema_source: None,
         temporary_store: None,
-        only_shows: false,
+        is_display_only: false,
     }
 }
 
@@ -84,7 +84,8 @@ fn binlogs_before_the_first_pump_are_missing() {
     pumps.running[1].begins_after = CommitTs::new(60);
     let error = pumps.checked(range(59, 100), false).unwrap_err();
     assert!(
-        matches!(error, Error::StartsBeforePumps { begins_after, .. } if begins_after == CommitTs::new(60)),
+        matches!(error, Error::StartsBeforePumps { begins_after, .. }
+            if begins_after == CommitTs::new(60)),
         "{error}"
     );
     let (available, gaps) = pumps.checked(range(59, 100), true).unwrap();

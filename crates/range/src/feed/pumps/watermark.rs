@@ -13,7 +13,7 @@ use crate::feed::pump_info::{PumpInfo, unreachable_error};
 /// binlogs, a pump advances its watermark only every few seconds.
 const WATERMARK_TIMEOUT: Duration = Duration::from_secs(30);
 /// A longer wait is announced to the user.
-const ANNOUNCED_WAIT: Duration = Duration::from_secs(1);
+const LOG_WAIT_AFTER: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 impl Pumps {
@@ -29,8 +29,8 @@ impl Pumps {
     fn is_in_future(&self, through: CommitTs) -> bool {
         let watermarks = self.running.iter().map(|pump| pump.watermark.ts().physical());
         // If the clock of this machine is slow, the pumps know the time better.
-        let now = watermarks.fold(SystemClock::handle().unix_millis(), u64::max);
-        through.ts().physical() > now + WATERMARK_TIMEOUT.as_millis() as u64
+        let now_millis = watermarks.fold(SystemClock::handle().unix_millis(), u64::max);
+        through.ts().physical() > now_millis + WATERMARK_TIMEOUT.as_millis() as u64
     }
 
     /// Waits until the watermarks of all running pumps have reached `through`. Of replicas, only
@@ -45,8 +45,11 @@ impl Pumps {
         let mut late: Vec<&PumpInfo> =
             self.running.iter().filter(|pump| pump.watermark < through).collect();
         if self.are_replicas() {
+            if self.newest_watermark() >= through {
+                return Ok(());
+            }
             let furthest = late.into_iter().max_by_key(|pump| pump.watermark);
-            late = Vec::from_iter(furthest.filter(|_| self.newest_watermark() < through));
+            late = Vec::from_iter(furthest);
         }
         for pump in late {
             let member = &pump.member;
@@ -65,7 +68,7 @@ impl Pumps {
                 if watermark >= through {
                     break;
                 }
-                if !is_announced && started.elapsed() >= ANNOUNCED_WAIT {
+                if !is_announced && started.elapsed() >= LOG_WAIT_AFTER {
                     is_announced = true;
                     let complete = local_time(watermark.ts());
                     let end = local_time(through.ts());
@@ -77,8 +80,11 @@ impl Pumps {
                     );
                 }
                 if started.elapsed() >= WATERMARK_TIMEOUT {
-                    tracing::warn!(pump = %member.id, watermark = %local_time(watermark.ts()), "stopped \
-                        waiting: the pump is not complete through the end of the range");
+                    tracing::warn!(
+                        pump = %member.id,
+                        watermark = %local_time(watermark.ts()),
+                        "stopped waiting: the pump is not complete through the end of the range"
+                    );
                     let holder = format!("pump {}", member.id);
                     return Err(Error::EndsAboveWatermark { holder, watermark, through });
                 }
