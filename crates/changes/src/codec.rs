@@ -56,7 +56,7 @@ pub fn put_value(out: &mut Vec<u8>, value: &Value) {
     }
 }
 
-/// Whether [`put_value`] writes the same bytes for both.
+/// Whether [`put_value`] writes the same bytes for `a` and `b`.
 pub(crate) fn is_same_value(a: &Value, b: &Value) -> bool {
     match (a, b) {
         (Value::Float(a), Value::Float(b)) => a.to_bits() == b.to_bits(),
@@ -71,7 +71,7 @@ fn put_bytes(out: &mut Vec<u8>, tag: u8, bytes: &[u8]) {
     out.put_slice(bytes);
 }
 
-/// Reads a row. `None`: the bytes are not a row.
+/// Decodes the row at the start of `input`. Returns `None` if the bytes are invalid.
 pub(crate) fn take_row(input: &mut Bytes) -> Option<Row> {
     let count = take_u32(input)? as usize;
     // Every column has at least its tag.
@@ -85,6 +85,7 @@ pub(crate) fn take_row(input: &mut Bytes) -> Option<Row> {
     Some(row)
 }
 
+/// Decodes one column. Returns `Some(None)` for an absent value, and `None` for invalid bytes.
 fn take_value(input: &mut Bytes) -> Option<Option<Value>> {
     let tag = take_u8(input)?;
     let time = |kind: TimeKind, input: &mut Bytes| {

@@ -1,4 +1,4 @@
-//! The only way in which collecting changes fails.
+//! The error type of this crate. Only the I/O of temporary files can fail.
 
 use std::path::PathBuf;
 
@@ -8,6 +8,6 @@ use std::path::PathBuf;
 pub struct Error {
     /// The directory of the files.
     pub directory: PathBuf,
-    /// Why.
+    /// The I/O error.
     pub source: std::io::Error,
 }

@@ -1,4 +1,4 @@
-//! The parts without I/O that `testing/simulation` runs. Nothing else may use them from here.
+//! The entry point for `testing/simulation`. No other crate may use it.
 //!
 //! This module is internal: its items may change in any release.
 

@@ -2,14 +2,14 @@
 //!
 //! This crate is internal: its items may change in any release.
 //!
-//! - [`NetChangeBuilder`] keeps the first and the last image of each row. A diff and a check need
-//!   both.
+//! - [`NetChangeBuilder`] keeps the first and the last image of each row. `reparo diff` and
+//!   `reparo check` need both images.
 //! - [`LastImages`] keeps only the last image, so that a restore writes each row once.
-//! - [`RowHistories`] keeps every change, sorted by row. An undo must know who changed which
-//!   column.
+//! - [`RowHistories`] keeps every change, sorted by row. An undo must know which transaction
+//!   changed which column.
 //!
-//! Rows that do not fit into memory go to temporary files, as sorted runs. All use the same code
-//! for that: `runs`.
+//! All three spill rows that exceed the memory `limits` to temporary files, as sorted `runs`.
+//! `codec` encodes the rows, and `versions` knows which columns identify a row.
 
 pub mod codec;
 mod error;

@@ -1,4 +1,4 @@
-//! How much memory rows may take, and where the others go.
+//! The memory limit above which rows spill to disk.
 
 use std::path::PathBuf;
 

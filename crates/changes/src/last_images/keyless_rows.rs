@@ -17,8 +17,8 @@ use crate::codec::put_row;
 /// The memory that a row takes in addition to its values.
 const ENTRY_BYTES: usize = 128;
 
-/// The changes of all keyless tables. The sink must apply them atomically, because its row progress
-/// is a single position, which covers every change up to the last one.
+/// The changes of all keyless tables. The sink must apply them in one transaction. It saves its
+/// progress as a single position, and treats all changes up to that position as applied.
 #[derive(Debug, Default)]
 pub(super) struct KeylessRows {
     tables: BTreeMap<TableId, KeylessTable>,
@@ -51,8 +51,8 @@ impl KeylessRows {
         table.table.indexes.iter().all(|index| !index.unique && !index.primary)
     }
 
-    /// Whether the table's definition has changed since its collected changes. If so, call `take`
-    /// before adding more.
+    /// Whether the table's definition differs from the one of its collected changes. If so, call
+    /// `take` before adding more.
     pub(super) fn has_other_definition(&mut self, table: &TableRef) -> bool {
         let known = self.tables.get_mut(&table.table.id);
         known.is_some_and(|known| !has_same_definition(&mut known.table, table))
@@ -79,6 +79,7 @@ impl KeylessRows {
             ChangeKind::Update { before, after } => (Some(encode(before)), Some(encode(after))),
         };
         self.insert_count += u64::from(before.is_none());
+        // If a collected change produced the old row, combine both changes into one.
         let first_values = before.and_then(|before| match table.take_copy(&before) {
             Some(first_values) => {
                 self.row_bytes -= entry_bytes(Some(&before), first_values.as_ref());

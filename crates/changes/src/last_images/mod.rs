@@ -1,7 +1,10 @@
 //! Collects the last image of each changed row, so that a restore writes the row only once. For
 //! keyless tables, collects the net changes instead.
 //!
-//! Images that do not fit into memory go to temporary files, sorted by key.
+//! [`LastImages`] routes each change to `table_images` if the table has a key, and otherwise to
+//! `keyless_rows`. Images that do not fit into memory spill to temporary files, sorted by key.
+//! `ordered_images` reads a table's images back, and wraps them in transactions for the sink with a
+//! `transaction_header`.
 
 mod keyless_rows;
 mod ordered_images;
@@ -87,8 +90,8 @@ impl LastImages {
     }
 
     /// Collects the changes of a transaction. Returns steps for the changes that cannot be
-    /// collected: those that must preserve a value that exists only in the destination, and those
-    /// whose order matters.
+    /// collected. Such a change either lacks values that only the destination has, or must be
+    /// applied in its original order.
     pub fn add_transaction(&mut self, mut transaction: Transaction) -> Result<Vec<Step>, Error> {
         let mut steps = Steps::new(&transaction);
         let changes = std::mem::take(&mut transaction.changes);
@@ -105,13 +108,14 @@ impl LastImages {
                 let row_bytes = images.row_bytes;
                 self.row_bytes = self.row_bytes + row_bytes - earlier_bytes;
             } else if is_keyless && (record, number) <= self.applied_keyless {
-                // An earlier run has applied it.
+                // Skip this change: an interrupted restore has already applied it.
             } else if is_complete && KeylessRows::can_reduce(&change.table) {
                 if self.keyless_rows.has_other_definition(&change.table) {
                     steps.apply_transaction(self.take_keyless()?);
                 }
                 self.keyless_rows.add_change(header, &change);
             } else {
+                // This change cannot be collected. First flush the changes that must precede it.
                 steps.apply_transaction(self.take_keyless()?);
                 let id = change.table.table.id;
                 for images in
@@ -133,7 +137,7 @@ impl LastImages {
         Error { directory: self.limits.temp_dir.clone(), source }
     }
 
-    /// The limits that this value was made with.
+    /// Returns the limits passed to [`LastImages::new`].
     pub fn limits(&self) -> &MemoryLimits {
         &self.limits
     }
@@ -170,9 +174,9 @@ impl LastImages {
         }
     }
 
-    /// Takes the changes of keyless tables, as one transaction. `None`: there are none. Submit them
-    /// before any later event, because the sink's row progress for that event would mark them as
-    /// applied.
+    /// Removes the collected changes of keyless tables, if any, and returns them as one
+    /// transaction. Submit it before any later event: the progress that the sink saves for a later
+    /// event would mark these changes as applied.
     pub fn take_keyless(&mut self) -> Result<Option<Transaction>, Error> {
         self.keyless_rows.take().map_err(|source| self.file_error(source))
     }
@@ -190,15 +194,15 @@ impl LastImages {
         self.tables.values().any(|images| images.file_bytes > 0)
     }
 
-    /// Whether all images should be written now, because the temporary files are large or have no
-    /// more room.
+    /// Whether all images should be written now, because the temporary files are too large or
+    /// cannot be written.
     pub fn is_full(&self) -> bool {
         let file_bytes: u64 = self.tables.values().map(|images| images.file_bytes).sum();
         self.cannot_spill
             || file_bytes > (self.limits.max_bytes as u64).saturating_mul(MAX_FILES_FACTOR)
     }
 
-    /// Takes the images of some tables, in the order in which they must be written.
+    /// Removes the image sets for which `is_taken` is true, and returns them in write order.
     pub fn take_tables(&mut self, is_taken: impl Fn(&TableImages) -> bool) -> Vec<TableImages> {
         let taken: Vec<u64> = self
             .tables
@@ -233,6 +237,7 @@ impl LastImages {
     }
 }
 
+/// Whether there are many inserts, and they make up at least 7/8 of the changes.
 fn is_mostly_inserted(insert_count: u64, change_count: u64) -> bool {
     insert_count >= MIN_INSERTED_ROWS && insert_count * 8 >= change_count * 7
 }

@@ -26,14 +26,14 @@ const IS_DELETED: u8 = 2;
 pub(super) struct StoredImage {
     /// The row did not exist before its first change.
     pub is_new: bool,
-    /// The last change deleted the row. `row` is its image before that.
+    /// Whether the last change deleted the row. If so, `row` holds the deleted values.
     pub(super) is_deleted: bool,
     /// Encoded by [`put_row`](crate::codec::put_row).
     pub row: Box<[u8]>,
 }
 
 impl StoredImage {
-    /// The tag of the image in a run.
+    /// Packs `is_new` and `is_deleted` into the tag byte of an entry in a sorted run.
     pub(super) fn tag(&self) -> u8 {
         (IS_NEW * u8::from(self.is_new)) | (IS_DELETED * u8::from(self.is_deleted))
     }
@@ -42,6 +42,8 @@ impl StoredImage {
 /// Returns the last image of the next deleted row if `is_deleted`, otherwise of the next row that
 /// still exists.
 fn next_merged(merge: &mut Merge, is_deleted: bool) -> io::Result<Option<StoredImage>> {
+    // A row may have an entry in each run. The oldest entry says whether the row is new, and the
+    // newest has its values.
     let mut first_tag = None;
     while let Some(entry) =
         merge.next(|tag, is_last| is_last && (tag & IS_DELETED != 0) == is_deleted)?
@@ -102,8 +104,8 @@ impl ImageSource {
 }
 
 impl OrderedImages {
-    /// Returns the next images as a transaction for the sink, with the size of its rows. `None`:
-    /// there are no more.
+    /// Returns the next images as a transaction for the sink, with the size of its rows in bytes.
+    /// Returns `None` after the last image.
     pub fn next_transaction(&mut self) -> io::Result<Option<(Transaction, usize)>> {
         let mut changes = Vec::new();
         let mut bytes = 0;

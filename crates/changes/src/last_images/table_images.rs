@@ -40,7 +40,7 @@ pub(super) fn has_same_definition(known: &mut TableRef, table: &TableRef) -> boo
 #[derive(Debug)]
 pub struct TableImages {
     version: TableVersion,
-    /// The columns that a complete row has.
+    /// The indexes of the writable columns. A complete row has a value for each.
     written_columns: Vec<usize>,
     images: HashMap<Box<[u8]>, StoredImage>,
     /// The memory that `images` take.
@@ -54,13 +54,13 @@ pub struct TableImages {
     /// The header of the transaction with the latest change. `chunk.through` is the number of that
     /// change.
     last_transaction: TransactionHeader,
-    /// The last encoded key and row. Kept to reuse their memory.
+    /// Reusable buffers for encoding a key and a row.
     key: Vec<u8>,
     row: Vec<u8>,
 }
 
 impl TableImages {
-    /// `transaction` is the header of the transaction with the first change.
+    /// Creates an empty set. `transaction` is the header of the transaction with the first change.
     pub(super) fn new(table: &TableRef, transaction: TransactionHeader) -> Self {
         let columns = table.table.columns.iter().enumerate();
         TableImages {
@@ -82,7 +82,7 @@ impl TableImages {
         }
     }
 
-    /// The table whose rows these are.
+    /// The table that the images belong to.
     pub fn table(&self) -> &TableRef {
         &self.version.table
     }
@@ -175,8 +175,7 @@ impl TableImages {
     /// other rows, each by key.
     ///
     /// Usually returns one list. If the in-memory images cannot be added to the temporary files,
-    /// they form a second list. Its images are newer, so submit the first list before writing the
-    /// second.
+    /// they form a second list. The second list has the newer images, so submit the lists in order.
     pub fn into_ordered(mut self, temp_dir: &Path) -> Vec<OrderedImages> {
         if !self.runs.is_empty()
             && let Err(error) = move_to_file([&mut self], temp_dir)

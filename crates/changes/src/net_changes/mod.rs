@@ -2,7 +2,10 @@
 //!
 //! The table and the key identify a row. A change of the key counts as the deletion of one row and
 //! the insertion of another. In a keyless table, all values together identify a row, and its copies
-//! are counted. Net changes that exceed the memory limit go to temporary files.
+//! are counted.
+//!
+//! [`NetChangeBuilder`] keeps one [`NetChange`] per row, and `net` merges later changes into it.
+//! Above the memory limit, `temporary_files` spills the rows to disk, and merges them on reading.
 
 mod net;
 mod temporary_files;
@@ -29,7 +32,7 @@ pub struct NetChangeBuilder {
     /// The net changes in memory, by key.
     rows: NetChangeMap,
     row_bytes: usize,
-    /// None: all rows fit into memory so far.
+    /// The spilled rows. `None` until the memory limit is first exceeded.
     temporary_files: Option<TemporaryFiles>,
 }
 
@@ -45,8 +48,9 @@ impl NetChangeBuilder {
         }
     }
 
-    /// Adds a change. Call this in stream order. An unselected change is a conflict if it follows a
-    /// selected change of the same row. Otherwise it has no effect on the result.
+    /// Adds a change. Call this in stream order. `is_selected` says whether the user's filters
+    /// match the change. An unselected change is a conflict if it follows a selected change of the
+    /// same row. Otherwise it has no effect on the result.
     pub fn add_change(
         &mut self,
         commit_ts: CommitTs,
@@ -101,6 +105,7 @@ impl NetChangeBuilder {
         } = change;
         let key = key.into_boxed_slice();
         let earlier = self.rows.get_mut(&key);
+        // An unselected change matters only after a selected one, which may be in a spilled run.
         if earlier.is_none() && !is_selected && self.temporary_files.is_none() {
             return Ok(());
         }
@@ -159,7 +164,7 @@ impl NetChangeBuilder {
 /// and an insertion.
 struct KeyChange<'a> {
     key: Vec<u8>,
-    /// False: the table is keyless, and `key` has all values of the row.
+    /// Whether the table has a key. If not, `key` holds all values of the row.
     has_key: bool,
     version_id: VersionId,
     before: Option<&'a Row>,
@@ -182,9 +187,9 @@ pub struct NetChanges {
 }
 
 impl NetChanges {
-    /// Calls `each` for the net change of every row with a selected change. The newest rows come
-    /// first if all fit into memory. Otherwise that holds within groups of rows. Each call has the
-    /// same order.
+    /// Calls `each` for the net change of every row with a selected change. The most recently
+    /// changed rows come first. If rows were spilled to disk, they come in groups, and only each
+    /// group is sorted in this way. The order is the same on every call.
     pub fn for_each<E: From<Error>>(
         &mut self,
         mut each: impl FnMut(&TableVersions, &NetChange) -> Result<(), E>,

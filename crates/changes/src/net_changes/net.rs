@@ -54,8 +54,8 @@ pub struct NetChange {
     /// The row after the last change, selected or not. `None`: it does not exist. In a keyless
     /// table: the row whose copies are counted.
     pub after: Option<Image>,
-    /// The number of selected changes. 0: none so far, but a temporary file may have earlier ones
-    /// of the same row.
+    /// The number of selected changes. Even if it is 0, a temporary file may hold earlier selected
+    /// changes of this row.
     pub selected_count: u64,
     /// Copies that the selected changes added, minus those that they removed.
     pub added_copies: i64,
@@ -63,7 +63,7 @@ pub struct NetChange {
     pub first_commit_ts: CommitTs,
     /// The commit_ts of the last selected change.
     pub last_commit_ts: CommitTs,
-    /// Unselected changes before the first selected one, as far as they are known.
+    /// Unselected changes before the first selected one. Only tracked after the first spill.
     pub(crate) earlier_unselected: UnselectedChanges,
     /// Unselected changes after the first selected one.
     pub later_unselected: UnselectedChanges,

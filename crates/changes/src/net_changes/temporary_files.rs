@@ -1,4 +1,4 @@
-//! Keeps net changes in sorted runs.
+//! Spills net changes to disk as sorted runs, and merges the runs again.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::io;
@@ -13,8 +13,9 @@ use crate::codec::{put_row, take_row, take_u8, take_u32, take_u64};
 use crate::error::Error;
 use crate::runs::{Merge, damaged, write_run};
 
-/// Rows come back in groups, by a hash of their key. This order must stay: an undo in parts saves a
-/// digest of it, and the next release must be able to resume that undo.
+/// The number of groups into which spilled rows are hashed by key. Rows are read back group by
+/// group. Do not change this order: an undo with `-batch` saves a digest that depends on it, and
+/// the next release must be able to resume that undo.
 const GROUPS: u64 = 64;
 
 /// The net changes that did not fit into memory. The key of an entry is the row's group, and then
@@ -34,7 +35,7 @@ impl TemporaryFiles {
         Error { directory: self.spool.directory().to_owned(), source }
     }
 
-    /// Adds net changes that are later than all written ones.
+    /// Writes `rows` as a new run. Their changes must be newer than those of all earlier runs.
     pub(super) fn write(&mut self, rows: &NetChangeMap) -> Result<(), Error> {
         let mut rows: Vec<_> = rows.iter().map(|(key, net)| (group_of(key), key, net)).collect();
         rows.sort_unstable_by_key(|(group, key, _)| (*group, *key));
