@@ -1,4 +1,5 @@
-//! What a task needs besides its settings. The settings are released, and cannot gain fields.
+//! What a task needs besides its settings. New options go here, because a new field in a public
+//! settings struct would break the released API.
 
 use binlog_formats::backup::DumpForm;
 use tokio_util::sync::CancellationToken;
@@ -6,19 +7,20 @@ use tokio_util::sync::CancellationToken;
 use crate::output::masks::Masks;
 use crate::selection::undo_options::UndoOptions;
 
-/// The surroundings of one task.
+/// The stop signal of one task, and the options that its settings lack.
 #[derive(Debug, Default)]
 pub struct Context {
-    /// How a full backup writes its values, as far as the user has said so.
+    /// The escapes, NULL text and row limit of a full backup, from the `-backup-*` flags.
     pub dump_form: DumpForm,
-    /// [`Format::Csv`](crate::Format::Csv) stands for the CSV that is safe in a spreadsheet.
+    /// Whether [`Format::Csv`](crate::Format::Csv) writes the spreadsheet-safe variant,
+    /// `csv-excel`.
     pub is_csv_for_spreadsheets: bool,
-    /// How an undo works.
+    /// The options of an undo.
     pub undo: UndoOptions,
     /// The columns whose values the task must not show.
     pub masks: Masks,
     stop: CancellationToken,
-    /// Cancelled when the task first looks at `stop`.
+    /// Fires when the task first waits for `stop`. From then on, the task can stop cleanly.
     is_watching: CancellationToken,
 }
 
@@ -31,8 +33,8 @@ impl Context {
     /// Runs `task`, which uses this context. When `shutdown` ends, the task stops at the next safe
     /// place.
     ///
-    /// This polls `shutdown` only once the task can react. Before that, it has changed nothing, so
-    /// a signal may end the process in the usual way.
+    /// This polls `shutdown` only once the task can react. Before that, the task has changed
+    /// nothing, so a signal may end the process in the usual way.
     pub fn run_until<T>(
         &self,
         shutdown: impl Future<Output = ()>,
@@ -42,7 +44,7 @@ impl Context {
             self.is_watching.cancelled().await;
             shutdown.await;
         };
-        // The tasks are large. In a box, they do not make each caller large.
+        // Box the task's large future, so that it does not inflate the future of each caller.
         binlog_cli::stop_on(shutdown, &self.stop, Box::pin(task))
     }
 
@@ -53,7 +55,7 @@ impl Context {
         context
     }
 
-    /// Ends when the task should stop.
+    /// Resolves when the task should stop.
     pub(crate) async fn stopped(&self) {
         self.is_watching.cancel();
         self.stop.cancelled().await;

@@ -1,7 +1,7 @@
 //! Restores a database to any moment, takes changes back, and shows the history of rows.
 //!
-//! This crate is internal: its items may change in any release. What `binlog_reparo` exports of it
-//! stays.
+//! This crate is internal: its items may change in any release. The items that `binlog_reparo`
+//! re-exports are stable.
 //!
 //! Each task takes typed settings, and returns a typed report. It reads a checked range of binlogs
 //! ([`binlog_range`]), and succeeds only if it has read the whole range.
@@ -18,8 +18,12 @@
 //! - [`window`]: what can be restored.
 //! - [`drill`]: rehearse a restore.
 //!
-//! Reparo and the console make their settings from a [`Request`]. [`shell_command`] writes one for
-//! a shell.
+//! Reparo and the console make their settings from a [`Request`]. [`shell_command`] formats a
+//! request as a command line.
+//!
+//! The tasks are in `commands`. They get events from `reading`, filter them with `selection`, and
+//! print rows through `output`. `bookkeeping` defines their tables in a destination, and `advice`
+//! builds the commands that their reports suggest.
 
 mod advice;
 mod bookkeeping;

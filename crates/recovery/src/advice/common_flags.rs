@@ -1,36 +1,36 @@
-//! The flags that a shown command takes over from the program that shows it.
+//! The flags that a suggested command inherits from the running program, such as `-from`.
 
 use std::path::Path;
 
 use binlog_cli::{shell_word, without_password};
 use binlog_range::{RangeSettings, RunningPumps, Source};
 
-/// What all commands of one report, or of one console, have in common.
+/// The flags shared by all commands that one report, or one console, suggests.
 #[derive(Clone, Debug, Default)]
 pub struct CommonFlags {
     /// The flags that say where and how to read binlogs, quoted for a shell.
     pub(crate) source: String,
     /// Whether the source is binlog files of the original drainer.
     pub(crate) is_files: bool,
-    /// Whether the source is TiKV. Its history is too short to rebuild a table from it.
+    /// Whether the source is TiKV. TiKV keeps too little history to rebuild a table.
     pub(crate) is_tikv: bool,
     /// The values of `-mask`.
     pub(crate) masks: Vec<String>,
     pub(crate) order: FlagOrder,
 }
 
-/// The order in which a command has the flags of its request.
+/// The order of the flags in a suggested command.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum FlagOrder {
     /// The range comes first.
     #[default]
     Report,
-    /// The tables and rows come first, as in the address of a page.
+    /// The tables and rows come first, as in the URL of a console page.
     Console,
 }
 
 impl CommonFlags {
-    /// For the commands in a report about `range`.
+    /// Returns the flags for the commands in a report about `range`.
     pub(crate) fn of_report(range: &RangeSettings) -> Self {
         CommonFlags {
             source: shell_words(&source_arguments(range)),
@@ -40,8 +40,8 @@ impl CommonFlags {
         }
     }
 
-    /// For the commands on the console's pages. `reading` has further arguments on how to read the
-    /// source of `range`, such as `-temp-dir DIR`.
+    /// Returns the flags for the commands on the console's pages. `reading` has further arguments
+    /// on how to read the source of `range`, such as `-temp-dir DIR`.
     pub fn of_console(range: &RangeSettings, reading: &[String], masks: &[String]) -> Self {
         let mut words = source_arguments(range);
         for pair in words.chunks_mut(2) {

@@ -75,8 +75,8 @@ pub(crate) async fn advice_for_lost_table(
     }
 }
 
-/// Returns when the DDL at `commit_ts` began, if it had hidden rows or columns of `table` before
-/// that commit_ts.
+/// Returns the start of the DDL job that committed at `commit_ts`, if the job was already hiding
+/// rows or columns of `table` before its commit. A snapshot read must use a time before this start.
 async fn start_of_drop(
     range: &RangeSettings,
     table: &str,
@@ -92,7 +92,7 @@ async fn start_of_drop(
     jobs.find(|job| job.hides_data_of(&selected)).map(|job| job.start_ts().into())
 }
 
-/// Returns TiKV's GC safe point. None: no PD is configured, or PD does not answer.
+/// Returns TiKV's GC safe point, or `None` if no PD is configured or PD does not answer.
 async fn oldest_version(range: &RangeSettings) -> Option<Ts> {
     if range.cluster.pd_urls.is_empty() {
         return None;
@@ -101,6 +101,7 @@ async fn oldest_version(range: &RangeSettings) -> Option<Ts> {
     tokio::time::timeout(PD_TIMEOUT, ask).await.ok()?
 }
 
+/// Returns a line with the statement that recovers `table` as it was before `commit_ts`.
 fn recovery(table: &str, cause: &str, commit_ts: CommitTs) -> String {
     match cause {
         "was dropped" | "was truncated" => {
@@ -126,7 +127,7 @@ pub(crate) fn full_name(database: &str, table: &str) -> String {
     format!("{}.{table}", if needs_quotes { backtick(database) } else { database.to_owned() })
 }
 
-/// Takes a [`full_name`] apart.
+/// Splits a [`full_name`] into the database and the table.
 fn split_name(name: &str) -> (String, &str) {
     let is_quoted = name.starts_with('`');
     let is_outside =

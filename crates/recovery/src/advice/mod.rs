@@ -1,7 +1,8 @@
 //! What reports suggest as the next step: a command of reparo, or a statement for TiDB.
 //!
-//! `suggestions` makes a request for each step. `shell` writes it as a command, with the
-//! `common_flags` of the report. `flashback` has the statements for a `loss`.
+//! `suggestions` makes a request for each step. `shell` formats the request as a command line, and
+//! adds the `common_flags` of the report. `flashback` suggests SQL statements that recover a
+//! `loss`: rows that a DDL has removed.
 
 pub(crate) mod common_flags;
 pub(crate) mod flashback;

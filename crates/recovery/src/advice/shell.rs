@@ -15,7 +15,7 @@ const REPORT_ORDER: [&str; 8] =
 /// The command of reparo that runs a request.
 #[derive(Clone, Debug)]
 pub enum Subcommand {
-    /// `reparo activity`. `None`: with its default histogram.
+    /// `reparo activity`, with `-by` and `-top` if a histogram is given.
     Activity(Option<Histogram>),
     /// `reparo look`.
     Look,
@@ -46,7 +46,7 @@ pub enum Target {
 
 /// Returns the command that runs `request`. All commands in reports and on pages come from here.
 ///
-/// The command lacks the table lists that only a configuration file can have.
+/// The command omits the `replicate-*` filters, because only a configuration file can set them.
 pub fn shell_command(subcommand: &Subcommand, request: &Request, common: &CommonFlags) -> String {
     let mut flags = FlagList::default();
     flags.add_request(request);
@@ -187,7 +187,7 @@ impl FlagList {
         }
     }
 
-    /// A time takes precedence over a TSO.
+    /// Adds the start or the stop of the range. A time takes precedence over a TSO.
     fn add_bound(&mut self, name: &'static str, time: &str, tso: i64) {
         if time.is_empty() {
             self.add_tso(name, tso);

@@ -69,7 +69,8 @@ pub(crate) fn show_flashback(common: &CommonFlags, commit_ts: CommitTs) -> Strin
     shell_command(&Subcommand::Undo(Target::Stdout), &request, common)
 }
 
-/// Returns the first command to run after `accident`. `None`: this source of binlogs cannot help.
+/// Returns the first command to run after `accident`. Returns `None` if the accident needs a
+/// restore, and the source is TiKV.
 pub(crate) fn for_accident(common: &CommonFlags, accident: &Accident) -> Option<String> {
     let commit_ts = accident.record.commit_ts;
     if common.is_files || accident.kind == AccidentKind::DropColumn {

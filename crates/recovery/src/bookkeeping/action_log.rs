@@ -20,7 +20,7 @@ const LOG_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct ActionLog {
     database: Option<Destination>,
     clock: ClockHandle,
-    /// None until the command begins to change the database.
+    /// The command's entry. `None` until the command begins to change the database.
     action: Option<ActionEntry>,
 }
 

@@ -1,7 +1,8 @@
 //! Everything that reparo keeps in a destination: the tables of the schema `tidb_binlog_reparo`,
 //! and its locks.
 //!
-//! A restore's sink has its checkpoint there, too, and a load has [`binlog_snapshot::LOAD_TABLES`].
+//! The schema also holds the checkpoint of a restore's sink, and the progress of a backup's load in
+//! [`binlog_snapshot::LOAD_TABLES`].
 
 use binlog_database::{MAX_IDLE_SECONDS, OwnTable, Session};
 use binlog_snapshot::SCHEMA;
@@ -36,8 +37,8 @@ pub(crate) const ACTIONS: OwnTable =
 pub(crate) const SELECTION: OwnTable =
     OwnTable::new(SCHEMA, "selection", "id INT PRIMARY KEY, selection LONGTEXT NOT NULL");
 
-/// How far restores into the source cluster have brought each table. The name has the version of
-/// the format.
+/// The commit_ts up to which each table of the source cluster is restored. The suffix of the name
+/// is the format version.
 pub(crate) const TABLE_POSITIONS: OwnTable = OwnTable::new(
     SCHEMA,
     "table_positions_1",

@@ -69,8 +69,8 @@ impl FollowedKey {
         !self.column_names.is_empty()
     }
 
-    /// Returns the indexes of the key's columns in `table`. None: the given key does not fit this
-    /// table.
+    /// Returns the indexes of the key's columns in `table`, or `None` if the given key does not fit
+    /// this table.
     fn key_columns(&self, table: &Table) -> Option<Vec<usize>> {
         if self.column_names.is_empty() {
             return table.key_columns().filter(|columns| columns.len() == self.initial_key.len());
@@ -417,7 +417,7 @@ fn without_changes(txn: &Transaction) -> Transaction {
     }
 }
 
-/// Writes two lines for each change: the row, and its values.
+/// Formats two lines for each change: the row, and its values.
 fn describe_changes(txn: &Transaction, masks: &Masks) -> String {
     let time = local_time(txn.commit_ts.ts());
     let commit_ts = txn.commit_ts;

@@ -1,4 +1,4 @@
-//! Gives the errors of lower crates the variants that reparo's library has released.
+//! Maps the errors of lower crates to the variants of reparo's public [`Error`].
 
 use binlog_sink::MapperError;
 use binlog_snapshot::Error as Snapshot;

@@ -1,4 +1,7 @@
-//! The errors of all commands. Their texts are in `messages`.
+//! The errors of all commands.
+//!
+//! This file defines [`Error`], `messages` has its texts, and `conversions` maps the errors of
+//! lower crates to it. `undo` and `in_place` define two nested error types.
 
 mod conversions;
 pub(crate) mod in_place;
@@ -64,14 +67,14 @@ pub enum Error {
     RestoreOnlyFlag(&'static str),
     /// The thread that reads temporary files has panicked.
     ReaderPanicked {
-        /// Everything at or below it is restored.
+        /// Everything at or below this commit_ts is restored.
         position: CommitTs,
     },
     /// The destination database returned an error.
     Sink {
-        /// Everything at or below it is restored.
+        /// Everything at or below this commit_ts is restored.
         position: CommitTs,
-        /// Why.
+        /// The cause.
         #[source]
         source: binlog_sink::Error,
     },
@@ -79,7 +82,7 @@ pub enum Error {
     Output {
         /// The path of the file, or `stdout`.
         path: String,
-        /// Why.
+        /// The cause.
         #[source]
         source: std::io::Error,
     },
@@ -93,10 +96,10 @@ pub enum Error {
     TemporaryFile {
         /// The directory of the files.
         directory: PathBuf,
-        /// Why.
+        /// The cause.
         source: std::io::Error,
     },
-    /// No function returns this: temporary files may have any size.
+    /// Never returned, because temporary files have no size limit. Kept for compatibility.
     TooManyRows {
         /// How many bytes rows may take in memory.
         max_bytes: usize,
@@ -108,13 +111,13 @@ pub enum Error {
     RowConversion {
         /// As `db.table`.
         table: String,
-        /// Why.
+        /// The cause.
         #[source]
         source: binlog_catalog::Error,
     },
     /// The table that holds the restore state in the destination cannot be read or written.
     RestoreTable {
-        /// Why.
+        /// The cause.
         #[source]
         source: binlog_sink::Error,
     },
@@ -170,13 +173,13 @@ pub enum Error {
     Undo(#[from] UndoError),
     /// The action log of a database cannot be read.
     ActionLog {
-        /// Why.
+        /// The cause.
         #[source]
         source: binlog_sink::Error,
     },
     /// The live database cannot be read.
     LiveDatabase {
-        /// Why.
+        /// The cause.
         #[source]
         source: binlog_sink::Error,
     },
@@ -193,7 +196,7 @@ pub enum Error {
     /// The destination holds only part of the full backup, and reparo will not load over existing
     /// tables.
     NotLoaded {
-        /// Why.
+        /// The cause.
         why: String,
     },
     /// The backup cannot be loaded into this destination.
@@ -226,7 +229,7 @@ pub enum Error {
     LoadFailed {
         /// A database, or `db.table`.
         object: String,
-        /// Why.
+        /// The cause.
         #[source]
         source: binlog_sink::Error,
     },
@@ -281,7 +284,7 @@ pub enum Error {
     },
     /// The copy cannot be written.
     CopyFailed {
-        /// Why.
+        /// The cause.
         #[source]
         source: binlog_sink::Error,
     },
@@ -305,7 +308,7 @@ pub enum Error {
     BackupFailed {
         /// The directory.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         #[source]
         source: Box<Error>,
     },
@@ -332,7 +335,7 @@ pub enum Error {
     Chart {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         why: String,
     },
     /// Internal: a sending thread stops because its receiver failed. Users see the receiver's error
@@ -340,7 +343,7 @@ pub enum Error {
     ReceiverClosed,
     /// A signal ended the command.
     Interrupted {
-        /// Everything at or below it is restored.
+        /// Everything at or below this commit_ts is restored.
         position: CommitTs,
         /// The end of the range.
         through: CommitTs,

@@ -18,7 +18,7 @@ pub enum UndoError {
     /// The undo has changed nothing in the database.
     #[error("nothing was changed")]
     NothingChanged {
-        /// Why.
+        /// The cause.
         #[source]
         source: Cause,
     },
@@ -36,7 +36,7 @@ pub enum UndoError {
         details: String,
         /// The end of the message, with the command that takes the undo back. May be empty.
         take_back: String,
-        /// Why.
+        /// The cause.
         #[source]
         source: Cause,
     },
@@ -80,7 +80,7 @@ pub enum UndoError {
     /// A statement of the undo failed.
     #[error("a statement of the undo failed")]
     StatementFailed {
-        /// Why.
+        /// The cause.
         #[source]
         source: binlog_sink::Error,
     },
@@ -89,7 +89,7 @@ pub enum UndoError {
         "cannot read or save the state of the undo in the database (table tidb_binlog_reparo.undo)"
     )]
     Table {
-        /// Why.
+        /// The cause.
         #[source]
         source: binlog_sink::Error,
     },

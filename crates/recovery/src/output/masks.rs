@@ -18,7 +18,8 @@ use crate::error::Error;
 #[derive(Clone, Debug, Default)]
 pub struct Masks {
     masks: Arc<[Mask]>,
-    /// The unknown columns that the log has named. Clones share them, so that each is named once.
+    /// The unknown columns already warned about. Clones share the set, so each warning appears
+    /// once.
     warned_columns: Arc<Mutex<BTreeSet<String>>>,
 }
 

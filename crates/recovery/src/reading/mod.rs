@@ -1,8 +1,8 @@
 //! Reads a range of binlogs for a command.
 //!
 //! `read_events` passes each event to the command, keeps the `counts`, and moves the
-//! `progress_bar`. `summary` describes the range at the end. `producer` runs work that blocks on a
-//! thread of its own.
+//! `progress_bar`. `summary` describes the range at the end. `producer` moves blocking work to a
+//! separate thread.
 
 pub(crate) mod counts;
 pub(crate) mod producer;

@@ -1,4 +1,4 @@
-//! Lets a thread that may block, for example on temporary files, prepare work for a task.
+//! Runs blocking work, such as reading temporary files, on a thread that feeds an async task.
 
 use binlog_types::CommitTs;
 use tokio::sync::mpsc::{self, Receiver};
@@ -6,10 +6,11 @@ use tokio::task::JoinHandle;
 
 use crate::error::Error;
 
-/// An item may take megabytes.
+/// The capacity of the channel. It is small, because an item may take megabytes.
 const MAX_WAITING_ITEMS: usize = 2;
 
-/// A thread that sends items, and then returns a `T`. It ends soon after this is dropped.
+/// A thread that sends items, and then returns a `T`. Dropping the `Producer` makes the thread's
+/// next send fail.
 pub(crate) struct Producer<Item, T> {
     receiver: Receiver<Item>,
     thread: JoinHandle<Result<T, Error>>,
@@ -17,7 +18,8 @@ pub(crate) struct Producer<Item, T> {
 }
 
 impl<Item: Send + 'static, T: Send + 'static> Producer<Item, T> {
-    /// `produce` gets the function that sends an item. `position` is only used in errors.
+    /// Runs `produce` on a blocking thread, and passes it a callback that sends an item. `position`
+    /// is only used in errors.
     pub(crate) fn start(
         position: CommitTs,
         produce: impl FnOnce(&dyn Fn(Item) -> Result<(), Error>) -> Result<T, Error> + Send + 'static,
@@ -28,8 +30,8 @@ impl<Item: Send + 'static, T: Send + 'static> Producer<Item, T> {
         Producer { receiver, thread: tokio::task::spawn_blocking(move || produce(&send)), position }
     }
 
-    /// `None`: the thread has ended. Only [`Producer::finish`] tells whether it has sent
-    /// everything.
+    /// Returns the next item, or `None` once the thread has ended. Call [`Producer::finish`] to
+    /// learn whether the thread succeeded.
     pub(crate) async fn next(&mut self) -> Option<Item> {
         self.receiver.recv().await
     }

@@ -22,7 +22,7 @@ pub async fn with_progress<T>(observer: watch::Sender<f64>, command: impl Future
 
 #[derive(Debug)]
 pub(crate) struct ProgressBar {
-    /// None: an observer gets the progress.
+    /// The display on the terminal or in the log. `None` if an observer gets the progress instead.
     shown: Option<Progress>,
     /// Describes the command, for example `restoring`.
     verb: &'static str,

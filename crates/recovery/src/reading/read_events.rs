@@ -69,13 +69,14 @@ pub(crate) async fn read_batches(
             progress.finish();
             return Ok(counts.skipped);
         }
-        // The next batch is often ready. A caller that has lost interest can drop this future only
-        // while it waits.
+        // Yield, so that the caller can cancel this future. The next batch is often ready at once,
+        // so the loop might otherwise never return to the executor.
         tokio::task::yield_now().await;
     }
 }
 
-/// Adds the doubts of a batch, and follows its DDLs. For commands that have no sink to do so.
+/// Adds the batch's tables in doubt to `doubts`, and updates the list for the batch's DDLs. A sink
+/// does this itself, so only commands without a sink call this.
 pub(crate) fn follow_batch(doubts: &Doubts, batch: &EventBatch) {
     batch.remarks.doubts.iter().for_each(|doubt| doubts.add(doubt.clone()));
     for event in &batch.events {

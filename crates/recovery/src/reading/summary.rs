@@ -34,9 +34,9 @@ pub struct Summary {
     pub elapsed: Duration,
 }
 
-/// How the note about a table in doubt begins.
+/// The prefix of a note about a table in doubt.
 const IN_DOUBT: &str = "IN DOUBT: ";
-/// How the name of a source begins that is a relay log.
+/// The prefix of a relay log's name in `Summary::sources`.
 const RELAY_LOG: &str = "the relay log in ";
 
 impl Summary {
@@ -45,8 +45,8 @@ impl Summary {
         self.notes.iter().filter_map(|note| note.strip_prefix(IN_DOUBT))
     }
 
-    /// Notes the tables in doubt, and the objects that the destination lacks. A skip that the user
-    /// has ordered is no surprise.
+    /// Adds notes for the tables in doubt, and for the objects that the destination lacks. If the
+    /// user asked to skip a change, its table is labelled SKIPPED, and does not count as in doubt.
     pub(crate) fn add_doubts(&mut self, doubts: &Doubts) {
         let label =
             |doubt: &Doubt| if doubt.cause == DoubtCause::Skip { "SKIPPED: " } else { IN_DOUBT };

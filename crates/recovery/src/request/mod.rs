@@ -17,14 +17,15 @@ use crate::selection::condition::Condition;
 use crate::selection::transaction_id::TransactionId;
 use crate::selection::undo_options::UndoOptions;
 
-/// The changes that a user selects. The default selects all. A task ignores what it has no use for.
+/// The changes that a user selects. The default selects all. A task ignores the fields that do not
+/// apply to it.
 #[derive(Clone, Debug, Default)]
 pub struct Request {
     /// The tables to read.
     pub tables: TableRequest,
     /// The start and the end of the range. Its `txn` is ignored in favour of `transactions`.
     pub bounds: BoundsSettings,
-    /// If binlogs are missing, read the others.
+    /// Continue even if some binlogs of the range are missing.
     pub allow_gaps: bool,
     /// Only these transactions, in any order. Empty: all.
     pub transactions: Vec<TransactionId>,
@@ -39,13 +40,14 @@ pub struct Request {
 /// How an undo treats later changes, and how it commits.
 #[derive(Clone, Debug, Default)]
 pub struct UndoRequest {
-    /// The released settings have no place for these. The caller puts them into the task's context.
+    /// The options that `UndoSettings` has no fields for. The caller copies them to
+    /// `Context::undo`.
     pub options: UndoOptions,
     /// Also undo rows that changed again later.
     pub overwrite_conflicts: bool,
     /// Skip rows that changed again later, and undo the others.
     pub skip_conflicts: bool,
-    /// Look for later changes up to here. `None`: up to the newest binlog.
+    /// Look for later changes up to this commit_ts. `None`: up to the newest binlog.
     pub conflicts_through: Option<CommitTs>,
     /// Commit after this many rows. `None`: one transaction.
     pub batch_rows: Option<usize>,
@@ -62,7 +64,7 @@ pub struct Histogram {
     pub top: usize,
 }
 
-/// Reads the value of `-txn`. An empty text and `0` give an empty list, which selects all.
+/// Parses the value of `-txn`. An empty text and `0` give an empty list, which selects all.
 ///
 /// # Errors
 /// [`Error::Config`] if an item names no transaction.
@@ -75,7 +77,7 @@ pub fn parse_transactions(text: &str) -> Result<Vec<TransactionId>, Error> {
     ids.map_err(|why| Error::Config(format!("-txn: {why}")))
 }
 
-/// Reads the value of `-where`. An empty text is no condition.
+/// Parses the value of `-where`. An empty text is no condition.
 ///
 /// # Errors
 /// [`Error::Condition`] if the text is not a supported expression.
@@ -86,7 +88,7 @@ pub fn parse_condition(text: &str) -> Result<Option<Condition>, Error> {
     Ok(Some(Condition::parse(text)?))
 }
 
-/// Reads the value of `-seen-tso`. 0 is no limit.
+/// Parses the value of `-seen-tso`. 0 is no limit.
 ///
 /// # Errors
 /// [`Error::Config`] if it is negative.

@@ -1,7 +1,7 @@
 //! Turns a request into the settings of a task.
 //!
-//! The first step gives the range, which all tasks need. The second adds what one task needs.
-//! The results write to stdout: a caller with another destination replaces those fields.
+//! Call [`Request::range_settings`] first, and pass its result to the method for the task. The
+//! returned settings write to stdout. For another destination, the caller overrides their fields.
 
 use std::path::PathBuf;
 
@@ -17,7 +17,7 @@ use crate::error::Error;
 use crate::output::change_output::ChangeFormat;
 use crate::selection::transaction_id::TransactionId;
 
-/// Where the requests of a program read binlogs, and how they are understood.
+/// The settings that all requests of a program share, such as the source of binlogs.
 #[derive(Clone, Debug)]
 pub struct RequestSource {
     /// The source, and how to read it. A request replaces the bounds, the tables and the renames.
@@ -37,7 +37,7 @@ impl Request {
         let first_commit = self.transactions.iter().map(|id| id.earliest_commit()).min();
         let bounds =
             BoundsSettings { txn: first_commit.unwrap_or(0).cast_signed(), ..self.bounds.clone() };
-        // The original prints every table in the binlog files, also those of the system.
+        // The original prints every table in the binlog files, including system tables.
         let system_tables = source.range.source.is_files() && source.is_for_text;
         Ok(RangeSettings {
             bounds: Bounds::resolve(&bounds, &source.time_zone)?,
@@ -97,8 +97,8 @@ impl Request {
         }
     }
 
-    /// The database stores this text to recognise an interrupted undo, so its format must not
-    /// change.
+    /// Describes the selected changes. The database stores this text to recognise an interrupted
+    /// undo, so its format must not change.
     fn describe_undo(&self, bounds: &Bounds) -> String {
         let mut text = format!("after {}", bounds.after);
         if let Some(through) = bounds.through {

@@ -86,8 +86,8 @@ impl TableRequest {
     }
 }
 
-/// Rewrites `` `DB`.`TABLE` ``. A name in backticks has no wildcards, so one with special
-/// characters becomes a regular expression.
+/// Removes the backticks from `` `DB`.`TABLE` ``. A quoted name must match literally. So if it
+/// contains special characters, it becomes a regular expression that escapes them.
 fn without_backticks(text: &str) -> String {
     if !text.contains('`') || text.starts_with('~') {
         return text.to_owned();

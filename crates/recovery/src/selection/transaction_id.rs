@@ -15,6 +15,7 @@ pub enum TransactionId {
 }
 
 impl TransactionId {
+    /// Whether this id matches the transaction with these timestamps.
     pub(crate) fn names(self, start_ts: StartTs, commit_ts: CommitTs) -> bool {
         match self {
             TransactionId::Either(ts) => ts == start_ts.raw() || ts == commit_ts.raw(),
@@ -22,7 +23,7 @@ impl TransactionId {
         }
     }
 
-    /// The transaction commits here or later.
+    /// Returns a lower bound for the transaction's commit_ts.
     pub fn earliest_commit(self) -> u64 {
         match self {
             TransactionId::Either(ts) => ts,

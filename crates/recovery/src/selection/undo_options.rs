@@ -1,9 +1,9 @@
-//! The choices for an undo that its released settings do not have.
+//! The options of an undo that `UndoSettings` lacks. A new field there would break the public API.
 
 use std::num::NonZeroU32;
 
-/// Further choices for an undo. With the default, it takes back whole rows, and nothing but the
-/// selected changes.
+/// Additional options for an undo. By default, an undo takes back whole rows, and only the selected
+/// changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct UndoOptions {
@@ -11,6 +11,6 @@ pub struct UndoOptions {
     pub by_column: bool,
     /// Also take back the later transactions that changed the same values.
     pub with_dependents: bool,
-    /// The limit for the speed of an undo in parts.
+    /// The rate limit for an undo with `-batch`.
     pub rows_per_second: Option<NonZeroU32>,
 }

@@ -13,12 +13,11 @@ use crate::context::Context;
 use crate::error::Error;
 use crate::reading::read_events::read_events;
 
-/// The text shows so many accidents, and so many are followed through the index. The newest ones
-/// count.
+/// The maximum number of accidents to print, and to look up in the index. The newest are chosen.
 const MAX_ACCIDENTS: usize = 10;
 
-/// Shows the detector what has become of its sampled rows, if the pumps have only counted these
-/// changes.
+/// Reads the later changes of each accident's sampled rows, so that `detector` can tell whether the
+/// accident was undone. This is needed if the pumps sent only counts for a part of the range.
 pub(crate) async fn follow_samples(
     detector: &mut Detector,
     source: &CheckedRange,
@@ -43,6 +42,7 @@ pub(crate) async fn follow_samples(
             source.feed.open_selective_reader(range, selection.tables.clone(), selection).await?;
         let follow = |event: &Event| {
             let has_restored = matches!(event, Event::Transaction(txn) if detector.follow(txn) > 0);
+            // Stop reading once all sampled rows of this accident are back.
             Ok(!has_restored
                 || detector.lost_rows().any(|(commit_ts, ..)| commit_ts == range.after))
         };
@@ -59,6 +59,7 @@ fn key_of(table: &Table, row: &Row) -> Option<RowKey> {
     })
 }
 
+/// Prints the newest accidents, with the commands that undo them.
 pub(crate) fn write(
     f: &mut fmt::Formatter<'_>,
     accidents: &[Accident],
@@ -84,7 +85,7 @@ pub(crate) fn write(
             "  {}  commit_ts {commit_ts}  {what}{rows} in {table}{state}",
             local_time(commit_ts.ts())
         )?;
-        // The commands for DROP and TRUNCATE end the report.
+        // The commands for DROP and TRUNCATE are printed later, at the end of the report.
         let has_command =
             *undone != Undone::Yes && (kind.can_be_undone() || *kind == AccidentKind::DropColumn);
         if let Some(command) = suggestions::for_accident(common, accident).filter(|_| has_command) {

@@ -22,7 +22,7 @@ impl Activity {
                     &mut self.other_ddls
                 };
                 if !ddl.early_index_drop {
-                    // An accident is usually among the last ones.
+                    // Evict from the middle, because an accident is usually a recent DDL.
                     if ddls.len() == MAX_DDLS {
                         ddls.remove(MAX_DDLS / 2);
                     }

@@ -1,8 +1,8 @@
 //! `reparo activity`: helps users find out when a mistake happened. Counts changed rows by table
 //! and time. Also lists DROP and TRUNCATE statements, and the largest and longest transactions.
 //!
-//! `counting` fills the `report`, and `accidents` finds out which mistakes are already undone.
-//! `printing` and `chart` show the report.
+//! `counting` fills the `report` with the rows of each `interval`, and `accidents` finds out which
+//! mistakes are already undone. `printing` and `chart` show the report.
 
 pub(crate) mod accidents;
 pub(crate) mod chart;

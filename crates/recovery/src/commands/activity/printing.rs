@@ -159,7 +159,7 @@ impl Activity {
         Ok(())
     }
 
-    /// The command with which the way back from an accident begins.
+    /// Returns the first command to run to recover from `accident`.
     #[doc(hidden)]
     pub fn command_for(&self, accident: &Accident) -> Option<String> {
         suggestions::for_accident(&self.common_flags, accident)

@@ -51,12 +51,12 @@ pub struct Activity {
     pub interval: Duration,
     /// The changed rows by table, then by the start of the interval in milliseconds since 1970.
     pub tables: BTreeMap<String, BTreeMap<u64, RowCounts>>,
-    /// The first and the last DROP and TRUNCATE statements. TiDB writes no binlogs for the rows
-    /// that they delete.
+    /// The DROP and TRUNCATE statements. A long list keeps only its oldest and newest entries. TiDB
+    /// writes no binlogs for the rows that they delete.
     pub destructive_ddls: Vec<DdlSummary>,
-    /// The first and the last of the other DDLs.
+    /// All other DDLs, limited in the same way.
     pub other_ddls: Vec<DdlSummary>,
-    /// What may have been a mistake, in commit order.
+    /// The transactions and DDLs that look like mistakes, in commit order.
     #[doc(hidden)]
     pub accidents: Vec<Accident>,
     /// The transaction that deleted the most rows. Its `rows` counts only the deleted ones.

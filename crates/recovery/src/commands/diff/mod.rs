@@ -1,5 +1,8 @@
 //! `reparo diff`: shows how rows differ between the start and the end of a range. Intermediate
 //! states are ignored.
+//!
+//! The command reduces the range to one net change per row. It then converts each row's first and
+//! last image to the table's final definition, and compares them.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -154,7 +157,7 @@ fn transaction(commit_ts: CommitTs, chunk: Chunk, changes: Vec<RowChange>) -> Ev
     Event::Transaction(Transaction { start_ts, commit_ts, schema_version, chunk, changes })
 }
 
-/// Compares the first and the last image of a row. None: they are equal.
+/// Compares the first and the last image of a row. Returns `None` if they are equal.
 ///
 /// # Errors
 /// The reason why they cannot be compared.

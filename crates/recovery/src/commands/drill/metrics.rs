@@ -15,10 +15,10 @@ const LAST_SUCCESS: &str = "reparo_drill_last_success_timestamp_seconds";
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct DrillMetrics {
     pub(super) is_successful: bool,
-    /// When it ended.
+    /// When the drill ended.
     pub(super) ended_at: Ts,
     pub(super) duration: Duration,
-    /// The changed rows that it restored.
+    /// The changed rows that the drill restored.
     pub(super) rows: u64,
     /// The end of the restored range. 0: nothing was restored.
     pub(super) restored_through: Ts,

@@ -5,6 +5,10 @@
 //!
 //! The scratch database is a temporary SQLite file, or new databases on a server. The drill deletes
 //! them at the end.
+//!
+//! `scratch_file` manages the SQLite file, and `scratch` the databases on a server. Without a
+//! backup, `base_tables` creates the tables that predate the range. `metrics` writes the result for
+//! Prometheus.
 
 mod base_tables;
 mod metrics;

@@ -19,7 +19,7 @@ use crate::reading::producer::Producer;
 
 const ROWS_PER_QUERY: usize = 100;
 const MAX_DIFFERENCES: usize = 20;
-/// All chunks end when their rows take this much memory together.
+/// When the buffered rows of all tables exceed this size, all chunks are sent.
 const MAX_OPEN_BYTES: usize = 16 << 20;
 
 /// A row to look up in the destination.
@@ -32,6 +32,7 @@ struct ExpectedRow {
     copies: u64,
 }
 
+/// Compares the destination with `expected`, and adds the results to `report`.
 pub(super) async fn compare(
     mut expected: ExpectedContents,
     session: &mut Session,
@@ -80,6 +81,7 @@ pub(super) async fn compare(
     Ok(report)
 }
 
+/// What [`send_rows`] has learned about the tables, for the checks that follow the rows.
 struct SentRows {
     tables: FollowedTables,
     /// The number of rows that cannot be compared, by reason.
@@ -90,10 +92,11 @@ struct SentRows {
     expected_totals: HashMap<TableId, i64>,
 }
 
-/// Collects the rows that one query can compare: those of a keyless table, or those of another
-/// table of which all or none should exist.
+/// Buffers rows in chunks that one query can compare. A chunk has rows of one table. If the table
+/// has a key, rows that should exist and rows that should be absent go into separate chunks.
 struct Chunks<'a> {
     sender: &'a dyn Fn(Vec<ExpectedRow>) -> Result<(), Error>,
+    /// The unsent chunks, by table and by whether the chunk's keys should be absent.
     open: HashMap<(TableName, bool), Vec<ExpectedRow>>,
     bytes: usize,
 }

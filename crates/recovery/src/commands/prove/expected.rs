@@ -19,12 +19,14 @@ pub(super) struct ExpectedContents {
     pub(super) net_changes: NetChangeBuilder,
     pub(super) limits: MemoryLimits,
     pub(super) tables: FollowedTables,
+    /// Only exists because `FollowedTables::add_ddl` needs a report to write to.
     report: UndoReport,
     filter: TableFilter,
     /// Tables that the range created. All their rows are known.
     pub(super) created_tables: HashSet<TableId>,
     /// Tables that the range dropped or truncated. Their rows are not compared.
     pub(super) dropped_tables: HashSet<TableId>,
+    /// Names that must not exist, because the range dropped or renamed their tables.
     pub(super) absent_tables: BTreeSet<TableName>,
     /// Tables that must exist, in addition to those in `tables`.
     pub(super) required_tables: BTreeSet<TableName>,

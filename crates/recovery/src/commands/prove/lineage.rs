@@ -17,7 +17,7 @@ pub(super) struct TrackedTable {
     pub(super) name: Option<TableName>,
     /// The files created the table, so all its rows are known.
     pub(super) created_in_range: bool,
-    /// It is not a table but a view or a sequence, which has no rows.
+    /// Whether the name belongs to a view or a sequence, which has no rows.
     pub(super) is_rowless: bool,
     /// The commit_ts of the last DDL that added or removed rows without row binlogs. Only later
     /// changes can be compared.

@@ -6,6 +6,10 @@
 //! to count the matching rows. Tables that the range dropped must not exist. Extra rows are only
 //! detected in tables that the range created, because only there are all rows known. The report
 //! says which rows could not be compared.
+//!
+//! `expected` collects what the destination should hold, `compare` queries the destination, and
+//! `report` presents the result with each table's `digest`. Binlog files have no table ids or keys.
+//! For them, `lineage` tracks tables by name, and `files` maps rows to the destination's tables.
 
 mod compare;
 mod digest;
@@ -85,7 +89,8 @@ pub async fn prove(settings: &ProveSettings, context: &Context) -> Result<ProveR
     } else {
         read_range(&range, context, &mut report, |event| expected.add_event(event)).await?;
     }
-    // The reasons may lie before the range, or in what the destination did with its DDL.
+    // Also report the tables in doubt that a restore or a drainer saved in the destination. The
+    // range does not show doubts that predate it, or that arose when the destination ran a DDL.
     for (schema, checkpoint) in [(SCHEMA, "checkpoint"), ("tidb_binlog", "checkpoint")] {
         let saved = Doubts::of_checkpoint(destination, schema, checkpoint, range.feed.cluster())
             .await

@@ -25,11 +25,12 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct DatabaseWriter {
     queue: SinkQueue,
-    /// `None` if changes are applied one by one, for example with `-replay`.
+    /// Reduces the changes to one write per row. `None` if changes are applied one by one, for
+    /// example with `-replay`.
     net_writer: Option<NetWriter>,
     restore_table: RestoreTable,
     resume_point: ResumePoint,
-    /// Only set if events may lack their definitions.
+    /// Maps rows to the destination's tables. Only set if events may lack table definitions.
     table_mapper: Option<TableMapper>,
     /// An interrupted run may have executed the next DDL already.
     unsure: bool,
@@ -115,7 +116,7 @@ impl DatabaseWriter {
         self.queue.sink.expect_recovery(tables);
     }
 
-    /// Takes over the rows that were collected while the destination was checked. Call this before
+    /// Adopts the rows that were collected while the destination was checked. Call this before
     /// [`DatabaseWriter::apply`].
     pub(crate) fn add_range_start(&mut self, range_start: RangeStart) {
         self.keep_rows_of_recovered_tables(range_start.recovered_later);

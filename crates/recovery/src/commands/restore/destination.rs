@@ -18,6 +18,7 @@ use crate::reading::read_events::follow_batch;
 
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The open destination of a restore.
 pub(crate) enum RestoreOutput {
     Text(TextWriter, Doubts),
     Database(Box<DatabaseWriter>),
@@ -44,7 +45,8 @@ impl RestoreOutput {
         Ok(RestoreOutput::Text(writer, Doubts::default()))
     }
 
-    /// The tables in doubt. They are complete after [`RestoreOutput::finish`].
+    /// Returns a shared handle to the list of tables in doubt. The list is complete after
+    /// [`RestoreOutput::finish`].
     pub(crate) fn doubts(&self) -> Doubts {
         match self {
             RestoreOutput::Text(_, doubts) => doubts.clone(),
@@ -77,7 +79,7 @@ impl RestoreOutput {
         }
     }
 
-    /// Takes over the rows that were collected while the destination was checked.
+    /// Adopts the rows that were collected while the destination was checked.
     pub(crate) fn add_range_start(&mut self, range_start: RangeStart) {
         if let RestoreOutput::Database(database) = self {
             database.add_range_start(range_start);
@@ -138,6 +140,7 @@ impl RestoreOutput {
         }
     }
 
+    /// Closes the destination after an error. Waits at most [`CLOSE_TIMEOUT`].
     pub(crate) async fn abandon(self) {
         let closing = async {
             match self {

@@ -1,8 +1,8 @@
-//! Takes the foreign keys off tables that were restored under another name into the source cluster.
+//! Drops the foreign keys of tables that were restored under another name into the source cluster.
 //!
-//! Users rename such a table back into its database. Its keys would go on pointing at the restored
-//! copies, and refuse new rows. Keys that pointed at the live tables would block or cascade into
-//! the copy. So the copy gets none.
+//! Users later rename such a copy back into its original database. If its foreign keys referenced
+//! the other copies, they would then reject new rows. If they referenced the live tables instead,
+//! the copy would block changes of those tables, or the changes would cascade into it.
 
 use binlog_catalog::sql::backtick;
 use binlog_database::{Destination, Session};
@@ -19,8 +19,8 @@ const QUERY: &str = "SELECT k.table_schema, k.table_name, k.constraint_name, \
     r.constraint_name) = (k.table_schema, k.table_name, k.constraint_name) WHERE \
     k.referenced_table_name IS NOT NULL ORDER BY 1, 2, 3, k.ordinal_position";
 
-/// Drops the keys. Returns a note for each, with the statement that adds it to the table under its
-/// old name.
+/// Drops the foreign keys of the copies. Returns a note for each key, with the statement that
+/// recreates the key after the table is renamed back.
 pub(super) async fn drop_from_copies(
     destination: &Destination,
     range: &RangeSettings,
@@ -61,7 +61,7 @@ pub(super) async fn drop_from_copies(
             backtick(parent),
             columns(8)
         );
-        // A crash must not lose the definition.
+        // Log the definition before dropping the key, so that a crash cannot lose it.
         tracing::info!("{note}");
         session
             .execute(&format!("ALTER TABLE {}.{table} DROP FOREIGN KEY {name}", backtick(database)))

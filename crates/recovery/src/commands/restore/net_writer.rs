@@ -38,13 +38,13 @@ pub(super) struct NetWriter {
     has_partial_rows: bool,
     /// Dropped tables that a later event recovers. Their rows are still needed.
     recovered_later: HashSet<TableId>,
-    /// The sink has all changes at or below it.
+    /// All changes at or below this commit_ts are submitted to the sink.
     submitted_through: CommitTs,
     all_submitted_at: Instant,
 }
 
 impl NetWriter {
-    /// `applied_keyless`: the result of
+    /// Creates a writer for the changes after `start`. `applied_keyless` is the result of
     /// [`Sink::applied_keyless`](binlog_sink::Sink::applied_keyless).
     pub(super) fn new(
         limits: MemoryLimits,
@@ -63,7 +63,7 @@ impl NetWriter {
         }
     }
 
-    /// Takes over the images that were collected while the destination was checked. Call this
+    /// Adopts the images that were collected while the destination was checked. Call this
     /// before adding any events.
     pub(super) fn add_range_start(&mut self, images: LastImages) {
         self.images = images;
@@ -73,8 +73,8 @@ impl NetWriter {
         self.recovered_later.extend(tables);
     }
 
-    /// Collects the rows of a batch, and gives the rest of it to the sink. `position` is the end of
-    /// the batch.
+    /// Collects the rows of a batch, and submits its DDLs and the changes that cannot be collected.
+    /// `position` is the end of the batch.
     pub(super) async fn apply(
         &mut self,
         queue: &mut SinkQueue,
@@ -172,6 +172,8 @@ impl NetWriter {
         queue: &mut SinkQueue,
         images: TableImages,
     ) -> Result<(), Error> {
+        // Do not submit images together with partial rows (see `apply`), or with older images of
+        // the same rows.
         let mut needs_new_submission = self.has_partial_rows;
         for mut images in images.into_ordered(&self.images.limits().temp_dir) {
             if needs_new_submission {

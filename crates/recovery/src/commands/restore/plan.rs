@@ -206,7 +206,7 @@ impl Plan {
         }
     }
 
-    /// Estimates how long a restore into a database takes. None: the destination is text.
+    /// Estimates how long a restore into a database takes. Returns `None` for text output.
     fn estimate(&self) -> Option<Duration> {
         let writing = self.summary.counts.rows.total() as f64 / ASSUMED_ROWS_PER_SECOND as f64;
         self.into_database.then(|| Duration::from_secs_f64(writing).max(self.summary.elapsed))
@@ -302,7 +302,7 @@ fn seconds(time: Duration) -> String {
     format!("{:.1} s", time.as_secs_f64())
 }
 
-/// Writes a statement on one line, and cuts it if it is long.
+/// Formats a statement as one line, and truncates it if it is long.
 fn one_line(query: &str) -> String {
     let mut text: String = query.split_whitespace().collect::<Vec<_>>().join(" ");
     if let Some((end, _)) = text.char_indices().nth(MAX_DDL_CHARS) {

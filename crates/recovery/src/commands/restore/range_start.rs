@@ -14,7 +14,7 @@ use crate::reading::counts::Counts;
 #[derive(Debug)]
 pub(crate) struct RangeStart {
     pub(super) images: LastImages,
-    /// All events at or below it are collected.
+    /// All events at or below this commit_ts are collected.
     pub(super) through: CommitTs,
     pub(super) counts: Counts,
     pub(super) schema_version: SchemaVersion,
@@ -69,7 +69,8 @@ impl RangeStart {
         Ok(())
     }
 
-    /// Call this after the last batch. `None`: the restore must read the whole range.
+    /// Returns the prefix if the restore can continue after it. Otherwise, the restore must read
+    /// the whole range again. Call this after the last batch.
     pub(super) fn finish(self) -> Option<Self> {
         // Events above `through` would be read again, and changes of keyless tables must not be
         // added twice.

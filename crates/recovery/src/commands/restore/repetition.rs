@@ -1,8 +1,8 @@
 //! Keeps a restore that is complete from running again.
 //!
-//! A restore that is killed after its last commit has not said that it is complete, so its user
-//! repeats the command. A second run would double the rows of keyless tables. But the user may also
-//! have emptied the destination. So the destination decides.
+//! A restore that is killed after its last commit never reports success, so the user runs the
+//! command again. A second run would duplicate the rows of keyless tables. But the user may also
+//! have emptied the destination on purpose. So reparo checks whether the restored rows are there.
 
 use binlog_database::error_class::{MISSING_OBJECT, server_code};
 use binlog_range::CheckedRange;
@@ -14,15 +14,15 @@ use crate::commands::restore::state::RestoreState;
 use crate::context::Context;
 use crate::error::Error;
 
-/// What the summary says about a restore that [`resume_if_repeated`] has resumed.
+/// The summary's note for a restore that [`resume_if_repeated`] has resumed.
 pub(super) const REPETITION_NOTE: &str = "note: the destination had the result of an earlier run, \
     so nothing was written twice; -restart runs it all again";
 
-/// If the destination still has the result of the same restore, lets this run resume at its end. It
-/// then restores only what the range has gained since. Returns whether it does.
+/// Resumes at the end of an identical, completed restore, if the destination still has its rows.
+/// This run then applies only the binlogs that have arrived since. Returns whether it resumes.
 ///
 /// # Errors
-/// [`Error::AlreadyRestored`] if the destination does not tell.
+/// [`Error::AlreadyRestored`] if the rows cannot show whether the earlier result is still there.
 pub(super) async fn resume_if_repeated(
     state: &mut RestoreState,
     settings: &RestoreSettings,
@@ -44,6 +44,7 @@ pub(super) async fn resume_if_repeated(
     Ok(false)
 }
 
+/// Whether the destination matches the binlogs up to `end`.
 async fn has_result(
     settings: &RestoreSettings,
     end: CommitTs,
@@ -51,7 +52,7 @@ async fn has_result(
 ) -> Result<bool, Error> {
     let mut range = settings.range.clone();
     range.bounds.through = Some(end);
-    // They are logged already.
+    // The restore has already logged these notes.
     range.bounds.notes.clear();
     let check = ProveSettings {
         range,
@@ -71,7 +72,8 @@ async fn has_result(
         return Err(Error::AlreadyRestored { why: report.notes.join("; ") });
     }
     let has_rows = tables().any(|table| table.expected_rows > 0);
-    // A second exchange of a partition, or swap of two names, would take the first one back.
+    // Repeating a DDL is not safe: a second EXCHANGE PARTITION, or a second swap of two table
+    // names, would revert the first.
     if !has_rows && report.summary.counts.ddls > 0 {
         return Err(Error::AlreadyRestored {
             why: "no row shows whether its DDL has run".to_owned(),
@@ -80,6 +82,7 @@ async fn has_result(
     Ok(has_rows)
 }
 
+/// Whether the server reports a missing object, such as a table or a column.
 fn lacks_object(error: &binlog_sink::Error) -> bool {
     let binlog_sink::Error::Database(error) = error else { return false };
     server_code(error.cause()).is_some_and(|code| MISSING_OBJECT.contains(&code))

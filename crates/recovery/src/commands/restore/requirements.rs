@@ -19,6 +19,7 @@ const PRIVILEGES: [&str; 8] =
 pub(crate) struct DestinationRequirements {
     /// Tables that must exist before the restore, with the commit_ts of the first row.
     required_tables: BTreeMap<(String, String), CommitTs>,
+    /// The tables that DDLs of the range have named so far. They need not exist beforehand.
     ddl_tables: BTreeSet<(String, String)>,
 }
 

@@ -23,7 +23,7 @@ use crate::reading::progress_bar::ProgressBar;
 use crate::reading::read_events::read_batches;
 use crate::reading::summary::Summary;
 
-/// Restores a range. Ends early, with an error, when a stop completes.
+/// Restores a range. Ends early, with an error, if `context` is stopped.
 /// Adds an entry to `log` before it changes the destination.
 ///
 /// # Errors
@@ -105,7 +105,8 @@ pub async fn restore(
             range_start =
                 Box::pin(check_destination(settings, &checked_range, live_check, context)).await?;
         }
-        // An interrupted run may have written values that do not occur in the rest of the range.
+        // A resumed restore is not checked: the interrupted run may have written values that do not
+        // occur in the rest of the range.
         Some(_) | None => {}
     }
     log.begin(summary.range).await;
@@ -118,7 +119,7 @@ pub async fn restore(
     let doubts = destination.doubts();
     if let Some(range_start) = range_start {
         summary.counts = range_start.counts;
-        // Read only the rest. It may be empty.
+        // Read only the part of the range after the collected rows. That part may be empty.
         checked_range.range.after = range_start.through;
         destination.add_range_start(range_start);
     }
@@ -146,8 +147,8 @@ pub async fn restore(
     match result {
         Ok(position) => {
             if let Some(in_place) = &in_place {
-                // The last DDLs may give tables other ids. A run that is killed after this step
-                // still resumes.
+                // Positions are saved by table id, so wait for pending DDLs, which may change ids.
+                // Save them before `finish`, so that a run that is killed in between can resume.
                 while destination.is_writing() {
                     destination.wait_for_progress().await?;
                 }
@@ -210,6 +211,7 @@ async fn check_destination(
     Ok(range_start.and_then(RangeStart::finish))
 }
 
+/// The loop that moves batches from the reader to the destination.
 struct Restorer<'a> {
     until_next_ddl: bool,
     range: Range,

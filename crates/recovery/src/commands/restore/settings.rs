@@ -113,7 +113,7 @@ impl RestoreSettings {
         MemoryLimits { max_bytes: self.memory.max_bytes / 2, ..self.memory.clone() }
     }
 
-    /// The database to restore into. None: the destination is text.
+    /// Returns the database to restore into, or `None` for text output.
     pub fn database(&self) -> Option<&Destination> {
         match &self.destination {
             DestinationSettings::Database(destination) => Some(destination),

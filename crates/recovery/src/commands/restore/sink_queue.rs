@@ -1,4 +1,4 @@
-//! The queue of a restore. Its errors say up to which position everything is restored.
+//! Wraps the sink's queue, so that its errors say up to which position everything is restored.
 
 use std::time::Duration;
 
@@ -8,10 +8,11 @@ use binlog_types::CommitTs;
 
 use crate::error::Error;
 
-/// Keeps each batch until it is durable, and with it the batch's share of the memory budget.
+/// The queue holds each batch until it is durable. So the batch counts against the reader's memory
+/// budget until then.
 pub(super) type SinkQueue = binlog_sink::SinkQueue<CommitTs, EventBatch>;
 
-/// Gives events to the sink, and waits while it is full. Once they are durable, everything at or
+/// Waits for room in the queue, and submits `events`. Once they are durable, everything at or
 /// below `through` is restored.
 pub(super) async fn submit(
     queue: &mut SinkQueue,
@@ -30,7 +31,7 @@ pub(super) async fn finish_batches(queue: &mut SinkQueue) -> Result<(), Error> {
     queue.wait_until(0).await.map(drop).map_err(Error::sink(queue.durable()))
 }
 
-/// Passes the batches that are durable by now, without waiting.
+/// Advances the durable position past the batches that the sink has finished. Does not wait.
 pub(super) async fn update_progress(queue: &mut SinkQueue) -> Result<(), Error> {
     while queue.unfinished() > 0
         && let Ok(progress) = tokio::time::timeout(Duration::ZERO, queue.wait_for_progress()).await

@@ -29,17 +29,17 @@ pub(crate) struct ResumePoint {
     /// The new row of the restore table.
     pub(crate) row: RestoreRow,
     pub(crate) is_resumed: bool,
-    /// Everything at or below it is restored.
+    /// Everything at or below this commit_ts is restored.
     pub(crate) after: CommitTs,
     pub(crate) schema_version: SchemaVersion,
-    /// Already open if the restore resumes, because its checkpoint was read from it.
+    /// The sink, if the restore resumes. It was opened early to read the checkpoint.
     sink: Option<Sink>,
     restart: bool,
 }
 
 impl RestoreState {
-    /// Connects to the destination database, and locks it against other restores. None: the
-    /// destination is text.
+    /// Connects to the destination database, and locks it against other restores. Returns `None`
+    /// for text output.
     pub(crate) async fn open(settings: &RestoreSettings) -> Result<Option<Self>, Error> {
         let Some(destination) = settings.database().cloned() else { return Ok(None) };
         let mut restore_table = RestoreTable::open(&destination).await?;
@@ -50,8 +50,8 @@ impl RestoreState {
         Ok(Some(RestoreState { destination, restore_table, last_restore }))
     }
 
-    /// Where the last restore ended, if it was this one, and is complete, and nothing says that it
-    /// shall run again.
+    /// Returns the end of the last restore, if that restore is complete and identical to this one.
+    /// Returns `None` with `-restart` or `-continue`, or if this run has just loaded the backup.
     pub(crate) fn end_of_same_restore(
         &self,
         settings: &RestoreSettings,
@@ -133,8 +133,8 @@ pub(crate) struct RestorePreview {
 }
 
 impl RestorePreview {
-    /// Reads what the last restore saved in the destination database. None: the destination is
-    /// text.
+    /// Reads what the last restore saved in the destination database. Returns `None` for text
+    /// output.
     pub(crate) async fn open(settings: &RestoreSettings) -> Result<Option<Self>, Error> {
         let Some(destination) = settings.database().cloned() else { return Ok(None) };
         let last_restore = match RestoreTable::read_unlocked(&destination).await {

@@ -136,8 +136,8 @@ impl RestoreTable {
         }
     }
 
-    /// Takes the lock again. An outage is no error here, because the statements that write wait for
-    /// the server.
+    /// Takes the lock again. Ignores retryable errors: during an outage, the restore's writes retry
+    /// until the server is back.
     async fn renew_lock(&mut self) -> Result<(), Error> {
         match self.lock(0).await {
             Err(Error::RestoreTable { source }) if source.is_retryable() => Ok(()),
@@ -197,15 +197,15 @@ impl RestoreTable {
         self.write_row(row).await
     }
 
-    /// Drops the list of databases that a killed drill has left. The next drill would otherwise
-    /// take the progress and the databases of this restore for that drill's, and delete them.
+    /// Drops the list of databases that a killed drill has left. Otherwise, the next drill would
+    /// mistake this restore's progress and databases for leftovers, and delete them.
     pub(crate) async fn forget_killed_drill(&mut self) -> Result<(), Error> {
         let session = &mut self.session;
         if session.is_sqlite() || !DRILL.exists(session).await.map_err(Error::own_table)? {
             return Ok(());
         }
         if !session.lock(DRILL_LOCK, 0, MAX_IDLE_SECONDS).await.map_err(Error::own_table)? {
-            // This restore is the drill's own.
+            // A running drill holds the lock, and this restore is part of it.
             return Ok(());
         }
         let names = DRILL.select_column(session, "name", "").await.map_err(Error::own_table)?;
@@ -217,7 +217,7 @@ impl RestoreTable {
         self.execute(&format!("DO RELEASE_LOCK('{DRILL_LOCK}')")).await
     }
 
-    /// Drops the sink's tables. Also drops the restore table, unless it is `kept`.
+    /// Drops the tables in which a restore and its sink save their state, except those in `kept`.
     async fn drop_tables(&mut self, kept: &[&str]) -> Result<(), Error> {
         let sql = if self.session.is_sqlite() {
             format!(
@@ -265,7 +265,7 @@ impl RestoreTable {
     }
 }
 
-/// Locks a SQLite file against other restores.
+/// Locks a SQLite file against other restores, with a `.lock` file next to it.
 async fn lock_beside(path: &Path) -> Result<FileLock, Error> {
     let path = path.with_added_extension("lock");
     let lock = lock_file(&path, LOCK_TIMEOUT_SECONDS).await;

@@ -1,5 +1,5 @@
-//! Decides whether `reparo` without a command may restore without a stop, as it did before it had
-//! commands.
+//! Decides whether `reparo` without a command may restore without a stop. Older versions, which had
+//! no subcommands, allowed this.
 
 use binlog_catalog::TableFilter;
 use binlog_database::{Destination, Session};
@@ -12,9 +12,9 @@ use super::table::RestoreTable;
 use crate::commands::restore::live::read_tables;
 use crate::error::Error;
 
-/// Returns settings that restore everything there is, if that can harm no rows: the destination is
-/// new, or its last restore had the same cluster and the same tables. Otherwise, the settings stay
-/// as they are, and are refused later.
+/// Allows a restore without a stop if it cannot harm any rows. That is the case if the destination
+/// is new, or if its last restore had the same cluster and tables. Otherwise, returns the settings
+/// unchanged, and [`RestoreSettings::check_stop`] refuses them later.
 pub async fn allow_if_harmless(settings: &RestoreSettings) -> Result<RestoreSettings, Error> {
     let Some(destination) = settings.database().filter(|_| settings.check_stop().is_err()) else {
         return Ok(settings.clone());
@@ -35,7 +35,7 @@ pub async fn allow_if_harmless(settings: &RestoreSettings) -> Result<RestoreSett
     Ok(RestoreSettings { has_stop: is_harmless, ..settings.clone() })
 }
 
-/// Whether the destination has no tables of users. Does not create a SQLite file.
+/// Whether the destination has no user tables. Does not create a SQLite file.
 async fn is_new(destination: &Destination) -> Result<bool, Error> {
     if matches!(destination, Destination::Sqlite(path) if !path.exists()) {
         return Ok(true);
@@ -43,7 +43,7 @@ async fn is_new(destination: &Destination) -> Result<bool, Error> {
     let filter = TableFilter::user_tables(&[], &[], &[], &[])
         .map_err(|error| Error::Config(error.to_string()))?;
     let mut session = Session::open(destination).await.map_err(Error::sink(CommitTs::ZERO))?;
-    // `read_tables` sees only those tables of a SQLite file that are named as ours are.
+    // In a SQLite file, `read_tables` would miss tables that are not named `db.table`.
     let is_empty = match session.is_sqlite() {
         true => session.fetch_number(OTHER_SQLITE_TABLES).await.map(|count| count == 0),
         false => read_tables(&mut session, &filter).await.map(|tables| tables.is_empty()),

@@ -108,7 +108,7 @@ impl LaterChanges {
                 }
                 Ok(replacement.is_none())
             };
-            // The caller watches for the stop, so this context never stops.
+            // This context is never stopped. On a signal, `copy_tables` drops the whole future.
             let context = Context::with_masks(masks.clone());
             read_events(range, &mut reader, "reading the later changes", &context, each).await?;
         }

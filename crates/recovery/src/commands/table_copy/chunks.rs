@@ -15,11 +15,11 @@ const ROWS_PER_QUERY: usize = 100;
 /// value several times.
 const MAX_QUERY_BYTES: usize = 1 << 20;
 
-/// Each chunk belongs to one table.
+/// A stream of chunks of changes. Each chunk belongs to one table.
 pub(super) type ChangeChunks<T> = Producer<Vec<GuardedChange>, T>;
 
-/// `read_all` must pass each change to the callback that it receives. `position` is only used in
-/// errors.
+/// Runs `read_all` on a blocking thread, and groups its changes into chunks. `read_all` must pass
+/// each change to the callback that it receives. `position` is only used in errors.
 pub(super) fn in_chunks<T: Send + 'static>(
     position: CommitTs,
     read_all: impl FnOnce(&mut dyn FnMut(GuardedChange) -> Result<(), Error>) -> Result<T, Error>

@@ -8,6 +8,9 @@
 //!
 //! The live tables are never modified ([`SnapshotReader`]). A copy is renamed to its final name
 //! only when it is complete.
+//!
+//! This file runs the copy that `settings` describes, and fills the `report`. `changes` reads and
+//! checks the later changes, which `chunks` groups for the queries.
 
 mod changes;
 mod chunks;

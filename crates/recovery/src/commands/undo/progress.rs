@@ -22,9 +22,9 @@ pub(super) struct UndoProgress {
     pub(super) plan_digest: String,
     /// The number of rows to change. Each copy of a keyless row counts.
     pub(super) total: u64,
-    /// How many of them are committed or skipped.
+    /// The number of rows that are committed or skipped.
     pub(super) done: u64,
-    /// How many of them are skipped, because somebody else changed these rows while the undo ran.
+    /// The number of rows that are skipped, because somebody else changed them while the undo ran.
     pub(super) skipped: u64,
     /// The command that takes this undo back. Empty: the pumps do not receive the binlogs of this
     /// database.
@@ -33,7 +33,8 @@ pub(super) struct UndoProgress {
     pub(super) unconfirmed: u64,
     /// The number of rows that the plan leaves out. The last transaction saves them as skipped.
     pub(super) left_out: u64,
-    /// The ids of the earlier runs whose rest this one does. Not stored in the undo table.
+    /// The ids of the earlier runs whose skipped rows this run retries. Not stored in the undo
+    /// table.
     pub(super) earlier_runs: Vec<String>,
 }
 

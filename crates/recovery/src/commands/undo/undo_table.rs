@@ -22,7 +22,7 @@ use crate::error::undo::UndoError;
 /// After a signal, wait this long for the server to end the open transaction.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The condition for an undo that has come to its end, but has left some rows.
+/// The SQL condition for an undo that has finished, but has skipped some rows.
 const HAS_REST: &str = "state = 'finished' AND skipped_changes > 0";
 
 /// A transaction of an undo, in the binlogs.
@@ -30,8 +30,8 @@ pub(super) struct UndoPart {
     pub(super) is_last: bool,
 }
 
-/// `None`: the transaction is no part of the undo with this id. `txn` must be the first chunk of
-/// the transaction.
+/// Recognises a transaction of the undo `id` by its change of the undo table. Returns `None` for
+/// any other transaction. `txn` must be the first chunk of the transaction.
 pub(super) fn part_of_undo(txn: &Transaction, id: &str) -> Option<UndoPart> {
     txn.changes.iter().find_map(|change| {
         let (ChangeKind::Update { after: row, .. } | ChangeKind::Insert(row) | ChangeKind::Delete(row)) = &change.kind;
@@ -89,7 +89,7 @@ impl UndoTable {
         self.read("WHERE state = 'running' AND done_changes > 0 ORDER BY started_utc DESC").await
     }
 
-    /// Returns the runs of an undo that have come to their end, but have left some rows.
+    /// Returns the earlier undos of this selection that have finished, but have skipped some rows.
     pub(super) async fn read_runs_with_rest(
         &mut self,
         selection: &str,
@@ -117,8 +117,8 @@ impl UndoTable {
         Ok(self.session.fetch_number(&sql).await.map_err(table_error)? > 0)
     }
 
-    /// Returns how many changes of an undo are done, and how many of them are skipped. None: the
-    /// table does not know the undo.
+    /// Returns how many changes of an undo are done, and how many of them are skipped. Returns
+    /// `None` if the undo table has no row with this id.
     ///
     /// Uses a locking read, because a transaction of a lost connection may still commit. Sends one
     /// request, so that a retry repeats all statements.
@@ -141,10 +141,14 @@ impl UndoTable {
         }
     }
 
-    /// Records the start of an undo. Marks these running undos as abandoned, so that they cannot
-    /// resume: those that have changed nothing, the one in `taken_back`, and with `may_repeat`
-    /// those with the same selection. `taken_back` has the id of the undo to take back, and its
-    /// count of done changes when we last read it.
+    /// Records the start of an undo. Also marks the following undos as abandoned, so that they
+    /// cannot resume:
+    ///
+    /// - running undos that have changed nothing;
+    /// - with `may_repeat`, incomplete undos with the same selection;
+    /// - the undo in `taken_back`, if it is incomplete.
+    ///
+    /// `taken_back` holds the id of the undo to take back, and its `done_changes` as last read.
     ///
     /// Some servers lack `GET_LOCK`, so two undos may run this concurrently. Each inserts its own
     /// row before it looks for others, so at least one of them sees the other.

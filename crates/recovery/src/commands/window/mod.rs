@@ -1,5 +1,7 @@
 //! `reparo window`: shows what can be restored. Lists each pump's binlogs and gaps, and how far
 //! each full backup can be rolled forward.
+//!
+//! This file reads the pumps and the backups. `report` formats the result as text or JSON.
 
 mod report;
 
@@ -35,8 +37,8 @@ pub async fn window(range: &RangeSettings, backups: &[PathBuf]) -> Result<Window
     let through = complete_ranges.last().map_or(feed.newest_commit_ts(), |range| range.through);
     let mut notes = feed.notes(Range { after: through, through });
     if let RangeFeed::Pumps(pumps) = &feed {
-        // A pump that does not answer has no holding, so say why the ranges are incomplete.
-        // Replicas have this note already.
+        // An unreachable pump is missing from the report, so say why the ranges are incomplete. If
+        // the pumps are replicas, `feed.notes` has already returned this note.
         for UnreachablePump { host, message, .. } in &pumps.unreachable {
             let note = format!("note: pump {host} is not read: {message}");
             if !notes.contains(&note) {

@@ -37,9 +37,9 @@ pub struct Window {
 /// A backup, and the moments that can be restored on top of it.
 #[derive(Clone, Debug)]
 pub struct BackupWindow {
-    /// Where it is.
+    /// The path of the backup.
     pub path: PathBuf,
-    /// Its metadata. None: it cannot be read.
+    /// The backup's metadata, or `None` if it cannot be read.
     pub backup: Option<Backup>,
     /// Any moment in this range can be restored. None: the binlogs cannot roll this backup forward.
     pub range: Option<Range>,
@@ -70,8 +70,7 @@ impl Window {
         }
     }
 
-    /// The command that restores from the newest backup that the binlogs continue. None: there is
-    /// no such backup.
+    /// Returns the command that restores the newest backup that can be rolled forward, if any.
     pub fn restore_command(&self) -> Option<String> {
         let newest = self.backups.iter().rfind(|backup| backup.range.is_some())?;
         let common = CommonFlags { source: self.source.clone(), ..CommonFlags::default() };

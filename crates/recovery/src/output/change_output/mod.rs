@@ -1,4 +1,7 @@
 //! The output of `look` and `diff`: text, or Parquet files.
+//!
+//! `writer` defines the trait for both, and implements it for text. `parquet` implements it for
+//! Parquet. A build without that feature uses `no_parquet.rs`, which only returns an error.
 
 #[cfg_attr(not(feature = "parquet"), path = "no_parquet.rs")]
 mod parquet;

@@ -1,11 +1,11 @@
-//! What every output of `look` and `diff` can do.
+//! The trait through which `look` and `diff` write changes.
 
 use binlog_catalog::Event;
 
 use crate::error::Error;
 use crate::output::text::TextWriter;
 
-/// What the rows of an output mean.
+/// Whether an output holds every change (`look`), or one net change per row (`diff`).
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Rows {
     Changes,
@@ -16,12 +16,12 @@ pub(crate) trait ChangeWriter: Send {
     /// Writes an event, and hides its masked values.
     fn write(&mut self, event: Event) -> Result<(), Error>;
 
-    /// Writes a line for people. Only text has such lines.
+    /// Writes a human-readable line. Parquet ignores it.
     fn write_line(&mut self, _text: &str) -> Result<(), Error> {
         Ok(())
     }
 
-    /// Lets a waiting user see what was written, if the format allows this.
+    /// Flushes buffered output, if the format allows this.
     fn flush(&mut self) -> Result<(), Error> {
         Ok(())
     }

@@ -1,4 +1,7 @@
 //! Writes events as text, to a file or to standard output.
+//!
+//! `binlog_render` formats text, JSON and CSV, and `binlog_sink` formats SQL. This module applies
+//! the masks, and adds the header and each transaction's BEGIN and COMMIT.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
@@ -55,7 +58,7 @@ impl TextWriter {
     /// Writes the header, which depends on the format.
     pub(crate) fn write_header(&mut self, range: Range) -> Result<(), Error> {
         let text = match self.format {
-            // By this mark, Excel recognises UTF-8.
+            // Excel needs a byte order mark to recognise UTF-8.
             Format::Csv if self.is_for_spreadsheets => {
                 format!("\u{feff}{}", binlog_render::Format::Csv.header())
             }

@@ -62,7 +62,7 @@ impl<'a> Operand<'a> {
         matches!(self, Operand::Null | Operand::Literal(Literal::Null))
     }
 
-    /// Whether the operand is a number other than zero. `None`: it is NULL.
+    /// Whether the operand is a number other than zero. Returns `None` for NULL.
     pub(super) fn is_non_zero(&self) -> Option<bool> {
         if self.is_null() {
             return None;
@@ -135,7 +135,7 @@ impl<'a> Operand<'a> {
     }
 }
 
-/// Compares two operands. `None`: one of them is NULL, or they cannot be compared.
+/// Compares two operands. Returns `None` if one of them is NULL, or if they cannot be compared.
 pub(super) fn compare(left: &Operand<'_>, right: &Operand<'_>) -> Option<Ordering> {
     use Operand as O;
     if left.is_null() || right.is_null() {
@@ -276,7 +276,7 @@ fn parse_time(text: &[u8]) -> Option<String> {
     }
 }
 
-/// Reads `[-]hh:mm[:ss[.ffffff]]`. Returns nanoseconds.
+/// Parses `[-]hh:mm[:ss[.ffffff]]`. Returns nanoseconds.
 fn parse_duration(text: &str) -> Option<i64> {
     let text = text.trim();
     let (is_negative, rest) = text.strip_prefix('-').map_or((false, text), |rest| (true, rest));

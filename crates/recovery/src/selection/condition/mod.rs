@@ -9,6 +9,9 @@
 //! - Numbers are compared exactly.
 //! - Dates and times are compared chronologically. TIMESTAMP values are in UTC.
 //! - Strings are compared byte for byte, unless the column's collation ends in `_ci`.
+//!
+//! `parse` turns the text into the tree that `expression` defines. This file binds the tree to a
+//! table's columns, and evaluates it with the rules in `compare`.
 
 mod compare;
 mod expression;
@@ -49,7 +52,7 @@ pub enum ConditionError {
 }
 
 impl Condition {
-    /// Reads an expression.
+    /// Parses an expression.
     ///
     /// # Errors
     /// [`ConditionError::Syntax`].
@@ -136,8 +139,8 @@ struct Images<'a> {
 }
 
 impl<'a> Images<'a> {
-    /// Evaluates an expression. Columns without `old.` or `new.` are read from `row`. `None`: the
-    /// result is unknown.
+    /// Evaluates an expression. Columns without `old.` or `new.` are read from `row`. Returns
+    /// `None` if the result is unknown.
     fn evaluate(&self, node: &'a Node, row: &'a Row) -> Option<bool> {
         match node {
             Node::All(nodes) => combine(nodes.iter().map(|n| self.evaluate(n, row)), false),
@@ -194,7 +197,7 @@ fn combine(results: impl Iterator<Item = Option<bool>>, decisive: bool) -> Optio
 }
 
 impl Operator {
-    /// Compares two operands. `None`: the result is unknown.
+    /// Compares two operands. Returns `None` if the result is unknown.
     fn compare(self, left: &compare::Operand<'_>, right: &compare::Operand<'_>) -> Option<bool> {
         if self == Operator::NullSafeEqual && (left.is_null() || right.is_null()) {
             return Some(left.is_null() && right.is_null());

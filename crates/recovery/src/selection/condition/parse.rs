@@ -13,8 +13,8 @@ use super::expression::{ColumnReference, Image, Node, Operand, Operator};
 /// Longer conditions are rejected, because parsing them could overflow the stack.
 const MAX_TEXT_BYTES: usize = 16 << 10;
 const MAX_DEPTH: usize = 64;
-/// The parser's limit does not cover a chain such as `1+1+1`. Showing one in an error takes a stack
-/// frame for each operator.
+/// The stack size of the parser's thread. [`MAX_DEPTH`] does not limit a chain such as `1+1+1`, and
+/// formatting such a chain for an error takes one stack frame per operator.
 const STACK_BYTES: usize = 256 << 20;
 
 pub(super) fn parse(text: &str) -> Result<Node, String> {

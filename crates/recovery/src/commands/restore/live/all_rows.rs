@@ -1,7 +1,8 @@
 //! Compares every changed row of the keyed tables with the destination, however large the range is.
 //!
-//! The range is read in portions. A row is cleared as soon as it has one of its states of any
-//! portion. Between the portions, only the hash of each row's key stays in memory.
+//! The range is read in portions that fit into memory. A destination row passes as soon as it
+//! matches one of the states that the row has in any portion. Until then, it is a *suspect*.
+//! Between portions, only the hash of each row's key stays in memory.
 
 use std::collections::BTreeSet;
 
@@ -21,7 +22,7 @@ use crate::output::masks::Masks;
 use crate::reading::counts::Counts;
 use crate::reading::progress_bar::ProgressBar;
 
-/// Further suspects of a table are kept without their text.
+/// The maximum number of suspects per table that keep a description for the error message.
 const MAX_DESCRIBED_SUSPECTS: usize = 1000;
 
 /// Describes the rows of the destination that match none of their states in the range.
@@ -58,12 +59,13 @@ pub(super) async fn find_differences(
     check.finish(session, &context.masks).await.map_err(Error::sink(position))
 }
 
+/// Compares the changed rows with the destination, one portion at a time.
 #[derive(Debug)]
 pub(super) struct AllRows {
-    /// The present portion.
+    /// The rows of the current portion.
     sample: Sample,
-    /// `None`: the destination may have any version of a table, so a table is compared only up to
-    /// its first DDL.
+    /// Converts changes to the definitions that the destination has. `None` if those are unknown: a
+    /// table is then compared only up to its first DDL.
     first_versions: Option<FirstVersions>,
 }
 
@@ -72,8 +74,9 @@ impl AllRows {
         AllRows { sample: Sample::new(existing_tables), first_versions: None }
     }
 
-    /// For tables that a backup has brought back in the source cluster. They have the definitions
-    /// of the range's start, and TiDB's exact values.
+    /// Creates the check for tables that were restored from a backup into the source cluster. Such
+    /// tables have their definitions from the start of the range, and no dump has rounded their
+    /// values.
     pub(super) fn in_place(existing_tables: BTreeSet<String>) -> Self {
         let mut sample = Sample::new(existing_tables);
         sample.precision = Precision::Exact;

@@ -1,9 +1,9 @@
 //! Decides which tables of a range may be restored into the source cluster itself.
 //!
-//! A table that was never dropped has the changes of the range already, and later ones. Only a
-//! table that was dropped after the stop, and was made anew from a backup, lacks them. But
-//! applications drop and create tables, too. So either BR must have made the table, or the user
-//! must name it.
+//! A table that was never dropped already contains the changes of the range, and later ones. A
+//! table needs the range only if it was dropped after the stop (the end of the range), and then
+//! recreated from a backup. Applications also drop and recreate tables. So a table counts as coming
+//! from a backup only if BR created it, or if the user names it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,18 +15,19 @@ use binlog_types::{CommitTs, TableId};
 use super::dropped::{Dropped, Name, name};
 use crate::error::in_place::InPlaceError;
 
-/// How many tables an error names.
+/// The maximum number of tables listed in an error message.
 const MAX_NAMES: usize = 10;
 
 /// What a range does to a table.
 #[derive(Debug, Default)]
 struct Changes {
-    /// The ids that this name has in the range. The original's relay log has none.
+    /// The table ids that occur under this name in the range. The original's relay log has no ids.
     ids: BTreeSet<TableId>,
+    /// Whether the range creates the table, or renames another table to this name.
     is_created: bool,
     /// The DDL that drops the table, if it does not exist at the end of the range.
     dropped_at: Option<CommitTs>,
-    /// A second run of its changes would not give the same result: it has DDL, or no key.
+    /// Whether the table's changes are not idempotent, because it has a DDL or is keyless.
     needs_exact_start: bool,
 }
 
@@ -34,7 +35,8 @@ struct Changes {
 #[derive(Debug, Default)]
 pub(super) struct ChangedTables {
     tables: BTreeMap<Name, Changes>,
-    /// The tables of each DDL that has several, and cannot be divided.
+    /// For each DDL that changes several tables at once, those tables. A restore must include all
+    /// of them or none.
     groups: Vec<Vec<Name>>,
     created_databases: BTreeSet<String>,
     altered_databases: BTreeSet<String>,
@@ -44,7 +46,7 @@ pub(super) struct ChangedTables {
     emptied_databases: BTreeSet<String>,
 }
 
-/// The result.
+/// The tables to restore, and the tables to leave alone.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Selection {
     pub(super) restored: BTreeSet<Name>,
@@ -165,7 +167,8 @@ impl ChangedTables {
         }
     }
 
-    /// Sorts the tables by what has happened to them since the stop. `filter` is the user's.
+    /// Decides which tables to restore, based on what has happened to them since the stop. `filter`
+    /// holds the databases and tables that the user has named.
     pub(super) fn select(&self, dropped: &Dropped, filter: &TableFilter) -> Selection {
         let lists = filter.lists();
         let only = |databases, tables| TableFilter::new(databases, tables, &[], &[]).ok();
@@ -208,12 +211,13 @@ impl ChangedTables {
         dropped.databases.contains(&name.0) || dropped.tables.contains(name) || has_dropped_id
     }
 
-    /// Adds the missing tables that the backup cannot have, because the range creates them or gives
-    /// them their names.
+    /// Also selects tables that are missing because they are newer than the backup: the range
+    /// creates them, or renames a table to their name.
     fn add_young_tables(&self, selection: &mut Selection, dropped: &Dropped) {
         let is_young = |name: &Name, selection: &Selection| {
             let changes = &self.tables[name];
-            // Such as the name under which an online schema change drops the old table.
+            // A name may exist only within the range. For example, an online schema change renames
+            // the old table, and then drops it.
             let is_passing =
                 changes.dropped_at.is_some() && !dropped.present_tables.contains_key(name);
             changes.is_created
@@ -242,8 +246,8 @@ impl ChangedTables {
         }
     }
 
-    /// Whether the cluster had a table of the range at the stop. One into which a backup was only
-    /// loaded has none.
+    /// Whether any table of the range existed in the destination at the stop. This is false for a
+    /// new cluster into which the backup was loaded later.
     pub(super) fn has_lived_in(&self, dropped: &Dropped) -> bool {
         self.tables.keys().any(|name| {
             dropped.old_tables.contains(name)
@@ -280,8 +284,8 @@ impl ChangedTables {
 
     /// Refuses a range that has the DROP which the user wants to take back.
     ///
-    /// The range may drop a table of a database that is dropped after the stop: the database lacked
-    /// it at the stop.
+    /// A DROP TABLE is allowed if the table's whole database was dropped after the stop. The user
+    /// then wants that database back as it was at the stop, without the table.
     pub(super) fn check_drops(
         &self,
         restored: &BTreeSet<Name>,
@@ -337,7 +341,7 @@ impl ChangedTables {
     }
 }
 
-/// The first names, for a message.
+/// Lists the first [`MAX_NAMES`] names for a message, and counts the others.
 fn list(names: &[Name]) -> String {
     let shown: Vec<String> = names
         .iter()

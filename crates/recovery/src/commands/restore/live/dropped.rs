@@ -15,11 +15,15 @@ pub(super) fn name(database: &str, table: &str) -> Name {
     (database.to_lowercase(), table.to_lowercase())
 }
 
+/// What a TiDB has dropped and created since a moment, and what exists in it now.
 #[derive(Debug, Default)]
 pub(super) struct Dropped {
+    /// The dropped databases.
     pub(super) databases: BTreeSet<String>,
+    /// The dropped tables and views. `table_ids` has their ids.
     pub(super) tables: BTreeSet<Name>,
     pub(super) table_ids: BTreeSet<TableId>,
+    /// The tables that BR has created, and that were not dropped again.
     pub(super) made_by_br: BTreeSet<Name>,
     /// The tables that exist, and were not created since the moment.
     pub(super) old_tables: BTreeSet<Name>,
@@ -28,8 +32,8 @@ pub(super) struct Dropped {
 }
 
 impl Dropped {
-    /// TiDB gives the times of its jobs in seconds. So the result includes the whole second of
-    /// `moment`.
+    /// Reads TiDB's DDL history since `moment`. The history has a resolution of one second, so the
+    /// result includes the whole second of `moment`.
     pub(super) async fn since(session: &mut Session, moment: CommitTs) -> Result<Self, Error> {
         let mut dropped = Dropped::default();
         let second = moment.ts().physical() / 1000;
@@ -70,7 +74,7 @@ impl Dropped {
         dropped.present_databases =
             databases.into_iter().flatten().flatten().map(|name| name.to_lowercase()).collect();
         dropped.present_tables = present_tables(session).await?;
-        // The `create_time` of a table does not tell this: TiDB gives the time of its last DDL.
+        // A table's `create_time` cannot show its age, because TiDB sets it at every DDL.
         let is_old = |name: &&Name| !created.contains(*name) && !dropped.made_by_br.contains(*name);
         dropped.old_tables = dropped.present_tables.keys().filter(is_old).cloned().collect();
         Ok(dropped)

@@ -1,8 +1,8 @@
-//! Writes the row changes of a range as changes of the tables that the destination has at its
-//! start.
+//! Converts row changes to the definitions that their tables had at the start of the range.
 //!
 //! After a rename or an ALTER, a change has a name and columns that the destination gets only
-//! during the restore. The ids of the table and of its columns still tell which row it is.
+//! during the restore. The ids of the table and of its columns do not change, so they identify the
+//! row in the destination.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -14,16 +14,18 @@ use binlog_types::TableId;
 
 use super::table::lowercase_name;
 
-/// What the destination has of each table that a DDL of the range has changed.
+/// The initial definition of each table that a DDL of the range has changed.
 #[derive(Debug, Default)]
 pub(super) struct FirstVersions {
-    /// `None`: the later changes of this table say nothing about the destination's rows.
+    /// The initial definitions. `None` for a table whose further changes cannot be compared with
+    /// the destination, for example after a TRUNCATE.
     tables: HashMap<TableId, Option<TableRef>>,
     /// The destination's tables in which the range removes or changes rows that cannot be compared.
     pub(super) partly_compared: BTreeSet<String>,
 }
 
 impl FirstVersions {
+    /// Records the effect of a DDL. Call this in stream order.
     pub(super) fn follow(&mut self, change: &SchemaChange) {
         match change {
             SchemaChange::AlterTable { before, after }
@@ -48,8 +50,8 @@ impl FirstVersions {
         }
     }
 
-    /// Returns the change with the destination's name and columns. `None`: it concerns none of the
-    /// destination's rows.
+    /// Returns the change with the destination's name and columns, or `None` if it concerns none of
+    /// the destination's rows.
     pub(super) fn convert(&self, change: &RowChange) -> Option<RowChange> {
         let Some(first) = self.tables.get(&change.table.table.id) else {
             return Some(change.clone());
@@ -67,8 +69,8 @@ impl FirstVersions {
     }
 }
 
-/// A column that was dropped gets no value. Neither does a converted one, because TiDB has given it
-/// a new id.
+/// Converts `row` from the columns of `present` to those of `first`, by column id. A dropped column
+/// gets no value. Neither does a column whose type was converted, because TiDB gave it a new id.
 fn with_columns_of(first: &Table, present: &Table, row: &Row) -> Row {
     let value = |column: &Column| {
         let position = present.columns.iter().position(|other| other.id == column.id)?;

@@ -28,8 +28,9 @@ pub(crate) struct InPlace {
 }
 
 impl InPlace {
-    /// Limits the range to the tables that were dropped after it, and exist anew from a backup.
-    /// Writes nothing. `None`: the destination is another server, or the databases get new names.
+    /// Limits the range to the tables that were dropped after it, and then recreated from a backup.
+    /// Writes nothing. Returns `None` if the destination is another server, or the databases get
+    /// new names.
     ///
     /// # Errors
     /// [`Error::SourceCluster`] if there is no such table. [`Error::InPlace`] if the tables cannot
@@ -40,7 +41,8 @@ impl InPlace {
         context: &Context,
     ) -> Result<Option<Self>, Error> {
         let Some(source) = Source::find(settings, range).await? else { return Ok(None) };
-        // A run that was interrupted has changed the tables by which it had decided.
+        // Reuse the selection of an interrupted run. That run has changed the destination's tables,
+        // so selecting again could give another result.
         let selection = match interrupted_selection(settings, range).await? {
             Some(selection) => Some(selection),
             None => source.select(settings, range, context).await?,
@@ -77,6 +79,7 @@ impl InPlace {
     }
 }
 
+/// Returns the saved selection, if this command resumes an interrupted restore.
 async fn interrupted_selection(
     settings: &RestoreSettings,
     range: &CheckedRange,
@@ -92,14 +95,16 @@ async fn interrupted_selection(
     }
 }
 
-/// A destination that is the source cluster, or may be it.
+/// A destination that is the source cluster, or might be.
 struct Source {
     destination: Destination,
+    /// Whether the cluster ids match. False if one of them is unknown.
     is_certain: bool,
     dropped: Dropped,
 }
 
 impl Source {
+    /// Returns the destination with its DDL history, if this may be a restore in place.
     async fn find(settings: &RestoreSettings, range: &CheckedRange) -> Result<Option<Self>, Error> {
         let is_relay_log = range.feed.is_relay_log();
         let has_own_rules =
@@ -130,7 +135,8 @@ impl Source {
         Ok(source)
     }
 
-    /// Reads the range. `None`: the destination turns out to be another cluster.
+    /// Reads the range, and selects the tables to restore. Returns `None` if the destination turns
+    /// out to be another cluster.
     async fn select(
         mut self,
         settings: &RestoreSettings,
@@ -142,7 +148,7 @@ impl Source {
         }
         range.check_and_wait(range.requested_range.after, settings.range.allow_gaps).await?;
         let changed = changed_tables(range, context).await?;
-        // The restore checks the range again.
+        // Reset what `check_and_wait` has set, because the restore checks the range again.
         range.range = range.requested_range;
         range.gaps.clear();
         if !self.is_certain && !changed.has_lived_in(&self.dropped) {
@@ -151,15 +157,16 @@ impl Source {
         let after = range.requested_range.after;
         let mut earlier = TablePositions::read(&self.destination).await?;
         earlier.0.retain(|(database, table), _| settings.range.tables.allows(database, table));
-        // Earlier restores have created or renamed some of their tables, so BR has not made them
-        // all.
+        // Treat the tables of earlier restores as coming from the backup. BR's DDL jobs do not list
+        // the tables that those restores created or renamed.
         self.dropped.made_by_br.extend(earlier.0.keys().cloned());
         let Selection { mut restored, left_alone } =
             changed.select(&self.dropped, &settings.range.tables);
         if !settings.restart {
             earlier.check_start(&restored, after)?;
         }
-        // These tables advance with the range, even if it does not change them.
+        // Also select the tables that are restored exactly up to the start of this range. Their
+        // saved positions must advance, even if the range does not change them.
         earlier.0.retain(|name, position| {
             *position == Position::Through(after) && !left_alone.contains_key(name)
         });

@@ -7,6 +7,12 @@
 //!
 //! A restore into the source cluster itself ([`in_place`]), and one from a relay log, compare all
 //! changed rows ([`all_rows`]).
+//!
+//! - `sample` collects rows for each `table`, and `compare` looks them up in the destination.
+//!   `first_versions` converts rows that were written after a DDL.
+//! - `source` detects the source cluster. There, `changed_tables` selects the tables to restore,
+//!   based on the DDL history that `dropped` reads.
+//! - `saved_selection` and `table_positions` store the selected tables and their progress.
 
 mod all_rows;
 mod changed_tables;
@@ -107,10 +113,11 @@ impl LiveDataCheck {
             );
         }
         let existing_tables = existing_tables?;
-        // People rename databases to restore them beside the live ones. Without renames,
-        // [`InPlace`] has decided.
+        // A relay log may not name its cluster. With `-rename`, assume the source cluster, because
+        // users rename databases to restore them beside the live ones. Without `-rename`,
+        // `InPlace::select` has already checked the destination.
         let is_source = is_source.unwrap_or(is_relay_log && !renames.is_empty());
-        // In place, the selected tables are like those of any other destination.
+        // A restore in place has selected only safe tables. Check them as in any other destination.
         let is_source = is_source && in_place.is_none();
         if is_source && renames.is_empty() {
             return Err(Error::SourceCluster { databases: "its databases".to_owned() });
@@ -183,7 +190,8 @@ impl LiveDataCheck {
         }
     }
 
-    /// The original's relay log has only the text of a DDL.
+    /// Calls `note_unrenamed` for the databases in a DDL's text. The original's relay log has only
+    /// this text, and no schema changes.
     fn note_unrenamed_in_text(&mut self, ddl: &Ddl) {
         match Statement::parse(&ddl.query).subject {
             Subject::Database { name, drop: true } => self.note_unrenamed(&name),
@@ -196,6 +204,8 @@ impl LiveDataCheck {
         }
     }
 
+    /// Records `database` if the restore would write to it in the source cluster, under its live
+    /// name.
     fn note_unrenamed(&mut self, database: &str) {
         if self.is_source
             && !self.renames.is_new_name(database)

@@ -86,7 +86,7 @@ impl Sample {
         self.has_full_row || self.state_count >= MAX_STATES / 2
     }
 
-    /// Call this after rows were removed from the tables.
+    /// Recomputes the totals over all tables. Call this after removing rows from them.
     pub(super) fn count_states(&mut self) {
         self.state_count = self.tables.values().map(|table| table.state_count).sum();
         self.has_full_row = self.tables.values().any(|table| table.has_full_row);
@@ -108,7 +108,7 @@ impl Sample {
 
     pub(super) fn add_ddl(&mut self, ddl: &Ddl) {
         self.compared_tables.clear();
-        // The original's relay log has only the text.
+        // The original's relay log has only the text of a DDL.
         if ddl.changes.is_empty()
             && let Subject::Tables(tables) = Statement::parse(&ddl.query).subject
         {

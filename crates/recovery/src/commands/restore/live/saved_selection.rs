@@ -13,7 +13,7 @@ const VERSION: u64 = 1;
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct SavedSelection {
     pub(super) tables: Vec<Name>,
-    /// What the summary says about the other tables.
+    /// Notes for the summary, for example on why other tables are left alone.
     pub(crate) notes: Vec<String>,
 }
 
@@ -33,7 +33,8 @@ impl SavedSelection {
         (saved["version"] == VERSION).then_some(SavedSelection { tables, notes })
     }
 
-    /// `None`: the interrupted restore has not written a row yet.
+    /// Reads the saved selection. Returns `None` if the restore was interrupted before it saved
+    /// one. In that case, it has not restored any row.
     pub(super) async fn read(destination: &Destination) -> Result<Option<Self>, Error> {
         let mut session = Session::open(destination).await.map_err(Error::own_table)?;
         let texts = SELECTION.select_column(&mut session, "selection", "").await;
@@ -44,8 +45,8 @@ impl SavedSelection {
         Self::from_json(&text).map(Some).ok_or_else(|| Error::Config(unreadable.to_owned()))
     }
 
-    /// Call this after the start of the restore is recorded, which removes an earlier selection,
-    /// and before its first write.
+    /// Saves the selection. Call this before the restore writes its first row, but after its start
+    /// is recorded: recording the start deletes any saved selection.
     pub(crate) async fn save(&self, destination: &Destination) -> Result<(), Error> {
         let mut session = Session::open(destination).await.map_err(Error::own_table)?;
         SELECTION.create(&mut session).await.map_err(Error::own_table)?;

@@ -9,7 +9,7 @@ use binlog_types::{ClusterId, TlsConfig};
 /// Wait this long for the destination's PD to return its cluster id.
 const PD_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Whether the destination is the cluster `id`. None: one of the two cluster ids is not known.
+/// Whether the destination is the cluster `id`. Returns `None` if either cluster id is unknown.
 pub(crate) async fn is_source(
     session: &mut Session,
     id: ClusterId,

@@ -20,7 +20,8 @@ pub(super) fn lowercase_name(schema: &str, table: &str) -> String {
 const MAX_STATES: usize = 8;
 /// For longer values, only a digest is kept, to save memory.
 const MAX_VALUE_BYTES: usize = 256;
-/// A longer JSON value ends a portion, because no digest can take its place in memory.
+/// JSON cannot be compared by a digest, so it stays in memory. After a value above this size, the
+/// check of all rows compares its buffered rows at once, to free them.
 const MAX_JSON_BYTES: usize = 4096;
 
 /// Which values the destination has exactly as the binlogs have them.
@@ -29,6 +30,7 @@ pub(super) enum Precision {
     /// A dump may have rounded floats and reformatted JSON, so these are not compared.
     #[default]
     OfDump,
+    /// All values are compared.
     Exact,
 }
 
@@ -64,6 +66,7 @@ impl RowState {
         state
     }
 
+    /// Whether every writable column is compared, by its value or by its digest.
     pub(super) fn has_all_values(&self, version: &TableVersion) -> bool {
         let writable = version
             .table
@@ -122,12 +125,13 @@ pub(super) struct SampledTable {
     /// The rows, by the hash of their key.
     pub(super) rows: BTreeMap<u64, SampledRow>,
     pub(super) state_count: usize,
-    /// One more change of a row may drop one of its states, or a state takes much memory.
+    /// Whether the buffered rows should be compared and released now. Set when a row reaches
+    /// [`MAX_STATES`], so that its next change may evict a state, or has a large JSON value.
     pub(super) has_full_row: bool,
-    /// The hashes of the rows that were compared, and have one of their states. Their changes are
-    /// no longer kept.
+    /// The hashes of the rows that matched the destination. Their further changes are ignored.
     pub(super) cleared: HashSet<u64>,
-    /// The rows that have none of the states that were compared so far. Some have a description.
+    /// The rows that have not matched the destination so far, by hash. The first ones have a
+    /// description for the error message.
     pub(super) suspects: BTreeMap<u64, Option<String>>,
 }
 
@@ -213,7 +217,8 @@ impl SampledTable {
         }
     }
 
-    /// Adds a state to the row with this hash. `None`: the row does not exist in this state.
+    /// Adds a state to the row with this hash. `row` is `None` if the row does not exist in this
+    /// state.
     fn add_state(&mut self, hash: u64, row: Option<&Row>) {
         let Some(sampled_row) = self.rows.get_mut(&hash) else { return };
         let Some(row) = row else {

@@ -1,8 +1,9 @@
-//! Remembers how far restores into the source cluster have brought each table, so that no change
-//! runs twice or is left out.
+//! Stores the commit_ts up to which each table of the source cluster is restored, so that no change
+//! is applied twice or skipped.
 //!
-//! The rows cannot tell that: a keyless table may have equal rows by right. A position belongs to
-//! the id of a table. So a table that comes from the backup once more has none.
+//! The rows do not reveal this position, because duplicates are legitimate in a keyless table.
+//! Positions are stored by table id. A table that is loaded from the backup again gets a new id,
+//! and so starts without a position.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -21,6 +22,7 @@ const ROWS_PER_STATEMENT: usize = 1000;
 pub(crate) enum Position {
     /// A restore has begun to write, and has not ended.
     Unfinished,
+    /// All changes at or below this commit_ts are restored.
     Through(CommitTs),
 }
 
@@ -37,6 +39,7 @@ impl TablePositions {
         positions
     }
 
+    /// Reads the saved positions of `tables`. Omits tables that have none.
     pub(super) async fn of(
         session: &mut Session,
         tables: BTreeMap<Name, TableId>,

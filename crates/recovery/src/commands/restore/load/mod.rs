@@ -2,6 +2,9 @@
 //!
 //! A new load starts only if the destination has none of the backup's tables ([`decision`]). The
 //! same command resumes an interrupted one.
+//!
+//! `plan` reads the backup and asks for that decision, and [`Load`] loads the rows. Only BR can
+//! load its own backups, so `br` builds the command that the user must run.
 
 mod br;
 mod decision;

@@ -20,8 +20,8 @@ use crate::error::Error;
 #[derive(Debug)]
 pub(super) struct LoadPlan {
     pub(super) decision: Decision,
-    /// None: reparo will not load the backup, because `-loaded` is set or the backup is not a dump
-    /// directory.
+    /// The files to load. `None` if reparo will not load the backup, because `-loaded` is set or
+    /// the backup is not a dump directory.
     pub(super) backup: Option<Arc<SelectedBackup>>,
     /// The tables of the backup.
     pub(super) tables: Vec<TableToLoad>,
