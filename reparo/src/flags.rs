@@ -11,7 +11,7 @@ use crate::groups::{
     ROWS, SCHEMA, SOURCE, TABLES, TLS,
 };
 
-/// The value of a flag that leaves the decision to the files.
+/// The flag value that makes reparo detect a setting from the backup's files.
 pub(crate) const AUTO: &str = "auto";
 
 /// The value of `-from-pump` for all pumps of the registry.

@@ -15,6 +15,10 @@
 //! - [`prove`]: compare a destination with the binlogs.
 //! - [`window`]: what can be restored.
 //! - [`drill`]: rehearse a restore.
+//!
+//! The crate `binlog_recovery` does the work. Here, `flags`, `groups` and `programs` declare the
+//! command line, `command` picks the subcommand, and `settings` builds its [`Task`]. `process` runs
+//! the task and prints its report. `library` offers the same commands as functions.
 
 mod command;
 mod flags;

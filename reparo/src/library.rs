@@ -1,5 +1,5 @@
-//! The commands as functions, with the signatures that are released. Each stops at a safe place
-//! when `shutdown` ends, and then returns an error that says so.
+//! The commands as functions of the stable API. When `shutdown` resolves, a function stops at the
+//! next safe point, and returns an error that reports the interruption.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,14 +13,15 @@ use binlog_recovery::{
 };
 use binlog_types::{ClockHandle, CommitTs, hide_values};
 
-/// Set by [`LogSettings::install`](crate::LogSettings::install), because the released formats
-/// cannot gain one.
+/// Whether `-format` is `csv-excel`. [`LogSettings::install`](crate::LogSettings::install) sets it.
+/// This is a global, because a new variant of `Format` would break the stable API.
 pub(crate) static IS_CSV_FOR_SPREADSHEETS: AtomicBool = AtomicBool::new(false);
 
-/// The masks that the released functions pass on, because their signatures have no place for them.
+/// The masks of `-mask`. They are a global, because the stable functions have no parameter for
+/// them.
 static INSTALLED_MASKS: OnceLock<Masks> = OnceLock::new();
 
-/// Only the first call sets the masks.
+/// Sets the masks for the whole process. Later calls do not replace them.
 pub(crate) fn install_masks(masks: Masks) {
     if !masks.is_empty() {
         hide_values();
@@ -32,6 +33,7 @@ fn installed_masks() -> Masks {
     INSTALLED_MASKS.get().cloned().unwrap_or_default()
 }
 
+/// Creates a task's context from the process-wide settings.
 pub(crate) fn context() -> Context {
     let mut context = Context::with_masks(installed_masks());
     context.is_csv_for_spreadsheets = IS_CSV_FOR_SPREADSHEETS.load(Ordering::Relaxed);
@@ -93,7 +95,7 @@ pub async fn undo(
     undo_with(settings, UndoOptions::default(), shutdown).await
 }
 
-/// Like [`undo`], with further choices.
+/// Like [`undo`], with additional options.
 pub async fn undo_with(
     settings: &UndoSettings,
     options: UndoOptions,
@@ -114,7 +116,7 @@ pub async fn plan_undo(
     plan_undo_with(settings, UndoOptions::default(), shutdown).await
 }
 
-/// Like [`plan_undo`], with further choices.
+/// Like [`plan_undo`], with additional options.
 pub async fn plan_undo_with(
     settings: &UndoSettings,
     options: UndoOptions,
@@ -194,7 +196,7 @@ pub async fn diff(
     context.run_until(shutdown, binlog_recovery::diff(settings, &context)).await
 }
 
-/// Compares a database with the binlogs. A difference is no error: the report lists it.
+/// Compares a database with the binlogs. A difference is not an error: the report lists it.
 pub async fn prove(
     settings: &ProveSettings,
     shutdown: impl Future<Output = ()>,

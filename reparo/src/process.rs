@@ -22,7 +22,7 @@ use crate::settings::{LogSettings, RunOptions, Task};
 /// target out; see [`init_terminal_logging`].
 const FILE_ONLY: &str = "reparo";
 
-/// The crates whose notes a terminal shows. Of the others, it shows only warnings and errors.
+/// The crates whose info messages appear on a terminal. Other crates show only warnings and errors.
 const TALKING_CRATES: [&str; 5] =
     ["binlog_reparo", "binlog_recovery", "binlog_snapshot", "binlog_changes", "binlog_range"];
 

@@ -16,8 +16,7 @@ use super::output::{Kind, Output};
 use super::values::{has_path, has_text, invalid, refuse_both, time_zone};
 use crate::flags::Flags;
 
-/// The flags of one run. Here it no longer matters whether the user wrote a flag's present name or
-/// its older one.
+/// The flags of one run, with older flag names resolved to the same values as the current ones.
 #[derive(Debug)]
 pub(super) struct Invocation {
     pub(super) flags: Flags,
@@ -27,7 +26,7 @@ pub(super) struct Invocation {
 }
 
 impl Invocation {
-    /// `now` gives the date to times that have none.
+    /// Resolves the flags. `now` supplies the date for times given without one.
     pub(super) fn new(flags: Flags, now: Ts) -> Result<Self, Error> {
         Ok(Invocation {
             origin: Origin::new(&flags)?,
@@ -48,7 +47,7 @@ impl Invocation {
         })
     }
 
-    /// Returns the part of the request that decides about the range.
+    /// Returns the part of the request that determines the range.
     fn range_request(&self) -> Request {
         Request {
             tables: self.flags.tables(),
@@ -148,7 +147,7 @@ pub(super) fn positive(number: i64) -> Option<usize> {
     usize::try_from(number).ok().filter(|number| *number > 0)
 }
 
-/// Parses the size that `flag` has.
+/// Parses a size such as `512MiB` into bytes. `flag` names the flag in errors.
 pub(super) fn bytes(flag: &str, text: &str) -> Result<usize, Error> {
     let size: ByteSize =
         text.parse().map_err(|error| Error::Config(format!("-{flag}: {error}")))?;

@@ -1,10 +1,11 @@
 //! Turns the command line into the settings of one command.
 //!
-//! [`Flags`](crate::Flags) has what the user wrote. An `Invocation` has what all commands take from
-//! it: where to read (`origin`), which range and tables, and where to write (`output`). Each
-//! command adds its own flags to that.
+//! [`Flags`](crate::Flags) has what the user wrote. `invocation` extracts what all commands need:
+//! where to read (`origin`), which range and tables (`selection`), and where to write (`output`).
+//! `task` then calls the module of the command, such as `undo`, which adds the command's own flags.
 //!
-//! The flags that select changes become a [`binlog_recovery::Request`], as the console's pages do.
+//! The flags that select changes become a [`binlog_recovery::Request`]. The console uses the same
+//! type.
 
 mod backup;
 mod drill;

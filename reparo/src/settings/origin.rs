@@ -23,7 +23,7 @@ pub(super) struct Origin {
 enum Running {
     None,
     RegisteredPumps,
-    /// Addresses with commas between them.
+    /// Comma-separated addresses.
     Pumps(String),
     Tikv,
 }
@@ -116,7 +116,7 @@ impl Origin {
                      them",
                 );
             }
-            // This refuses a URL with credentials before anything shows it.
+            // Refuse a URL with credentials here, before a log line or a report can print it.
             Location::new(dir).map_err(|error| Error::Config(error.to_string()))?;
             return Ok(Source::Files { dir: dir.clone(), decoding: decoding()? });
         }

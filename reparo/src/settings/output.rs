@@ -150,7 +150,7 @@ impl Output {
         }
     }
 
-    /// Returns the database. None: the output is text.
+    /// Returns the database, or `None` for text output.
     pub(super) fn database(&self, env: Env) -> Result<Option<Destination>, Error> {
         Ok(match self.destination(env)? {
             DestinationSettings::Database(database) => Some(*database),
@@ -178,7 +178,8 @@ impl Output {
         }
     }
 
-    /// Returns the running database of `-live`. What `url` does not say comes from the destination.
+    /// Returns the running database of `-live`. Settings that `url` lacks, such as the user or TLS,
+    /// come from the destination.
     pub(super) fn live_server(&self, url: &str, env: Env) -> Result<MySqlDestination, Error> {
         let Some(live) = self.dest_db.at("live", url.trim())? else {
             return invalid("name the database to read: -live mysql://USER@HOST:PORT");
@@ -190,8 +191,8 @@ impl Output {
 }
 
 impl DestDb {
-    /// The same settings for the server of `url`, which is the value of `flag`. None: it is no URL
-    /// of a server.
+    /// Returns a copy with the host, port and user of `url`, or `None` if `url` has no server
+    /// scheme. `flag` names the flag in errors.
     fn at(&self, flag: &str, url: &str) -> Result<Option<Self>, Error> {
         let shown = binlog_cli::without_password(url);
         match ServerUrl::parse(url, MYSQL_PORT) {
@@ -247,7 +248,7 @@ impl DestDb {
     }
 }
 
-/// Returns the password in a variable. People also write its name in capitals.
+/// Reads a password from an environment variable. Also tries the variable's name in upper case.
 fn password_in(variable: &str, env: impl Fn(&str) -> Option<String>) -> Option<String> {
     env(variable).or_else(|| env(&variable.to_ascii_uppercase()))
 }

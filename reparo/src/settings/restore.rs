@@ -15,9 +15,9 @@ pub(super) fn settings(invocation: &Invocation, env: Env) -> Result<RestoreSetti
     let has_backup = !bounds.full_backup.as_os_str().is_empty();
     let start_flags = [
         flags.continue_last,
-        // A backup that has no TSO takes it from -after-tso.
+        // These count as one start, because -after-tso supplies the TSO if the backup has none.
         bounds.after_tso != 0 || has_backup,
-        // A start before the backup gives way to it. The bounds refuse a later one.
+        // A backup overrides an earlier -start. `Bounds::resolve` refuses a later -start.
         (bounds.start_tso != 0 || !bounds.start_datetime.trim().is_empty()) && !has_backup,
     ];
     if start_flags.into_iter().filter(|given| *given).count() > 1 {
@@ -60,7 +60,8 @@ pub(super) fn settings(invocation: &Invocation, env: Env) -> Result<RestoreSetti
     })
 }
 
-/// The settings of a restore that only the program has. The library's settings cannot gain fields.
+/// Options of a restore or an undo that are not in the library's settings, because new fields there
+/// would break the stable API.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RunOptions {
     /// Tables in doubt do not make the restore fail.

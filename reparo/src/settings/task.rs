@@ -122,8 +122,7 @@ impl Task {
         Ok((Self::from_flags(command, flags, env, now)?, options))
     }
 
-    /// Like [`Task::load`], for a program that has the flags as values. `window` gets no backups in
-    /// this way.
+    /// Like [`Task::load`], but takes parsed flags. For `window`, the list of backups stays empty.
     #[doc(hidden)]
     pub fn from_flags(
         command: Command,
@@ -131,7 +130,8 @@ impl Task {
         env: Env,
         now: Ts,
     ) -> Result<Self, Error> {
-        // A shared configuration file may set these for other commands.
+        // Ignore the output flags that this command does not accept. A shared configuration file
+        // may set them for other commands.
         for (flag, _) in command.program().refused_flags() {
             match flag {
                 "into" => flags.into.clear(),
@@ -145,7 +145,8 @@ impl Task {
             command,
             Command::Activity | Command::Check | Command::Actions | Command::Window
         ) {
-            // Here `-out` and `-format` are about the report, and `LogSettings` has them.
+            // For these commands, `-out` and `-format` apply to the report. `LogSettings` holds
+            // them.
             flags.out.clear();
             is_json_report = is_json(&std::mem::take(&mut flags.format))?;
         }
@@ -155,8 +156,8 @@ impl Task {
             Command::Restore | Command::RestoreWithBackup | Command::Plan => {
                 Self::restore(command, invocation, env)?
             }
-            // The key may come from the configuration file. To ignore it would read another range,
-            // in silence.
+            // `continue` may come from the configuration file. Refuse it, because ignoring it would
+            // silently read another range than the user expects.
             _ if invocation.flags.continue_last => return Err(Error::RestoreOnlyFlag("-continue")),
             Command::Backup => Task::Backup(Box::new(backup::settings(invocation, env)?)),
             Command::Undo => Task::Undo(Box::new(undo::settings(invocation, env)?)),

@@ -41,7 +41,7 @@ pub(super) fn settings(invocation: &Invocation, env: Env) -> Result<UndoSettings
     let range = invocation.range_with_keys("undo")?;
     let mut request = invocation.request()?;
     request.undo = UndoRequest {
-        // The settings have no place for these. The function `options` reads them for the context.
+        // `UndoSettings` ignores these options. The function `options` parses them for the context.
         options: UndoOptions::default(),
         overwrite_conflicts: flags.overwrite,
         skip_conflicts: flags.leave_conflicts,
@@ -67,6 +67,7 @@ pub(super) fn settings(invocation: &Invocation, env: Env) -> Result<UndoSettings
     Ok(settings)
 }
 
+/// Parses and checks `-by-column`, `-with-dependents` and `-rate`.
 pub(super) fn options(flags: &Flags) -> Result<UndoOptions, Error> {
     let Ok(rate) = u32::try_from(flags.rate) else {
         return invalid(format!("-rate must be from 0 to {} rows a second", u32::MAX));

@@ -1,4 +1,4 @@
-//! Reads and refuses single values.
+//! Helpers that parse and validate the values of flags.
 
 use binlog_recovery::Error;
 use binlog_types::parse_zone;
@@ -17,8 +17,8 @@ pub(super) fn time_zone(name: &str) -> Result<TimeZone, Error> {
     }
 }
 
-/// Reads settings from what the command line, the environment and the file say. An error names the
-/// wrong key.
+/// Deserializes the merged values of the command line, the environment and the file. An error names
+/// the wrong key.
 pub(super) fn read<T: DeserializeOwned>(values: &toml::Value) -> Result<T, Error> {
     T::deserialize(values.clone()).map_err(|error| Error::Config(error.to_string()))
 }

@@ -39,8 +39,8 @@ impl WindowSettings {
 }
 
 impl Flags {
-    /// Reads the flags of `reparo window`, without its filters. Its `-full-backup` is a list, which
-    /// comes second.
+    /// Parses the flags of `reparo window`, and ignores table filters. Returns the paths of
+    /// `-full-backup` separately, because only this command accepts several.
     pub fn of_window(values: &Value) -> Result<(Self, Vec<PathBuf>), Error> {
         let mut values = values.as_table().cloned().unwrap_or_default();
         let backups = values.remove("full-backup").map(|paths| read(&paths)).transpose()?;
