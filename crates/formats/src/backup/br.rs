@@ -258,8 +258,11 @@ mod tests {
         );
         let raw = BackupMeta { is_raw_kv: true, ..meta.clone() };
         assert!(of(&raw.encode_to_vec()).unwrap_err().contains("raw keys"));
-        assert!(of(&BackupMeta { end_version: 0, ..meta.clone() }.encode_to_vec()).is_err());
-        assert!(of(b"\xff\xff\xff").is_err());
+        let without_tso = BackupMeta { end_version: 0, ..meta.clone() };
+        assert!(
+            of(&without_tso.encode_to_vec()).unwrap_err().contains("end_version 0 is not a TSO")
+        );
+        assert!(of(b"\xff\xff\xff").unwrap_err().contains("it is not a backupmeta"));
 
         // The second version: an index that leads to files, which may lead to others.
         let file = |name: &str| BackupFile { name: name.to_owned() };

@@ -152,6 +152,7 @@ mod tests {
 
         let error = plain(&stored[..stored.len() - 5]).unwrap_err();
         assert!(error.to_string().contains("it was cut off"), "{error}");
-        assert!(plain(&[ZSTD, b"no zstd at all"].concat()).is_err());
+        let error = plain(&[ZSTD, b"no zstd at all"].concat()).unwrap_err();
+        assert!(error.to_string().contains("Unsupported frame parameter"), "{error}");
     }
 }

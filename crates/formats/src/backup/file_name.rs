@@ -97,7 +97,7 @@ mod tests {
         ] {
             assert_eq!(parse(name), Ok(expected), "{name}");
         }
-        assert!(parse("shop.orders.0.sql.snappy").is_err());
+        assert!(parse("shop.orders.0.sql.snappy").unwrap_err().contains("Decompress it"));
     }
 
     #[test]

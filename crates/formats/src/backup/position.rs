@@ -174,8 +174,8 @@ mod tests {
                 .unwrap_err()
                 .contains("MySQL binlog")
         );
-        assert!(of("CREATE TABLE t (a INT);").is_err());
-        assert!(of("Pos: \n").is_err());
+        assert!(of("CREATE TABLE t (a INT);").unwrap_err().contains("it has no position"));
+        assert_eq!(of("Pos: \n").unwrap_err(), "Pos is not a number");
     }
 
     #[test]
@@ -194,7 +194,8 @@ mod tests {
     #[test]
     fn a_directory_may_contain_several_backups() {
         let dir = tempfile::tempdir().unwrap();
-        assert!(find_backups(dir.path()).is_err());
+        let error = find_backups(dir.path()).unwrap_err().to_string();
+        assert!(error.contains("it has neither `metadata`"), "{error}");
         let backups = ["a", "b"].map(|name| dir.path().join(name));
         for backup in &backups {
             fs::create_dir(backup).unwrap();

@@ -278,24 +278,24 @@ mod tests {
 
     use super::*;
 
-    /// Reads all rows, with a buffer of a few bytes.
-    fn rows(sql: &[u8]) -> Result<Vec<String>, String> {
-        for size in [1, 3, 1000] {
-            let source: Box<dyn Read + Send> = Box::new(io::Cursor::new(sql.to_vec()));
-            let mut reader =
-                SqlRows::new(BufReader::with_capacity(size, source), "t", DumpForm::default());
-            let mut rows = Vec::new();
-            loop {
-                match reader.next_row() {
-                    Ok(Some(row)) => rows.push(format!("{}{row}", reader.columns)),
-                    Ok(None) if size == 1000 => return Ok(rows),
-                    Ok(None) => break,
-                    Err(error) if size == 1000 => return Err(error.to_string()),
-                    Err(_) => break,
-                }
-            }
+    fn rows_with_buffer(sql: &[u8], size: usize) -> Result<Vec<String>, String> {
+        let source: Box<dyn Read + Send> = Box::new(io::Cursor::new(sql.to_vec()));
+        let mut reader =
+            SqlRows::new(BufReader::with_capacity(size, source), "t", DumpForm::default());
+        let mut rows = Vec::new();
+        while let Some(row) = reader.next_row().map_err(|error| error.to_string())? {
+            rows.push(format!("{}{row}", reader.columns));
         }
-        unreachable!("the last size returns")
+        Ok(rows)
+    }
+
+    /// Reads all rows, and checks that the result does not depend on the size of the buffer.
+    fn rows(sql: &[u8]) -> Result<Vec<String>, String> {
+        let result = rows_with_buffer(sql, 1000);
+        for size in [1, 3] {
+            assert_eq!(rows_with_buffer(sql, size), result, "a buffer of {size} bytes");
+        }
+        result
     }
 
     #[test]

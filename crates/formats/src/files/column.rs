@@ -177,7 +177,7 @@ mod tests {
         assert_eq!(utc("2019-01-01 08:00:00").unwrap(), "2019-01-01 00:00:00");
         assert_eq!(utc("2019-01-01 08:00:00.120").unwrap(), "2019-01-01 00:00:00.120");
         assert_eq!(utc("0000-00-00 00:00:00.0").unwrap(), "0000-00-00 00:00:00.0");
-        assert!(utc("x").is_err());
+        assert!(utc("x").unwrap_err().contains("four digit year"));
     }
 
     #[test]

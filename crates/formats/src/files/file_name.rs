@@ -94,7 +94,7 @@ mod tests {
             "binlog-1-2-x",
             "savepoint",
         ] {
-            assert!(read(bad).is_err(), "{bad}");
+            assert_eq!(read(bad), Err(InvalidFileName(bad.to_owned())));
         }
     }
 }

@@ -90,8 +90,15 @@ mod tests {
         let json = json.unwrap();
         assert_eq!(json["1.5"][1].as_f64(), Some(123_456_789.123_456_79));
         assert_eq!((&json["1.5"][0], &json["1.5"][2]), (&1.into(), &"2.5e3 \" 7.5".into()));
-        for bad in ["", "{", "1.2.3", "\"", "nul"] {
-            assert!(parse(bad).is_err(), "{bad}");
+        for (bad, reason) in [
+            ("", "EOF while parsing a value"),
+            ("{", "EOF while parsing an object"),
+            ("1.2.3", "trailing characters"),
+            ("\"", "EOF while parsing a string"),
+            ("nul", "EOF while parsing a value"),
+        ] {
+            let error = parse(bad).unwrap_err();
+            assert!(error.contains(reason), "{bad}: {error}");
         }
     }
 }

@@ -78,8 +78,14 @@ proptest! {
     /// not synced.
     #[test]
     fn every_event_is_in_the_files_once_whatever_a_crash_leaves(
-        events in prop::collection::vec((0u64..2, prop_oneof![9 => 0usize..300, 1 => Just(700_000)]), 1..30),
-        runs in prop::collection::vec((0usize..30, 0usize..30, any::<prop::sample::Index>(), any::<bool>()), 0..4),
+        events in prop::collection::vec(
+            (0u64..2, prop_oneof![9 => 0usize..300, 1 => Just(700_000)]),
+            1..30,
+        ),
+        runs in prop::collection::vec(
+            (0usize..30, 0usize..30, any::<prop::sample::Index>(), any::<bool>()),
+            0..4,
+        ),
         max_file_bytes in prop_oneof![Just(600), Just(u64::MAX)],
     ) {
         let dir = tempfile::tempdir().unwrap();
@@ -89,10 +95,13 @@ proptest! {
             text(commit_ts, id, bytes)
         }).collect();
         let mut checkpoint = CommitTs::ZERO;
-        let remaining = |checkpoint| events.iter().filter(move |event| event.commit_ts() > checkpoint);
+        let remaining =
+            |checkpoint| events.iter().filter(move |event| event.commit_ts() > checkpoint);
         for (sync_before, appends, damage_at, leaves_a_hole) in runs {
-            let mut writer = Writer::open(options(dir.path(), max_file_bytes), Some(checkpoint)).unwrap();
-            let last_file = || paths(dir.path()).pop().map(|path| (fs::read(&path).unwrap(), path)).unwrap();
+            let mut writer =
+                Writer::open(options(dir.path(), max_file_bytes), Some(checkpoint)).unwrap();
+            let last_file =
+                || paths(dir.path()).pop().map(|path| (fs::read(&path).unwrap(), path)).unwrap();
             let mut synced = last_file();
             for (number, event) in remaining(checkpoint).take(appends).enumerate() {
                 writer.append(event).unwrap();
@@ -108,17 +117,20 @@ proptest! {
             let (mut bytes, path) = last_file();
             let safe = if path == synced.1 { synced.0.len() } else { 0 };
             let at = safe + damage_at.index(bytes.len() - safe + 1);
-            match leaves_a_hole {
-                true => bytes.iter_mut().skip(at).take(40).for_each(|byte| *byte = 0),
-                false => bytes.truncate(at),
+            if leaves_a_hole {
+                bytes.iter_mut().skip(at).take(40).for_each(|byte| *byte = 0);
+            } else {
+                bytes.truncate(at);
             }
             fs::write(path, bytes).unwrap();
         }
-        let mut writer = Writer::open(options(dir.path(), max_file_bytes), Some(checkpoint)).unwrap();
+        let mut writer =
+            Writer::open(options(dir.path(), max_file_bytes), Some(checkpoint)).unwrap();
         remaining(checkpoint).for_each(|event| writer.append(event).unwrap());
         writer.sync(CommitTs::MAX).unwrap();
 
-        let ids: Vec<Value> = records(dir.path()).iter().flatten().map(|change| value(change, 0)).collect();
+        let ids: Vec<Value> =
+            records(dir.path()).iter().flatten().map(|change| value(change, 0)).collect();
         prop_assert_eq!(ids, (0..events.len() as i64).map(Value::Int).collect::<Vec<_>>());
         let commits = read(dir.path(), all()).0;
         prop_assert!(commits.is_sorted_by(|a, b| a < b), "{:?}", commits);
