@@ -25,7 +25,7 @@ pub mod internals;
 
 pub use error::Error;
 pub use histories::{HistoryEntry, RowHistories};
-pub use last_images::{LastImages, MAX_BYTES, OrderedImages, Step, TableImages};
+pub use last_images::{LastImages, MAX_TRANSACTION_BYTES, OrderedImages, Step, TableImages};
 pub use limits::MemoryLimits;
 pub use net_changes::{Image, NetChange, NetChangeBuilder, NetChanges, UnselectedChanges};
 pub use versions::{TableVersion, TableVersions, VersionId};

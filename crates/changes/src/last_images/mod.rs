@@ -25,7 +25,7 @@ use self::transaction_header::TransactionHeader;
 use crate::MemoryLimits;
 use crate::error::Error;
 
-pub use self::ordered_images::{MAX_BYTES, OrderedImages};
+pub use self::ordered_images::{MAX_TRANSACTION_BYTES, OrderedImages};
 pub use self::table_images::TableImages;
 
 /// Write all images to the destination when the temporary files exceed this multiple of the memory
@@ -117,11 +117,11 @@ impl LastImages {
             } else {
                 // This change cannot be collected. First flush the changes that must precede it.
                 steps.apply_transaction(self.take_keyless()?);
-                let id = change.table.table.id;
-                for images in
-                    self.take_tables(|images| !is_keyless && images.table().table.id == id)
-                {
-                    steps.write(images);
+                if !is_keyless {
+                    let id = change.table.table.id;
+                    for images in self.take_tables(|images| images.table().table.id == id) {
+                        steps.write(images);
+                    }
                 }
                 steps.apply(number, change);
             }
@@ -149,11 +149,13 @@ impl LastImages {
         };
         if !has_definition(&self.last_changed) {
             let newest = self.newest.get(&table.table.id).copied();
-            self.last_changed = newest.filter(has_definition).unwrap_or_else(|| {
+            if let Some(number) = newest.filter(has_definition) {
+                self.last_changed = number;
+            } else {
                 self.next_number += 1;
                 self.newest.insert(table.table.id, self.next_number);
-                self.next_number
-            });
+                self.last_changed = self.next_number;
+            }
         }
         self.tables.entry(self.last_changed).or_insert_with(|| TableImages::new(table, transaction))
     }
@@ -164,7 +166,8 @@ impl LastImages {
             Ok(()) => self.row_bytes = 0,
             Err(error) => {
                 self.cannot_spill = true;
-                if !std::mem::replace(&mut self.has_warned, true) {
+                if !self.has_warned {
+                    self.has_warned = true;
                     let directory = self.limits.temp_dir.display();
                     tracing::warn!(%error, %directory, "cannot write rows to temporary files; the \
                         restore goes on, but writes rows more often and takes longer (-temp-dir \
@@ -214,22 +217,25 @@ impl LastImages {
         let images: Vec<TableImages> =
             taken.iter().filter_map(|number| self.tables.remove(number)).collect();
         self.row_bytes -= images.iter().map(|images| images.row_bytes).sum::<usize>();
-        self.cannot_spill &= !self.tables.is_empty();
+        if self.tables.is_empty() {
+            // The temporary files are about to be freed, so spilling may work again.
+            self.cannot_spill = false;
+        }
         images
     }
 
     /// Takes the images of tables whose changes are mostly inserts. Waiting for more changes to
     /// these rows saves little, and writing them now overlaps with reading.
     pub fn take_inserted_rows(&mut self) -> Vec<TableImages> {
-        let is_inserted =
+        let is_insert_heavy =
             |images: &TableImages| is_mostly_inserted(images.insert_count, images.change_count());
-        if !self.tables.values().any(is_inserted) {
+        if !self.tables.values().any(is_insert_heavy) {
             return Vec::new();
         }
         let ids: Vec<TableId> = self
             .tables
             .values()
-            .filter(|images| is_inserted(images))
+            .filter(|images| is_insert_heavy(images))
             .map(|images| images.table().table.id)
             .collect();
         // Earlier images of the same table must be written first.

@@ -14,9 +14,9 @@ use crate::runs::{Merge, damaged};
 
 /// The maximum number of rows in a transaction for the sink. It is large enough to fill the sink's
 /// statements on all connections.
-const MAX_ROWS: usize = 32_768;
+const MAX_TRANSACTION_ROWS: usize = 32_768;
 /// A transaction for the sink ends once its rows reach this size.
-pub const MAX_BYTES: usize = 8 << 20;
+pub const MAX_TRANSACTION_BYTES: usize = 8 << 20;
 
 const IS_NEW: u8 = 1;
 const IS_DELETED: u8 = 2;
@@ -39,9 +39,16 @@ impl StoredImage {
     }
 }
 
-/// Returns the last image of the next deleted row if `is_deleted`, otherwise of the next row that
-/// still exists.
-fn next_merged(merge: &mut Merge, is_deleted: bool) -> io::Result<Option<StoredImage>> {
+/// The rows that one pass over the runs returns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Pass {
+    DeletedRows,
+    ExistingRows,
+}
+
+/// Returns the last image of the next row that belongs to `pass`.
+fn next_merged(merge: &mut Merge, pass: Pass) -> io::Result<Option<StoredImage>> {
+    let is_deleted = pass == Pass::DeletedRows;
     // A row may have an entry in each run. The oldest entry says whether the row is new, and the
     // newest has its values.
     let mut first_tag = None;
@@ -52,7 +59,9 @@ fn next_merged(merge: &mut Merge, is_deleted: bool) -> io::Result<Option<StoredI
         if let Some(row) = entry.value {
             return Ok(Some(StoredImage { is_new, is_deleted, row: row.into() }));
         }
-        first_tag = first_tag.filter(|_| !entry.is_last);
+        if entry.is_last {
+            first_tag = None;
+        }
     }
     Ok(None)
 }
@@ -78,27 +87,27 @@ pub(super) enum ImageSource {
     Files {
         runs: Vec<Span>,
         merge: Option<Merge>,
-        only_deletes: bool,
+        pass: Pass,
     },
 }
 
 impl ImageSource {
     fn next_image(&mut self) -> io::Result<Option<StoredImage>> {
-        let (runs, merge, only_deletes) = match self {
+        let (runs, merge, pass) = match self {
             ImageSource::Memory(images) => return Ok(images.next().map(|(_, image)| image)),
-            ImageSource::Files { runs, merge, only_deletes } => (runs, merge, only_deletes),
+            ImageSource::Files { runs, merge, pass } => (runs, merge, pass),
         };
         loop {
             let open_merge = match merge {
                 Some(open_merge) => open_merge,
                 None => merge.insert(Merge::open(runs)?),
             };
-            let image = next_merged(open_merge, *only_deletes)?;
-            if image.is_some() || !*only_deletes {
+            let image = next_merged(open_merge, *pass)?;
+            if image.is_some() || *pass == Pass::ExistingRows {
                 return Ok(image);
             }
             *merge = None;
-            *only_deletes = false;
+            *pass = Pass::ExistingRows;
         }
     }
 }
@@ -109,7 +118,7 @@ impl OrderedImages {
     pub fn next_transaction(&mut self) -> io::Result<Option<(Transaction, usize)>> {
         let mut changes = Vec::new();
         let mut bytes = 0;
-        while changes.len() < MAX_ROWS && bytes < MAX_BYTES {
+        while changes.len() < MAX_TRANSACTION_ROWS && bytes < MAX_TRANSACTION_BYTES {
             let Some(StoredImage { is_new, is_deleted, row }) = self.source.next_image()? else {
                 break;
             };

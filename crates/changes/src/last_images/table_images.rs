@@ -8,7 +8,7 @@ use std::sync::Arc;
 use binlog_catalog::{ChangeKind, Row, TableRef};
 use binlog_disk::{Span, Spool};
 
-use super::ordered_images::{ImageSource, OrderedImages, StoredImage};
+use super::ordered_images::{ImageSource, OrderedImages, Pass, StoredImage};
 use super::transaction_header::TransactionHeader;
 use crate::TableVersion;
 use crate::codec::put_row;
@@ -17,7 +17,7 @@ use crate::runs::write_run;
 /// The memory that a row takes in addition to its key and its image.
 const ENTRY_BYTES: usize = 112;
 /// The largest capacity at which the row buffer is kept for reuse.
-const MAX_KEPT_BYTES: usize = 1 << 20;
+const MAX_BUFFER_BYTES: usize = 1 << 20;
 
 /// Whether `known` and `table` have the same id, name, columns and indexes. If so, points `known`
 /// at the `Arc` of `table`. The following changes share that `Arc`, so a pointer comparison is
@@ -36,12 +36,20 @@ pub(super) fn has_same_definition(known: &mut TableRef, table: &TableRef) -> boo
     is_same
 }
 
+/// What a change does to the row with a given key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Operation {
+    Insert,
+    Update,
+    Delete,
+}
+
 /// The last image of each changed row of one table, by key.
 #[derive(Debug)]
 pub struct TableImages {
     version: TableVersion,
     /// The indexes of the writable columns. A complete row has a value for each.
-    written_columns: Vec<usize>,
+    writable_columns: Vec<usize>,
     images: HashMap<Box<[u8]>, StoredImage>,
     /// The memory that `images` take.
     pub row_bytes: usize,
@@ -55,8 +63,8 @@ pub struct TableImages {
     /// change.
     last_transaction: TransactionHeader,
     /// Reusable buffers for encoding a key and a row.
-    key: Vec<u8>,
-    row: Vec<u8>,
+    key_buffer: Vec<u8>,
+    row_buffer: Vec<u8>,
 }
 
 impl TableImages {
@@ -65,7 +73,7 @@ impl TableImages {
         let columns = table.table.columns.iter().enumerate();
         TableImages {
             version: TableVersion::new(table),
-            written_columns: columns
+            writable_columns: columns
                 .filter(|(_, c)| c.is_writable())
                 .map(|(index, _)| index)
                 .collect(),
@@ -77,8 +85,8 @@ impl TableImages {
             insert_count: 0,
             has_deletes: false,
             last_transaction: transaction,
-            key: Vec::new(),
-            row: Vec::new(),
+            key_buffer: Vec::new(),
+            row_buffer: Vec::new(),
         }
     }
 
@@ -105,7 +113,7 @@ impl TableImages {
     /// only in the destination.
     pub fn is_complete(&self, kind: &ChangeKind) -> bool {
         let has_all = |row: &Row| {
-            self.written_columns.iter().all(|index| matches!(row.get(*index), Some(Some(_))))
+            self.writable_columns.iter().all(|index| matches!(row.get(*index), Some(Some(_))))
         };
         match kind {
             ChangeKind::Insert(row) => has_all(row),
@@ -124,43 +132,47 @@ impl TableImages {
         match kind {
             ChangeKind::Insert(row) => {
                 self.insert_count += 1;
-                self.set_image(row, true, false);
+                self.set_image(row, Operation::Insert);
             }
-            ChangeKind::Delete(row) => self.set_image(row, false, true),
+            ChangeKind::Delete(row) => self.set_image(row, Operation::Delete),
             ChangeKind::Update { before, after } => {
-                let key_changed = !self.version.is_same_row(before, after);
-                if key_changed {
-                    self.set_image(before, false, true);
+                if self.version.is_same_row(before, after) {
+                    self.set_image(after, Operation::Update);
+                } else {
+                    self.set_image(before, Operation::Delete);
+                    self.set_image(after, Operation::Insert);
                 }
-                self.set_image(after, key_changed, false);
             }
         }
     }
 
-    fn set_image(&mut self, row: &Row, is_new: bool, is_deleted: bool) {
-        self.key.clear();
-        self.version.put_identity(&mut self.key, row);
-        self.row.clear();
-        put_row(&mut self.row, row);
+    fn set_image(&mut self, row: &Row, operation: Operation) {
+        let is_new = operation == Operation::Insert;
+        let is_deleted = operation == Operation::Delete;
+        self.key_buffer.clear();
+        self.version.put_identity(&mut self.key_buffer, row);
+        self.row_buffer.clear();
+        put_row(&mut self.row_buffer, row);
         self.has_deletes |= is_deleted;
-        match self.images.get_mut(self.key.as_slice()) {
+        match self.images.get_mut(self.key_buffer.as_slice()) {
             Some(image) => {
                 image.is_deleted = is_deleted;
-                if image.row.len() == self.row.len() {
-                    image.row.copy_from_slice(&self.row);
+                if image.row.len() == self.row_buffer.len() {
+                    image.row.copy_from_slice(&self.row_buffer);
                 } else {
-                    self.row_bytes = self.row_bytes + self.row.len() - image.row.len();
-                    image.row = self.row.as_slice().into();
+                    self.row_bytes = self.row_bytes + self.row_buffer.len() - image.row.len();
+                    image.row = self.row_buffer.as_slice().into();
                 }
             }
             None => {
-                self.row_bytes += ENTRY_BYTES + self.key.len() + self.row.len();
-                let image = StoredImage { is_new, is_deleted, row: self.row.as_slice().into() };
-                self.images.insert(self.key.as_slice().into(), image);
+                self.row_bytes += ENTRY_BYTES + self.key_buffer.len() + self.row_buffer.len();
+                let image =
+                    StoredImage { is_new, is_deleted, row: self.row_buffer.as_slice().into() };
+                self.images.insert(self.key_buffer.as_slice().into(), image);
             }
         }
-        if self.row.capacity() > MAX_KEPT_BYTES {
-            self.row = Vec::new();
+        if self.row_buffer.capacity() > MAX_BUFFER_BYTES {
+            self.row_buffer = Vec::new();
         }
     }
 
@@ -185,20 +197,22 @@ impl TableImages {
         }
         let table = self.version.table;
         let transaction = self.last_transaction;
-        let from_files = (!self.runs.is_empty()).then(|| ImageSource::Files {
-            runs: self.runs,
-            merge: None,
-            only_deletes: self.has_deletes,
-        });
-        let from_memory = (!self.images.is_empty()).then(|| {
+        let mut sources = Vec::new();
+        if !self.runs.is_empty() {
+            let pass = if self.has_deletes { Pass::DeletedRows } else { Pass::ExistingRows };
+            sources.push(ImageSource::Files { runs: self.runs, merge: None, pass });
+        }
+        if !self.images.is_empty() {
             let mut images: Vec<(Box<[u8]>, StoredImage)> = self.images.into_iter().collect();
             images.sort_unstable_by(|(a_key, a), (b_key, b)| {
                 (!a.is_deleted, a_key).cmp(&(!b.is_deleted, b_key))
             });
-            ImageSource::Memory(images.into_iter())
-        });
-        let sources = from_files.into_iter().chain(from_memory);
-        sources.map(|source| OrderedImages { table: table.clone(), transaction, source }).collect()
+            sources.push(ImageSource::Memory(images.into_iter()));
+        }
+        sources
+            .into_iter()
+            .map(|source| OrderedImages { table: table.clone(), transaction, source })
+            .collect()
     }
 }
 

@@ -114,7 +114,8 @@ impl NetChangeBuilder {
             row.map(|row| Image { version: version_id, row: codec::copy_row(row) })
         };
         // Only the first selected change needs the image before it.
-        let before = before.filter(|_| earlier.as_ref().is_none_or(|net| net.selected_count == 0));
+        let needs_before = earlier.as_ref().is_none_or(|net| net.selected_count == 0);
+        let before = if needs_before { before } else { None };
         let change =
             NetChange::new(image(before), image(after), added_copies, commit_ts, is_selected);
         match earlier {
@@ -195,15 +196,15 @@ impl NetChanges {
         mut each: impl FnMut(&TableVersions, &NetChange) -> Result<(), E>,
     ) -> Result<(), E> {
         let versions = &self.versions;
-        let mut each_row = |rows: &NetChangeMap| -> Result<(), E> {
+        let mut visit_sorted = |rows: &NetChangeMap| -> Result<(), E> {
             let mut sorted: Vec<(&Box<[u8]>, &NetChange)> =
                 rows.iter().filter(|(_, net)| net.selected_count > 0).collect();
             sorted.sort_unstable_by_key(|(key, net)| (Reverse(net.last_commit_ts), *key));
             sorted.into_iter().try_for_each(|(_, net)| each(versions, net))
         };
         match &self.temporary_files {
-            None => each_row(&self.rows),
-            Some(files) => files.read(self.max_bytes, each_row),
+            None => visit_sorted(&self.rows),
+            Some(files) => files.read(self.max_bytes, visit_sorted),
         }
     }
 

@@ -95,10 +95,12 @@ impl NetChange {
             net.first_commit_ts = commit_ts;
             net.last_commit_ts = commit_ts;
         } else {
-            let first_commit_ts = commit_ts;
-            let last_commit_ts = commit_ts;
-            net.earlier_unselected =
-                UnselectedChanges { count: 1, copies, first_commit_ts, last_commit_ts };
+            net.earlier_unselected = UnselectedChanges {
+                count: 1,
+                copies,
+                first_commit_ts: commit_ts,
+                last_commit_ts: commit_ts,
+            };
         }
         net
     }

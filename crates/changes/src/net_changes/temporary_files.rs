@@ -87,7 +87,11 @@ fn next_row(merge: &mut Merge) -> io::Result<Option<(u8, Vec<u8>, NetChange)>> {
     let mut net = NetChange::default();
     while let Some(entry) = merge.next(|_, _| true)? {
         let mut value = Bytes::from(entry.value.unwrap_or_default());
-        net.append(take_net_change(&mut value).filter(|_| value.is_empty()).ok_or_else(damaged)?);
+        let later = take_net_change(&mut value).ok_or_else(damaged)?;
+        if !value.is_empty() {
+            return Err(damaged());
+        }
+        net.append(later);
         if entry.is_last {
             let (group, key) = entry.key.split_first().ok_or_else(damaged)?;
             return Ok(Some((*group, key.into(), net)));
