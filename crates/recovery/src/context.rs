@@ -21,7 +21,7 @@ pub struct Context {
     pub masks: Masks,
     stop: CancellationToken,
     /// Fires when the task first waits for `stop`. From then on, the task can stop cleanly.
-    is_watching: CancellationToken,
+    ready_to_stop: CancellationToken,
 }
 
 impl Context {
@@ -41,7 +41,7 @@ impl Context {
         task: impl Future<Output = T>,
     ) -> impl Future<Output = T> {
         let shutdown = async {
-            self.is_watching.cancelled().await;
+            self.ready_to_stop.cancelled().await;
             shutdown.await;
         };
         // Box the task's large future, so that it does not inflate the future of each caller.
@@ -57,7 +57,7 @@ impl Context {
 
     /// Resolves when the task should stop.
     pub(crate) async fn stopped(&self) {
-        self.is_watching.cancel();
+        self.ready_to_stop.cancel();
         self.stop.cancelled().await;
     }
 }

@@ -43,8 +43,7 @@ pub use advice::flashback::announce_flashback;
 pub use advice::loss::Loss;
 pub use advice::shell::{Subcommand, Target, shell_command};
 pub use binlog_changes::MemoryLimits;
-pub use bookkeeping::action_log::ActionLog;
-pub use bookkeeping::action_log::{ActionsSettings, actions};
+pub use bookkeeping::action_log::{ActionLog, ActionOutcome, ActionsSettings, actions};
 pub use commands::activity::interval::{end_of_interval, parse_interval, start_of_interval};
 pub use commands::activity::{
     Activity, ActivitySettings, DdlSummary, TransactionSummary, activity, deletes_rows,

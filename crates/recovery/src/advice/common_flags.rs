@@ -88,10 +88,11 @@ pub fn source_arguments(range: &RangeSettings) -> Vec<String> {
         Source::Pumps { running, stores } => {
             if *running == RunningPumps::Registered {
                 let hosts: Vec<String> = cluster.pd_urls.iter().map(without_scheme).collect();
-                flags.push(match hosts.is_empty() {
-                    true => ("from", path_text(&cluster.cluster_dir)),
-                    false => ("from", format!("pd://{}", hosts.join(","))),
-                });
+                if hosts.is_empty() {
+                    flags.push(("from", path_text(&cluster.cluster_dir)));
+                } else {
+                    flags.push(("from", format!("pd://{}", hosts.join(","))));
+                }
             }
             flags.extend(stores.iter().map(|dir| ("from", path_text(dir))));
         }

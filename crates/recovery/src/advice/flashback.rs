@@ -20,7 +20,7 @@ const NEW_NAME_SUFFIX: &str = "_recovered";
 /// Logs the statements that recover the rows as of `moment`, if TiDB still has those versions.
 pub async fn announce_flashback(range: &RangeSettings, moment: Option<CommitTs>) {
     let Some(moment) = moment.filter(|moment| moment.raw() > 0) else { return };
-    if oldest_version(range).await.is_none_or(|oldest| oldest > moment.ts()) {
+    if gc_safe_point(range).await.is_none_or(|safe_point| safe_point > moment.ts()) {
         return;
     }
     let is_literal = |name: &&String| !name.contains(['*', '?', '~']);
@@ -46,15 +46,15 @@ pub async fn advice_for_losses(range: &RangeSettings, losses: &[Loss]) -> Vec<St
     if losses.is_empty() {
         return Vec::new();
     }
-    let Some(oldest) = oldest_version(range).await else { return Vec::new() };
+    let Some(safe_point) = gc_safe_point(range).await else { return Vec::new() };
     let mut lines = Vec::new();
     for Loss { table, cause, commit_ts } in
-        losses.iter().filter(|loss| loss.commit_ts.ts() > oldest)
+        losses.iter().filter(|loss| loss.commit_ts.ts() > safe_point)
     {
         let began =
             tokio::time::timeout(PD_TIMEOUT, Box::pin(start_of_drop(range, table, *commit_ts)))
                 .await;
-        lines.push(recovery(table, cause, began.ok().flatten().unwrap_or(*commit_ts)));
+        lines.push(recovery_advice(table, cause, began.ok().flatten().unwrap_or(*commit_ts)));
     }
     lines.dedup();
     lines
@@ -93,7 +93,7 @@ async fn start_of_drop(
 }
 
 /// Returns TiKV's GC safe point, or `None` if no PD is configured or PD does not answer.
-async fn oldest_version(range: &RangeSettings) -> Option<Ts> {
+async fn gc_safe_point(range: &RangeSettings) -> Option<Ts> {
     if range.cluster.pd_urls.is_empty() {
         return None;
     }
@@ -102,7 +102,7 @@ async fn oldest_version(range: &RangeSettings) -> Option<Ts> {
 }
 
 /// Returns a line with the statement that recovers `table` as it was before `commit_ts`.
-fn recovery(table: &str, cause: &str, commit_ts: CommitTs) -> String {
+fn recovery_advice(table: &str, cause: &str, commit_ts: CommitTs) -> String {
     match cause {
         "was dropped" | "was truncated" => {
             format!("TiDB still has {table} as it was before that: {}", table_statement(table))
@@ -130,9 +130,9 @@ pub(crate) fn full_name(database: &str, table: &str) -> String {
 /// Splits a [`full_name`] into the database and the table.
 fn split_name(name: &str) -> (String, &str) {
     let is_quoted = name.starts_with('`');
-    let is_outside =
+    let is_outside_quotes =
         |(at, _): &(usize, &str)| !is_quoted || name[..*at].matches('`').count().is_multiple_of(2);
-    let Some((dot, _)) = name.match_indices('.').find(is_outside) else {
+    let Some((dot, _)) = name.match_indices('.').find(is_outside_quotes) else {
         return ("DB".to_owned(), name);
     };
     let database = &name[..dot];

@@ -14,6 +14,17 @@ use crate::error::undo::UndoError;
 /// The timeout for writing one entry.
 const LOG_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// What a successful command has changed, for its entry in the log.
+#[derive(Clone, Copy, Debug)]
+pub struct ActionOutcome {
+    /// The restored or undone range.
+    pub range: Range,
+    /// The number of changed rows.
+    pub rows: u64,
+    /// A remark on the result. May be empty.
+    pub detail: &'static str,
+}
+
 /// Logs the command that this process runs. A command that is refused before it changes anything
 /// leaves no entry.
 #[derive(Debug)]
@@ -37,9 +48,10 @@ impl ActionLog {
 
     /// Logs that the command starts changing the database. A failed write is only a warning.
     pub(crate) async fn begin(&mut self, range: Range) {
-        let Some(database) = self.database.as_ref().filter(|_| self.action.is_none()) else {
+        let Some(database) = &self.database else { return };
+        if self.action.is_some() {
             return;
-        };
+        }
         let mut action = new_action_entry(self.now());
         action.set_range(range);
         if let Err(why) = write(database, &action).await {
@@ -51,21 +63,19 @@ impl ActionLog {
         self.action = Some(action);
     }
 
-    /// Logs the command's outcome. On success, `changes` holds the restored or undone range, the
-    /// row count, and a remark.
+    /// Logs the command's outcome, or its error.
     ///
     /// # Errors
     /// The reason why the write failed. The command's own result is not affected.
     pub async fn end(
         mut self,
-        changes: Result<(Range, u64, &str), &anyhow::Error>,
+        outcome: Result<ActionOutcome, &anyhow::Error>,
     ) -> Result<(), String> {
         let now = self.now();
-        let (Some(database), Some(mut action)) = (&self.database, self.action.take()) else {
-            return Ok(());
-        };
-        match changes {
-            Ok((range, rows, detail)) => {
+        let Some(database) = &self.database else { return Ok(()) };
+        let Some(mut action) = self.action.take() else { return Ok(()) };
+        match outcome {
+            Ok(ActionOutcome { range, rows, detail }) => {
                 action.set_range(range);
                 action.rows = Some(rows);
                 action.end(now, ActionResult::Done, detail);
@@ -171,7 +181,10 @@ mod tests {
             let database = Some(&settings.database);
             assert_eq!(actions(&settings).await.unwrap(), []);
             // This command is refused.
-            ActionLog::new(database).end(Ok((range, 0, ""))).await.unwrap();
+            ActionLog::new(database)
+                .end(Ok(ActionOutcome { range, rows: 0, detail: "" }))
+                .await
+                .unwrap();
             assert_eq!(actions(&settings).await.unwrap(), []);
             let mut log = ActionLog::new(database);
             log.begin(range).await;
@@ -203,7 +216,7 @@ mod tests {
         let mut log = ActionLog::new(Some(&destination(silent.local_addr().unwrap().port())));
         let range = Range { after: CommitTs::new(5), through: CommitTs::new(9) };
         log.begin(range).await;
-        let why = log.end(Ok((range, 0, ""))).await.unwrap_err();
+        let why = log.end(Ok(ActionOutcome { range, rows: 0, detail: "" })).await.unwrap_err();
         assert!(why.contains("does not answer"), "{why}");
     }
 }

@@ -90,9 +90,8 @@ async fn write_backup(
     }
     let position = reader.position();
     let tables = SourceTable::read_all(&mut reader, &settings.range.tables).await?;
-    let (expected_rows, expected_bytes) = tables
-        .iter()
-        .fold((0, 0), |(rows, bytes), table| (rows + table.size.rows, bytes + table.size.bytes));
+    let expected_rows: u64 = tables.iter().map(|table| table.size.rows).sum();
+    let expected_bytes: u64 = tables.iter().map(|table| table.size.bytes).sum();
     if tables.is_empty() {
         return Err(Error::NoSuchTable { tables: settings.tables_text.clone() });
     }

@@ -134,7 +134,10 @@ impl FollowedKey {
 
     /// Returns a warning if the given key did not fit some of the changed tables.
     fn warning(&self) -> Option<String> {
-        let changes = Some(self.changes_without_key).filter(|changes| *changes > 0)?;
+        let changes = self.changes_without_key;
+        if changes == 0 {
+            return None;
+        }
         Some(if self.column_names.is_empty() {
             format!(
                 "-key has {} value(s), but {changes} changes are in tables without a key of as \
@@ -357,7 +360,10 @@ impl Search {
             self.summary.bytes.read += bytes.read;
             self.summary.bytes.skipped += bytes.skipped;
             self.gaps.extend_from_slice(reader.gaps());
-            let Some(record) = restart_after.filter(|_| wants_more) else { return Ok(()) };
+            if !wants_more {
+                return Ok(());
+            }
+            let Some(record) = restart_after else { return Ok(()) };
             handled_through = Some(record);
             part = Range { after: CommitTs::from(record.commit_ts.ts().prev()), ..part };
         }

@@ -87,7 +87,7 @@ impl Masks {
         masks.filter_map(|mask| {
             let has_column =
                 table.table.columns.iter().any(|column| mask.column.matches(&column.name));
-            mask.column_name.as_deref().filter(|_| !has_column)
+            if has_column { None } else { mask.column_name.as_deref() }
         })
     }
 
@@ -105,12 +105,10 @@ impl Masks {
             last_table = Some(table);
             for column in self.unknown_columns(table) {
                 let name = format!("{}.{}.{column}", table.schema, table.table.name);
-                if self
-                    .warned_columns
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .insert(name.clone())
-                {
+                let mut warned = self.warned_columns.lock().unwrap_or_else(PoisonError::into_inner);
+                let is_new = warned.insert(name.clone());
+                drop(warned);
+                if is_new {
                     tracing::warn!("-mask {name} hides nothing: the table has no such column");
                 }
             }

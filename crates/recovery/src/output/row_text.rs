@@ -39,13 +39,12 @@ pub(crate) fn change_text(change: &RowChange, masks: &Masks) -> String {
 
 /// Lists the values of an inserted or deleted row, or the columns that an update changes.
 pub(crate) fn values_text(change: &RowChange, masks: &Masks) -> String {
-    let value_text = |column: &Column, value: &Value| match masks.hides(
-        Some(&change.table.schema),
-        &change.table.table.name,
-        &column.name,
-    ) {
-        true => HIDDEN_VALUE.to_owned(),
-        false => value_text(column, value),
+    let value_text = |column: &Column, value: &Value| {
+        if masks.hides(Some(&change.table.schema), &change.table.table.name, &column.name) {
+            HIDDEN_VALUE.to_owned()
+        } else {
+            value_text(column, value)
+        }
     };
     let columns = change.table.table.columns.iter().enumerate();
     let values: Vec<String> = match &change.kind {

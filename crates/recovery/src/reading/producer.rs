@@ -20,10 +20,10 @@ pub(crate) struct Producer<Item, T> {
 impl<Item: Send + 'static, T: Send + 'static> Producer<Item, T> {
     /// Runs `produce` on a blocking thread, and passes it a callback that sends an item. `position`
     /// is only used in errors.
-    pub(crate) fn start(
-        position: CommitTs,
-        produce: impl FnOnce(&dyn Fn(Item) -> Result<(), Error>) -> Result<T, Error> + Send + 'static,
-    ) -> Self {
+    pub(crate) fn start<F>(position: CommitTs, produce: F) -> Self
+    where
+        F: FnOnce(&dyn Fn(Item) -> Result<(), Error>) -> Result<T, Error> + Send + 'static,
+    {
         let (sender, receiver) = mpsc::channel(MAX_WAITING_ITEMS);
         // A closed receiver means that the task has failed with an error of its own.
         let send = move |item| sender.blocking_send(item).map_err(|_| Error::ReceiverClosed);

@@ -34,7 +34,8 @@ pub(crate) struct ProgressBar {
 impl ProgressBar {
     /// Shows the bar, and starts to measure the time.
     pub(crate) fn new(range: Range, verb: &'static str) -> Self {
-        let shown = OBSERVER.try_with(|_| ()).is_err().then(|| Progress::start(0, BAR_LENGTH));
+        let has_observer = OBSERVER.try_with(|_| ()).is_ok();
+        let shown = if has_observer { None } else { Some(Progress::start(0, BAR_LENGTH)) };
         ProgressBar { shown, verb, range, start: range.after }
     }
 

@@ -48,7 +48,8 @@ pub(crate) async fn read_batches(
     loop {
         let batch = tokio::select! {
             () = context.stopped() => {
-                return Err(Error::Interrupted { position: reader.position(), through: range.through });
+                let position = reader.position();
+                return Err(Error::Interrupted { position, through: range.through });
             }
             batch = reader.next() => batch?,
         };
@@ -77,7 +78,7 @@ pub(crate) async fn read_batches(
 
 /// Adds the batch's tables in doubt to `doubts`, and updates the list for the batch's DDLs. A sink
 /// does this itself, so only commands without a sink call this.
-pub(crate) fn follow_batch(doubts: &Doubts, batch: &EventBatch) {
+pub(crate) fn track_doubts(doubts: &Doubts, batch: &EventBatch) {
     batch.remarks.doubts.iter().for_each(|doubt| doubts.add(doubt.clone()));
     for event in &batch.events {
         if let Event::Ddl(ddl) = event {

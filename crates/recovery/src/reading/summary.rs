@@ -71,7 +71,7 @@ impl Summary {
     }
 
     /// Sets `earlier_gaps` to the gaps saved in the destination, excluding this restore's own gaps.
-    pub(crate) fn add_earlier_gaps(&mut self, saved_gaps: Vec<String>) {
+    pub(crate) fn set_earlier_gaps(&mut self, saved_gaps: Vec<String>) {
         let own_gaps: Vec<String> =
             self.gaps.iter().map(|gap| without_backslashes(&gap.to_string())).collect();
         self.earlier_gaps = saved_gaps.into_iter().filter(|gap| !own_gaps.contains(gap)).collect();

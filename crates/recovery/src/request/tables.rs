@@ -92,15 +92,14 @@ fn without_backticks(text: &str) -> String {
     if !text.contains('`') || text.starts_with('~') {
         return text.to_owned();
     }
-    let literal = |(at, name): (usize, String)| {
+    let literal = |(index, name): (usize, String)| {
         let is_quoted = text.contains(&backtick(&name));
-        if is_quoted
-            && (name.contains(['*', '?']) || name.starts_with('~') || at == 0 && name.contains('.'))
-        {
-            format!(
-                "~^{}$",
-                name.chars().map(|c| format!("\\x{{{:x}}}", u32::from(c))).collect::<String>()
-            )
+        let looks_like_pattern = name.contains(['*', '?']) || name.starts_with('~');
+        let is_database_with_dot = index == 0 && name.contains('.');
+        if is_quoted && (looks_like_pattern || is_database_with_dot) {
+            let escaped: String =
+                name.chars().map(|c| format!("\\x{{{:x}}}", u32::from(c))).collect();
+            format!("~^{escaped}$")
         } else {
             name
         }

@@ -66,8 +66,10 @@ pub(crate) fn write(
     common: &CommonFlags,
 ) -> fmt::Result {
     let (earlier, shown) = accidents.split_at(accidents.len().saturating_sub(MAX_ACCIDENTS));
+    if shown.is_empty() {
+        return Ok(());
+    }
     match earlier.len() {
-        _ if shown.is_empty() => return Ok(()),
         0 => writeln!(f, "possible accidents:")?,
         count => writeln!(f, "possible accidents (-format json has {count} earlier ones):")?,
     }
@@ -88,7 +90,7 @@ pub(crate) fn write(
         // The commands for DROP and TRUNCATE are printed later, at the end of the report.
         let has_command =
             *undone != Undone::Yes && (kind.can_be_undone() || *kind == AccidentKind::DropColumn);
-        if let Some(command) = suggestions::for_accident(common, accident).filter(|_| has_command) {
+        if has_command && let Some(command) = suggestions::for_accident(common, accident) {
             writeln!(f, "    {command}")?;
         }
     }

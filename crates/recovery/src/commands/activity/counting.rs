@@ -111,7 +111,7 @@ impl Activity {
                 &mut self.longest_transactions,
                 self.top,
                 &summary,
-                TransactionSummary::millis,
+                TransactionSummary::duration_millis,
             );
         }
     }

@@ -11,7 +11,7 @@ use jiff::{SignedDuration, Timestamp};
 use crate::error::Error;
 
 const DAY_SECONDS: u64 = 86_400;
-const QUARTER_SECONDS: u64 = 900;
+const QUARTER_HOUR_SECONDS: u64 = 900;
 const FIRST_DATE: Date = date(1970, 1, 1);
 
 /// Returns the start of the interval that contains `millis`. Times are in milliseconds since 1970.
@@ -24,7 +24,7 @@ pub fn start_of_interval(millis: u64, length: Duration) -> u64 {
 /// intervals.
 pub(crate) fn counted_interval(length: Duration) -> Duration {
     let mut divisor = length.as_secs();
-    let mut remainder = QUARTER_SECONDS;
+    let mut remainder = QUARTER_HOUR_SECONDS;
     while remainder > 0 {
         (divisor, remainder) = (remainder, divisor % remainder);
     }
@@ -40,7 +40,7 @@ pub fn end_of_interval(start: u64, length: Duration) -> u64 {
 fn start_in_zone(millis: u64, length: Duration, zone: &TimeZone) -> u64 {
     let length_millis = length.as_millis() as u64;
     let Some(moment) = moment(millis) else { return millis / length_millis * length_millis };
-    if let Some(days) = days(length) {
+    if let Some(days) = whole_days(length) {
         let date = moment.to_zoned(zone.clone()).date();
         let days_since_first = date.duration_since(FIRST_DATE).as_hours() / 24;
         return midnight(date, -days_since_first.rem_euclid(days), zone).unwrap_or(millis);
@@ -51,7 +51,7 @@ fn start_in_zone(millis: u64, length: Duration, zone: &TimeZone) -> u64 {
 }
 
 fn end_in_zone(start: u64, length: Duration, zone: &TimeZone) -> u64 {
-    let next_midnight = days(length).and_then(|days| {
+    let next_midnight = whole_days(length).and_then(|days| {
         let date = moment(start)?.to_zoned(zone.clone()).date();
         midnight(date, days, zone)
     });
@@ -63,7 +63,7 @@ fn moment(millis: u64) -> Option<Timestamp> {
 }
 
 /// The number of days, if the interval consists of whole days.
-fn days(length: Duration) -> Option<i64> {
+fn whole_days(length: Duration) -> Option<i64> {
     let seconds = length.as_secs();
     seconds.is_multiple_of(DAY_SECONDS).then_some((seconds / DAY_SECONDS) as i64)
 }

@@ -60,8 +60,11 @@ pub async fn activity(settings: &ActivitySettings, context: &Context) -> Result<
         let interval_millis = counted_interval(settings.interval).as_millis() as u64;
         // Pumps can count for us only without `-rename`, because they know only the original
         // database names.
-        let counting = Some(Counting { interval_millis, top: settings.top, ..Counting::default() });
-        let counting = counting.filter(|_| settings.range.renames.is_empty());
+        let counting = if settings.range.renames.is_empty() {
+            Some(Counting { interval_millis, top: settings.top, ..Counting::default() })
+        } else {
+            None
+        };
         let mut reader = range.open_selective_reader(range.range, Vec::new(), counting).await?;
         let mut detector = Detector::default();
         let each = |event: &Event| {

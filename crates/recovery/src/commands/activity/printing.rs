@@ -90,7 +90,7 @@ impl fmt::Display for Activity {
             let TransactionSummary { commit_ts, start_ts, rows, tables, .. } = transaction;
             let time = local_time(commit_ts.ts());
             let tables = tables.join(", ");
-            let seconds = transaction.millis() as f64 / 1000.0;
+            let seconds = transaction.duration_millis() as f64 / 1000.0;
             writeln!(
                 f,
                 "  {seconds:>8.3} s  {time}  commit_ts {commit_ts}  start_ts {start_ts}  {rows} \
@@ -127,8 +127,8 @@ impl Activity {
             let is_undone = |accident: &Accident| {
                 accident.record.commit_ts == *commit_ts && accident.undone == Undone::Yes
             };
-            if let Some(undo) = suggestions::undo(&self.common_flags, *commit_ts)
-                .filter(|_| !self.accidents.iter().any(is_undone))
+            if !self.accidents.iter().any(is_undone)
+                && let Some(undo) = suggestions::undo(&self.common_flags, *commit_ts)
             {
                 write!(
                     f,

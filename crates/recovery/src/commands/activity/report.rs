@@ -28,7 +28,7 @@ pub struct TransactionSummary {
 
 impl TransactionSummary {
     /// The time from start to commit.
-    pub(super) fn millis(&self) -> u64 {
+    pub(super) fn duration_millis(&self) -> u64 {
         self.commit_ts.ts().physical().saturating_sub(self.start_ts.ts().physical())
     }
 }

@@ -28,9 +28,10 @@ impl DrillMetrics {
     /// Replaces the file atomically, so that the collector never reads a partial file.
     pub(super) fn write(&self, path: &Path) -> io::Result<()> {
         // If this drill failed, carry over the time of the last success.
-        let last_success = match self.is_successful {
-            true => Some(seconds(self.ended_at)),
-            false => fs::read_to_string(path).ok().and_then(|text| read_last_success(&text)),
+        let last_success = if self.is_successful {
+            Some(unix_seconds(self.ended_at))
+        } else {
+            fs::read_to_string(path).ok().and_then(|text| read_last_success(&text))
         };
         binlog_disk::replace_shared_file(path, self.text(last_success).as_bytes())
     }
@@ -47,7 +48,7 @@ impl DrillMetrics {
             (
                 "reparo_drill_last_run_timestamp_seconds",
                 "When the last drill ended.",
-                Some(seconds(self.ended_at)),
+                Some(unix_seconds(self.ended_at)),
             ),
             (LAST_SUCCESS, "When the last successful drill ended.", last_success),
             (
@@ -63,7 +64,7 @@ impl DrillMetrics {
             (
                 "reparo_drill_restored_through_timestamp_seconds",
                 "The newest moment that the last drill restored.",
-                Some(seconds(self.restored_through)),
+                Some(unix_seconds(self.restored_through)),
             ),
         ] {
             if let Some(value) = value {
@@ -74,7 +75,7 @@ impl DrillMetrics {
     }
 }
 
-fn seconds(ts: Ts) -> f64 {
+fn unix_seconds(ts: Ts) -> f64 {
     ts.physical() as f64 / 1000.0
 }
 

@@ -105,8 +105,9 @@ pub async fn drill(
         let path = settings.metrics_path.display().to_string();
         let written =
             metrics.write(&settings.metrics_path).map_err(|source| Error::Output { path, source });
-        if let (Ok(_), Err(error)) = (&result, written) {
-            return Err(error);
+        // If the drill has failed, too, return the drill's error.
+        if result.is_ok() {
+            written?;
         }
     }
     result

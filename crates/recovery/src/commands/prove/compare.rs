@@ -54,7 +54,7 @@ pub(super) async fn compare(
     while let Some(chunk) = chunks.next().await {
         comparison.compare_rows(&chunk).await.map_err(Error::sink(position))?;
     }
-    let SentRows { tables, uncompared_rows, incomplete_tables, expected_totals } =
+    let TableFindings { tables, uncompared_rows, incomplete_tables, expected_totals } =
         chunks.finish().await?;
     for name in &absent_tables {
         comparison.check_existence(name, false).await.map_err(Error::sink(position))?;
@@ -82,7 +82,7 @@ pub(super) async fn compare(
 }
 
 /// What [`send_rows`] has learned about the tables, for the checks that follow the rows.
-struct SentRows {
+struct TableFindings {
     tables: FollowedTables,
     /// The number of rows that cannot be compared, by reason.
     uncompared_rows: BTreeMap<String, u64>,
@@ -126,7 +126,7 @@ impl Chunks<'_> {
 fn send_rows(
     expected: ExpectedContents,
     sender: &dyn Fn(Vec<ExpectedRow>) -> Result<(), Error>,
-) -> Result<SentRows, Error> {
+) -> Result<TableFindings, Error> {
     let ExpectedContents {
         net_changes,
         limits,
@@ -201,7 +201,7 @@ fn send_rows(
         chunks.add(ExpectedRow { table, row, has_key: false, copies })
     })?;
     chunks.send_all()?;
-    Ok(SentRows { tables, uncompared_rows, incomplete_tables, expected_totals })
+    Ok(TableFindings { tables, uncompared_rows, incomplete_tables, expected_totals })
 }
 
 /// Compares rows with the destination, and collects the results.
@@ -216,7 +216,7 @@ struct Comparison<'a> {
 }
 
 impl Comparison<'_> {
-    fn table(&mut self, (schema, table): &TableName) -> &mut TableComparison {
+    fn result_mut(&mut self, (schema, table): &TableName) -> &mut TableComparison {
         self.tables.entry(format!("{schema}.{table}")).or_default()
     }
 
@@ -237,7 +237,7 @@ impl Comparison<'_> {
         }
         let exists = self.session.has_table(&name.0, &name.1).await?;
         self.existing_tables.insert(name.clone(), exists);
-        self.table(name).wrong_existence = exists != should_exist;
+        self.result_mut(name).wrong_existence = exists != should_exist;
         if exists != should_exist {
             let problem = if should_exist {
                 "is not there, but should be"
@@ -254,7 +254,7 @@ impl Comparison<'_> {
         let Some(first) = rows.first() else { return Ok(()) };
         let name = (first.table.schema.to_string(), first.table.table.name.clone());
         let exists = self.check_existence(&name, true).await?;
-        let table = self.table(&name);
+        let table = self.result_mut(&name);
         table.expected_rows += rows.iter().map(|row| row.copies).sum::<u64>();
         table.deleted_rows += rows.iter().filter(|row| row.copies == 0).count() as u64;
         if !exists {
@@ -267,7 +267,7 @@ impl Comparison<'_> {
             let counts =
                 row_counts::count_keyless(self.session, &first.table, &images, is_expected).await?;
             for (row, _) in rows.iter().zip(counts).filter(|(row, count)| row.copies != *count) {
-                self.table(&name).different_rows += 1;
+                self.result_mut(&name).different_rows += 1;
                 self.add_difference(row.describe_difference(self.masks));
             }
             return Ok(());
@@ -277,7 +277,7 @@ impl Comparison<'_> {
         }
         for row in rows {
             if count_different(self.session, std::slice::from_ref(row)).await? > 0 {
-                self.table(&name).different_rows += 1;
+                self.result_mut(&name).different_rows += 1;
                 self.add_difference(row.describe_difference(self.masks));
             }
         }
@@ -298,7 +298,7 @@ impl Comparison<'_> {
         let sql =
             format!("SELECT COUNT(*) FROM {}", self.session.quoted_table_name(&name.0, &name.1));
         let found = self.session.fetch_number(&sql).await?;
-        let table = self.table(&name);
+        let table = self.result_mut(&name);
         table.expected_total = Some(expected_total.unwrap_or(table.expected_rows));
         table.found_total = Some(found);
         Ok(())

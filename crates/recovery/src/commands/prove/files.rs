@@ -71,7 +71,7 @@ impl FileMapper {
     ) -> Result<Self, binlog_sink::Error> {
         let mut destination_tables = Vec::new();
         for (number, tracked) in final_lineage.tables().iter().enumerate() {
-            let Some((schema, name)) = tracked.name.as_ref().filter(|_| !tracked.is_rowless) else {
+            let TrackedTable { name: Some((schema, name)), is_rowless: false, .. } = tracked else {
                 destination_tables.push(None);
                 continue;
             };

@@ -24,8 +24,14 @@ pub(super) struct TrackedTable {
     pub(super) rows_known_after: CommitTs,
     /// Column names that refer to a different column from the given commit_ts on.
     replaced_columns: Vec<(CommitTs, String)>,
-    /// The commit_ts of each change of a key, and whether it was the primary key.
-    changed_keys: Vec<(CommitTs, bool)>,
+    changed_keys: Vec<KeyChange>,
+}
+
+/// A DDL that changed a key of a table.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct KeyChange {
+    commit_ts: CommitTs,
+    is_primary: bool,
 }
 
 impl TrackedTable {
@@ -42,9 +48,10 @@ impl TrackedTable {
     /// whether the final key is the primary key.
     pub(super) fn keeps_key(&self, is_primary: bool, commit_ts: CommitTs) -> bool {
         // If the table has a primary key, changes of other keys do not matter.
-        !self.changed_keys.iter().any(|(changed_at, was_primary)| {
-            commit_ts < *changed_at && (*was_primary || !is_primary)
-        })
+        !self
+            .changed_keys
+            .iter()
+            .any(|change| commit_ts < change.commit_ts && (change.is_primary || !is_primary))
     }
 }
 
@@ -201,7 +208,7 @@ impl Lineage {
             }
             StatementEffect::ChangeKeys { table, primary } => {
                 if let Some(tracked) = self.table_mut(&full_name(&table)) {
-                    tracked.changed_keys.push((commit_ts, primary));
+                    tracked.changed_keys.push(KeyChange { commit_ts, is_primary: primary });
                 }
             }
             StatementEffect::FlashbackCluster => {

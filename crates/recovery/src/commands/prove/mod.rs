@@ -29,7 +29,7 @@ use binlog_types::Doubt;
 
 use crate::context::Context;
 use crate::error::Error;
-use crate::reading::read_events::{follow_batch, read_batches};
+use crate::reading::read_events::{read_batches, track_doubts};
 use crate::reading::summary::Summary;
 use expected::ExpectedContents;
 use files::FileMapper;
@@ -120,7 +120,7 @@ async fn read_range(
     let mut reader = range.open_reader().await?;
     let doubts = Doubts::default();
     let add_batch = |batch: EventBatch| {
-        follow_batch(&doubts, &batch);
+        track_doubts(&doubts, &batch);
         for event in &batch.events {
             report.add_event(event);
             each(event)?;

@@ -33,7 +33,7 @@ pub(crate) struct DatabaseWriter {
     /// Maps rows to the destination's tables. Only set if events may lack table definitions.
     table_mapper: Option<TableMapper>,
     /// An interrupted run may have executed the next DDL already.
-    unsure: bool,
+    next_ddl_may_have_run: bool,
     schema_version: SchemaVersion,
     saved_at: Instant,
 }
@@ -54,13 +54,11 @@ impl DatabaseWriter {
             };
             state.restore_table.keep_lock_during(find).await?;
         }
-        let table_mapper = match settings.range.source.may_lack_definitions() {
-            true => Some(
-                TableMapper::open(&state.destination, settings.old_collations)
-                    .await?
-                    .with_doubts(sink.doubts().clone()),
-            ),
-            false => None,
+        let table_mapper = if settings.range.source.may_lack_definitions() {
+            let mapper = TableMapper::open(&state.destination, settings.old_collations).await?;
+            Some(mapper.with_doubts(sink.doubts().clone()))
+        } else {
+            None
         };
         let start = range.range.after;
         if resume_point.is_resumed && start > range.requested_range.after {
@@ -82,7 +80,7 @@ impl DatabaseWriter {
             net_writer,
             restore_table: state.restore_table,
             table_mapper,
-            unsure: resume_point.is_resumed,
+            next_ddl_may_have_run: resume_point.is_resumed,
             schema_version: resume_point.schema_version,
             saved_at: Instant::now(),
             resume_point,
@@ -149,7 +147,7 @@ impl DatabaseWriter {
         }
         if has_ddl || self.saved_at.elapsed() >= SAVE_INTERVAL {
             sink_queue::update_progress(&mut self.queue).await?;
-            self.save_checkpoint(self.queue.durable(), false).await?;
+            self.save_checkpoint(self.queue.durable(), Stage::Started).await?;
         }
         Ok(())
     }
@@ -192,13 +190,10 @@ impl DatabaseWriter {
         for event in events {
             match event {
                 Event::Transaction(txn) if !txn.changes.iter().all(has_definition) => {
-                    let (Some(mapper), start_ts) = (&mut self.table_mapper, txn.start_ts) else {
-                        continue;
-                    };
-                    rows.push(Event::Transaction(Transaction {
-                        start_ts,
-                        ..mapper.map_transaction(txn).await?
-                    }));
+                    let Some(mapper) = &mut self.table_mapper else { continue };
+                    let start_ts = txn.start_ts;
+                    let mapped = mapper.map_transaction(txn).await?;
+                    rows.push(Event::Transaction(Transaction { start_ts, ..mapped }));
                 }
                 Event::Transaction(_) => rows.push(event),
                 Event::Ddl(ref ddl) if !ddl.changes.is_empty() => {
@@ -213,7 +208,9 @@ impl DatabaseWriter {
                     )
                     .await?;
                     sink_queue::finish_batches(&mut self.queue).await?;
-                    self.table_mapper.iter_mut().for_each(TableMapper::forget_tables);
+                    if let Some(mapper) = &mut self.table_mapper {
+                        mapper.forget_tables();
+                    }
                 }
                 Event::Ddl(ddl) => {
                     // Save the checkpoint right before and after the DDL. Then a crash leaves at
@@ -227,26 +224,24 @@ impl DatabaseWriter {
                     )
                     .await?;
                     sink_queue::finish_batches(&mut self.queue).await?;
-                    self.save_checkpoint(before, false).await?;
+                    self.save_checkpoint(before, Stage::Started).await?;
                     if let Some(mapper) = &mut self.table_mapper {
-                        mapper.run_ddl(&ddl, self.unsure).await?;
+                        mapper.run_ddl(&ddl, self.next_ddl_may_have_run).await?;
                         self.queue.sink.reread_tables();
                     }
                     self.queue.pass(ddl.commit_ts);
-                    self.save_checkpoint(ddl.commit_ts, false).await?;
+                    self.save_checkpoint(ddl.commit_ts, Stage::Started).await?;
                 }
             }
-            self.unsure = false;
+            self.next_ddl_may_have_run = false;
         }
         sink_queue::submit(&mut self.queue, rows, batch, through).await
     }
 
-    async fn save_checkpoint(
-        &mut self,
-        commit_ts: CommitTs,
-        consistent: bool,
-    ) -> Result<(), Error> {
+    /// Saves the checkpoint. Only that of a finished restore is marked as consistent.
+    async fn save_checkpoint(&mut self, commit_ts: CommitTs, stage: Stage) -> Result<(), Error> {
         self.saved_at = Instant::now();
+        let consistent = stage == Stage::Finished;
         let checkpoint = Checkpoint { commit_ts, schema_version: self.schema_version, consistent };
         self.restore_table.keep_lock().await?;
         self.queue.sink.save_checkpoint(checkpoint).await.map_err(Error::sink(commit_ts))
@@ -255,7 +250,7 @@ impl DatabaseWriter {
     /// Ends a complete restore. `position` is the end of the range.
     pub(crate) async fn finish(mut self, position: CommitTs) -> Result<(), Error> {
         sink_queue::finish_batches(&mut self.queue).await?;
-        self.save_checkpoint(position, true).await?;
+        self.save_checkpoint(position, Stage::Finished).await?;
         self.queue.sink.close().await.map_err(|source| Error::Sink { position, source })?;
         if let Some(mapper) = self.table_mapper {
             mapper.close().await;

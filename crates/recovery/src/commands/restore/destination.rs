@@ -14,7 +14,7 @@ use super::state::{RestoreState, ResumePoint};
 use crate::context::Context;
 use crate::error::Error;
 use crate::output::text::TextWriter;
-use crate::reading::read_events::follow_batch;
+use crate::reading::read_events::track_doubts;
 
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -95,7 +95,7 @@ impl RestoreOutput {
     ) -> Result<(), Error> {
         match self {
             RestoreOutput::Text(writer, doubts) => {
-                follow_batch(doubts, &batch);
+                track_doubts(doubts, &batch);
                 writer.write(&batch.events)
             }
             RestoreOutput::Database(database) => database.apply(batch, through).await,

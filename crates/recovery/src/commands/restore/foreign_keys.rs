@@ -12,7 +12,7 @@ use binlog_types::ClusterId;
 
 use crate::commands::restore::live::is_source;
 
-const QUERY: &str = "SELECT k.table_schema, k.table_name, k.constraint_name, \
+const FOREIGN_KEYS_SQL: &str = "SELECT k.table_schema, k.table_name, k.constraint_name, \
     k.referenced_table_schema, k.referenced_table_name, r.delete_rule, r.update_rule, \
     k.column_name, k.referenced_column_name FROM information_schema.key_column_usage k JOIN \
     information_schema.referential_constraints r ON (r.constraint_schema, r.table_name, \
@@ -31,7 +31,7 @@ pub(super) async fn drop_from_copies(
     }
     let mut session = Session::open(destination).await?;
     let rows = match is_source(&mut session, cluster, &range.cluster.tls).await {
-        Some(true) => session.fetch_texts(QUERY).await?,
+        Some(true) => session.fetch_texts(FOREIGN_KEYS_SQL).await?,
         _ => Vec::new(),
     };
     let rows = rows.into_iter().filter_map(|row| {
@@ -39,8 +39,10 @@ pub(super) async fn drop_from_copies(
     });
     let rows: Vec<[String; 9]> =
         rows.filter(|[database, ..]| range.renames.is_new_name(database)).collect();
-    let old = |database: &str| backtick(range.renames.old_name(database).unwrap_or(database));
+    let quoted_old_name =
+        |database: &str| backtick(range.renames.old_name(database).unwrap_or(database));
     let mut notes = Vec::new();
+    // A foreign key has one row per column. The first three values identify the key.
     for parts in rows.chunk_by(|a, b| a[..3] == b[..3]) {
         let Some([database, table, name, parent_database, parent, on_delete, on_update, ..]) =
             parts.first()
@@ -55,9 +57,9 @@ pub(super) async fn drop_from_copies(
             "the copy has no foreign key {name}. After you have renamed the table back: ALTER \
              TABLE {}.{table} ADD CONSTRAINT {name} FOREIGN KEY ({}) REFERENCES {}.{} ({}) ON \
              DELETE {on_delete} ON UPDATE {on_update};",
-            old(database),
+            quoted_old_name(database),
             columns(7),
-            old(parent_database),
+            quoted_old_name(parent_database),
             backtick(parent),
             columns(8)
         );

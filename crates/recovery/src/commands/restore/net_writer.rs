@@ -14,7 +14,7 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use binlog_catalog::{Ddl, Event, SchemaChange, TableRef};
-use binlog_changes::{LastImages, MAX_BYTES, MemoryLimits, Step, TableImages};
+use binlog_changes::{LastImages, MAX_TRANSACTION_BYTES, MemoryLimits, Step, TableImages};
 use binlog_pull::EventBatch;
 use binlog_types::{CommitTs, RecordId, TableId};
 use tokio::time::Instant;
@@ -146,7 +146,11 @@ impl NetWriter {
         let tables = self.images.take_tables(|_| true);
         if !tables.is_empty() {
             let changes: u64 = tables.iter().map(TableImages::change_count).sum();
-            tracing::info!(changes, through = %position, "writing each changed row in its last state");
+            tracing::info!(
+                changes,
+                through = %position,
+                "writing each changed row in its last state"
+            );
         }
         self.push_keyless()?;
         for images in tables {
@@ -186,7 +190,9 @@ impl NetWriter {
                 self.pending_rows += transaction.changes.len();
                 self.pending_bytes += bytes;
                 self.pending.push(Event::Transaction(transaction));
-                if self.pending_rows >= MAX_PENDING_ROWS || self.pending_bytes >= MAX_BYTES {
+                if self.pending_rows >= MAX_PENDING_ROWS
+                    || self.pending_bytes >= MAX_TRANSACTION_BYTES
+                {
                     self.submit(queue, EventBatch::default()).await?;
                 }
             }

@@ -79,8 +79,10 @@ pub async fn plan(settings: &RestoreSettings, context: &Context) -> Result<Plan,
     // Allow gaps, because the plan lists all of them. A restore would stop at the first.
     let range_settings = RangeSettings { allow_gaps: true, ..settings.range_after(start)? };
     let mut checked_range = CheckedRange::open_unchecked(&range_settings).await?;
-    let mut refusals: Vec<String> =
-        settings.check_stop().err().iter().map(Error::to_string).collect();
+    let mut refusals: Vec<String> = Vec::new();
+    if let Err(refusal) = settings.check_stop() {
+        refusals.push(refusal.to_string());
+    }
     let in_place = Box::pin(InPlace::select(settings, &mut checked_range, context)).await;
     let has_refused_selection = in_place.is_err();
     let in_place = in_place.unwrap_or_else(|refusal| {
@@ -92,7 +94,9 @@ pub async fn plan(settings: &RestoreSettings, context: &Context) -> Result<Plan,
         match Box::pin(LiveDataCheck::open(settings, &checked_range, in_place.as_ref())).await {
             Err(refusal @ Error::SourceCluster { .. }) => {
                 // The selection may have refused this cluster already.
-                refusals.extend((!has_refused_selection).then(|| refusal.to_string()));
+                if !has_refused_selection {
+                    refusals.push(refusal.to_string());
+                }
                 None
             }
             live_check => live_check?,
@@ -101,11 +105,17 @@ pub async fn plan(settings: &RestoreSettings, context: &Context) -> Result<Plan,
     let mut earlier_gaps = Vec::new();
     if let Some(preview) = &preview {
         match preview.resume_point(settings, &checked_range).await {
-            Ok((after, gaps)) => (resumed_after, earlier_gaps) = (after, gaps),
+            Ok(point) => {
+                resumed_after = point.resumed_after;
+                earlier_gaps = point.earlier_gaps;
+            }
             Err(refusal) => refusals.push(refusal.to_string()),
         }
     }
-    live_check = live_check.filter(|_| resumed_after.is_none());
+    // A resumed restore does not check for live data.
+    if resumed_after.is_some() {
+        live_check = None;
+    }
     let requested = checked_range.requested_range;
     let gaps = checked_range.accept_gaps(resumed_after.unwrap_or(requested.after)).await?;
     if !allow_gaps {
@@ -118,9 +128,9 @@ pub async fn plan(settings: &RestoreSettings, context: &Context) -> Result<Plan,
         writes_net_changes: settings.writes_net_changes(),
         ..Plan::default()
     };
-    plan.summary
-        .notes
-        .extend(in_place.iter().flat_map(|in_place| in_place.selection.notes.clone()));
+    if let Some(in_place) = &in_place {
+        plan.summary.notes.extend_from_slice(&in_place.selection.notes);
+    }
     plan.summary.resumed_after = resumed_after.filter(|after| *after > requested.after);
     if !checked_range.range.is_empty() {
         let mut reader = checked_range.open_reader().await?;
@@ -158,11 +168,11 @@ pub async fn plan(settings: &RestoreSettings, context: &Context) -> Result<Plan,
         plan.refusals.push(refusal.to_string());
     }
     if let Some(database) = settings.database() {
-        let (problems, notes) = plan.requirements.check(database, &settings.loaded_tables).await?;
-        plan.refusals.extend(problems.iter().map(Error::to_string));
-        plan.summary.notes.extend(notes);
+        let unmet = plan.requirements.check(database, &settings.loaded_tables).await?;
+        plan.refusals.extend(unmet.missing_tables.iter().map(Error::to_string));
+        plan.summary.notes.extend(unmet.privilege_notes);
     }
-    plan.summary.add_earlier_gaps(earlier_gaps);
+    plan.summary.set_earlier_gaps(earlier_gaps);
     plan.summary.elapsed = started.elapsed();
     Ok(plan)
 }
@@ -249,15 +259,15 @@ impl fmt::Display for Plan {
             None => write!(
                 f,
                 "reading took {}; writing text takes about as long",
-                seconds(summary.elapsed)
+                seconds_text(summary.elapsed)
             ),
             Some(estimate) => write!(
                 f,
                 "reading took {}; restoring takes {} {}, if the destination writes \
                  {ASSUMED_ROWS_PER_SECOND} rows per second",
-                seconds(summary.elapsed),
+                seconds_text(summary.elapsed),
                 if self.writes_net_changes { "at most" } else { "about" },
-                seconds(estimate)
+                seconds_text(estimate)
             ),
         }
     }
@@ -298,7 +308,7 @@ impl Plan {
     }
 }
 
-fn seconds(time: Duration) -> String {
+fn seconds_text(time: Duration) -> String {
     format!("{:.1} s", time.as_secs_f64())
 }
 

@@ -23,7 +23,7 @@ pub(crate) struct RangeStart {
     /// Whether events above `through` are collected, too.
     has_events_above: bool,
     /// Whether a change could not be collected.
-    is_incomplete: bool,
+    has_uncollected_change: bool,
     is_finished: bool,
 }
 
@@ -38,7 +38,7 @@ impl RangeStart {
             recovered_later: Vec::new(),
             remarks: Remarks::default(),
             has_events_above: false,
-            is_incomplete: false,
+            has_uncollected_change: false,
             is_finished: false,
         }
     }
@@ -50,7 +50,7 @@ impl RangeStart {
         // Avoid ending in the middle of a transaction, because the restore could not continue from
         // there.
         let fills_memory = self.images.has_files() && !self.has_events_above;
-        self.is_finished |= has_ddl || self.is_incomplete || must_write || fills_memory;
+        self.is_finished |= has_ddl || self.has_uncollected_change || must_write || fills_memory;
         if self.is_finished {
             return Ok(());
         }
@@ -63,7 +63,8 @@ impl RangeStart {
         self.remarks.append(batch.remarks);
         for event in batch.events {
             if let Event::Transaction(transaction) = event {
-                self.is_incomplete |= !self.images.add_transaction(transaction)?.is_empty();
+                let steps = self.images.add_transaction(transaction)?;
+                self.has_uncollected_change |= !steps.is_empty();
             }
         }
         Ok(())
@@ -74,7 +75,7 @@ impl RangeStart {
     pub(super) fn finish(self) -> Option<Self> {
         // Events above `through` would be read again, and changes of keyless tables must not be
         // added twice.
-        (!self.has_events_above && !self.is_incomplete).then_some(self)
+        (!self.has_events_above && !self.has_uncollected_change).then_some(self)
     }
 }
 

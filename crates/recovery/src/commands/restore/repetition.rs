@@ -33,8 +33,12 @@ pub(super) async fn resume_if_repeated(
     tracing::info!(
         "this restore was completed before; checking whether the destination still has its result"
     );
-    if state.restore_table.keep_lock_during(Box::pin(has_result(settings, end, context))).await? {
-        state.reopen();
+    if state
+        .restore_table
+        .keep_lock_during(Box::pin(is_still_restored(settings, end, context)))
+        .await?
+    {
+        state.treat_as_interrupted();
         return Ok(true);
     }
     tracing::warn!(
@@ -45,7 +49,7 @@ pub(super) async fn resume_if_repeated(
 }
 
 /// Whether the destination matches the binlogs up to `end`.
-async fn has_result(
+async fn is_still_restored(
     settings: &RestoreSettings,
     end: CommitTs,
     context: &Context,

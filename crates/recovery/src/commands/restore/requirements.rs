@@ -23,6 +23,14 @@ pub(crate) struct DestinationRequirements {
     ddl_tables: BTreeSet<(String, String)>,
 }
 
+/// What a destination lacks for a restore.
+pub(crate) struct UnmetRequirements {
+    /// The error that the restore would return for each missing table.
+    pub(crate) missing_tables: Vec<Error>,
+    /// Notes on privileges that the account seems to lack.
+    pub(crate) privilege_notes: Vec<String>,
+}
+
 impl DestinationRequirements {
     pub(crate) fn add_transaction(&mut self, txn: &Transaction) {
         for change in &txn.changes {
@@ -58,8 +66,8 @@ impl DestinationRequirements {
         }
     }
 
-    /// Returns the errors that a restore into `destination` would hit, and notes about missing
-    /// privileges. Tables in `loaded_tables` count as present, because a backup will supply them.
+    /// Returns the tables and privileges that `destination` lacks. Tables in `loaded_tables` count
+    /// as present, because a backup will supply them.
     ///
     /// # Errors
     /// [`Error::RestoreTable`] if the database does not answer.
@@ -67,7 +75,7 @@ impl DestinationRequirements {
         &self,
         destination: &Destination,
         loaded_tables: &BTreeSet<String>,
-    ) -> Result<(Vec<Error>, Vec<String>), Error> {
+    ) -> Result<UnmetRequirements, Error> {
         let missing_tables = |existing: &BTreeSet<String>| {
             let missing = self.required_tables.iter().filter(|((schema, table), _)| {
                 let name = format!("{schema}.{table}").to_lowercase();
@@ -83,7 +91,10 @@ impl DestinationRequirements {
         if let Destination::Sqlite(path) = destination
             && !path.exists()
         {
-            return Ok((missing_tables(&BTreeSet::new()), Vec::new()));
+            return Ok(UnmetRequirements {
+                missing_tables: missing_tables(&BTreeSet::new()),
+                privilege_notes: Vec::new(),
+            });
         }
         let mut session = Session::open(destination).await.map_err(Error::own_table)?;
         let sql = if session.is_sqlite() {
@@ -101,7 +112,7 @@ impl DestinationRequirements {
             notes = self.missing_privileges(&grants);
         }
         session.close().await;
-        Ok((missing_tables(&existing), notes))
+        Ok(UnmetRequirements { missing_tables: missing_tables(&existing), privilege_notes: notes })
     }
 
     /// Returns notes about privileges that `SHOW GRANTS` does not list. A role may still give them.

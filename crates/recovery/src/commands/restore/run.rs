@@ -75,18 +75,24 @@ pub async fn restore(
     };
     let resume_point = database.as_ref().map(|(_, resume_point)| resume_point);
     let resumed_after = resume_point.filter(|point| point.is_resumed).map(|point| point.after);
-    if let Some(in_place) = in_place.as_ref().filter(|_| resumed_after.is_none()) {
+    if let Some(in_place) = &in_place
+        && resumed_after.is_none()
+    {
         Box::pin(in_place.check_start(requested.after)).await?;
     }
     let earlier_gaps = resume_point.map(|point| point.row.gaps.clone()).unwrap_or_default();
-    let first_event_restored = resume_point.is_some_and(ResumePoint::has_first_event);
+    let first_event_restored = resume_point.is_some_and(ResumePoint::is_first_event_restored);
     // Do not check binlogs that are already restored. They may have been purged since.
     checked_range
         .check_and_wait(resumed_after.unwrap_or(requested.after), settings.range.allow_gaps)
         .await?;
     let mut summary = Summary::new(&checked_range);
-    summary.notes.extend(in_place.iter().flat_map(|in_place| in_place.selection.notes.clone()));
-    summary.notes.extend(is_repeated.then(|| REPETITION_NOTE.to_owned()));
+    if let Some(in_place) = &in_place {
+        summary.notes.extend_from_slice(&in_place.selection.notes);
+    }
+    if is_repeated {
+        summary.notes.push(REPETITION_NOTE.to_owned());
+    }
     if resumed_after.is_some() {
         summary.range.after = requested.after;
     }
@@ -96,23 +102,25 @@ pub async fn restore(
         return Ok(summary);
     }
     let mut range_start = None;
-    match live_check.filter(|_| !range.is_empty()) {
-        Some(live_check) if is_repeated => {
+    if let Some(live_check) = live_check
+        && !range.is_empty()
+    {
+        // An interrupted restore resumes without this check, because it may have written values
+        // that do not occur in the rest of the range.
+        if is_repeated {
             Box::pin(check_destination(settings, &checked_range, live_check.continuing(), context))
                 .await?;
-        }
-        Some(live_check) if resumed_after.is_none() => {
+        } else if resumed_after.is_none() {
             range_start =
                 Box::pin(check_destination(settings, &checked_range, live_check, context)).await?;
         }
-        // A resumed restore is not checked: the interrupted run may have written values that do not
-        // occur in the rest of the range.
-        Some(_) | None => {}
     }
     log.begin(summary.range).await;
     let mut destination =
         Box::pin(RestoreOutput::open(settings, database, &checked_range, context)).await?;
-    if let (Some(in_place), Some(database)) = (&in_place, settings.database()) {
+    if let Some(in_place) = &in_place
+        && let Some(database) = settings.database()
+    {
         Box::pin(in_place.selection.save(database)).await?;
         Box::pin(in_place.save_position(Position::Unfinished)).await?;
     }
@@ -143,7 +151,7 @@ pub async fn restore(
         result
     };
     summary.next_ddl = restorer.next_ddl;
-    summary.add_earlier_gaps(earlier_gaps);
+    summary.set_earlier_gaps(earlier_gaps);
     match result {
         Ok(position) => {
             if let Some(in_place) = &in_place {
@@ -188,10 +196,12 @@ async fn check_destination(
     context: &Context,
 ) -> Result<Option<RangeStart>, Error> {
     let mut next_ddl_finder = NextDdlFinder::new(settings.until_next_ddl);
-    // No earlier run has applied anything.
-    let new_images = || LastImages::new(settings.row_memory(), Default::default());
-    let new_range_start = || RangeStart::new(new_images(), range.range.after);
-    let mut range_start = settings.writes_net_changes().then(new_range_start);
+    let mut range_start = None;
+    if settings.writes_net_changes() {
+        // No earlier run has applied changes of keyless tables, so none are skipped.
+        let images = LastImages::new(settings.row_memory(), Default::default());
+        range_start = Some(RangeStart::new(images, range.range.after));
+    }
     let mut reader = range.open_reader().await?;
     let each = |batch: EventBatch| {
         for event in &batch.events {
@@ -200,10 +210,10 @@ async fn check_destination(
             }
             live_check.add_event(event);
         }
-        match &mut range_start {
-            Some(range_start) => range_start.add_batch(batch).map(|()| true),
-            None => Ok(true),
+        if let Some(range_start) = &mut range_start {
+            range_start.add_batch(batch)?;
         }
+        Ok(true)
     };
     read_batches(range.range, &mut reader, "comparing with the destination", context, each).await?;
     drop(reader);
@@ -249,7 +259,9 @@ impl Restorer<'_> {
                         batch => break batch?,
                     },
                     // Written batches release the memory that the reader needs.
-                    progress = destination.wait_for_progress(), if destination.is_writing() => progress?,
+                    progress = destination.wait_for_progress(), if destination.is_writing() => {
+                        progress?;
+                    }
                 }
             };
             let mut position = reader.position();
@@ -315,11 +327,9 @@ impl Restorer<'_> {
         batch.events.truncate(index);
         // Early index drops right before the DDL belong to it. They are part of the restore that
         // applies the DDL.
-        while batch
-            .events
-            .pop_if(|event| matches!(event, Event::Ddl(ddl) if ddl.early_index_drop))
-            .is_some()
-        {}
+        while matches!(batch.events.last(), Some(Event::Ddl(ddl)) if ddl.early_index_drop) {
+            batch.events.pop();
+        }
         self.next_ddl = Some((commit_ts, query));
         Some(commit_ts.ts().prev().into())
     }

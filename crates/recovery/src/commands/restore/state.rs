@@ -10,7 +10,7 @@ use binlog_snapshot::SCHEMA;
 use binlog_types::{CommitTs, Range, SchemaVersion};
 
 use super::settings::RestoreSettings;
-use super::table::{RestoreRow, RestoreTable, Stage};
+use super::table::{RestoreRow, RestoreTable, SavedDoubts, Stage};
 use crate::bookkeeping::own_tables::without_backslashes;
 use crate::error::Error;
 
@@ -64,7 +64,7 @@ impl RestoreState {
     }
 
     /// Treats the last restore as if it had been interrupted after its last checkpoint.
-    pub(crate) fn reopen(&mut self) {
+    pub(crate) fn treat_as_interrupted(&mut self) {
         if let Some(last) = &mut self.last_restore {
             last.stage = Stage::Started;
         }
@@ -132,6 +132,15 @@ pub(crate) struct RestorePreview {
     pub(crate) last_restore: Option<RestoreRow>,
 }
 
+/// Where a restore would start or resume.
+#[derive(Debug, Default)]
+pub(crate) struct PlannedResume {
+    /// The position after which an interrupted restore would resume. `None` for a new restore.
+    pub(crate) resumed_after: Option<CommitTs>,
+    /// The gaps of the earlier restores that this one would resume or continue.
+    pub(crate) earlier_gaps: Vec<String>,
+}
+
 impl RestorePreview {
     /// Reads what the last restore saved in the destination database. Returns `None` for text
     /// output.
@@ -144,8 +153,7 @@ impl RestorePreview {
         Ok(Some(RestorePreview { destination, last_restore }))
     }
 
-    /// Returns the position at which an interrupted restore would resume, and the gaps of earlier
-    /// restores. The position is `None` if a new restore would start.
+    /// Decides whether the restore would start or resume, and where.
     ///
     /// # Errors
     /// [`Error::OtherRestore`] if another restore was interrupted.
@@ -153,11 +161,11 @@ impl RestorePreview {
         &self,
         settings: &RestoreSettings,
         range: &CheckedRange,
-    ) -> Result<(Option<CommitTs>, Vec<String>), Error> {
-        let Some(last) = &self.last_restore else { return Ok((None, Vec::new())) };
+    ) -> Result<PlannedResume, Error> {
+        let Some(last) = &self.last_restore else { return Ok(PlannedResume::default()) };
         if settings.restart || last.stage != Stage::Started {
             let gaps = if settings.continue_last { last.gaps.clone() } else { Vec::new() };
-            return Ok((None, gaps));
+            return Ok(PlannedResume { resumed_after: None, earlier_gaps: gaps });
         }
         let requested = identity(settings, range);
         if last.identity != requested {
@@ -166,7 +174,8 @@ impl RestorePreview {
         let position =
             RestoreTable::read_checkpoint(&self.destination, range.feed.cluster()).await?;
         let after = range.requested_range.after;
-        Ok((Some(position.map_or(after, |position| position.max(after))), last.gaps.clone()))
+        let resumed_after = Some(position.map_or(after, |position| position.max(after)));
+        Ok(PlannedResume { resumed_after, earlier_gaps: last.gaps.clone() })
     }
 }
 
@@ -188,7 +197,8 @@ impl ResumePoint {
         if self.restart {
             state.restore_table.delete_all().await?;
         }
-        state.restore_table.save_start(&mut self.row, settings.continue_last).await?;
+        let doubts = if settings.continue_last { SavedDoubts::Keep } else { SavedDoubts::Delete };
+        state.restore_table.save_start(&mut self.row, doubts).await?;
         open_sink(&state.destination, settings, range).await
     }
 
@@ -202,7 +212,7 @@ impl ResumePoint {
         is_new
     }
 
-    pub(crate) fn has_first_event(&self) -> bool {
+    pub(crate) fn is_first_event_restored(&self) -> bool {
         self.is_resumed && self.row.first_event.is_some_and(|commit_ts| commit_ts <= self.after)
     }
 }

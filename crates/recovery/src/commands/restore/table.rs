@@ -30,7 +30,14 @@ const DOUBTS_TABLE: &str = "checkpoint_doubts";
 /// release the lock.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The table, open and locked while a restore runs.
+/// What a new restore does with the list of tables in doubt that earlier restores have saved.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum SavedDoubts {
+    Keep,
+    Delete,
+}
+
+/// The restore table, open and locked while a restore runs.
 #[derive(Debug)]
 pub(crate) struct RestoreTable {
     session: Session,
@@ -45,7 +52,7 @@ impl RestoreTable {
     /// [`Error::RestoreInProgress`] if another restore is running into this destination.
     pub(crate) async fn open(destination: &Destination) -> Result<Self, Error> {
         let file_lock = match destination {
-            Destination::Sqlite(path) => Some(lock_beside(path).await?),
+            Destination::Sqlite(path) => Some(lock_sqlite_file(path).await?),
             _ => None,
         };
         let session = Session::open(destination).await.map_err(Error::own_table)?;
@@ -100,12 +107,8 @@ impl RestoreTable {
         for (column, ty) in
             [("after_ts", "BIGINT"), ("first_ts", "BIGINT"), ("holes", "MEDIUMTEXT")]
         {
-            if self
-                .session
-                .fetch_texts(&format!("SELECT COUNT({column}) FROM {name}"))
-                .await
-                .is_err()
-            {
+            let probe = format!("SELECT COUNT({column}) FROM {name}");
+            if self.session.fetch_texts(&probe).await.is_err() {
                 self.execute(&format!("ALTER TABLE {name} ADD COLUMN {column} {ty}")).await?;
             }
         }
@@ -113,7 +116,7 @@ impl RestoreTable {
     }
 
     /// Locks the server against other restores and undos, if this connection does not have the lock
-    /// yet. [`lock_beside`] does this for SQLite files.
+    /// yet. [`lock_sqlite_file`] does this for SQLite files.
     async fn lock(&mut self, timeout_seconds: u32) -> Result<(), Error> {
         self.last_used_at = Instant::now();
         if self.session.is_sqlite() {
@@ -173,7 +176,7 @@ impl RestoreTable {
 
     /// Deletes everything that earlier restores saved, even if it is unreadable.
     pub(crate) async fn delete_all(&mut self) -> Result<(), Error> {
-        self.drop_tables(&[]).await?;
+        self.drop_tables_except(&[]).await?;
         self.create().await
     }
 
@@ -182,17 +185,15 @@ impl RestoreTable {
     pub(crate) async fn save_start(
         &mut self,
         row: &mut RestoreRow,
-        keeps_doubts: bool,
+        doubts: SavedDoubts,
     ) -> Result<(), Error> {
         self.forget_killed_drill().await?;
         row.stage = Stage::Requested;
         self.write_row(row).await?;
-        self.drop_tables(if keeps_doubts {
-            &[RESTORE.name, DOUBTS_TABLE]
-        } else {
-            &[RESTORE.name]
-        })
-        .await?;
+        match doubts {
+            SavedDoubts::Keep => self.drop_tables_except(&[RESTORE.name, DOUBTS_TABLE]).await?,
+            SavedDoubts::Delete => self.drop_tables_except(&[RESTORE.name]).await?,
+        }
         row.stage = Stage::Started;
         self.write_row(row).await
     }
@@ -218,7 +219,7 @@ impl RestoreTable {
     }
 
     /// Drops the tables in which a restore and its sink save their state, except those in `kept`.
-    async fn drop_tables(&mut self, kept: &[&str]) -> Result<(), Error> {
+    async fn drop_tables_except(&mut self, kept: &[&str]) -> Result<(), Error> {
         let sql = if self.session.is_sqlite() {
             format!(
                 "SELECT substr(name, {}) FROM sqlite_master WHERE type = 'table' AND name LIKE \
@@ -266,7 +267,7 @@ impl RestoreTable {
 }
 
 /// Locks a SQLite file against other restores, with a `.lock` file next to it.
-async fn lock_beside(path: &Path) -> Result<FileLock, Error> {
+async fn lock_sqlite_file(path: &Path) -> Result<FileLock, Error> {
     let path = path.with_added_extension("lock");
     let lock = lock_file(&path, LOCK_TIMEOUT_SECONDS).await;
     lock.map_err(|source| Error::Output { path: path.display().to_string(), source })?

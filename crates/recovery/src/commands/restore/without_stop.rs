@@ -16,9 +16,10 @@ use crate::error::Error;
 /// is new, or if its last restore had the same cluster and tables. Otherwise, returns the settings
 /// unchanged, and [`RestoreSettings::check_stop`] refuses them later.
 pub async fn allow_if_harmless(settings: &RestoreSettings) -> Result<RestoreSettings, Error> {
-    let Some(destination) = settings.database().filter(|_| settings.check_stop().is_err()) else {
+    if settings.check_stop().is_ok() {
         return Ok(settings.clone());
-    };
+    }
+    let Some(destination) = settings.database() else { return Ok(settings.clone()) };
     let is_harmless = is_new(destination).await?
         || match RestoreTable::read_unlocked(destination).await? {
             Some(last) => {
@@ -44,13 +45,14 @@ async fn is_new(destination: &Destination) -> Result<bool, Error> {
         .map_err(|error| Error::Config(error.to_string()))?;
     let mut session = Session::open(destination).await.map_err(Error::sink(CommitTs::ZERO))?;
     // In a SQLite file, `read_tables` would miss tables that are not named `db.table`.
-    let is_empty = match session.is_sqlite() {
-        true => session.fetch_number(OTHER_SQLITE_TABLES).await.map(|count| count == 0),
-        false => read_tables(&mut session, &filter).await.map(|tables| tables.is_empty()),
+    let is_empty = if session.is_sqlite() {
+        session.fetch_number(COUNT_SQLITE_TABLES).await.map(|count| count == 0)
+    } else {
+        read_tables(&mut session, &filter).await.map(|tables| tables.is_empty())
     };
     session.close().await;
     is_empty.map_err(Error::sink(CommitTs::ZERO))
 }
 
-const OTHER_SQLITE_TABLES: &str = "SELECT COUNT(*) FROM sqlite_master WHERE type = 'table' AND \
+const COUNT_SQLITE_TABLES: &str = "SELECT COUNT(*) FROM sqlite_master WHERE type = 'table' AND \
     name NOT GLOB 'tidb_binlog_reparo.*'";

@@ -25,7 +25,7 @@ use crate::reading::read_events::read_events;
 
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 /// The requested moment may be at most this far ahead of the newest binlog.
-const MAX_AHEAD_MILLIS: u64 = 60_000;
+const MAX_AHEAD: Duration = Duration::from_secs(60);
 /// The most rows listed in an error message.
 const MAX_SHOWN_ROWS: usize = 10;
 
@@ -78,7 +78,8 @@ impl LaterChanges {
         let range = checked_range.range;
         let cluster = checked_range.feed.cluster();
         let newest = checked_range.feed.newest_commit_ts().ts();
-        if moment.ts().physical() > newest.physical() + MAX_AHEAD_MILLIS {
+        let ahead = Duration::from_millis(moment.ts().physical().saturating_sub(newest.physical()));
+        if ahead > MAX_AHEAD {
             return Err(Error::Config(format!(
                 "-before is in the future: {}",
                 local_time(moment.ts())
@@ -286,8 +287,11 @@ async fn is_in_snapshot(
     if present_rows.is_empty() {
         // These rows were deleted since the moment. In a keyless table, other copies of them may
         // exist.
+        if !has_key {
+            return Ok(true);
+        }
         let deleted_rows: Vec<&Row> =
-            chunk.iter().filter(|_| has_key).filter_map(|change| change.wanted.as_ref()).collect();
+            chunk.iter().filter_map(|change| change.wanted.as_ref()).collect();
         return Ok(
             deleted_rows.is_empty() || snapshot.count_by_key(table, &deleted_rows).await? == 0
         );

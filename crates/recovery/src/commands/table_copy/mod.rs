@@ -86,14 +86,18 @@ async fn copy(
     let has_tables = !tables.is_empty();
     // Detect name conflicts now, because reading the binlogs may take a long time.
     copy_names(&target, &tables).await?;
-    if let Some(moment) = moment.filter(|_| !reads_moment) {
+    if let Some(moment) = moment
+        && !reads_moment
+    {
         let changes = LaterChanges::read(settings, &mut reader, moment, masks).await?;
         tables.retain(|table| table.existed_before(&changes.created_tables));
         later_changes = Some(changes.check(&mut reader, masks).await?);
     }
     if tables.is_empty() {
         let mut tables = settings.tables_text.clone();
-        if let Some(moment) = moment.filter(|_| has_tables) {
+        if let Some(moment) = moment
+            && has_tables
+        {
             tables += &format!(" (created after {})", local_time(moment.ts()));
         }
         return Err(Error::NoSuchTable { tables });

@@ -43,9 +43,10 @@ impl fmt::Display for TableCopyReport {
             None => "as it is now".to_owned(),
         };
         for CopiedTable { source, copy, rows } in &self.tables {
-            match self.is_dry_run {
-                true => writeln!(f, "{copy} would be {source} {moment}")?,
-                false => writeln!(f, "{copy} is {source} {moment}: {rows} rows")?,
+            if self.is_dry_run {
+                writeln!(f, "{copy} would be {source} {moment}")?;
+            } else {
+                writeln!(f, "{copy} is {source} {moment}: {rows} rows")?;
             }
         }
         match (self.moment, self.reads_moment) {
@@ -63,9 +64,10 @@ impl fmt::Display for TableCopyReport {
         for gap in &self.gaps {
             writeln!(f, "GAP: {gap}. The copy still has the changes in this gap")?;
         }
-        match self.is_dry_run {
-            true => write!(f, "nothing was written"),
-            false => write!(f, "copied in {:.1} s", self.elapsed.as_secs_f64()),
+        if self.is_dry_run {
+            write!(f, "nothing was written")
+        } else {
+            write!(f, "copied in {:.1} s", self.elapsed.as_secs_f64())
         }
     }
 }

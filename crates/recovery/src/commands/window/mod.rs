@@ -49,7 +49,7 @@ pub async fn window(range: &RangeSettings, backups: &[PathBuf]) -> Result<Window
     let mut windows: Vec<BackupWindow> = backups
         .into_iter()
         .map(|(path, backup)| match backup {
-            Ok(backup) => connect(path, backup, &feed),
+            Ok(backup) => backup_window(path, backup, &feed),
             Err(error) => {
                 BackupWindow { path, backup: None, range: None, problem: Some(error.to_string()) }
             }
@@ -73,7 +73,7 @@ fn read_backups(paths: &[PathBuf]) -> Result<Vec<ReadBackup>, Error> {
     let mut backups = Vec::new();
     for path in paths {
         for backup in find_backups(path)? {
-            let read = Backup::read(&backup).and_then(with_loadable_files);
+            let read = Backup::read(&backup).and_then(check_loadable);
             backups.push((backup, read));
         }
     }
@@ -81,7 +81,7 @@ fn read_backups(paths: &[PathBuf]) -> Result<Vec<ReadBackup>, Error> {
 }
 
 /// Checks that a restore could load the files of a dump. Reads no rows.
-fn with_loadable_files(backup: Backup) -> Result<Backup, binlog_formats::backup::Error> {
+fn check_loadable(backup: Backup) -> Result<Backup, binlog_formats::backup::Error> {
     let BackupKind::Directory(path) = &backup.kind else { return Ok(backup) };
     let files = BackupFiles::read(path)?;
     if !files.has_checksums
@@ -95,7 +95,7 @@ fn with_loadable_files(backup: Backup) -> Result<Backup, binlog_formats::backup:
 }
 
 /// Determines how far the binlogs can roll `backup` forward.
-fn connect(path: PathBuf, backup: Backup, feed: &RangeFeed) -> BackupWindow {
+fn backup_window(path: PathBuf, backup: Backup, feed: &RangeFeed) -> BackupWindow {
     let problem = |text: String| (None, Some(text));
     let cluster = feed.cluster();
     let (range, problem) = match (&backup.cluster, &backup.kind) {

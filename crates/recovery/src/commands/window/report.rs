@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use binlog_formats::backup::Backup;
 use binlog_range::Holding;
@@ -13,7 +14,7 @@ use crate::advice::suggestions;
 
 /// A range reaches the present if it ends within this time of the newest binlog. Some lag is
 /// normal, because an idle pump advances only every few seconds.
-const MAX_LAG_MILLIS: u64 = 60_000;
+const MAX_LAG: Duration = Duration::from_secs(60);
 
 /// What can be restored.
 #[derive(Clone, Debug)]
@@ -51,13 +52,15 @@ impl Window {
     /// Whether a restore up to the present is possible from one of the named backups. If none was
     /// named, assumes that a suitable backup exists.
     pub fn reaches_present(&self) -> bool {
-        let is_present = |range: &Range| {
-            range.through.ts().physical() + MAX_LAG_MILLIS >= self.newest.ts().physical()
+        let is_recent = |range: &Range| {
+            let lag_millis =
+                self.newest.ts().physical().saturating_sub(range.through.ts().physical());
+            Duration::from_millis(lag_millis) <= MAX_LAG
         };
         if self.names_backups {
-            self.backups.iter().filter_map(|backup| backup.range.as_ref()).any(is_present)
+            self.backups.iter().filter_map(|backup| backup.range.as_ref()).any(is_recent)
         } else {
-            self.complete_ranges.last().is_some_and(is_present)
+            self.complete_ranges.last().is_some_and(is_recent)
         }
     }
 

@@ -157,10 +157,11 @@ pub(super) fn compare(left: &Operand<'_>, right: &Operand<'_>) -> Option<Orderin
         _ => {
             let left_text = left.text()?;
             let right_text = right.text()?;
-            Some(match left.ignores_case() || right.ignores_case() {
-                true => lowercase(&left_text).cmp(&lowercase(&right_text)),
-                false => left_text.cmp(&right_text),
-            })
+            if left.ignores_case() || right.ignores_case() {
+                Some(lowercase(&left_text).cmp(&lowercase(&right_text)))
+            } else {
+                Some(left_text.cmp(&right_text))
+            }
         }
     }
 }
@@ -172,14 +173,19 @@ fn lowercase(bytes: &[u8]) -> String {
 /// Evaluates LIKE. `%` matches any sequence of characters, `_` matches one character, and `\`
 /// escapes the next character.
 pub(super) fn like(operand: &Operand<'_>, pattern: &str) -> Option<bool> {
-    let text = if operand.is_null() { return None } else { operand.text()? };
-    let text = String::from_utf8_lossy(&text);
-    let (text, pattern) = match operand.ignores_case() {
-        true => (text.to_lowercase(), pattern.to_lowercase()),
-        false => (text.into(), pattern.into()),
+    if operand.is_null() {
+        return None;
+    }
+    let comparable_chars = |text: &str| -> Vec<char> {
+        if operand.ignores_case() {
+            text.to_lowercase().chars().collect()
+        } else {
+            text.chars().collect()
+        }
     };
-    let text: Vec<char> = text.chars().collect();
-    let pattern: Vec<char> = pattern.chars().collect();
+    let text = operand.text()?;
+    let text = comparable_chars(&String::from_utf8_lossy(&text));
+    let pattern = comparable_chars(pattern);
     // On a mismatch, backtrack only to the last `%`, and let it consume one more character. This
     // bounds the time by O(text length * pattern length).
     let mut text_index = 0;

@@ -80,8 +80,11 @@ fn parse_node(expr: &Expr, depth: usize) -> Result<Node, String> {
         }
         Expr::IsNull(expr) => Node::IsNull(parse_operand(expr)?),
         Expr::IsNotNull(expr) => Node::Not(Box::new(Node::IsNull(parse_operand(expr)?))),
-        Expr::IsTrue(expr) => is_true_or_false(parse_inner(expr)?, true),
-        Expr::IsFalse(expr) => is_true_or_false(parse_inner(expr)?, false),
+        Expr::IsTrue(expr) => Node::IsTrue(Box::new(parse_inner(expr)?)),
+        Expr::IsFalse(expr) => {
+            let negated = Node::Not(Box::new(parse_inner(expr)?));
+            Node::IsTrue(Box::new(negated))
+        }
         Expr::Value(value) => match &value.value {
             Value::Boolean(truth) => Node::Constant(Some(*truth)),
             Value::Null => Node::Constant(None),
@@ -90,12 +93,6 @@ fn parse_node(expr: &Expr, depth: usize) -> Result<Node, String> {
         Expr::Identifier(_) | Expr::CompoundIdentifier(_) => Node::IsNonZero(parse_operand(expr)?),
         other => return Err(format!("{other} is not supported here")),
     })
-}
-
-/// Builds `x IS TRUE`, or `x IS FALSE` if `expected` is false.
-fn is_true_or_false(node: Node, expected: bool) -> Node {
-    let node = if expected { node } else { Node::Not(Box::new(node)) };
-    Node::IsTrue(Box::new(node))
 }
 
 /// Returns the operands of a chain such as `a AND b AND c`. Works without recursion, because chains

@@ -11,7 +11,7 @@ use binlog_database::Session;
 use binlog_range::CheckedRange;
 use binlog_sink::Error as SinkError;
 
-use super::compare::{MAX_DIFFERENCES, ROWS_PER_QUERY, has_no_known_state, have_known_states};
+use super::compare::{MAX_DIFFERENCES, ROWS_PER_QUERY, describe_mismatch, have_known_states};
 use super::first_versions::FirstVersions;
 use super::sample::Sample;
 use super::table::{Precision, SampledRow, SampledTable};
@@ -40,7 +40,9 @@ pub(super) async fn find_differences(
     let position = range.range.after;
     'range: loop {
         let batch = tokio::select! {
-            () = context.stopped() => return Err(Error::Interrupted { position, through: range.range.through }),
+            () = context.stopped() => {
+                return Err(Error::Interrupted { position, through: range.range.through });
+            }
             batch = reader.next() => batch?,
         };
         for event in &batch.events {
@@ -126,7 +128,7 @@ impl AllRows {
                 compare_rows(session, table, chunk, masks).await?;
             }
         }
-        self.sample.count_states();
+        self.sample.update_totals();
         Ok(())
     }
 
@@ -172,10 +174,10 @@ async fn compare_rows(
     for (hash, row) in rows {
         if are_all_known || have_known_states(session, table, &[row]).await? {
             table.suspects.remove(hash);
-            table.cleared.insert(*hash);
+            table.matched.insert(*hash);
         } else {
             let text = (table.suspects.len() < MAX_DESCRIBED_SUSPECTS)
-                .then(|| has_no_known_state(table, row, masks));
+                .then(|| describe_mismatch(table, row, masks));
             table.suspects.entry(*hash).or_insert(text);
         }
     }

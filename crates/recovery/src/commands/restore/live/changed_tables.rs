@@ -88,7 +88,7 @@ impl ChangedTables {
                     self.add_table(table).needs_exact_start |= table.table.key_columns().is_none();
                 }
             }
-            Event::Ddl(ddl) if ddl.changes.is_empty() => self.add_text(ddl),
+            Event::Ddl(ddl) if ddl.changes.is_empty() => self.add_ddl_text(ddl),
             Event::Ddl(ddl) => {
                 ddl.changes.iter().for_each(|change| self.add_change(change, ddl.commit_ts))
             }
@@ -118,7 +118,7 @@ impl ChangedTables {
                 self.dropped_databases.insert(database.name.to_lowercase());
             }
             SchemaChange::AlterDatabase { after, .. } => {
-                _ = self.altered_databases.insert(after.name.to_lowercase())
+                self.altered_databases.insert(after.name.to_lowercase());
             }
             SchemaChange::CreateTable(table) => self.add_table(table).is_created = true,
             SchemaChange::RenameTable { before: one, after: other }
@@ -133,7 +133,7 @@ impl ChangedTables {
     }
 
     /// Adds a DDL of the original's relay log, which has only its text.
-    fn add_text(&mut self, ddl: &Ddl) {
+    fn add_ddl_text(&mut self, ddl: &Ddl) {
         let statement = Statement::parse(&ddl.query);
         let verb = Verb::of(statement.text);
         let creates = verb == Some(Verb::Create);
@@ -142,13 +142,13 @@ impl ChangedTables {
         let drops = verb == Some(Verb::Drop) && !drops_index;
         match statement.subject {
             Subject::Database { name, drop: true } => {
-                _ = self.emptied_databases.insert(name.to_lowercase())
+                self.emptied_databases.insert(name.to_lowercase());
             }
             Subject::Database { name, .. } if creates => {
-                _ = self.created_databases.insert(name.to_lowercase())
+                self.created_databases.insert(name.to_lowercase());
             }
             Subject::Database { name, .. } => {
-                _ = self.altered_databases.insert(name.to_lowercase())
+                self.altered_databases.insert(name.to_lowercase());
             }
             Subject::Tables(tables) => {
                 let full_name = |(database, table): &(Option<String>, String)| {
@@ -171,12 +171,22 @@ impl ChangedTables {
     /// holds the databases and tables that the user has named.
     pub(super) fn select(&self, dropped: &Dropped, filter: &TableFilter) -> Selection {
         let lists = filter.lists();
-        let only = |databases, tables| TableFilter::new(databases, tables, &[], &[]).ok();
-        let named_databases = only(&lists.do_dbs, &[]).filter(|_| !lists.do_dbs.is_empty());
-        let named_tables = only(&[], &lists.do_tables).filter(|_| !lists.do_tables.is_empty());
+        let named_databases = if lists.do_dbs.is_empty() {
+            None
+        } else {
+            TableFilter::new(&lists.do_dbs, &[], &[], &[]).ok()
+        };
+        let named_tables = if lists.do_tables.is_empty() {
+            None
+        } else {
+            TableFilter::new(&[], &lists.do_tables, &[], &[]).ok()
+        };
+        // Naming a database is enough only if the whole database was dropped.
         let is_named = |(database, table): &Name| {
-            let whole = named_databases.iter().filter(|_| dropped.databases.contains(database));
-            whole.chain(&named_tables).any(|named| named.allows(database, table))
+            let allows = |named: &TableFilter| named.allows(database, table);
+            let is_database_named = named_databases.as_ref().is_some_and(allows);
+            let is_table_named = named_tables.as_ref().is_some_and(allows);
+            is_table_named || (is_database_named && dropped.databases.contains(database))
         };
         let mut selection = Selection::default();
         for (name, changes) in &self.tables {
@@ -191,14 +201,18 @@ impl ChangedTables {
                 None => Some(Reason::Missing),
             };
             match reason {
-                Some(reason) => _ = selection.left_alone.insert(name.clone(), reason),
-                None => _ = selection.restored.insert(name.clone()),
+                Some(reason) => {
+                    selection.left_alone.insert(name.clone(), reason);
+                }
+                None => {
+                    selection.restored.insert(name.clone());
+                }
             }
         }
         let has_backup = !selection.restored.is_empty()
             || dropped.made_by_br.iter().any(|(database, _)| dropped.databases.contains(database));
         if has_backup {
-            self.add_young_tables(&mut selection, dropped);
+            self.add_tables_newer_than_backup(&mut selection, dropped);
         }
         selection
     }
@@ -213,15 +227,15 @@ impl ChangedTables {
 
     /// Also selects tables that are missing because they are newer than the backup: the range
     /// creates them, or renames a table to their name.
-    fn add_young_tables(&self, selection: &mut Selection, dropped: &Dropped) {
-        let is_young = |name: &Name, selection: &Selection| {
+    fn add_tables_newer_than_backup(&self, selection: &mut Selection, dropped: &Dropped) {
+        let is_newer_than_backup = |name: &Name, selection: &Selection| {
             let changes = &self.tables[name];
             // A name may exist only within the range. For example, an online schema change renames
             // the old table, and then drops it.
-            let is_passing =
+            let is_transient =
                 changes.dropped_at.is_some() && !dropped.present_tables.contains_key(name);
             changes.is_created
-                && (is_passing || selection.left_alone.get(name) == Some(&Reason::Missing))
+                && (is_transient || selection.left_alone.get(name) == Some(&Reason::Missing))
         };
         let restore = |name: &Name, selection: &mut Selection| {
             selection.left_alone.remove(name);
@@ -230,7 +244,10 @@ impl ChangedTables {
         for name @ (database, _) in self.tables.keys() {
             let has_database = dropped.present_databases.contains(database)
                 || self.created_databases.contains(database);
-            if is_young(name, selection) && dropped.databases.contains(database) && has_database {
+            if is_newer_than_backup(name, selection)
+                && dropped.databases.contains(database)
+                && has_database
+            {
                 restore(name, selection);
             }
         }
@@ -238,7 +255,7 @@ impl ChangedTables {
         for group in &self.groups {
             if group.iter().any(|name| selection.restored.contains(name)) {
                 for name in group {
-                    if is_young(name, selection) {
+                    if is_newer_than_backup(name, selection) {
                         restore(name, selection);
                     }
                 }
@@ -248,7 +265,7 @@ impl ChangedTables {
 
     /// Whether any table of the range existed in the destination at the stop. This is false for a
     /// new cluster into which the backup was loaded later.
-    pub(super) fn has_lived_in(&self, dropped: &Dropped) -> bool {
+    pub(super) fn existed_at_stop(&self, dropped: &Dropped) -> bool {
         self.tables.keys().any(|name| {
             dropped.old_tables.contains(name)
                 || dropped.databases.contains(&name.0)
@@ -267,7 +284,7 @@ impl ChangedTables {
                 && !group.iter().all(|name| restored.contains(name))
         };
         if let Some(group) = self.groups.iter().find(is_mixed) {
-            return Err(InPlaceError::SharedDdl { objects: list(group) });
+            return Err(InPlaceError::SharedDdl { objects: format_names(group) });
         }
         let is_shared = |database: &&String| {
             self.emptied_databases.contains(*database)
@@ -301,7 +318,7 @@ impl ChangedTables {
             else {
                 continue;
             };
-            if !is_dropped_later(database) && self.loses_backup_with(name, dropped) {
+            if !is_dropped_later(database) && self.drop_loses_backup_table(name, dropped) {
                 let last = last_drops.entry(database).or_insert((commit_ts, name));
                 *last = (commit_ts, name).max(*last);
             }
@@ -316,7 +333,7 @@ impl ChangedTables {
 
     /// Whether the DROP of `name` removes a table of the backup, and no other table takes its
     /// place.
-    fn loses_backup_with(&self, name: &Name, dropped: &Dropped) -> bool {
+    fn drop_loses_backup_table(&self, name: &Name, dropped: &Dropped) -> bool {
         let is_lost = |(earlier_name, changes): (&Name, &Changes)| {
             dropped.present_tables.contains_key(earlier_name)
                 && !changes.is_created
@@ -336,13 +353,13 @@ impl ChangedTables {
         if names.is_empty() {
             Ok(())
         } else {
-            Err(InPlaceError::NeedsFullBackup { tables: list(&names) })
+            Err(InPlaceError::NeedsFullBackup { tables: format_names(&names) })
         }
     }
 }
 
 /// Lists the first [`MAX_NAMES`] names for a message, and counts the others.
-fn list(names: &[Name]) -> String {
+fn format_names(names: &[Name]) -> String {
     let shown: Vec<String> = names
         .iter()
         .take(MAX_NAMES)

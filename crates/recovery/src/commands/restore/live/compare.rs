@@ -98,7 +98,7 @@ async fn compare_keyed(
             if differences.len() < MAX_DIFFERENCES
                 && !have_known_states(session, table, std::slice::from_ref(row)).await?
             {
-                differences.push(has_no_known_state(table, row, masks));
+                differences.push(describe_mismatch(table, row, masks));
             }
         }
     }
@@ -204,7 +204,7 @@ async fn compare_keyless(
     Ok(())
 }
 
-pub(super) fn has_no_known_state(table: &SampledTable, row: &SampledRow, masks: &Masks) -> String {
+pub(super) fn describe_mismatch(table: &SampledTable, row: &SampledRow, masks: &Masks) -> String {
     let first_change = row.first_change;
     let row = describe(table, row, masks);
     let time = local_time(first_change.ts());

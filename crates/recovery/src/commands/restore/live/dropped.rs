@@ -66,7 +66,9 @@ impl Dropped {
                 "create tables" => {
                     creations.extend(table.split(',').map(|table| name(database, table)))
                 }
-                _ => _ = creations.insert(name(database, table)),
+                _ => {
+                    creations.insert(name(database, table));
+                }
             }
         }
         let databases =

@@ -34,7 +34,9 @@ impl FirstVersions {
             {
                 self.tables.entry(before.table.id).or_insert_with(|| Some(before.clone()));
             }
-            SchemaChange::CreateTable(table) => _ = self.tables.insert(table.table.id, None),
+            SchemaChange::CreateTable(table) => {
+                self.tables.insert(table.table.id, None);
+            }
             SchemaChange::TruncateTable { before, after } => {
                 self.stop_following(before);
                 self.tables.insert(after.table.id, None);
@@ -44,7 +46,9 @@ impl FirstVersions {
     }
 
     fn stop_following(&mut self, table: &TableRef) {
-        let first = self.tables.insert(table.table.id, None).unwrap_or_else(|| Some(table.clone()));
+        let previous_entry = self.tables.insert(table.table.id, None);
+        // Without an entry, no DDL has changed the table, so `table` is its initial definition.
+        let first = previous_entry.unwrap_or_else(|| Some(table.clone()));
         if let Some(first) = first.filter(|first| first.table.kind == TableKind::Table) {
             self.partly_compared.insert(lowercase_name(&first.schema, &first.table.name));
         }

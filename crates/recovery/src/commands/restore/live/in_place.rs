@@ -40,7 +40,7 @@ impl InPlace {
         range: &mut CheckedRange,
         context: &Context,
     ) -> Result<Option<Self>, Error> {
-        let Some(source) = Source::find(settings, range).await? else { return Ok(None) };
+        let Some(source) = SourceCluster::find(settings, range).await? else { return Ok(None) };
         // Reuse the selection of an interrupted run. That run has changed the destination's tables,
         // so selecting again could give another result.
         let selection = match interrupted_selection(settings, range).await? {
@@ -51,7 +51,7 @@ impl InPlace {
         let patterns: Vec<Name> = selection
             .tables
             .iter()
-            .map(|(database, table)| (exactly(database), exactly(table)))
+            .map(|(database, table)| (exact_pattern(database), exact_pattern(table)))
             .collect();
         let tables = TableFilter::new(&[], &patterns, &[], &[])
             .map_err(|error| Error::Config(error.to_string()))?;
@@ -64,9 +64,10 @@ impl InPlace {
     /// Refuses a new restore that would repeat or leave out changes. Call this when the destination
     /// is locked, because another restore may have ended since [`InPlace::select`].
     pub(crate) async fn check_start(&self, after: CommitTs) -> Result<(), Error> {
-        let Some(destination) = self.settings.database().filter(|_| !self.settings.restart) else {
+        if self.settings.restart {
             return Ok(());
-        };
+        }
+        let Some(destination) = self.settings.database() else { return Ok(()) };
         Ok(TablePositions::read(destination).await?.check_start(&self.selection.tables, after)?)
     }
 
@@ -84,34 +85,32 @@ async fn interrupted_selection(
     settings: &RestoreSettings,
     range: &CheckedRange,
 ) -> Result<Option<SavedSelection>, Error> {
-    let (Some(preview), Some(destination)) =
-        (RestorePreview::open(settings).await?, settings.database())
-    else {
-        return Ok(None);
-    };
-    match preview.resume_point(settings, range).await?.0 {
+    let Some(preview) = RestorePreview::open(settings).await? else { return Ok(None) };
+    let Some(destination) = settings.database() else { return Ok(None) };
+    match preview.resume_point(settings, range).await?.resumed_after {
         Some(_) => SavedSelection::read(destination).await,
         None => Ok(None),
     }
 }
 
 /// A destination that is the source cluster, or might be.
-struct Source {
+struct SourceCluster {
     destination: Destination,
     /// Whether the cluster ids match. False if one of them is unknown.
     is_certain: bool,
     dropped: Dropped,
 }
 
-impl Source {
+impl SourceCluster {
     /// Returns the destination with its DDL history, if this may be a restore in place.
     async fn find(settings: &RestoreSettings, range: &CheckedRange) -> Result<Option<Self>, Error> {
         let is_relay_log = range.feed.is_relay_log();
-        let has_own_rules =
-            !settings.range.renames.is_empty() || settings.range.source.is_files() && !is_relay_log;
-        let Some(destination @ Destination::MySql(_)) =
-            settings.database().filter(|_| !has_own_rules)
-        else {
+        let is_binlog_files = settings.range.source.is_files() && !is_relay_log;
+        // `LiveDataCheck` checks a restore with renames. One from binlog files is not checked.
+        if !settings.range.renames.is_empty() || is_binlog_files {
+            return Ok(None);
+        }
+        let Some(destination @ Destination::MySql(_)) = settings.database() else {
             return Ok(None);
         };
         let mut session =
@@ -123,9 +122,9 @@ impl Source {
             let dropped = Dropped::since(&mut session, range.requested_range.through).await;
             let dropped = dropped.map_err(|error| {
                 tracing::warn!(%error, "cannot find out which tables the destination has dropped");
-                refusal()
+                source_cluster_error()
             })?;
-            source = Some(Source {
+            source = Some(SourceCluster {
                 destination: destination.clone(),
                 is_certain: is_source.is_some(),
                 dropped,
@@ -144,14 +143,14 @@ impl Source {
         context: &Context,
     ) -> Result<Option<SavedSelection>, Error> {
         if self.is_certain && self.dropped.is_empty() {
-            return Err(refusal());
+            return Err(source_cluster_error());
         }
         range.check_and_wait(range.requested_range.after, settings.range.allow_gaps).await?;
         let changed = changed_tables(range, context).await?;
         // Reset what `check_and_wait` has set, because the restore checks the range again.
         range.range = range.requested_range;
         range.gaps.clear();
-        if !self.is_certain && !changed.has_lived_in(&self.dropped) {
+        if !self.is_certain && !changed.existed_at_stop(&self.dropped) {
             return Ok(None);
         }
         let after = range.requested_range.after;
@@ -178,7 +177,7 @@ impl Source {
         let mut notes: Vec<String> = left_alone.iter().map(note).collect();
         if restored.is_empty() {
             notes.iter().take(MAX_LOGGED_NOTES).for_each(|note| tracing::warn!("{note}"));
-            return Err(refusal());
+            return Err(source_cluster_error());
         }
         changed.check_drops(&restored, &self.dropped)?;
         changed.check_ddls(&restored, &self.dropped)?;
@@ -195,7 +194,7 @@ impl Source {
     }
 }
 
-fn refusal() -> Error {
+fn source_cluster_error() -> Error {
     Error::SourceCluster { databases: "its databases".to_owned() }
 }
 
@@ -220,7 +219,7 @@ async fn changed_tables(range: &CheckedRange, context: &Context) -> Result<Chang
 
 /// The pattern of a [`TableFilter`] that matches only this name. A leading `~` would begin a
 /// regular expression.
-fn exactly(name: &str) -> String {
+fn exact_pattern(name: &str) -> String {
     if !name.starts_with('~') {
         return name.to_owned();
     }

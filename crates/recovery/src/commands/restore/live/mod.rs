@@ -238,18 +238,19 @@ impl LiveDataCheck {
                     .split_once('.')
                     .is_some_and(|(database, _)| self.renames.is_new_name(database))
         };
-        if let Some(table) = self
-            .existing_tables
-            .iter()
-            .find(has_new_name)
-            .filter(|_| self.is_source && !self.continues_restore)
+        if self.is_source
+            && !self.continues_restore
+            && let Some(table) = self.existing_tables.iter().find(has_new_name)
         {
             return Err(Error::NewNameTaken { table: table.clone() });
         }
         let position = self.start;
         let mut session = Session::open(&self.destination).await.map_err(Error::sink(position))?;
         let mut differences = Vec::new();
-        if let Some(check) = self.all_rows.filter(|_| !range.range.is_empty()) {
+        if let Some(check) = self.all_rows
+            && !range.range.is_empty()
+        {
+            // `check` covers the tables with a key, so only keyless tables need the sample.
             self.sample.tables.retain(|_, table| table.version.key.is_none());
             let find = all_rows::find_differences(
                 &mut session,

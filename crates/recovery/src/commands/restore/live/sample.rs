@@ -31,8 +31,8 @@ pub(super) struct Sample {
     /// Keep at most this many rows of each table.
     max_table_rows: usize,
     state_count: usize,
-    /// See [`SampledTable::has_full_row`].
-    has_full_row: bool,
+    /// See [`SampledTable::needs_flush`].
+    needs_flush: bool,
     created_tables: BTreeSet<String>,
     /// Tables that the range has replaced or altered. The destination still has the earlier table,
     /// so later changes are not compared.
@@ -73,23 +73,23 @@ impl Sample {
             }
         }
         self.state_count += table.state_count;
-        self.has_full_row |= table.has_full_row;
+        self.needs_flush |= table.needs_flush;
         while self.state_count > MAX_STATES && self.max_table_rows > MIN_ROWS {
             self.max_table_rows = (self.max_table_rows / 2).max(MIN_ROWS);
             self.tables.values_mut().for_each(|table| table.limit_rows(self.max_table_rows));
-            self.count_states();
+            self.update_totals();
         }
     }
 
     /// Whether further changes may push a row or a state out of the sample.
     pub(super) fn is_nearly_full(&self) -> bool {
-        self.has_full_row || self.state_count >= MAX_STATES / 2
+        self.needs_flush || self.state_count >= MAX_STATES / 2
     }
 
     /// Recomputes the totals over all tables. Call this after removing rows from them.
-    pub(super) fn count_states(&mut self) {
+    pub(super) fn update_totals(&mut self) {
         self.state_count = self.tables.values().map(|table| table.state_count).sum();
-        self.has_full_row = self.tables.values().any(|table| table.has_full_row);
+        self.needs_flush = self.tables.values().any(|table| table.needs_flush);
     }
 
     /// Adds the table to the sample, and returns its name. Returns `None` if its rows are not

@@ -17,7 +17,7 @@ pub(super) fn lowercase_name(schema: &str, table: &str) -> String {
 }
 
 /// The most states kept per row. Beyond that, states are dropped from the middle.
-const MAX_STATES: usize = 8;
+const MAX_STATES_PER_ROW: usize = 8;
 /// For longer values, only a digest is kept, to save memory.
 const MAX_VALUE_BYTES: usize = 256;
 /// JSON cannot be compared by a digest, so it stays in memory. After a value above this size, the
@@ -126,10 +126,11 @@ pub(super) struct SampledTable {
     pub(super) rows: BTreeMap<u64, SampledRow>,
     pub(super) state_count: usize,
     /// Whether the buffered rows should be compared and released now. Set when a row reaches
-    /// [`MAX_STATES`], so that its next change may evict a state, or has a large JSON value.
-    pub(super) has_full_row: bool,
+    /// [`MAX_STATES_PER_ROW`], so that its next change may evict a state, or has a large JSON
+    /// value.
+    pub(super) needs_flush: bool,
     /// The hashes of the rows that matched the destination. Their further changes are ignored.
-    pub(super) cleared: HashSet<u64>,
+    pub(super) matched: HashSet<u64>,
     /// The rows that have not matched the destination so far, by hash. The first ones have a
     /// description for the error message.
     pub(super) suspects: BTreeMap<u64, Option<String>>,
@@ -143,15 +144,15 @@ impl SampledTable {
             precision,
             rows: BTreeMap::new(),
             state_count: 0,
-            has_full_row: false,
-            cleared: HashSet::new(),
+            needs_flush: false,
+            matched: HashSet::new(),
             suspects: BTreeMap::new(),
         }
     }
 
     pub(super) fn take_rows(&mut self) -> BTreeMap<u64, SampledRow> {
         self.state_count = 0;
-        self.has_full_row = false;
+        self.needs_flush = false;
         std::mem::take(&mut self.rows)
     }
 
@@ -186,7 +187,7 @@ impl SampledTable {
     ) {
         let Some(row) = before.or(after) else { return };
         let hash = self.row_hash(row);
-        if self.cleared.contains(&hash) {
+        if self.matched.contains(&hash) {
             return;
         }
         if self.rows.len() >= max_rows
@@ -229,15 +230,15 @@ impl SampledTable {
         if sampled_row.states.contains(&state) {
             return;
         }
-        if sampled_row.states.len() == MAX_STATES {
-            sampled_row.states.remove(MAX_STATES / 2);
+        if sampled_row.states.len() == MAX_STATES_PER_ROW {
+            sampled_row.states.remove(MAX_STATES_PER_ROW / 2);
             self.state_count -= 1;
         }
         let is_long =
             |value: &Value| matches!(value, Value::Json(json) if json.body.len() > MAX_JSON_BYTES);
-        self.has_full_row |= state.values.iter().flatten().any(is_long);
+        self.needs_flush |= state.values.iter().flatten().any(is_long);
         sampled_row.states.push(state);
-        self.has_full_row |= sampled_row.states.len() == MAX_STATES;
+        self.needs_flush |= sampled_row.states.len() == MAX_STATES_PER_ROW;
         self.state_count += 1;
     }
 }

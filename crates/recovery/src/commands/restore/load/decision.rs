@@ -70,24 +70,24 @@ pub(super) async fn decide(
     let last_load = load_table.read().await?;
     let last_restore = RestoreTable::read_unlocked(database).await?;
     let was_restore_interrupted = last_restore.is_some_and(|last| last.stage == Stage::Started);
-    let has_any = tables.iter().any(|table| existing.contains(&table.lowercase_name()));
+    let has_any_table = tables.iter().any(|table| existing.contains(&table.lowercase_name()));
     if let Some(last) = last_load.filter(|last| !last.is_complete || last.identity == identity) {
-        match (last.identity == identity, last.is_complete, settings.restart) {
-            // No table was created yet, or somebody has dropped them since.
-            (true, _, false) if !has_any && !was_restore_interrupted => {}
-            (true, false, false) => return Ok(Decision::Resume),
-            (true, true, false) => {
-                return Ok(Decision::AlreadyLoaded("an earlier run has loaded them"));
-            }
-            // -restart ignores the saved progress. But an interrupted load still blocks if it left
-            // incomplete tables.
-            (_, false, _) if !settings.restart || has_any => {
-                return Err(Error::OtherLoad {
-                    interrupted: last.identity,
-                    requested: identity.to_owned(),
+        if last.identity == identity && !settings.restart {
+            // Ignore the saved load if it created no table, or somebody has dropped its tables.
+            if has_any_table || was_restore_interrupted {
+                return Ok(if last.is_complete {
+                    Decision::AlreadyLoaded("an earlier run has loaded them")
+                } else {
+                    Decision::Resume
                 });
             }
-            _ => {}
+        } else if !last.is_complete && (!settings.restart || has_any_table) {
+            // -restart ignores the saved progress. But an interrupted load still blocks if it left
+            // incomplete tables.
+            return Err(Error::OtherLoad {
+                interrupted: last.identity,
+                requested: identity.to_owned(),
+            });
         }
     } else if !settings.restart && was_restore_interrupted {
         // The interrupted restore may have dropped or emptied some tables, so do not check them.

@@ -49,12 +49,14 @@ pub async fn restore_with_backup(
     tracing::info!("{}", plan.description());
     settings.loaded_tables = plan.table_names();
     let omissions = Doubts::default();
-    if plan.loads() {
+    if plan.must_load() {
         log.begin(check_range(&settings).await?).await;
         // `check_range` has logged these notes. Do not log them again.
         settings.range.bounds.notes.clear();
+        let form = context.dump_form.clone();
+        let loading = Box::pin(load(&settings, &plan, destination, form, omissions.clone()));
         tokio::select! {
-            loaded = Box::pin(load(&settings, &plan, destination, context.dump_form.clone(), omissions.clone())) => loaded?,
+            loaded = loading => loaded?,
             () = context.stopped() => return Err(Error::LoadInterrupted),
         }
         settings.is_newly_loaded = true;

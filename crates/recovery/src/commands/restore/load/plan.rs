@@ -47,7 +47,7 @@ impl LoadPlan {
                        only the binlogs after the backup";
             return Err(Error::CannotLoad { why: why.to_owned() });
         }
-        let position = Backup::read_with_tso(&backup.path, Some(settings.range.bounds.after))?;
+        let metadata = Backup::read_with_tso(&backup.path, Some(settings.range.bounds.after))?;
         let mut plan = LoadPlan {
             decision: Decision::AlreadyLoaded("-loaded says so"),
             backup: None,
@@ -58,7 +58,7 @@ impl LoadPlan {
             return Ok(plan);
         }
         let range = &settings.range;
-        match position.kind {
+        match metadata.kind {
             BackupKind::Directory(dir) => {
                 let range = range.clone();
                 let time_zone = backup.time_zone.clone();
@@ -66,7 +66,7 @@ impl LoadPlan {
                     SelectedBackup::read(&dir, &range.tables, &time_zone)
                 });
                 let selected =
-                    read.await.map_err(|_| Error::ReaderPanicked { position: position.tso })??;
+                    read.await.map_err(|_| Error::ReaderPanicked { position: metadata.tso })??;
                 let tables = selected.files.tables.iter().map(|table| {
                     let has_rows = table.rows.map_or(!table.files.is_empty(), |rows| rows > 0);
                     TableToLoad::new(
@@ -79,7 +79,7 @@ impl LoadPlan {
                 plan.tables = tables.collect();
                 plan.identity = without_backslashes(&format!(
                     "backup at {}, files {}{}",
-                    position.tso, selected.digest, settings.tables_text
+                    metadata.tso, selected.digest, settings.tables_text
                 ));
                 plan.backup = Some(Arc::new(selected));
             }
@@ -96,7 +96,7 @@ impl LoadPlan {
         let decision = plan.decide(settings, &mut load_table).await;
         let is_missing = matches!(decision, Ok(Decision::Load)) && plan.backup.is_none();
         let decision = if is_missing {
-            Err(how_to_load(&backup.path, settings, &mut load_table.session).await)
+            Err(br_backup_error(&backup.path, settings, &mut load_table.session).await)
         } else {
             decision
         };
@@ -121,7 +121,7 @@ impl LoadPlan {
     }
 
     /// Whether reparo has to load rows.
-    pub(super) fn loads(&self) -> bool {
+    pub(super) fn must_load(&self) -> bool {
         matches!(self.decision, Decision::Load | Decision::Resume)
     }
 
@@ -132,12 +132,15 @@ impl LoadPlan {
 
     /// Returns a human-readable description of the load.
     pub(super) fn description(&self) -> String {
-        let Some(backup) = &self.backup else { return self.reason() };
+        let Some(backup) = &self.backup else { return self.why_not_loaded() };
         let files = backup.data_files();
-        let is_packed = |name: String| name.ends_with(".gz") || name.ends_with(".zst");
-        let packed =
-            if files.iter().any(|(_, file)| is_packed(file.name())) { ", compressed" } else { "" };
-        let size = format!("{}{packed}", ByteSize(backup.bytes()));
+        let is_compressed = |name: String| name.ends_with(".gz") || name.ends_with(".zst");
+        let compressed = if files.iter().any(|(_, file)| is_compressed(file.name())) {
+            ", compressed"
+        } else {
+            ""
+        };
+        let size = format!("{}{compressed}", ByteSize(backup.bytes()));
         let tables = self.tables.len();
         let count = files.len();
         let dir = backup.dir.display();
@@ -152,11 +155,11 @@ impl LoadPlan {
                      rows ({size})"
                 )
             }
-            Decision::AlreadyLoaded(_) => self.reason(),
+            Decision::AlreadyLoaded(_) => self.why_not_loaded(),
         }
     }
 
-    fn reason(&self) -> String {
+    fn why_not_loaded(&self) -> String {
         match self.decision {
             Decision::AlreadyLoaded(why) => format!("does not load the full backup: {why}"),
             Decision::Load | Decision::Resume => String::new(),
@@ -165,7 +168,7 @@ impl LoadPlan {
 }
 
 /// Returns the error for a backup that only BR can load.
-async fn how_to_load(path: &Path, settings: &RestoreSettings, session: &mut Session) -> Error {
+async fn br_backup_error(path: &Path, settings: &RestoreSettings, session: &mut Session) -> Error {
     if !session.is_tidb() {
         let why = "BR restores only into TiDB, and the destination is another server".to_owned();
         return Error::CannotLoad { why };

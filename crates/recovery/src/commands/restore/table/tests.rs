@@ -31,7 +31,7 @@ async fn check_round_trip(destination: &Destination) {
     let mut table = RestoreTable::open(destination).await.unwrap();
     assert_eq!(table.read_row().await.unwrap(), None);
     let mut written = row(Stage::Finished);
-    table.save_start(&mut written, false).await.unwrap();
+    table.save_start(&mut written, SavedDoubts::Delete).await.unwrap();
     assert_eq!(table.read_row().await.unwrap(), Some(row(Stage::Started)));
     written.first_event = Some(CommitTs::new(6));
     table.write_row(&written).await.unwrap();
@@ -77,7 +77,7 @@ async fn a_new_restore_deletes_earlier_progress() {
         let mut table = RestoreTable::open(&destination(&server)).await.unwrap();
         server.sql(&format!("CREATE TABLE {SCHEMA}.checkpoint (a INT)")).unwrap();
         table.write_row(&row(Stage::Finished)).await.unwrap();
-        table.save_start(&mut row(Stage::Finished), false).await.unwrap();
+        table.save_start(&mut row(Stage::Finished), SavedDoubts::Delete).await.unwrap();
         let left = server.sql(&format!("SHOW TABLES FROM {SCHEMA}")).unwrap();
         assert_eq!(
             left.trim(),
