@@ -7,8 +7,9 @@ use std::process::ExitCode;
 
 use binlog_cli::{LogTo, error_text, init_terminal_logging, shutdown_signal, version_text};
 use binlog_recovery::{
-    ActionLog, Context, DrillReport, Error, LookSummary, RowCounts, Summary, TableCopyReport,
-    UndoReport, advice_for_losses, allow_if_harmless, announce_flashback, bytes_text,
+    ActionLog, ActionOutcome, Context, DrillReport, Error, LookSummary, RowCounts, Summary,
+    TableCopyReport, UndoReport, advice_for_losses, allow_if_harmless, announce_flashback,
+    bytes_text,
 };
 use binlog_types::{CommitTs, Range, SystemClock, Ts};
 
@@ -23,7 +24,7 @@ use crate::settings::{LogSettings, RunOptions, Task};
 const FILE_ONLY: &str = "reparo";
 
 /// The crates whose info messages appear on a terminal. Other crates show only warnings and errors.
-const TALKING_CRATES: [&str; 5] =
+const VERBOSE_CRATES: [&str; 5] =
     ["binlog_reparo", "binlog_recovery", "binlog_snapshot", "binlog_changes", "binlog_range"];
 
 /// Runs one command, and returns the process's exit code. The code is 0 only if the command read
@@ -59,15 +60,19 @@ fn run(
     options: &RunOptions,
 ) -> anyhow::Result<()> {
     log.install()?;
-    init_terminal_logging(&TALKING_CRATES, &log.log_level, &log.log_file, LogTo::Stderr)?;
-    tracing::info!(target: FILE_ONLY, version = version_text().lines().next().unwrap_or_default(), "Welcome to Reparo");
+    init_terminal_logging(&VERBOSE_CRATES, &log.log_level, &log.log_file, LogTo::Stderr)?;
+    tracing::info!(
+        target: FILE_ONLY,
+        version = version_text().lines().next().unwrap_or_default(),
+        "Welcome to Reparo"
+    );
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let mut context = crate::library::context();
     context.dump_form = options.dump_form.clone();
     context.undo = options.undo;
     runtime.block_on(async {
-        if let (Command::Restore, Task::Restore(settings) | Task::Plan(settings)) =
-            (command, &mut task)
+        if command == Command::Restore
+            && let Task::Restore(settings) | Task::Plan(settings) = &mut task
         {
             *settings = Box::pin(allow_if_harmless(settings)).await?;
         }
@@ -86,7 +91,7 @@ async fn run_task(
         Task::CopyTables(settings) => {
             let mut actions = ActionLog::new((!settings.dry_run).then_some(&settings.destination));
             let result = binlog_recovery::copy_tables(settings, context, &mut actions).await;
-            let report = log_end(actions, result, copied_tables).await?;
+            let report = log_end(actions, result, copy_outcome).await?;
             writeln!(std::io::stderr(), "{report}")?;
         }
         Task::Backup(settings) => {
@@ -99,7 +104,7 @@ async fn run_task(
             let mut actions = ActionLog::new(settings.database());
             let result =
                 binlog_recovery::restore_with_backup(settings, context, &mut actions).await;
-            let summary = log_end(actions, result, restored_changes).await?;
+            let summary = log_end(actions, result, restore_outcome).await?;
             // Use stderr, because stdout may carry the restored data.
             writeln!(std::io::stderr(), "{summary}")?;
             anyhow::ensure!(
@@ -112,7 +117,7 @@ async fn run_task(
             announce_flashback(&settings.range, Some(settings.range.bounds.after)).await;
             let mut actions = ActionLog::new(settings.database.as_ref());
             let result = binlog_recovery::undo(settings, context, &mut actions).await;
-            let report = log_end(actions, result, undone_changes).await?;
+            let report = log_end(actions, result, undo_outcome).await?;
             writeln!(std::io::stderr(), "{report}")?;
             for line in advice_for_losses(&settings.range, &report.losses).await {
                 writeln!(std::io::stderr(), "{line}")?;
@@ -176,7 +181,7 @@ async fn run_task(
         Task::Drill(settings) => {
             let mut actions = ActionLog::new(settings.server.as_ref());
             let result = binlog_recovery::drill(settings, context, &mut actions).await;
-            let report = log_end(actions, result, rehearsed_changes).await?;
+            let report = log_end(actions, result, drill_outcome).await?;
             writeln!(std::io::stdout(), "{report}")?;
             anyhow::ensure!(report.comparison.matches(), report.comparison.verdict());
         }
@@ -196,10 +201,10 @@ async fn run_task(
 async fn log_end<T>(
     log: ActionLog,
     result: Result<T, Error>,
-    changes: impl Fn(&T) -> (Range, u64, &'static str),
+    outcome: impl Fn(&T) -> ActionOutcome,
 ) -> anyhow::Result<T> {
     let result = result.map_err(anyhow::Error::new);
-    if let Err(why) = log.end(result.as_ref().map(changes)).await {
+    if let Err(why) = log.end(result.as_ref().map(outcome)).await {
         writeln!(
             std::io::stderr(),
             "This command is missing in the action log of the database: {why}"
@@ -208,29 +213,34 @@ async fn log_end<T>(
     result
 }
 
-fn restored_changes(summary: &Summary) -> (Range, u64, &'static str) {
-    let detail = match summary.gaps.is_empty() {
-        false => "binlogs were missing, see -allow-gaps",
-        true => summary.tables_in_doubt().next().map_or("", |_| "tables are in doubt"),
+fn restore_outcome(summary: &Summary) -> ActionOutcome {
+    let detail = if !summary.gaps.is_empty() {
+        "binlogs were missing, see -allow-gaps"
+    } else if summary.tables_in_doubt().next().is_some() {
+        "tables are in doubt"
+    } else {
+        ""
     };
-    (summary.range, summary.counts.rows.total(), detail)
+    ActionOutcome { range: summary.range, rows: summary.counts.rows.total(), detail }
 }
 
-fn copied_tables(report: &TableCopyReport) -> (Range, u64, &'static str) {
+fn copy_outcome(report: &TableCopyReport) -> ActionOutcome {
     let range = Range { after: CommitTs::ZERO, through: report.moment.unwrap_or_default() };
-    (range, report.tables.iter().map(|table| table.rows).sum(), "")
+    let rows = report.tables.iter().map(|table| table.rows).sum();
+    ActionOutcome { range, rows, detail: "" }
 }
 
-fn rehearsed_changes(report: &DrillReport) -> (Range, u64, &'static str) {
+fn drill_outcome(report: &DrillReport) -> ActionOutcome {
     let detail =
         if report.comparison.matches() { "" } else { "the restored rows differ from the binlogs" };
-    (report.comparison.summary.range, report.rows, detail)
+    ActionOutcome { range: report.comparison.summary.range, rows: report.rows, detail }
 }
 
-fn undone_changes(report: &UndoReport) -> (Range, u64, &'static str) {
+fn undo_outcome(report: &UndoReport) -> ActionOutcome {
     let detail =
         if report.is_complete() { "" } else { "some of the selected changes are not undone" };
-    (report.range, report.tables.values().map(RowCounts::total).sum(), detail)
+    let rows = report.tables.values().map(RowCounts::total).sum();
+    ActionOutcome { range: report.range, rows, detail }
 }
 
 async fn shutdown() {

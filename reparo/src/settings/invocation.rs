@@ -13,7 +13,7 @@ use jiff::tz::TimeZone;
 
 use super::origin::Origin;
 use super::output::{Kind, Output};
-use super::values::{has_path, has_text, invalid, refuse_both, time_zone};
+use super::values::{FlagUse, has_path, has_text, invalid, refuse_both, time_zone};
 use crate::flags::Flags;
 
 /// The flags of one run, with older flag names resolved to the same values as the current ones.
@@ -99,10 +99,12 @@ impl Invocation {
     }
 
     fn file_decoding(&self) -> Result<FileDecoding, Error> {
+        // The original prints TIMESTAMPs as the files have them. Other outputs get them in the form
+        // that pumps send.
+        if self.output.kind == Kind::Text {
+            return Ok(FileDecoding { time_zone: None, derives_definitions: false });
+        }
         let time_zone = match self.flags.archive_timezone.as_str() {
-            // The original prints TIMESTAMPs as the files have them. Other outputs get them in the
-            // form that pumps send.
-            _ if self.output.kind == Kind::Text => None,
             "" => Some(TimeZone::system()),
             name => Some(TimeZone::get(name).map_err(|error| {
                 Error::Config(format!(
@@ -110,7 +112,7 @@ impl Invocation {
                 ))
             })?),
         };
-        // SQLite cannot run the texts of the DDLs.
+        // SQLite cannot run TiDB's DDL statements, so it needs table definitions derived from them.
         Ok(FileDecoding { time_zone, derives_definitions: self.output.kind == Kind::Sqlite })
     }
 
@@ -123,7 +125,7 @@ impl Invocation {
     }
 
     pub(super) fn memory(&self) -> Result<MemoryLimits, Error> {
-        let max_bytes = bytes("memory", &self.flags.memory)?;
+        let max_bytes = parse_size("memory", &self.flags.memory)?;
         Ok(MemoryLimits { max_bytes, temp_dir: self.temp_dir() })
     }
 
@@ -148,7 +150,7 @@ pub(super) fn positive(number: i64) -> Option<usize> {
 }
 
 /// Parses a size such as `512MiB` into bytes. `flag` names the flag in errors.
-pub(super) fn bytes(flag: &str, text: &str) -> Result<usize, Error> {
+pub(super) fn parse_size(flag: &str, text: &str) -> Result<usize, Error> {
     let size: ByteSize =
         text.parse().map_err(|error| Error::Config(format!("-{flag}: {error}")))?;
     Ok(usize::try_from(size.0).unwrap_or(usize::MAX))
@@ -157,10 +159,12 @@ pub(super) fn bytes(flag: &str, text: &str) -> Result<usize, Error> {
 fn bounds(flags: &Flags, now: Ts) -> Result<BoundsSettings, Error> {
     let zone = time_zone(&flags.time_zone)?;
     let moment = |name: &str, text: &str, older_text: &str, older_tso: i64| {
-        let older = [format!("{name}-datetime"), format!("{name}-tso")];
         refuse_both(
-            (name, has_text(text)),
-            &[(&older[0], has_text(older_text)), (&older[1], older_tso != 0)],
+            FlagUse { name, is_given: has_text(text) },
+            &[
+                FlagUse { name: &format!("{name}-datetime"), is_given: has_text(older_text) },
+                FlagUse { name: &format!("{name}-tso"), is_given: older_tso != 0 },
+            ],
         )?;
         Ok::<_, Error>(with_date(if has_text(text) { text } else { older_text }, &zone, now))
     };

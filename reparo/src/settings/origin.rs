@@ -6,7 +6,7 @@ use binlog_bucket::Location;
 use binlog_range::{ClusterAccess, FileDecoding, NamedSources, RunningPumps, Source};
 use binlog_recovery::Error;
 
-use super::values::{has_path, has_text, invalid, refuse_both};
+use super::values::{FlagUse, has_path, has_text, invalid, refuse_both};
 use crate::flags::{Flags, REGISTRY};
 
 /// The sources that the user has named. They may still contradict each other.
@@ -31,19 +31,23 @@ enum Running {
 impl Origin {
     pub(super) fn new(flags: &Flags) -> Result<Self, Error> {
         refuse_both(
-            ("from", !flags.from.is_empty()),
+            FlagUse { name: "from", is_given: !flags.from.is_empty() },
             &[
-                ("from-pump", has_text(&flags.from_pump)),
-                ("pd-urls", !flags.pd_urls.is_empty()),
-                ("cluster-dir", has_path(&flags.cluster_dir)),
-                ("from-store", !flags.from_store.is_empty()),
-                ("data-dir", has_text(&flags.data_dir)),
+                FlagUse { name: "from-pump", is_given: has_text(&flags.from_pump) },
+                FlagUse { name: "pd-urls", is_given: !flags.pd_urls.is_empty() },
+                FlagUse { name: "cluster-dir", is_given: has_path(&flags.cluster_dir) },
+                FlagUse { name: "from-store", is_given: !flags.from_store.is_empty() },
+                FlagUse { name: "data-dir", is_given: has_text(&flags.data_dir) },
             ],
         )?;
-        if flags.from.is_empty() { Ok(Self::of_older_names(flags)) } else { Self::of_from(flags) }
+        if flags.from.is_empty() {
+            Ok(Self::parse_older_flags(flags))
+        } else {
+            Self::parse_from_flag(flags)
+        }
     }
 
-    fn of_from(flags: &Flags) -> Result<Self, Error> {
+    fn parse_from_flag(flags: &Flags) -> Result<Self, Error> {
         let mut sources = NamedSources::parse(&flags.from)?;
         if let Some(address) = sources.pumps.first() {
             return invalid(format!(
@@ -76,7 +80,7 @@ impl Origin {
         })
     }
 
-    fn of_older_names(flags: &Flags) -> Self {
+    fn parse_older_flags(flags: &Flags) -> Self {
         Origin {
             running: match flags.from_pump.as_str() {
                 "" | "false" => Running::None,

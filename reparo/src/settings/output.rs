@@ -7,7 +7,7 @@ use binlog_cli::{HostPort, ServerUrl, ServerUrlError};
 use binlog_database::{Destination, MySqlDestination};
 use binlog_recovery::{ChangeFormat, DestinationSettings, Error, Format};
 
-use super::values::{has_path, has_text, invalid, refuse_both};
+use super::values::{FlagUse, has_path, has_text, invalid, refuse_both};
 use crate::flags::{DestDb, Flags};
 
 /// Returns the value of an environment variable.
@@ -52,11 +52,11 @@ pub(super) struct Output {
 
 impl Output {
     pub(super) fn new(flags: &Flags) -> Result<Self, Error> {
-        let [into, format, dest_type] =
-            [("into", &flags.into), ("format", &flags.format), ("dest-type", &flags.dest_type)]
-                .map(|(name, text)| (name, has_text(text)));
-        let out = ("out", has_path(&flags.out));
-        let dest_path = ("dest-path", has_path(&flags.dest_path));
+        let into = FlagUse { name: "into", is_given: has_text(&flags.into) };
+        let format = FlagUse { name: "format", is_given: has_text(&flags.format) };
+        let dest_type = FlagUse { name: "dest-type", is_given: has_text(&flags.dest_type) };
+        let out = FlagUse { name: "out", is_given: has_path(&flags.out) };
+        let dest_path = FlagUse { name: "dest-path", is_given: has_path(&flags.dest_path) };
         refuse_both(into, &[format, out, dest_type, dest_path])?;
         refuse_both(format, &[dest_type])?;
         refuse_both(out, &[dest_path])?;
@@ -91,12 +91,12 @@ impl Output {
             sql_dialect: flags.sql_dialect.clone(),
             dest_db: flags.dest_db.clone().unwrap_or_default(),
         };
-        if has_text(&flags.into) { output.into_database(flags.into.trim()) } else { Ok(output) }
+        if has_text(&flags.into) { output.with_database(flags.into.trim()) } else { Ok(output) }
     }
 
     /// Applies `-into`. Its user, host and port override those of `[dest-db]`, whose password and
     /// certificates stay.
-    fn into_database(self, url: &str) -> Result<Self, Error> {
+    fn with_database(self, url: &str) -> Result<Self, Error> {
         // With its slashes, `sqlite://a.db` would name a file in the root directory.
         let file = url.strip_prefix("sqlite://").or_else(|| url.strip_prefix("sqlite:"));
         if let Some(file) = file.filter(|file| !file.is_empty()) {
@@ -107,7 +107,7 @@ impl Output {
                 ..self
             });
         }
-        let Some(dest_db) = self.dest_db.at("into", url)? else {
+        let Some(dest_db) = self.dest_db.with_url("into", url)? else {
             return invalid("-into is not known: write mysql://USER@HOST:PORT or sqlite:FILE");
         };
         Ok(Output { kind: Kind::MySql, name: "mysql".into(), dest_db, ..self })
@@ -181,11 +181,13 @@ impl Output {
     /// Returns the running database of `-live`. Settings that `url` lacks, such as the user or TLS,
     /// come from the destination.
     pub(super) fn live_server(&self, url: &str, env: Env) -> Result<MySqlDestination, Error> {
-        let Some(live) = self.dest_db.at("live", url.trim())? else {
+        let Some(live) = self.dest_db.with_url("live", url.trim())? else {
             return invalid("name the database to read: -live mysql://USER@HOST:PORT");
         };
-        let password =
-            password_in(LIVE_PASSWORD_VARIABLE, env).map_or_else(|| live.password(env), Ok)?;
+        let password = match password_from_env(LIVE_PASSWORD_VARIABLE, env) {
+            Some(password) => password,
+            None => live.password(env)?,
+        };
         Ok(live.server(password))
     }
 }
@@ -193,7 +195,7 @@ impl Output {
 impl DestDb {
     /// Returns a copy with the host, port and user of `url`, or `None` if `url` has no server
     /// scheme. `flag` names the flag in errors.
-    fn at(&self, flag: &str, url: &str) -> Result<Option<Self>, Error> {
+    fn with_url(&self, flag: &str, url: &str) -> Result<Option<Self>, Error> {
         let shown = binlog_cli::without_password(url);
         match ServerUrl::parse(url, MYSQL_PORT) {
             Ok(ServerUrl { user, address: HostPort { host, port } }) => {
@@ -233,7 +235,7 @@ impl DestDb {
         let path = &self.password_file;
         if path.as_os_str().is_empty() {
             return Ok(match self.password.as_str() {
-                "" => password_in(PASSWORD_VARIABLE, env).unwrap_or_default(),
+                "" => password_from_env(PASSWORD_VARIABLE, env).unwrap_or_default(),
                 given => given.to_owned(),
             });
         }
@@ -249,7 +251,7 @@ impl DestDb {
 }
 
 /// Reads a password from an environment variable. Also tries the variable's name in upper case.
-fn password_in(variable: &str, env: impl Fn(&str) -> Option<String>) -> Option<String> {
+fn password_from_env(variable: &str, env: impl Fn(&str) -> Option<String>) -> Option<String> {
     env(variable).or_else(|| env(&variable.to_ascii_uppercase()))
 }
 

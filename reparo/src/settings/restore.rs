@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use binlog_formats::backup::DumpForm;
 use binlog_recovery::{DestinationSettings, Error, RestoreSettings, UndoOptions};
 
-use super::invocation::{Invocation, bytes};
+use super::invocation::{Invocation, parse_size};
 use super::output::Env;
 use super::values::invalid;
 use crate::flags::{AUTO, Flags};
@@ -79,7 +79,7 @@ impl RunOptions {
             other => return invalid(format!("-backup-escapes {other}: use true, false or auto")),
         };
         let null = (flags.backup_null != AUTO).then(|| flags.backup_null.clone().into_bytes());
-        let max_row_bytes = bytes("backup-max-row", &flags.backup_max_row)?;
+        let max_row_bytes = parse_size("backup-max-row", &flags.backup_max_row)?;
         let dump_form = DumpForm { has_escapes, null, max_row_bytes };
         Ok(RunOptions { allow_doubts: flags.allow_doubts, dump_form, undo: UndoOptions::default() })
     }

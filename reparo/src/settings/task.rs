@@ -152,13 +152,17 @@ impl Task {
         }
 
         let invocation = &Invocation::new(flags, now)?;
+        let is_restore =
+            matches!(command, Command::Restore | Command::RestoreWithBackup | Command::Plan);
+        // `continue` may come from the configuration file. Refuse it, because ignoring it would
+        // silently read a range that the user does not expect.
+        if invocation.flags.continue_last && !is_restore {
+            return Err(Error::RestoreOnlyFlag("-continue"));
+        }
         Ok(match command {
             Command::Restore | Command::RestoreWithBackup | Command::Plan => {
                 Self::restore(command, invocation, env)?
             }
-            // `continue` may come from the configuration file. Refuse it, because ignoring it would
-            // silently read another range than the user expects.
-            _ if invocation.flags.continue_last => return Err(Error::RestoreOnlyFlag("-continue")),
             Command::Backup => Task::Backup(Box::new(backup::settings(invocation, env)?)),
             Command::Undo => Task::Undo(Box::new(undo::settings(invocation, env)?)),
             Command::Look => Task::Look(reports::look(invocation, env)?),

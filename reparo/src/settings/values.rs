@@ -23,16 +23,25 @@ pub(super) fn read<T: DeserializeOwned>(values: &toml::Value) -> Result<T, Error
     T::deserialize(values.clone()).map_err(|error| Error::Config(error.to_string()))
 }
 
-/// Refuses `flag` together with one of the `others`, which set the same. Each name comes with
-/// whether it is given.
-pub(super) fn refuse_both(flag: (&str, bool), others: &[(&str, bool)]) -> Result<(), Error> {
-    match (flag, others.iter().find(|(_, is_given)| *is_given)) {
-        ((flag, true), Some((other, _))) => invalid(format!(
-            "-{flag} and -{other} set the same: give one of them. {other} may also be in the \
-             configuration file or the environment"
-        )),
-        _ => Ok(()),
+/// The name of a flag, and whether the user has given it.
+#[derive(Clone, Copy)]
+pub(super) struct FlagUse<'a> {
+    pub(super) name: &'a str,
+    pub(super) is_given: bool,
+}
+
+/// Fails if `flag` is given together with one of `others`, which control the same setting.
+pub(super) fn refuse_both(flag: FlagUse<'_>, others: &[FlagUse<'_>]) -> Result<(), Error> {
+    if !flag.is_given {
+        return Ok(());
     }
+    let Some(other) = others.iter().find(|other| other.is_given) else { return Ok(()) };
+    let flag = flag.name;
+    let other = other.name;
+    invalid(format!(
+        "-{flag} and -{other} set the same: give one of them. {other} may also be in the \
+         configuration file or the environment"
+    ))
 }
 
 pub(super) fn has_text(text: &str) -> bool {
