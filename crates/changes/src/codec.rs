@@ -204,7 +204,8 @@ mod tests {
 
         #[test]
         fn same_values_have_the_same_bytes(a in value(), b in value(), is_equal: bool) {
-            let (Some(a), Some(b)) = (a.clone(), if is_equal { a } else { b }) else { return Ok(()) };
+            let b = if is_equal { a.clone() } else { b };
+            let (Some(a), Some(b)) = (a, b) else { return Ok(()) };
             let bytes = |value: &Value| {
                 let mut out = Vec::new();
                 put_value(&mut out, value);

@@ -73,7 +73,8 @@ proptest! {
         let mut rows = start.clone();
         let mut images = images(max_bytes);
         for (commit_ts, (id, new_id, v)) in (10u64..).zip(steps) {
-            let (id, new_id) = (i64::from(id % 20), i64::from(new_id % 20));
+            let id = i64::from(id % 20);
+            let new_id = i64::from(new_id % 20);
             let kind = match rows.remove(&id) {
                 None => ChangeKind::Insert(row(id, v)),
                 Some(before) if v % 3 == 0 => ChangeKind::Delete(before),
@@ -87,10 +88,12 @@ proptest! {
             {
                 rows.insert(*id, row.clone());
             }
-            prop_assert!(images.add_transaction(transaction(commit_ts, vec![(&table, kind)])).unwrap().is_empty());
+            let txn = transaction(commit_ts, vec![(&table, kind)]);
+            prop_assert!(images.add_transaction(txn).unwrap().is_empty());
         }
         let mut destination = start;
-        let (mut seen_ids, mut has_put) = (Vec::new(), false);
+        let mut seen_ids = Vec::new();
+        let mut has_put = false;
         for kind in written(images) {
             let (row, is_deleted) = match kind {
                 ChangeKind::Delete(row) => (row, true),

@@ -148,23 +148,30 @@ mod tests {
         /// A history may be cut anywhere: its parts combine to the net change of the whole.
         #[test]
         fn a_split_history_has_the_same_net_change(
-            states in proptest::collection::vec((proptest::option::of(0u8..4), any::<bool>()), 2..12),
+            states in proptest::collection::vec(
+                (proptest::option::of(0u8..4), any::<bool>()),
+                2..12,
+            ),
             cut in 1usize..11,
         ) {
             let steps: Vec<NetChange> = states.windows(2).zip(1u64..).map(|(pair, at)| {
-                let copies = i64::from(pair[1].0.is_some()) - i64::from(pair[0].0.is_some());
-                NetChange::new(image(pair[0].0), image(pair[1].0), copies, CommitTs::new(at), pair[1].1)
+                let (before, _) = pair[0];
+                let (after, is_selected) = pair[1];
+                let copies = i64::from(after.is_some()) - i64::from(before.is_some());
+                NetChange::new(image(before), image(after), copies, CommitTs::new(at), is_selected)
             }).collect();
             let cut = cut.min(steps.len());
             let (early, late) = steps.split_at(cut);
-            let parts: Vec<NetChange> = [combine(early), combine(late)].into_iter().flatten().collect();
+            let parts: Vec<NetChange> =
+                [combine(early), combine(late)].into_iter().flatten().collect();
             prop_assert_eq!(combine(&parts), combine(&steps));
             let whole = combine(&steps).unwrap();
             let first = states.iter().skip(1).position(|(_, selected)| *selected);
             if let Some(first) = first {
                 prop_assert_eq!(&whole.before, &image(states[first].0));
                 prop_assert_eq!(&whole.after, &image(states[states.len() - 1].0));
-                let unselected = states.iter().skip(first + 2).filter(|(_, selected)| !selected).count();
+                let unselected =
+                    states.iter().skip(first + 2).filter(|(_, selected)| !selected).count();
                 prop_assert_eq!(whole.later_unselected.count, unselected as u64);
             } else {
                 prop_assert_eq!(whole.selected_count, 0);
