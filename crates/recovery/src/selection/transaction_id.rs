@@ -72,8 +72,9 @@ mod tests {
                 .map(|(start, commit)| id.names(StartTs::new(start), CommitTs::new(commit)))
         };
         assert_eq!((named("7"), named("9-7")), ([true; 3], [false, false, true]));
-        assert!(
-            ["-7", "7-", "9-7-1", "0"].iter().all(|text| text.parse::<TransactionId>().is_err())
-        );
+        for text in ["-7", "7-", "9-7-1", "0"] {
+            let why = text.parse::<TransactionId>().unwrap_err();
+            assert_eq!(why, format!("{text:?} is not a commit_ts or a start_ts"));
+        }
     }
 }

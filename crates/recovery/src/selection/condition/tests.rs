@@ -82,7 +82,8 @@ fn conditions_hold_as_in_sql() {
         ("id = 42 xor 1", false),
     ] {
         if text.contains("xor") {
-            assert!(Condition::parse(text).is_err());
+            let error = Condition::parse(text).unwrap_err().to_string();
+            assert!(error.contains("is neither a column"), "{error}");
             continue;
         }
         assert_eq!(holds(text, &insert), expected, "{text}");
@@ -121,8 +122,14 @@ fn unsupported_conditions_are_refused() {
         let error = Condition::parse(text).unwrap_err().to_string();
         assert!(error.contains("cannot be read"), "{text}: {error}");
     }
-    assert!(Condition::parse(&"(".repeat(10_000)).is_err());
-    assert!(Condition::parse(&vec!["id = 1"; 100_000].join(" or ")).is_err());
+    let syntax_error = |text: String| match Condition::parse(&text) {
+        Err(ConditionError::Syntax { why, .. }) => why,
+        other => panic!("{other:?}"),
+    };
+    let too_deep = syntax_error("(".repeat(10_000));
+    assert!(too_deep.contains("recursion limit exceeded"), "{too_deep}");
+    let too_long = syntax_error(vec!["id = 1"; 100_000].join(" or "));
+    assert_eq!(too_long, "it is longer than 16384 bytes");
     let missing = Condition::parse("nothing = 1").unwrap().bind("d", &table()).unwrap_err();
     assert_eq!(
         missing.to_string(),
@@ -146,8 +153,14 @@ proptest! {
 
 #[test]
 fn the_longest_chain_of_operators_is_an_error() {
-    for operator in ["+1", "=1", "::a", " IS NULL"] {
+    for (operator, expected) in [
+        ("+1", "the operator + is not supported here"),
+        ("=1", "is neither a column nor a literal"),
+        ("::a", "is not supported here"),
+        (" IS NULL", "is neither a column nor a literal"),
+    ] {
         let text = format!("1{}", operator.repeat(16_000 / operator.len()));
-        assert!(parse::parse(&text).is_err(), "{operator}");
+        let why = parse::parse(&text).unwrap_err();
+        assert!(why.ends_with(expected), "{operator}: {why}");
     }
 }

@@ -135,7 +135,8 @@ impl Source {
                 SchemaChange::TruncateTable { before, after: source.table.clone() }
             }
             3 => {
-                let (id, name) = (before.table.id.0, format!("r{id}"));
+                let name = format!("r{id}");
+                let id = before.table.id.0;
                 source.table =
                     definition(id, &name, source.has_key, source.has_unique, source.columns);
                 SchemaChange::RenameTable { before, after: source.table.clone() }

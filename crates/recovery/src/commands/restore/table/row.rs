@@ -121,20 +121,12 @@ mod tests {
                 "{bad:?}"
             );
         }
-        assert!(RestoreRow::from_row(&row(&[Some("1"), Some("a"), Some("3"), Some("7")])).is_err());
-        assert!(
-            RestoreRow::from_row(&row(&[
-                Some("1"),
-                Some("a"),
-                Some("1"),
-                Some("7"),
-                Some("x"),
-                None,
-                None
-            ]))
-            .is_err()
-        );
-        assert!(RestoreRow::from_row(&[]).is_err());
+        let unknown_stage = row(&[Some("1"), Some("a"), Some("3"), Some("7")]);
+        let bad_start = row(&[Some("1"), Some("a"), Some("1"), Some("7"), Some("x"), None, None]);
+        for bad in [unknown_stage, bad_start, Vec::new()] {
+            let error = RestoreRow::from_row(&bad).unwrap_err();
+            assert!(matches!(error, Error::RestoreTableUnreadable { .. }), "{bad:?}: {error}");
+        }
     }
 }
 

@@ -163,5 +163,6 @@ async fn an_unreadable_checkpoint_and_a_failed_lock_are_errors() {
     );
     let mut session = Session::open(&destination).await.unwrap();
     // The server answers NULL for this name.
-    assert!(session.lock("", 0, 60).await.is_err());
+    let error = session.lock("", 0, 60).await.unwrap_err().to_string();
+    assert!(error.contains("statement: SELECT GET_LOCK("), "{error}");
 }
