@@ -216,6 +216,8 @@ mod tests {
         assert_eq!((command, rest.len()), (Command::Restore, 2));
         let (command, rest) = split(&["plans"]);
         assert_eq!((command, rest.len()), (Command::Restore, 1));
-        assert!(command.program().load::<serde_json::Value>(rest, |_| None).is_err());
+        let exit = command.program().load::<serde_json::Value>(rest, |_| None).unwrap_err();
+        let EarlyExit::Fatal { error, .. } = &exit else { panic!("{exit:?}") };
+        assert!(error.contains("'plans' is not a valid flag"), "{error}");
     }
 }

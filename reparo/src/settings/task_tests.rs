@@ -48,14 +48,16 @@ fn from_pump_stands_alone_or_with_addresses() {
     let running = RunningPumps::Addresses(vec!["a:1".into()]);
     let both = Source::Pumps { running, stores: vec!["a".into()] };
     assert_eq!(source(&["-from-store=a", "-from-pump=a:1"]), both);
-    for bad in [
-        &["-from-pump"][..],
-        &[],
-        &["-from-pump=http://a:1"],
-        &["-from-pump=a"],
-        &["-from-store=a", "-data-dir=b"],
+    for (bad, expected) in [
+        (&["-from-pump"][..], "-from-pump needs -pd-urls or -cluster-dir"),
+        (&[][..], "say where to read from"),
+        (&["-from-pump=http://a:1"][..], "is not HOST:PORT"),
+        (&["-from-pump=a"][..], "is not HOST:PORT"),
+        (&["-from-store=a", "-data-dir=b"][..], "-data-dir cannot be combined"),
     ] {
-        assert!(load(Command::Restore, bad).is_err(), "{bad:?}");
+        let exit = load(Command::Restore, bad).unwrap_err();
+        let EarlyExit::Fatal { error, .. } = &exit else { panic!("{bad:?}: {exit:?}") };
+        assert!(error.contains(expected), "{bad:?}: {error}");
     }
 }
 
