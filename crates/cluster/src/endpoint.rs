@@ -110,6 +110,7 @@ mod tests {
     fn duplicate_urls_are_removed() {
         let urls = ["a:1,b:2".to_owned(), "http://a:1".to_owned()];
         assert_eq!(normalize_urls(&urls, false).unwrap(), ["http://a:1", "http://b:2"]);
-        assert!(normalize_urls(&[], false).is_err());
+        let error = normalize_urls(&[], false).unwrap_err();
+        assert!(matches!(&error, Error::BadUrl { why, .. } if why == "there is none"), "{error}");
     }
 }

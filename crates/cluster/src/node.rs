@@ -235,10 +235,9 @@ mod tests {
         let ours = serde_json::to_string(&status.owned_by("x")).unwrap();
         assert!(ours.contains(r#""label":{"labels":{"owner":"x"}}"#), "{ours}");
         assert_eq!(serde_json::from_str::<NodeStatus>(&ours).unwrap().owner(), Some("x"));
-        assert!(
-            serde_json::from_str::<NodeStatus>(r#"{"nodeId":"a","host":"h:1","state":"asleep"}"#)
-                .is_err()
-        );
+        let unknown_state = r#"{"nodeId":"a","host":"h:1","state":"asleep"}"#;
+        let error = serde_json::from_str::<NodeStatus>(unknown_state).unwrap_err();
+        assert!(error.to_string().contains("unknown variant `asleep`"), "{error}");
     }
 
     #[test]

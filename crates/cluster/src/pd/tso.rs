@@ -174,17 +174,18 @@ mod tests {
 
     #[test]
     fn malformed_tso_answers_are_refused() {
-        for bad in [
-            answer(2, 1, 5, 0),
-            answer(3, -1, 5, 0),
-            answer(3, 1, -5, 0),
-            answer(3, 1, 1, 0),
-            answer(3, 1, 1 << 18, 0),
-            answer(3, i64::MAX, 5, 0),
-            answer(3, 1, 5, 40),
-            TsoResponse { header: None, count: 3, timestamp: None },
+        for (bad, reason) in [
+            (answer(2, 1, 5, 0), "2 timestamps instead of 3"),
+            (answer(3, -1, 5, 0), "invalid timestamp"),
+            (answer(3, 1, -5, 0), "invalid timestamp"),
+            (answer(3, 1, 1, 0), "logical part 1 after"),
+            (answer(3, 1, 1 << 18, 0), "logical part 262144 after"),
+            (answer(3, i64::MAX, 5, 0), "invalid timestamp"),
+            (answer(3, 1, 5, 40), "40 bits of suffix"),
+            (TsoResponse { header: None, count: 3, timestamp: None }, "no timestamp"),
         ] {
-            assert!(parse_block(&bad, 3).is_err(), "{bad:?}");
+            let error = parse_block(&bad, 3).unwrap_err();
+            assert!(error.contains(reason), "{bad:?}: {error}");
         }
     }
 }

@@ -191,6 +191,8 @@ mod tests {
             Ok(TxnStatus::NotFound)
         );
         let abort = KeyError { abort: "no".to_owned(), ..KeyError::default() };
-        assert!(parse_status(&CheckTxnStatusResponse { error: Some(abort), ..answer() }).is_err());
+        let aborted = CheckTxnStatusResponse { error: Some(abort), ..answer() };
+        let error = parse_status(&aborted).unwrap_err();
+        assert!(error.contains(r#"abort: "no""#), "{error}");
     }
 }
