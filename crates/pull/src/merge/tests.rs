@@ -201,7 +201,8 @@ enum Act {
 
 fn act() -> impl Strategy<Value = Act> {
     prop_oneof![
-        6 => (0..MEMBERS, 0..6usize, any::<bool>()).prop_map(|(member, records, idle)| Act::Feed { member, records, idle }),
+        6 => (0..MEMBERS, 0..6usize, any::<bool>())
+            .prop_map(|(member, records, idle)| Act::Feed { member, records, idle }),
         3 => (1..800usize).prop_map(|bytes| Act::Pop { bytes }),
         1 => (0..MEMBERS).prop_map(Act::Join),
         1 => (1..MEMBERS).prop_map(Act::Leave),
@@ -238,7 +239,11 @@ proptest! {
         let mut got: Vec<RecordId> = Vec::new();
         let mut reached = last_at(0);
 
-        let mut step = |act: Act, senders: &mut Vec<Sender>, got: &mut Vec<RecordId>, merge: &mut Merge| -> Result<bool, TestCaseError> {
+        let mut step = |act: Act,
+                        senders: &mut Vec<Sender>,
+                        got: &mut Vec<RecordId>,
+                        merge: &mut Merge|
+         -> Result<bool, TestCaseError> {
             match act {
                 Act::Join(m) if !senders[m].joined => {
                     senders[m].joined = true;
@@ -250,12 +255,15 @@ proptest! {
                     senders[m].left = true;
                     merge.remove_member(&node(m));
                 }
-                Act::Feed { member, records, idle } if senders[member].joined && !senders[member].left => {
+                Act::Feed { member, records, idle }
+                    if senders[member].joined && !senders[member].left =>
+                {
                     let n = records.min(senders[member].plan.len());
                     let now: Vec<RecordId> = senders[member].plan.drain(..n).collect();
                     let next = senders[member].plan.front().copied().unwrap_or(end);
                     let below = RecordId::last_at(next.commit_ts.ts().prev().into());
-                    let received = if idle { below } else { now.last().copied().unwrap_or_default() };
+                    let received =
+                        if idle { below } else { now.last().copied().unwrap_or_default() };
                     sent.extend(now.iter().copied());
                     let records = now.iter().map(|id| {
                         record_with_payload(id.start_ts.raw(), id.commit_ts.raw(), b"payload")
@@ -269,7 +277,8 @@ proptest! {
                     prop_assert!(batch.complete_through >= reached.complete_through());
                     reached = merge.returned_through();
                     prop_assert_eq!(batch.complete_through, reached.complete_through());
-                    let owed: Vec<RecordId> = sent.iter().copied().filter(|record| *record <= reached).collect();
+                    let owed: Vec<RecordId> =
+                        sent.iter().copied().filter(|record| *record <= reached).collect();
                     prop_assert_eq!(&owed, &*got);
                     for sender in senders.iter().filter(|s| s.joined && !s.left) {
                         prop_assert!(sender.plan.front().is_none_or(|record| *record > reached));
@@ -286,7 +295,8 @@ proptest! {
             step(act, &mut senders, &mut got, &mut merge)?;
         }
         for member in 0..MEMBERS {
-            step(Act::Feed { member, records: usize::MAX, idle: true }, &mut senders, &mut got, &mut merge)?;
+            let feed_all = Act::Feed { member, records: usize::MAX, idle: true };
+            step(feed_all, &mut senders, &mut got, &mut merge)?;
         }
         while step(Act::Pop { bytes: 500 }, &mut senders, &mut got, &mut merge)? {}
         prop_assert_eq!(got.len(), sent.len());
@@ -314,16 +324,23 @@ proptest! {
         gaps in prop::collection::vec(prop::collection::vec((1u64..40, 1u64..15), 0..3), 1..4),
         turns in prop::collection::vec(0usize..3, 0..150),
     ) {
-        let lacks = |replica: usize, at: u64| gaps[replica].iter().any(|(after, len)| *after < at && at <= after + len);
+        let lacks = |replica: usize, at: u64| {
+            gaps[replica].iter().any(|(after, len)| *after < at && at <= after + len)
+        };
         let mut merge = Merge::new(ts(1), Some(ts(40)));
-        let mut positions: Vec<u64> = (0..gaps.len()).map(|n| merge.add_replica(&node(n)).commit_ts.raw()).collect();
-        let (mut returned, mut reported) = (Vec::new(), Vec::new());
+        let mut positions: Vec<u64> =
+            (0..gaps.len()).map(|n| merge.add_replica(&node(n)).commit_ts.raw()).collect();
+        let mut returned = Vec::new();
+        let mut reported = Vec::new();
         for replica in turns.into_iter().chain(0..120).map(|turn| turn % gaps.len()) {
             let at = positions[replica] + 1;
             let begun = gaps[replica].iter().filter(|(after, _)| after + 1 == at);
-            let begun = begun.map(|(after, len)| Gap::new(Range { after: ts(*after), through: ts(after + len) }, "test"));
+            let begun = begun.map(|(after, len)| {
+                Gap::new(Range { after: ts(*after), through: ts(after + len) }, "test")
+            });
             merge.add_gaps(&node(replica), begun.collect());
-            merge.add_records(&node(replica), (!lacks(replica, at)).then(|| record(at)), last_at(at)).unwrap();
+            let sent = (!lacks(replica, at)).then(|| record(at));
+            merge.add_records(&node(replica), sent, last_at(at)).unwrap();
             positions[replica] = at;
             loop {
                 if let Some((pump, gap)) = merge.gap_of_all_replicas() {
@@ -336,7 +353,8 @@ proptest! {
                 }
             }
         }
-        let (missing, present): (Vec<u64>, Vec<u64>) = (2..=40).partition(|at| (0..gaps.len()).all(|n| lacks(n, *at)));
+        let (missing, present): (Vec<u64>, Vec<u64>) =
+            (2..=40).partition(|at| (0..gaps.len()).all(|n| lacks(n, *at)));
         prop_assert_eq!((returned, reported), (present, missing));
     }
 }

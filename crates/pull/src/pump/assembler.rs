@@ -160,15 +160,17 @@ mod tests {
         {
             let mut assembler = Assembler::default();
             assembler.add(first(), after).unwrap();
-            assert!(assembler.add(second, after).is_err());
+            let error = assembler.add(second, after).unwrap_err();
+            assert!(error.contains("expected fragment 1 of transaction 6"), "{error}");
         }
-        for bad in [
-            fragment(7, 1, true, b""),
-            fragment(5, 0, true, b""),
-            fragment(1, 0, true, b""),
-            fragment(u64::MAX, 0, true, b""),
+        for (bad, reason) in [
+            (fragment(7, 1, true, b""), "starts with fragment 1 instead of 0"),
+            (fragment(5, 0, true, b""), "is out of order"),
+            (fragment(1, 0, true, b""), "is out of order"),
+            (fragment(u64::MAX, 0, true, b""), "is out of order"),
         ] {
-            assert!(Assembler::default().add(bad, after).is_err());
+            let error = Assembler::default().add(bad, after).unwrap_err();
+            assert!(error.contains(reason), "{error}");
         }
     }
 }

@@ -249,9 +249,14 @@ mod tests {
 
     #[test]
     fn invalid_messages_are_refused() {
-        assert!(decode_message(payload(6, 7), CommitTs::new(7)).is_err());
-        assert!(decode_message(payload(9, 8), CommitTs::new(7)).is_err());
-        assert!(decode_message(payload(-1, 8), CommitTs::new(7)).is_err());
-        assert!(decode_message(Bytes::from_static(&[0xff]), CommitTs::new(7)).is_err());
+        for (message, reason) in [
+            (payload(6, 7), "is out of order"),
+            (payload(9, 8), "invalid start_ts 9 or commit_ts 8"),
+            (payload(-1, 8), "invalid start_ts -1"),
+            (Bytes::from_static(&[0xff]), "cannot decode a binlog"),
+        ] {
+            let error = decode_message(message, CommitTs::new(7)).unwrap_err();
+            assert!(error.contains(reason), "{error}");
+        }
     }
 }

@@ -86,7 +86,8 @@ mod tests {
         assert!(!same_payload((&empty, Some(&spool)), (&other.into(), None)).unwrap());
         assert!(!same_payload((&empty, Some(&spool)), (&whole.slice(1..), None)).unwrap());
         let mut out = [0; 3];
-        assert!(spool.read_at(599_998, &mut out).is_err(), "it ends before");
+        let error = spool.read_at(599_998, &mut out).unwrap_err();
+        assert!(error.to_string().contains("beyond the end"), "{error}");
     }
 
     #[tokio::test]

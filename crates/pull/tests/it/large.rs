@@ -226,7 +226,10 @@ async fn a_large_transaction_may_be_left_out() {
     let one = pump("one", 1 << 20).await;
     // Its last row keeps all of it out.
     let veto = |txn: &Transaction| {
-        txn.changes.iter().any(|change| matches!(&change.kind, ChangeKind::Insert(row) if row[0] == Some(Value::Int(10_000 + ROWS - 1))))
+        let last_id = Some(Value::Int(10_000 + ROWS - 1));
+        txn.changes
+            .iter()
+            .any(|change| matches!(&change.kind, ChangeKind::Insert(row) if row[0] == last_id))
     };
     let mut stream =
         open(aside(), vec![member(&one)], EventFilter::new(Some).with_transaction_filter(veto));

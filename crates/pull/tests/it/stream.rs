@@ -11,6 +11,7 @@ use binlog_pull::{
 use binlog_testkit::FakePump;
 use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, SchemaVersion, StoreUuid};
 use parking_lot::Mutex;
+use tokio::time::error::Elapsed;
 use tokio::time::timeout;
 
 use crate::member;
@@ -156,7 +157,8 @@ async fn a_bounded_range_waits_for_the_watermark() {
     let mut stream = MergedStream::new(options(0, Some(18)), vec![member(&a)]);
     let first = stream.next().await.unwrap();
     assert!(!first.is_last);
-    assert!(timeout(Duration::from_millis(200), stream.next()).await.is_err());
+    let waiting = timeout(Duration::from_millis(200), stream.next()).await;
+    assert!(matches!(waiting, Err(Elapsed { .. })), "{waiting:?}");
     a.set_watermark(30);
     let last = stream.next().await.unwrap();
     assert_eq!((commits(&last), last.complete_through.raw(), last.is_last), (vec![], 18, true));
@@ -173,7 +175,7 @@ async fn following_survives_a_restart_of_the_pump() {
     let mut all = read(&mut stream, 300).await;
     a.down().await;
     let waiting = timeout(Duration::from_millis(300), stream.next()).await;
-    assert!(waiting.is_err(), "b alone must not move the stream");
+    assert!(matches!(waiting, Err(Elapsed { .. })), "b alone must not move the stream");
     assert!(stream.status().waits_for().contains("pump a"), "{}", stream.status().waits_for());
     let a = a.up().await;
     a.set_watermark(495);
@@ -323,6 +325,7 @@ async fn a_silent_pump_is_asked_again_for_the_schema() {
     let mut fetcher = SchemaFetcher::new(options(0, None).cluster, vec![member]);
     let error =
         fetcher.versions(SchemaVersion(-1), SchemaVersion(1), Duration::ZERO).await.unwrap_err();
+    assert!(matches!(error, Error::Rpc { .. }), "{error}");
     assert!(error.is_retryable(), "{error}");
 }
 
@@ -332,9 +335,8 @@ async fn purged_ranges_and_foreign_clusters_are_typed_stops() {
     a.state.lock().safe_point = 100;
     a.set_watermark(200);
     let error = stop(&mut MergedStream::new(options(50, None), vec![member(&a)])).await;
-    assert!(
-        matches!(error, Error::Purged { after, safe_point, .. } if after.raw() == 50 && safe_point.raw() == 100)
-    );
+    assert!(matches!(error, Error::Purged { after, safe_point, .. }
+            if after.raw() == 50 && safe_point.raw() == 100));
     let mut foreign = options(150, None);
     foreign.cluster = ClusterId(8);
     let error = stop(&mut MergedStream::new(foreign, vec![member(&a)])).await;
@@ -354,7 +356,8 @@ async fn members_come_go_and_move() {
     stream.set_members(vec![member(&a), member(&b)]);
     a.add([40]);
     a.set_watermark(45);
-    assert!(timeout(Duration::from_millis(300), stream.next()).await.is_err());
+    let waiting = timeout(Duration::from_millis(300), stream.next()).await;
+    assert!(matches!(waiting, Err(Elapsed { .. })), "{waiting:?}");
     b.add([38]);
     b.set_watermark(39);
     assert_eq!(read(&mut stream, 39).await, [38]);
