@@ -346,10 +346,15 @@ mod tests {
 
     #[test]
     fn empty_ranges_are_refused() {
-        assert!(resolve(|c| (c.start_tso, c.stop_tso) = (TSO + 1, TSO)).is_err());
-        assert!(resolve(|c| (c.after_tso, c.stop_tso) = (TSO, TSO)).is_err());
-        assert!(resolve(|c| (c.after_tso, c.start_tso) = (TSO, TSO)).is_err());
-        assert!(resolve(|c| c.start_tso = -1).is_err());
-        assert!(resolve(|c| c.stop_datetime = "tomorrow".to_owned()).is_err());
+        for (result, reason) in [
+            (resolve(|c| (c.start_tso, c.stop_tso) = (TSO + 1, TSO)), "the range is empty"),
+            (resolve(|c| (c.after_tso, c.stop_tso) = (TSO, TSO)), "the range is empty"),
+            (resolve(|c| (c.after_tso, c.start_tso) = (TSO, TSO)), "all set the start"),
+            (resolve(|c| c.start_tso = -1), "-start-tso must not be negative"),
+            (resolve(|c| c.stop_datetime = "tomorrow".to_owned()), "the stop of the range: "),
+        ] {
+            let error = result.unwrap_err().to_string();
+            assert!(error.contains(reason), "{error}");
+        }
     }
 }

@@ -196,9 +196,16 @@ mod tests {
         );
         let swapped = Renames::parse(&["a:b".to_owned(), "b:a".to_owned()]).unwrap();
         assert_eq!(swapped.rename_event(rows_of("b")).unwrap(), rows_of("a"));
-        for bad in [&["shop"][..], &["shop:"], &[":x"], &["a:b", "a:c"], &["a:b", "c:B"]] {
+        for (bad, reason) in [
+            (&["shop"][..], "is not OLD:NEW"),
+            (&["shop:"][..], "is not OLD:NEW"),
+            (&[":x"][..], "is not OLD:NEW"),
+            (&["a:b", "a:c"][..], "repeats a name"),
+            (&["a:b", "c:B"][..], "repeats a name"),
+        ] {
             let bad: Vec<String> = bad.iter().map(|pair| (*pair).to_owned()).collect();
-            assert!(Renames::parse(&bad).is_err(), "{bad:?}");
+            let error = Renames::parse(&bad).unwrap_err().to_string();
+            assert!(error.contains(reason), "{bad:?}: {error}");
         }
     }
 }
