@@ -1,11 +1,11 @@
 //! Collects all committed changes, and returns them by transaction.
 //!
 //! The change feed mixes the changes of all transactions, and does not mark the last one of a
-//! transaction. But all of them have arrived when the resolved timestamp of all regions has reached
-//! the commit_ts.
+//! transaction. A transaction is complete when the resolved timestamp of all regions has reached
+//! its commit_ts.
 //!
-//! After a long pause, the scans return more changes than fit into memory. These go to temporary
-//! files, and are merged again.
+//! After a long pause, the scans return more changes than fit into memory. The assembly then spills
+//! sorted runs to temporary files, and merges the runs when it reads.
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::btree_map::Entry;
@@ -21,13 +21,13 @@ use crate::spool::{SortedRun, SpoolFile};
 pub(crate) struct Assembly {
     in_memory: BTreeMap<(RecordId, Box<[u8]>), Images>,
     memory: usize,
-    /// The run with the lowest change first.
+    /// The spilled runs, as a min-heap by their first change.
     runs: BinaryHeap<Reverse<Run>>,
     last_run_number: u64,
 }
 
 impl Assembly {
-    /// Adds a change. If it is there already, nothing changes: a new subscription repeats changes.
+    /// Adds a change. Ignores a duplicate, because a new subscription repeats changes.
     pub(crate) fn add(&mut self, change: Change) {
         let Change { transaction, key, images } = change;
         let memory = images.memory(&key);
@@ -37,13 +37,13 @@ impl Assembly {
         }
     }
 
-    /// Adds the changes in a file. If the same change was added before, these images replace it.
+    /// Adds a sorted run. If an earlier run has the same change, the images of the new run win.
     pub(crate) fn add_run(&mut self, run: SortedRun) {
         self.last_run_number += 1;
         self.runs.push(Reverse(Run { run, number: self.last_run_number }));
     }
 
-    /// Whether a change is in memory. Those in files are not found.
+    /// Whether a change is in memory. Does not search the spilled runs.
     pub(crate) fn contains(&self, transaction: RecordId, key: &[u8]) -> bool {
         self.in_memory.contains_key(&(transaction, key.into()))
     }
@@ -54,7 +54,7 @@ impl Assembly {
             .filter_map(|((_, key), images)| Some((&**key, images.new.as_deref()?)))
     }
 
-    /// How much memory the changes take.
+    /// The bytes of memory that the changes take.
     pub(crate) fn memory(&self) -> usize {
         self.memory
     }
@@ -122,7 +122,7 @@ fn sort_key(change: &Change) -> (RecordId, &[u8]) {
     (change.transaction, &change.key)
 }
 
-/// Sorts runs by their first change. Of equal ones, the run that was added last comes first.
+/// Sorts runs by their first change. On a tie, the run that was added last comes first.
 #[derive(Debug)]
 struct Run {
     run: SortedRun,

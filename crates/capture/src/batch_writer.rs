@@ -28,13 +28,13 @@ impl BatchWriter {
     /// the time in between becomes a gap.
     ///
     /// # Errors
-    /// When the store fails, or is not one of captured records.
+    /// When the store fails, or has not been switched to capture.
     pub fn begin(store: Store, snapshot: &SchemaSnapshot) -> Result<Self, Error> {
         let is_first = store.schema_version() == SchemaVersion(0);
         if is_first || snapshot.version > store.schema_version() {
             // The first snapshot has the version 0, so that it is valid for readers with any
-            // checkpoint. After a crash and a gap, parts of an older one may have taken that
-            // version.
+            // checkpoint. After a crash and a gap, the store may already hold parts of an older
+            // snapshot under version 0.
             let can_use_version_zero = is_first
                 && (store.watermark() == snapshot.ts.into()
                     || store.schema_ids(SchemaVersion(-1))?.is_empty());
@@ -68,7 +68,7 @@ pub fn schema_entry(object: &SchemaObject) -> SchemaEntry {
     SchemaEntry { kind, id: object.id, schema_version, value: object.encode_to_vec().into() }
 }
 
-/// Stores the objects that the store lacks. After a crash, the capture repeats some.
+/// Stores the objects that the store lacks. After a crash, the capture sends some objects again.
 fn put_schema(
     store: &Store,
     objects: &[SchemaObject],
@@ -121,6 +121,7 @@ fn put_snapshot(
             bytes = 0;
         }
     }
+    // The remaining objects are not in the snapshot, so mark them as dropped.
     for id in newest.into_values() {
         if let Some(object) = read(id)?
             && !object.dropped

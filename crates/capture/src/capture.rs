@@ -26,8 +26,8 @@ pub struct Capture {
 }
 
 impl Capture {
-    /// Reads the schema at `after`, for a capture that begins there. See
-    /// [`Capture::with_rollback_after`].
+    /// Reads the schema at `after`, for a capture that begins there.
+    /// [`Capture::with_rollback_after`] explains `rollback_after`.
     ///
     /// # Errors
     /// When PD or TiKV fails, or the schema is invalid.
@@ -38,7 +38,7 @@ impl Capture {
     ) -> Result<SchemaSnapshot, Error> {
         let tikv = TikvClient::new(pd.clone());
         let snapshot = match SchemaSnapshot::read(&tikv, after.ts()).await {
-            // Nobody else may ever resolve the lock of a dead TiDB.
+            // The lock may belong to a dead TiDB, and stay for ever unless we resolve it.
             Err(FollowError::Cluster(binlog_cluster::Error::KeyLocked { .. })) => {
                 resolve_locks(pd, &tikv, &KeyRange::of_schema(), after.ts(), rollback_after)
                     .await?;
@@ -94,8 +94,8 @@ impl Capture {
         self
     }
 
-    /// Says that the capture continues the records of `store`. It then finishes the DDLs that were
-    /// running at the restart.
+    /// Makes the capture continue the records of `store`. The capture then finishes the DDLs that
+    /// were running at the restart.
     #[must_use]
     pub fn continuing(mut self, store: binlog_storage::Store) -> Self {
         self.recorder.early_jobs.store = Some(store);
@@ -119,7 +119,7 @@ impl Capture {
     /// This blocks its thread while it converts rows and writes temporary files.
     ///
     /// # Errors
-    /// Only if repeating a request cannot help. Do not use this capture any longer.
+    /// Only if a retry cannot help. Do not use this capture any longer.
     pub async fn next(&mut self) -> Result<Batch, Error> {
         tokio::task::yield_now().await;
         // Keep receiving while there is a backlog. If TiKV's buffer runs full, it drops

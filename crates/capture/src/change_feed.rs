@@ -36,7 +36,7 @@ pub struct ChangeFeed {
     subscribed: BTreeMap<u64, Subscribed>,
     assembly: Assembly,
     limit: MemoryLimit,
-    /// How much was received since the memory was last measured.
+    /// The bytes received since the memory was last measured.
     unmeasured_bytes: usize,
 }
 
@@ -45,7 +45,7 @@ pub struct ChangeFeed {
 pub struct MemoryLimit {
     /// Keep at most about this many bytes of changes in memory.
     pub max_bytes: usize,
-    /// The directory for temporary files with all other changes.
+    /// The directory for temporary files with the changes that exceed `max_bytes`.
     pub directory: PathBuf,
 }
 
@@ -103,17 +103,17 @@ impl ChangeFeed {
         self.coverage.locks_resolved(region, any_alive, now);
     }
 
-    /// The stream to a store has ended, or could not be opened.
+    /// Drops the subscriptions of a store whose stream has ended, or could not be opened.
     pub fn store_failed(&mut self, store: u64, now: Duration) {
         for region in self.coverage.store_failed(store, now) {
             self.subscribed.remove(&region);
         }
     }
 
-    /// Takes a message of a store.
+    /// Handles a message from a store.
     ///
     /// # Errors
-    /// If no further request can help. Do not use this change feed any longer.
+    /// If a retry cannot help. Do not use this change feed any longer.
     pub fn receive(
         &mut self,
         store: u64,
@@ -176,14 +176,14 @@ impl ChangeFeed {
         self.assembly.next(resolved).map_err(|source| self.file_error(source))
     }
 
-    /// Also reads the changes above `after` in these new, sorted ranges. Changes of their
-    /// neighbours may come again.
+    /// Also reads the changes above `after` in these new, sorted ranges. Their regions are
+    /// subscribed again, so changes of other keys in those regions may be repeated.
     pub(crate) fn add_ranges(&mut self, ranges: Vec<KeyRange>, after: CommitTs, now: Duration) {
         self.filter.add(&ranges);
         self.coverage.add(ranges, after, now);
     }
 
-    /// Takes back the last result of [`next_change`](Self::next_change).
+    /// Returns the last result of [`next_change`](Self::next_change) to the queue.
     pub(crate) fn put_back(&mut self, change: Change) {
         self.assembly.add(change);
     }
@@ -199,6 +199,7 @@ impl ChangeFeed {
 
     /// If the changes take too much memory, moves some of them to a temporary file.
     fn limit_memory(&mut self) -> io::Result<()> {
+        // Committed changes and open prewrites each get half of the limit.
         let max_bytes = self.limit.max_bytes / 2;
         let mut open: Vec<&mut Matching> =
             self.subscribed.values_mut().map(|s| &mut s.matching).collect();
@@ -232,7 +233,7 @@ impl ChangeFeed {
         let start_ts = rows.iter().map(|row| row.start_ts).find(|ts| *ts != 0).unwrap_or(u64::MAX);
         self.coverage.changes_arrived(region, StartTs::new(start_ts), now);
         for row in rows {
-            // The type 0 is known: TiKV sends empty rows with it.
+            // `LogType::Unknown` (0) passes this check, because TiKV sends empty rows with it.
             if LogType::try_from(row.r#type).is_err() || OpType::try_from(row.op_type).is_err() {
                 return Err(Error::UnknownChange {
                     region,

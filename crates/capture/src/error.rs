@@ -9,7 +9,7 @@ use binlog_types::{ClusterId, CommitTs, RecordId};
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// TiKV has broken its promise.
+    /// TiKV sent a commit at or below a resolved timestamp that it had already announced.
     #[error(
         "region {region}: TiKV sent a change with {transaction} after it had promised that all \
          changes up to {resolved} were sent. The captured records may be incomplete: copy the data \
@@ -107,7 +107,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// For `map_err`: wraps an error of the catalog. `what` is called only then.
+    /// For `map_err`: wraps an error of the catalog. `what` is called only if there is an error.
     pub(crate) fn undecodable(
         what: impl FnOnce() -> String,
         commit_ts: CommitTs,

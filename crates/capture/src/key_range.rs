@@ -4,7 +4,7 @@ use binlog_catalog::codec::{Reader, decode_bytes_key, encode_bytes_key};
 use binlog_proto::metapb;
 use bytes::Bytes;
 
-/// Stands for the end of the last region, which has none. Above every key of TiDB.
+/// A key above every key of TiDB. It replaces the empty end key of the last region.
 const END: &[u8] = &[0xff; 16];
 
 /// The keys from `start` to `end`, which is excluded. Both are encoded, as PD and TiKV expect them.
@@ -90,8 +90,8 @@ impl KeyFilter {
         self.ranges.sort_by(|a, b| a.start.cmp(&b.start));
     }
 
-    /// Whether to read this key, which is not encoded. Index entries only repeat what is in the
-    /// rows.
+    /// Whether to read this key, which is not encoded. Skips index entries, because they only
+    /// repeat what is in the rows.
     pub(crate) fn matches(&mut self, key: &[u8]) -> bool {
         if key.first() == Some(&b't') && key.get(9..11) == Some(b"_i") {
             return false;

@@ -14,8 +14,8 @@ use crate::locks::{
 };
 
 /// Resolves the locks in `range` of transactions that started at or before `through`, and have
-/// ended, or expired `rollback_after` ago. Returns true if it has met a transaction that may still
-/// commit. It stops there.
+/// ended, or expired `rollback_after` ago. Returns true if a transaction may still commit. The scan
+/// then ends with the current page of locks.
 ///
 /// # Errors
 /// When PD or TiKV fails.
@@ -134,8 +134,8 @@ fn primary_status(status: TxnStatus, async_lock: Option<LockInfo>) -> PrimarySta
             PrimaryStatus::Locked { ttl: Duration::from_millis(ttl_ms), async_commit }
         }
         TxnStatus::Committed(commit_ts) => PrimaryStatus::Committed(commit_ts),
-        // TiDB's GC resolves all locks before it deletes an outcome. This transaction still has a
-        // lock.
+        // `RolledBackUnseen` cannot hide a commit here: TiDB's GC resolves all locks before it
+        // deletes an outcome, and this transaction still has a lock.
         TxnStatus::RolledBack | TxnStatus::RolledBackUnseen => PrimaryStatus::RolledBack,
         TxnStatus::NotFound => PrimaryStatus::NotFound,
     }

@@ -8,8 +8,8 @@ use binlog_types::{CommitTs, RecordId, StartTs};
 
 use crate::change::{Change, Images};
 
-/// A temporary file with several sorted sequences of changes. The system deletes it after the last
-/// of them is dropped, even after a crash.
+/// A temporary file with several sorted sequences of changes. The system deletes the file when its
+/// last run is dropped, or when the process dies.
 #[derive(Debug)]
 pub(crate) struct SpoolFile {
     writer: BufWriter<Spool>,
@@ -20,7 +20,7 @@ impl SpoolFile {
         Ok(SpoolFile { writer: BufWriter::with_capacity(1 << 18, Spool::create(directory)?) })
     }
 
-    /// Writes changes, which must be in order. `None`: there are none.
+    /// Writes sorted changes as one run. Returns `None` if there are no changes.
     pub(crate) fn write(
         &mut self,
         changes: impl IntoIterator<Item = Change>,
@@ -55,7 +55,7 @@ const MISSING: u32 = u32::MAX;
 #[derive(Debug)]
 pub(crate) struct SortedRun {
     first: Change,
-    /// What follows the first change, until it is read.
+    /// The bytes after the first change. The first read moves them into `reader`.
     unread: Option<Span>,
     reader: Option<BufReader<Span>>,
     /// Replaces the commit_ts in the file.
@@ -73,9 +73,9 @@ impl SortedRun {
         &self.first
     }
 
-    /// Removes the first change. Also returns the run with the others, if there are any.
+    /// Removes the first change. Also returns the remaining run, unless it is empty.
     pub(crate) fn take_first(mut self) -> io::Result<(Change, Option<Self>)> {
-        // There can be thousands of runs, so each gets its buffer only when it is its turn.
+        // There can be thousands of runs, so each gets its buffer only at its first read.
         let unread = self.unread.take().map(|unread| BufReader::with_capacity(1 << 16, unread));
         let Some(mut reader) = unread.or(self.reader.take()) else { return Ok((self.first, None)) };
         if reader.buffer().is_empty() && reader.get_ref().is_empty() {

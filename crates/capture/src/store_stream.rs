@@ -14,7 +14,8 @@ use binlog_proto::cdcpb::change_data_client::ChangeDataClient;
 use binlog_proto::cdcpb::change_data_request::{Deregister, Register, Request as RequestKind};
 use binlog_proto::cdcpb::{ChangeDataEvent, ChangeDataRequest, ExtraOp, Header};
 
-/// TiKV asks for TiCDC's version. From 4.0.8 on, it sends one resolved timestamp for many regions.
+/// TiKV asks for TiCDC's version. To clients from 4.0.8 on, TiKV sends one resolved timestamp for
+/// many regions.
 const TICDC_VERSION: &str = "6.5.0";
 
 /// A method of TiKV's change feed.

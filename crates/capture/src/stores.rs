@@ -5,7 +5,7 @@ use binlog_proto::metapb::Store;
 
 use crate::error::Error;
 
-/// The oldest supported version. TiDB keeps its DDL jobs in a table from here on.
+/// The oldest supported version. Since this version, TiDB keeps its DDL jobs in a table.
 const OLDEST_VERSION: (u32, u32) = (6, 5);
 
 /// Checks that the cluster has TiKV stores, and that they are new enough. Ignores TiFlash, which

@@ -27,13 +27,13 @@ use crate::store_stream::{Method, StoreStream};
 const QUEUE_BYTES: usize = 8 << 20;
 /// The memory that a decoded message takes in addition to its encoded size, at least.
 const MESSAGE_OVERHEAD: usize = 512;
-/// The longest time between two looks at what the change feed wants to do.
+/// The longest time between two polls of the change feed's actions.
 const TICK: Duration = Duration::from_millis(25);
 /// The shortest time between two warnings about the same store, or about locks.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The result of a task. `stream` is the number of the stream, because an earlier one may still
-/// have sent something.
+/// The result of a task. `stream` numbers the streams to a store, so that late messages of a closed
+/// stream can be ignored.
 #[derive(Debug)]
 enum Input {
     Message { store: u64, stream: u64, message: ChangeDataEvent, permit: OwnedSemaphorePermit },
@@ -52,7 +52,8 @@ struct Store {
     warned_at: Option<Instant>,
 }
 
-/// Dropping this ends all tasks and subscriptions.
+/// Executes the actions of a [`ChangeFeed`]. Dropping the subscriber ends all tasks and
+/// subscriptions.
 #[derive(Debug)]
 pub(crate) struct Subscriber {
     pub(crate) feed: ChangeFeed,
@@ -116,8 +117,7 @@ impl Subscriber {
         let now = self.started.elapsed();
         let mut bytes = 0;
         let mut has_resolved_ts = false;
-        // The queue fills again in the meantime. Stop early, so that the records get their share of
-        // the time.
+        // The tasks keep filling the queue. Stop early, so that the recorder is not starved.
         while bytes < QUEUE_BYTES / 4 {
             let Some(input) = first.take().or_else(|| self.inputs.try_recv().ok()) else { break };
             match input {
@@ -262,7 +262,7 @@ impl Subscriber {
     }
 }
 
-/// Whether the last warning is long enough ago. If so, notes the time of the next one.
+/// Limits the rate of a warning. Returns true, and sets `warned_at`, if the caller may log it now.
 fn claim_warning(warned_at: &mut Option<Instant>) -> bool {
     let is_due = warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL);
     if is_due {

@@ -1,9 +1,13 @@
 //! Decides which regions to subscribe, when, and from which timestamp. Does no I/O: it returns
 //! [`Action`]s.
 //!
-//! **Invariant:** every wanted key belongs to a subscription, or waits for one. Both have a
-//! resolved timestamp, and the lowest of them is that of the whole capture. So it never passes a
-//! key that has no subscription.
+//! [`Coverage`] keeps one `subscription` for each region. `pieces` tracks which of the wanted keys
+//! have a subscription, `tally` keeps the lowest resolved timestamp of the subscriptions, and
+//! `pause` computes the backoff after a failure.
+//!
+//! **Invariant:** every wanted key belongs to a subscription, or waits for one. Subscriptions and
+//! waiting keys each have a resolved timestamp, and the capture uses the lowest. So the capture
+//! never advances past the changes of a key without a subscription.
 //!
 //! A region that splits, merges or moves ends its subscription. Its keys then wait until PD has
 //! named their region. The next subscription starts at the resolved timestamp of the last one.
@@ -35,7 +39,8 @@ const MAX_SCANS: usize = 32;
 /// After this time without progress, a subscription counts as lost. After failures, wait up to six
 /// times as long.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// The same while a scan waits or runs. A new request would have to wait again, so be patient.
+/// The idle timeout while a scan is queued or runs. It is long, because a new request would have to
+/// queue again.
 const SCAN_IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 /// After this time without progress, look for locks of dead transactions.
 const LOCK_AGE: Duration = Duration::from_secs(4);
@@ -46,8 +51,8 @@ const MAX_LOCK_CHECKS: usize = 16;
 
 /// How often to look for new actions.
 const PLAN_INTERVAL: Duration = Duration::from_millis(20);
-/// The search for silent regions and for locks visits all regions. It then pauses this long for
-/// each.
+/// A sweep visits all regions to find idle subscriptions and old locks. The pause between two
+/// sweeps is this time multiplied by the number of regions.
 const SWEEP_PAUSE_PER_REGION: Duration = Duration::from_micros(10);
 
 /// What the caller must do.
@@ -93,7 +98,7 @@ pub struct Request {
     /// Distinguishes this subscription from earlier ones of the region. Many regions share the same
     /// id, so that TiKV sends one resolved timestamp for all of them.
     pub request_id: u64,
-    /// Changes at or below this are known.
+    /// Request only the changes above this commit_ts.
     pub after: CommitTs,
 }
 
@@ -112,7 +117,7 @@ pub(crate) enum EndReason {
 #[derive(Debug, Default)]
 struct Scans {
     running: usize,
-    /// The time at which each is due, and its region.
+    /// The waiting scans, as (due time, region id).
     planned: BTreeSet<(Duration, u64)>,
 }
 
@@ -123,12 +128,12 @@ pub(crate) struct Coverage {
     subscriptions: BTreeMap<u64, Subscription>,
     /// The last request id for each region.
     request_ids: HashMap<u64, u64>,
-    /// What PD was asked for. There is one request at a time.
+    /// The range whose regions PD is being asked for. There is one request at a time.
     pending_lookup: Option<KeyRange>,
     actions: VecDeque<Action>,
     /// When to look for new actions.
     plan_at: Duration,
-    /// When to visit all regions.
+    /// When to run the next sweep over all regions.
     sweep_at: Duration,
     /// By the store's id.
     scans: BTreeMap<u64, Scans>,
@@ -142,8 +147,8 @@ impl Coverage {
         coverage
     }
 
-    /// Also wants these sorted ranges, from `after` on. A region has one subscription, so theirs
-    /// begin again.
+    /// Adds sorted ranges, to be read from `after` on. A region can have only one subscription, so
+    /// each region that overlaps a new range is subscribed again.
     pub(crate) fn add(&mut self, ranges: Vec<KeyRange>, after: CommitTs, now: Duration) {
         let has_new_keys = |region: &&Region| {
             let next = ranges.partition_point(|range| range.end <= region.range.start);
@@ -179,7 +184,8 @@ impl Coverage {
         format!("region {} on store {}, which {doing}", slowest.region.id, slowest.region.store)
     }
 
-    /// Takes PD's answer to [`Action::FindRegions`]. Without any region, the request has failed.
+    /// Takes PD's answer to [`Action::FindRegions`]. An empty answer means that the request has
+    /// failed.
     pub(crate) fn regions_found(&mut self, regions: Vec<Region>, now: Duration) {
         let Some(mut answered) = self.pending_lookup.take() else { return };
         if let Some(last) = regions.last().filter(|last| last.range.end > answered.start) {
@@ -218,10 +224,11 @@ impl Coverage {
         self.subscriptions.insert(subscription.region.id, subscription);
     }
 
-    /// TiKV has sent changes of the region, some of them by the transaction `start_ts`.
+    /// Notes that TiKV has sent changes of the region, some of them by the transaction `start_ts`.
     ///
-    /// Outside a scan, only an old transaction counts as progress: the resolved timestamp follows
-    /// its last row. New transactions also arrive from a region whose resolved timestamp is stuck.
+    /// Outside a scan, only an old transaction resets the idle timeout, because the resolved
+    /// timestamp will advance after its last row. New transactions prove nothing: they also arrive
+    /// from a region whose resolved timestamp is stuck.
     pub(crate) fn changes_arrived(&mut self, region: u64, start_ts: StartTs, now: Duration) {
         let Some(subscription) = self.subscriptions.get_mut(&region) else { return };
         let ahead_millis =
@@ -233,7 +240,7 @@ impl Coverage {
         }
     }
 
-    /// TiKV has sent all older changes of the region.
+    /// Marks the subscription as live, because TiKV has sent all older changes of the region.
     pub(crate) fn scan_ended(&mut self, region: u64, now: Duration) {
         if let Some(subscription) = self.subscriptions.get_mut(&region) {
             release_scan_slot(&mut self.scans, subscription);
@@ -243,7 +250,7 @@ impl Coverage {
         }
     }
 
-    /// TiKV has sent a resolved timestamp.
+    /// Raises the region's resolved timestamp to the one that TiKV has sent.
     pub(crate) fn advance(&mut self, region: u64, resolved: CommitTs, now: Duration) {
         if let Some(subscription) = self.subscriptions.get_mut(&region)
             && resolved > subscription.resolved
@@ -271,7 +278,7 @@ impl Coverage {
         }
     }
 
-    /// TiKV has ended the subscription.
+    /// Removes a subscription that has ended, and schedules a retry for its keys.
     pub(crate) fn ended(&mut self, region: u64, end: EndReason, now: Duration) {
         let Some(subscription) = self.subscriptions.remove(&region) else { return };
         release_scan_slot(&mut self.scans, &subscription);
@@ -302,8 +309,8 @@ impl Coverage {
         }
     }
 
-    /// The stream to a store has ended, or could not be opened. Returns the regions that have lost
-    /// their subscription.
+    /// Ends all subscriptions of a store whose stream has ended, or could not be opened. Returns
+    /// the regions that have lost their subscription.
     pub(crate) fn store_failed(&mut self, store: u64, now: Duration) -> Vec<u64> {
         // This includes planned subscriptions. If the store is down, PD will soon name other
         // leaders for all of them.
@@ -360,8 +367,8 @@ impl Coverage {
                 State::Scanning => SCAN_IDLE_TIMEOUT,
                 State::Live => IDLE_TIMEOUT,
             };
-            // A message may be on its way for longer than the limit. Then each new request would
-            // only delay the next one.
+            // The limit grows with each failure. A message may take longer than the limit to
+            // arrive, and subscribing again would only delay it further.
             now.saturating_sub(subscription.alive_at) >= limit * (1 + subscription.failures.min(5))
         };
         self.subscriptions
@@ -419,7 +426,7 @@ impl Coverage {
     }
 }
 
-/// Frees the place that a subscription has among the scans of its store.
+/// Removes a subscription from the planned or running scans of its store.
 fn release_scan_slot(scans: &mut BTreeMap<u64, Scans>, subscription: &Subscription) {
     let scans = scans.entry(subscription.region.store).or_default();
     match subscription.state {

@@ -10,8 +10,8 @@ const MAX: Duration = Duration::from_secs(2);
 /// Returns how long to wait after a number of failures: 50 ms, then twice as long after each, up to
 /// 2 s.
 ///
-/// The pause is shorter by up to a half, depending on `region`. So regions that failed together do
-/// not all return at the same moment.
+/// Jitter shortens the pause by up to a half, depending on `region`. So regions that failed
+/// together do not all retry at the same moment.
 pub(super) fn retry_pause(failures: u32, region: u64) -> Duration {
     let mut backoff = Backoff::new(FIRST, MAX);
     let full = (0..failures.min(10)).fold(FIRST, |_, _| backoff.next_pause());

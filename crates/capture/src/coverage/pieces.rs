@@ -16,7 +16,7 @@ use crate::key_range::KeyRange;
 #[derive(Debug, Default)]
 pub(super) struct Pieces {
     by_start: BTreeMap<Bytes, Piece>,
-    /// The starts of those without a subscription.
+    /// The start keys of the pieces without a subscription.
     waiting: BTreeSet<Bytes>,
 }
 
@@ -30,7 +30,7 @@ struct Piece {
 /// The state of a piece without a subscription.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Waiting {
-    /// Commits at or below this are known.
+    /// All commits at or below this timestamp have arrived.
     pub(super) resolved: CommitTs,
     /// How many attempts have failed since `resolved` has last advanced.
     pub(super) failures: u32,
@@ -67,8 +67,8 @@ impl Pieces {
     }
 
     /// Gives all pieces in `region` to one subscription, and returns the range from the first to
-    /// the last of them. `None` if there are none, or if a piece still has a subscription: that one
-    /// has not noticed yet that its region has changed.
+    /// the last of them. `None` if there are none, or if a piece still has a subscription: that
+    /// subscription has not noticed yet that its region has changed.
     pub(super) fn take(&mut self, region: &KeyRange) -> Option<(KeyRange, Waiting)> {
         if self.starts_in(region).iter().any(|start| self.by_start[start].waiting.is_none()) {
             return None;
@@ -135,7 +135,7 @@ impl Pieces {
             .map(|(_, piece)| piece)
     }
 
-    /// Cuts the piece that contains `key` and does not start with it.
+    /// Splits the piece that contains `key`, so that a piece starts at `key`.
     fn cut(&mut self, key: &Bytes) {
         let Some(piece) = self.last_before(key).filter(|piece| piece.end > *key) else { return };
         let rest =

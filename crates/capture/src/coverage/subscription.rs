@@ -40,7 +40,7 @@ impl Region {
 /// What the subscription does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum State {
-    /// It will be requested at this time or later.
+    /// The subscription will be requested at this time or later.
     Planned { at: Duration },
     /// TiKV scans older changes. Until it has finished, there is no resolved timestamp.
     Scanning,
@@ -61,8 +61,8 @@ pub(super) struct Subscription {
     /// The last time when TiKV has shown that the subscription works.
     pub(super) alive_at: Duration,
     pub(super) locks: LockCheck,
-    /// The last look for locks has found a transaction that may still commit, and `resolved` has
-    /// not advanced since.
+    /// Whether the last lock check has found a transaction that may still commit, and `resolved`
+    /// has not advanced since.
     pub(super) has_open_transaction: bool,
 }
 

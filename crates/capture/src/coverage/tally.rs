@@ -5,7 +5,8 @@ use std::collections::btree_map::{BTreeMap, Entry};
 
 use binlog_types::CommitTs;
 
-/// It stays small, because a store gives most of its regions the same timestamp.
+/// The number of subscriptions at each resolved timestamp. The map stays small, because a store
+/// gives most of its regions the same timestamp.
 #[derive(Debug, Default)]
 pub(super) struct Tally(BTreeMap<CommitTs, usize>);
 

@@ -1,16 +1,17 @@
-//! Finds the outcome of a transaction that has left a lock behind. Does no I/O.
+//! Finds the outcome of a transaction that has left a lock behind. Does no I/O: [`LockResolution`]
+//! returns each [`Question`], and `lock_resolver` sends it to TiKV.
 //!
 //! If a TiDB dies between prewrite and commit, its locks hold back the resolved timestamp until
 //! somebody resolves them. TiDB's readers only resolve the locks that they meet. So the capture
-//! does it, too.
+//! resolves locks itself.
 //!
 //! The primary key decides:
 //!
 //! - Usually, the transaction has committed if its primary key has. If the primary key's lock
 //!   expired long enough ago, TiKV rolls the transaction back.
 //! - With async commit, the transaction has committed as soon as all its keys have a prewrite. So
-//!   all of them are checked. TiKV then makes sure that no missing prewrite can still succeed, so
-//!   an earlier check only reads.
+//!   all keys are checked. TiKV's check also rolls back a missing prewrite. Until a rollback is
+//!   allowed, the capture therefore first reads whether all prewrites exist.
 //!
 //! **Invariant:** no transaction is rolled back until its lock has been expired for
 //! `rollback_after`. A living TiDB may still commit it: see
@@ -57,7 +58,7 @@ pub enum Question {
     Secondaries(Vec<Bytes>),
 }
 
-/// What the primary key says.
+/// The status of a transaction's primary key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PrimaryStatus {
     /// The primary key still has its lock.
@@ -84,29 +85,29 @@ pub struct AsyncCommit {
     pub secondaries: Vec<Bytes>,
 }
 
-/// What a region says of some secondary keys.
+/// The status of the secondary keys in one region.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SecondaryStatus {
-    /// All of them have locks.
+    /// Every key has a lock.
     Locked {
         /// The highest `min_commit_ts` of the locks; `None` if a lock is not one of an async
         /// commit.
         min_commit_ts: Option<CommitTs>,
     },
-    /// At least one has no lock. It was committed.
+    /// At least one key was committed.
     Committed(CommitTs),
-    /// At least one has no lock. It was rolled back, now or earlier.
+    /// At least one key was rolled back, now or earlier.
     RolledBack,
 }
 
 /// What to do with the transaction's locks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// Leave them: the transaction may still commit.
+    /// Leave the locks: the transaction may still commit.
     Alive,
-    /// Commit them with `KvResolveLock`.
+    /// Commit the locks with `KvResolveLock`.
     Committed(CommitTs),
-    /// Roll them back with `KvResolveLock`.
+    /// Roll the locks back with `KvResolveLock`.
     RolledBack,
 }
 
@@ -126,7 +127,8 @@ impl LockResolution {
         LockResolution { lock, question, min_commit_ts: CommitTs::ZERO, rollback_after }
     }
 
-    /// A transaction may be rolled back at `now` if its lock had expired at this time.
+    /// Returns `now` minus `rollback_after`. Only a lock that had expired by then may be rolled
+    /// back.
     pub fn expiry_time(&self, now: Ts) -> Ts {
         expiry_time(now, self.rollback_after)
     }

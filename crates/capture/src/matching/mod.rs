@@ -1,16 +1,17 @@
-//! Joins prewrites and commits of one subscription.
+//! Joins prewrites and commits of one subscription. `change_feed` keeps one [`Matching`] for each
+//! subscribed region, and the committed changes go to the [`Assembly`].
 //!
 //! TiKV sends the images of a row with its prewrite, and the commit_ts later with the commit. A
 //! subscription starts with a scan, which returns finished changes and open prewrites. New
 //! prewrites, commits and rollbacks arrive at the same time. So until the scan has ended, a commit
 //! or a rollback may arrive before its prewrite.
 //!
-//! The next subscription of a region gets all open prewrites again. So this state ends with its
-//! subscription.
+//! The next subscription of a region gets all open prewrites again. So a `Matching` can be dropped
+//! with its subscription.
 //!
-//! Prewrites of large transactions go to temporary files. They cannot be found there by their keys.
-//! But a transaction commits all its keys or none. So the first commit of such a transaction
-//! commits all its prewrites.
+//! Prewrites of large transactions go to temporary files. The files allow no lookup by key. But a
+//! transaction commits all its keys or none. So the first commit of such a transaction commits all
+//! its prewrites.
 
 #[cfg(test)]
 mod tests;
@@ -29,13 +30,14 @@ use binlog_proto::cdcpb::event::{LogType, Row, row::OpType};
 /// Why a subscription cannot continue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Mismatch {
-    /// The scan of a new subscription returns the change.
+    /// A commit has no prewrite. Subscribing again repairs this, because the scan returns the whole
+    /// change.
     #[error("a commit arrived without its prewrite")]
     MissingPrewrite,
     /// A bulk DML has written the row twice. During a scan, the order of the prewrites is unknown.
     #[error("two different prewrites of a row arrived during the scan")]
     AmbiguousPrewrite,
-    /// TiKV broke its promise.
+    /// TiKV sent a commit at or below the resolved timestamp.
     #[error("{transaction} arrived after the resolved timestamp {resolved}")]
     LateCommit {
         /// The late transaction.
@@ -74,7 +76,7 @@ pub(crate) struct Matching {
     /// The last resolved timestamp of this subscription.
     resolved: CommitTs,
     is_scanning: bool,
-    /// The import of the last imported row. Its other rows need no further notice.
+    /// The last import that got a notice. Its further rows are ignored.
     last_import: Option<Import>,
     /// The prewrites in memory.
     open: BTreeMap<StartTs, Prewrites>,
@@ -105,16 +107,16 @@ impl Matching {
         self.is_scanning
     }
 
-    /// How much memory the prewrites take.
+    /// The bytes of memory that the prewrites take.
     pub(crate) fn memory(&self) -> usize {
         self.memory
     }
 
-    /// Sets the resolved timestamp.
+    /// Raises the resolved timestamp, and forgets the spooled transactions that have ended by then.
     pub(crate) fn resolve(&mut self, resolved: CommitTs) {
         self.resolved = self.resolved.max(resolved);
-        // Keep an open transaction if unsure: it may be one that TiKV lets the resolved timestamp
-        // pass before it commits.
+        // Keep an open transaction unless it has a rollback: TiKV lets the resolved timestamp pass
+        // some transactions before they commit.
         self.spooled.retain(|start_ts, spooled| match spooled {
             Spooled::Open { has_rollback, .. } => !*has_rollback || start_ts.ts() >= resolved.ts(),
             Spooled::Committed(commit_ts) => *commit_ts > resolved,
@@ -138,9 +140,10 @@ impl Matching {
                 }
                 Ok(())
             }
-            // Only imported rows have equal timestamps. A scan returns them, but the live feed does
-            // not. So no pump stores them, and replicas stay equal. One key with an empty row makes
-            // the recorder write a notice. See `put` in
+            // Only imported rows have a start_ts equal to their commit_ts. A scan returns such
+            // rows, but the live feed does not. To keep replicas equal, no pump stores them. Pass
+            // on only one key with an empty value, which makes the recorder write a notice. See
+            // `put` in
             // <https://github.com/tikv/tikv/blob/v8.5.0/components/sst_importer/src/sst_writer.rs>.
             LogType::Committed if row.start_ts == row.commit_ts => {
                 let import = split_row_key(&key)
@@ -315,7 +318,8 @@ impl Matching {
         Some(images)
     }
 
-    /// Whether a transaction is above what is known already.
+    /// Whether a transaction committed after the start of the subscription. Fails if the resolved
+    /// timestamp has already passed such a commit.
     fn is_new(&self, transaction: RecordId) -> Result<bool, Mismatch> {
         if transaction.commit_ts > self.after && transaction.commit_ts <= self.resolved {
             return Err(Mismatch::LateCommit { transaction, resolved: self.resolved });

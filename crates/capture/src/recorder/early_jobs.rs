@@ -33,7 +33,8 @@ impl EarlyJobs {
     pub(super) fn needs_record(&mut self, job: &JobStep) -> Result<bool, Error> {
         let first_position =
             self.store.as_ref().and_then(Store::captured_after).unwrap_or(self.after);
-        // A job from before the stream has taken effect before it, or has got its record since.
+        // A job that started before the first captured position either took effect before that
+        // position, or has got its record since.
         if self.recorded.remove(&job.id) || job.start_ts() <= first_position.ts() {
             return Ok(false);
         }
@@ -41,7 +42,8 @@ impl EarlyJobs {
         let stored = store.schema_object(ObjectKind::Job as u8, job.id)?;
         let mut stored =
             stored.into_iter().filter_map(|entry| SchemaObject::decode(entry.value).ok());
-        // Objects are stored before their records. So after a crash, the store may have later ones.
+        // Objects are stored before their records. So after a crash, the store may have objects
+        // above `after` whose records are missing.
         Ok(!stored.any(|object| object.finished_ts <= self.after.raw()))
     }
 }

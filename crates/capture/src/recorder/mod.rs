@@ -1,6 +1,10 @@
 //! Converts the committed changes to records and schema objects. Does no I/O, except for temporary
 //! files.
 //!
+//! [`Recorder`] reads one transaction at a time. `rows` encodes its rows into a `payload`, which
+//! the recorder cuts into fragments. Writes to the schema go to [`Schema`], which returns the DDLs
+//! to record. `early_jobs` keeps a DDL from being recorded twice.
+//!
 //! **Invariant:** a record depends only on what TiKV has, not on when or by whom it was captured.
 
 mod early_jobs;
@@ -59,10 +63,12 @@ pub(crate) struct Recorder {
     ready: VecDeque<ReadyRecord>,
     /// The identity of the last finished record.
     last_id: Option<RecordId>,
-    /// The last transaction that has made new keys to subscribe. The feed repeats the changes with
-    /// its commit_ts.
+    /// The last DDL transaction that added key ranges to subscribe. The new subscriptions start
+    /// just below its commit_ts, so the feed repeats changes. The recorder skips those up to this
+    /// id.
     keys_added_by: Option<RecordId>,
-    /// The first change after that transaction. Changes of the new keys may come before it.
+    /// The first change after `keys_added_by`. It goes back to the feed, because changes in the new
+    /// key ranges may sort before it.
     deferred_change: Option<Change>,
     complete_through: CommitTs,
     directory: PathBuf,
@@ -184,6 +190,7 @@ impl Recorder {
                     .add_key(&key, images.new)
                     .map_err(error("a change of the schema"))
             }
+            // Equal timestamps mark an imported row; see `matching`.
             Some((key_id, _)) if id.start_ts.raw() == id.commit_ts.raw() => {
                 tracing::warn!(table_id = key_id, commit_ts = %id.commit_ts, "rows were imported \
                     as files, which the capture lacks: readers have the table in doubt");
@@ -196,8 +203,8 @@ impl Recorder {
             Some((key_id, handle)) => {
                 let Some(target) = self.schema.target(key_id) else {
                     let notice = &mut open.notice;
-                    // An import may wait and sort for hours. So each step of its job counts, most
-                    // of all the last one.
+                    // An import may wait and sort for hours. So every update of its job row gives a
+                    // notice; the last update matters most.
                     if let Some(row) = images.new {
                         notice.imported_tables.extend(self.schema.imported_table(
                             key_id,
@@ -207,8 +214,9 @@ impl Recorder {
                     }
                     let is_unknown =
                         key_id <= MAX_GLOBAL_ID && self.schema.table_with(key_id).is_none();
-                    // Which dropped tables are still subscribed depends on when the pump has
-                    // started.
+                    // Only a capture of all tables reports unknown ids. In other captures, it
+                    // depends on the pump's start which dropped tables are still subscribed, so
+                    // replicas would differ.
                     if is_unknown
                         && self.schema.captures_all()
                         && notice.unknown_tables.last() != Some(&key_id)
@@ -247,14 +255,14 @@ impl Recorder {
         let version = self.schema.version();
         let commit_ts = id.commit_ts;
         let transaction = id;
-        // Equal timestamps would mark a fake binlog.
+        // Keep the start_ts below the commit_ts, because equal timestamps mark a fake binlog.
         id.start_ts = StartTs::new(id.start_ts.raw().min(commit_ts.raw().saturating_sub(1)));
         if let Some(payload) = rows.finish(version) {
             self.push(&mut id, payload, Some(version));
         }
         if schema_writes.is_empty() {
-            // An async commit may leave no identity for a second record. A later write then gives
-            // the notice.
+            // A notice needs a (commit_ts, start_ts) of its own, and an async commit may leave none
+            // unused. The notice is then left to a later write.
             let is_id_unused = id.start_ts.raw() < commit_ts.raw()
                 && self.last_id < Some(id)
                 && next.is_none_or(|next| id < next);
@@ -278,7 +286,8 @@ impl Recorder {
         batch.schema_objects.extend(update.objects);
         self.early_jobs.recorded.extend(update.early_jobs);
         for job in update.done_jobs {
-            // Readers take the state 1 for an early binlog of a job that is not done yet.
+            // Never send the state 1: readers would take the record for an early binlog of an
+            // unfinished job.
             let ddl_schema_state = if job.schema_state == 1 { 0 } else { job.schema_state };
             let body = PrewriteBody {
                 prewrite_value: None,
@@ -291,8 +300,8 @@ impl Recorder {
         Ok(())
     }
 
-    /// Adds a record. Changes `id`, because each record of a transaction needs an identity of its
-    /// own.
+    /// Queues a record. Increments the start_ts of `id`, because each record of a transaction needs
+    /// an identity of its own.
     fn push(&mut self, id: &mut RecordId, payload: Payload, row_version: Option<SchemaVersion>) {
         self.ready.push_back(ReadyRecord { id: *id, row_version, payload, next_sequence: 0 });
         self.last_id = Some(*id);

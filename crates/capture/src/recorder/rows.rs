@@ -1,7 +1,7 @@
 //! Collects the rows of one transaction, and encodes them as TiDB's `PrewriteValue`.
 //!
-//! The order of the statements is lost. So the rows of each table get an order in which a
-//! destination accepts them: deletes, then updates, then inserts.
+//! The change feed does not tell the order of the statements. So the rows of each table get an
+//! order in which a destination accepts them: deletes, then updates, then inserts.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -4,6 +4,10 @@
 //! Each step of a DDL is one transaction. It writes the changed tables, a schema diff with a new
 //! version, and the job's row. Readers learn of the DDL with the step in which statements first see
 //! its result. For most jobs, that is the step that marks them as done.
+//!
+//! `writes` collects what one transaction has written to the schema. [`Schema::apply`] passes that
+//! to `tables`, which maps the ids in row keys to table definitions. If only some tables are
+//! captured, `only_tables` collects the ids that still need a subscription.
 
 mod only_tables;
 mod tables;
@@ -35,7 +39,7 @@ pub(crate) struct SchemaUpdate {
     pub(crate) objects: Vec<SchemaObject>,
     /// The DDLs that take effect with the transaction.
     pub(crate) done_jobs: Vec<JobStep>,
-    /// The ids of those that TiDB goes on to clean up.
+    /// The ids of the `done_jobs` that keep running in TiDB to clean up.
     pub(crate) early_jobs: Vec<i64>,
 }
 
@@ -71,7 +75,8 @@ impl Schema {
         self.tables.only_tables.as_ref().is_some_and(|only| !only.new_ids.is_empty())
     }
 
-    /// Returns the ids of those keys, in order. Includes the ids that the `later_writes` will make.
+    /// Takes the table and partition ids that need a subscription, in order. Includes the ids that
+    /// the DDLs in `later_writes` will create.
     pub(crate) fn take_new_ids<'a>(
         &mut self,
         later_writes: impl Iterator<Item = (&'a [u8], &'a [u8])>,
@@ -92,8 +97,8 @@ impl Schema {
         self.version
     }
 
-    /// The table to which the rows under a table or partition id belong. `None`: they are not
-    /// captured.
+    /// The table to which the rows under a table or partition id belong. Returns `None` if those
+    /// rows are not captured.
     pub(crate) fn target(&mut self, id: i64) -> Option<&RowTarget> {
         self.tables.target(id)
     }

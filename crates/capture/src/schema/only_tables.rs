@@ -1,7 +1,7 @@
 //! Finds the keys that a capture of some tables must subscribe.
 //!
-//! Only the name that a table has at a commit counts. So replicas make equal records, whenever each
-//! has started.
+//! A table is selected by the name that it has at each commit. So replicas make equal records, no
+//! matter when they started.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -12,6 +12,7 @@ pub(crate) struct OnlyTables {
     pub(super) filter: TableFilter,
     /// The ids of the tables and partitions that are subscribed, or in `new_ids`.
     known_ids: HashSet<i64>,
+    /// The ids that still need a subscription.
     pub(crate) new_ids: BTreeSet<i64>,
 }
 

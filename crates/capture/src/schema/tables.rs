@@ -12,10 +12,10 @@ use bytes::Bytes;
 
 use super::only_tables::OnlyTables;
 
-/// TiDB writes to this database all the time, for example statistics. Its binlogs never had these
-/// rows.
+/// TiDB writes to this database all the time, for example statistics. TiDB's binlogs never had
+/// these rows.
 const SYSTEM_DATABASE: &str = "mysql";
-/// Its table that gets a row for each `IMPORT INTO`:
+/// The system table that gets a row for each `IMPORT INTO`:
 /// <https://docs.pingcap.com/tidb/stable/sql-statement-show-import-job/>.
 const IMPORT_JOBS: &str = "tidb_import_jobs";
 
@@ -25,17 +25,17 @@ pub(super) struct Tables {
     tables: HashMap<TableId, Entry>,
     /// The tables that have a `before_ddl`.
     in_ddl: HashSet<TableId>,
-    /// Each is created for the first row of its table.
+    /// A cache. An entry is created at the first row of its table.
     targets: HashMap<TableId, RowTarget>,
     /// The table of each id that occurs in the keys of rows.
     ///
     /// A partition counts only while it is one of the table's definitions. Before and after that,
     /// its rows are copies that a DDL makes.
     by_key_id: HashMap<i64, TableId>,
-    /// The table of each id whose rows are such copies.
+    /// The table of each id under which a DDL writes copies of rows.
     by_copy_id: HashMap<i64, TableId>,
     selection: Option<Selection>,
-    /// `None`: the rows of all tables are captured.
+    /// Limits the capture to some tables. With `None`, all tables are captured.
     pub(super) only_tables: Option<OnlyTables>,
 }
 
@@ -69,7 +69,7 @@ struct Selection {
     key_ids: BTreeSet<i64>,
 }
 
-/// Whether readers learn of a DDL with one of its steps.
+/// The kind of a DDL's step. Readers learn of the DDL only with its last step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum DdlStep {
     /// Readers still know the tables as they were before the DDL.
@@ -193,9 +193,9 @@ impl Tables {
         Ok(lost_unique_index)
     }
 
-    /// Adds the keys of the selected tables that later DDLs write. Each new subscription takes a
-    /// second, so many DDLs in a row should share one. What this misses is found when its DDL is
-    /// applied.
+    /// Looks ahead at the DDLs in `writes`, and adds the ids of their selected tables. Subscribing
+    /// takes a second, so a series of DDLs should subscribe only once. An id that is missed here is
+    /// added when its DDL is applied.
     pub(super) fn add_upcoming_ids<'a>(
         &mut self,
         writes: impl Iterator<Item = (&'a [u8], &'a [u8])>,
@@ -271,14 +271,16 @@ impl Tables {
     }
 }
 
-/// After PARTITION BY has switched to the new partitions, TiDB also writes copies under the table's
-/// own id. So that id counts only without partitions.
+/// Returns the ids in the keys of a table's rows: those of its partitions, or else its own id. A
+/// partitioned table's own id is left out, because TiDB writes copies under it after PARTITION BY
+/// has switched to the new partitions.
 fn key_ids_of(table: &PackedTable) -> Vec<i64> {
     let partitions =
         if table.partitioned { meta::partition_ids(&table.unpack().json) } else { Vec::new() };
     if partitions.is_empty() { vec![table.id.0] } else { partitions }
 }
 
+/// Whether to subscribe the rows of a table. The list of imports is always needed.
 fn is_needed(only: &OnlyTables, database: &str, table: &PackedTable) -> bool {
     match database {
         SYSTEM_DATABASE => &*table.name == IMPORT_JOBS,

@@ -7,7 +7,7 @@ use binlog_types::SchemaVersion;
 
 use crate::change::Images;
 
-/// Empty for most transactions.
+/// The writes of one transaction to the schema. Empty for most transactions.
 #[derive(Debug, Default)]
 pub(crate) struct SchemaWrites {
     /// The version that the transaction makes visible. 0: none.
