@@ -64,7 +64,7 @@ pub(crate) fn channel(url: &str, tls: Option<&Tls>) -> Result<Channel, Error> {
         .connect_timeout(CONNECT_TIMEOUT)
         .tcp_nodelay(true)
         // A change feed is one busy stream. Each frame and each update of the window costs a system
-        // call.
+        // call, so make both large.
         .max_frame_size(256 << 10)
         .initial_stream_window_size(8 << 20)
         .initial_connection_window_size(16 << 20)

@@ -205,7 +205,7 @@ impl Error {
         }
     }
 
-    /// For a value that cannot be read or written as JSON. `key` is its etcd key or file.
+    /// For `map_err`: wraps the JSON error of an entry. `key` is the entry's etcd key or file.
     pub(crate) fn invalid_entry(key: impl Display) -> impl FnOnce(serde_json::Error) -> Error {
         move |error| Error::InvalidEntry { key: key.to_string(), why: error.to_string() }
     }

@@ -189,7 +189,7 @@ impl NodeStatus {
         self
     }
 
-    /// The tables to which this pump limits its capture. `None`: it has all.
+    /// The tables to which this pump limits its capture. Returns `None` if the pump has all tables.
     pub fn captured_tables(&self) -> Option<&str> {
         self.label.as_ref()?.pointer("/labels/tables")?.as_str()
     }
@@ -203,7 +203,7 @@ impl NodeStatus {
     }
 }
 
-/// The name of the service safe point that a pump which captures has at PD.
+/// The name of a capturing pump's service safe point in PD.
 pub fn capture_service(pump: &NodeId) -> String {
     format!("tidb-binlog-capture-{pump}")
 }

@@ -1,4 +1,7 @@
 //! Fetches timestamps from the cluster's oracle: PD, or a pump of an embedded cluster.
+//!
+//! [`Oracle`] queues its calls in `batch`, which joins concurrent calls into one request.
+//! `embedded` sends that request to a pump, and `pd::tso` sends it to PD.
 
 pub(crate) mod batch;
 mod embedded;
@@ -11,7 +14,7 @@ use crate::{EmbeddedCluster, Error, PdClient};
 
 /// A client of the oracle. Cheap to clone. Concurrent calls share a request.
 ///
-/// Timestamps are monotonic: a call returns a timestamp above any that any client received before
+/// Timestamps are monotonic: a call returns a timestamp above all those that were handed out before
 /// the call began.
 #[derive(Clone, Debug)]
 pub struct Oracle {

@@ -1,4 +1,7 @@
 //! A client of PD.
+//!
+//! [`PdClient`] builds the requests. `leader_client` sends them to the leader, and retries after a
+//! leader change. `tso` fetches timestamps over a stream of its own.
 
 mod leader_client;
 mod tso;

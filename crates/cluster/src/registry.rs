@@ -1,4 +1,9 @@
 //! The registry of nodes, in etcd under `/tidb-binlog/v1/` or in a directory.
+//!
+//! [`Registry`] forwards each call to one of two backends: `etcd`, or `directory` with its helpers
+//! in `files`. Other files add one topic each to `Registry`. `name_lease` and `claim` keep two
+//! processes from using one name. `hold`, `actions`, `skips` and `imports` each own one
+//! cluster-wide entry. `restore` writes back entries that the backend has lost.
 
 mod actions;
 mod claim;

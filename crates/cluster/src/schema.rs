@@ -1,5 +1,9 @@
 //! Reads the schema history of a TiDB cluster from TiKV, and follows its changes.
 //!
+//! [`SchemaFollower`] polls TiKV through `reader`, and asks `version_tracker` which versions are
+//! complete. `requests` holds the jobs that readers ask for by id. `snapshot` and `collations` use
+//! `reader` for single reads, without a follower.
+//!
 //! TiDB raises the *schema version* with every change. For each version, a *schema diff* lists the
 //! ids of the changed objects. The *job* of a finished DDL contains the full definition of the
 //! resulting object. The follower reads the jobs first. Some changes appear in no job, such as the
@@ -159,7 +163,8 @@ impl<K: SchemaStorage> SchemaFollower<K> {
         if through > self.tracker.complete_through() {
             let mut objects = self.read_tables_without_job(through, version, read_ts).await?;
             objects.extend(self.read_databases(through, read_ts).await?);
-            // A version has one list of enforced indexes, and a mark includes it.
+            // A table has one list of enforced indexes for each version. The mark of a job in
+            // effect includes that list, so the mark replaces the plain list.
             let marks = self.read_jobs_in_effect(through, read_ts).await?;
             let marked: HashSet<_> =
                 marks.iter().map(|mark| (mark.id, mark.schema_version)).collect();
@@ -374,8 +379,8 @@ impl<K: SchemaStorage> SchemaFollower<K> {
         Ok(databases)
     }
 
-    /// Marks the versions up to `through` at which a job was in effect, although its binlog comes
-    /// later.
+    /// Returns a mark for each version up to `through` at which a job had already taken effect. The
+    /// binlog of such a job comes later.
     async fn read_jobs_in_effect(
         &self,
         through: SchemaVersion,

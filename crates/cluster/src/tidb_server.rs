@@ -6,9 +6,9 @@ use serde::Deserialize;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub struct TidbServer {
-    /// A UUID that it draws at each start.
+    /// A UUID that the server generates at each start.
     pub ddl_id: String,
-    /// The name or the IP address at which others reach it.
+    /// The name or the IP address at which others reach the server.
     pub ip: String,
     /// The port for SQL.
     pub listening_port: u16,
@@ -16,18 +16,19 @@ pub struct TidbServer {
     pub status_port: u16,
     /// For example `8.0.11-TiDB-v7.5.1`.
     pub version: String,
-    /// Whether it sends binlogs. TiDB updates the entry when this changes.
+    /// Whether the server sends binlogs. TiDB updates the entry when this changes.
     pub binlog_status: BinlogStatus,
 }
 
 /// Whether a TiDB server sends binlogs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 pub enum BinlogStatus {
-    /// It sends them.
+    /// The server sends binlogs.
     On,
     /// `binlog.enable` is false.
     Off,
-    /// It commits without binlogs, because a write has failed and `binlog.ignore-error` is true.
+    /// The server commits without binlogs, because a write has failed and `binlog.ignore-error` is
+    /// true.
     Skipping,
     /// The entry does not say. TiDB 8.4 and later have no binlogs.
     #[default]

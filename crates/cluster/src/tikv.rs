@@ -1,4 +1,8 @@
 //! A client of TiKV, for reads at a timestamp and the outcome of transactions.
+//!
+//! Every request goes through `call_region`, which retries it when a region moves. `regions` caches
+//! the regions and connections, and `codec` encodes keys for PD. This file has the reads, `outcome`
+//! asks for the status of a transaction, and `locks` scans and resolves locks.
 
 mod codec;
 mod locks;

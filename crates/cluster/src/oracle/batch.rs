@@ -98,6 +98,7 @@ async fn serve_requests<S: TimestampSource>(
     mut source: S,
     mut queue: mpsc::UnboundedReceiver<TimestampRequest>,
 ) {
+    // The request that starts the next batch, for example because the last batch was full.
     let mut next_request: Option<TimestampRequest> = None;
     loop {
         if next_request.is_none() {

@@ -28,7 +28,7 @@ pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// The total timeout of a call, including retries.
 const TOTAL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The pauses between attempts.
+/// Starts the backoff and the total timeout of a call to PD.
 pub(super) fn attempts() -> Attempts {
     Attempts::new(Duration::from_millis(50), Duration::from_secs(1), TOTAL_TIMEOUT)
 }
@@ -118,8 +118,8 @@ impl LeaderClient {
         *self.members.lock() = members;
         let previous = last_leader.leader.take();
         let (_, leader) = result?;
-        // PD may refuse calls although it has a leader, for example until the first store has
-        // joined.
+        // Log only a change of the leader. PD may refuse calls although it has a leader, for
+        // example until the first store has joined.
         if previous.is_none_or(|previous| previous.url != leader.url) {
             info!(leader = %leader.url, "PD has a leader again");
         }

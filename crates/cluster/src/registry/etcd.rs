@@ -398,6 +398,8 @@ impl Etcd {
         Ok(client)
     }
 
+    /// Returns true if the caller should refresh the member list. Restarts the interval then, so
+    /// that only one task refreshes.
     fn claim_member_refresh(&self) -> bool {
         let mut endpoints = self.endpoints.lock();
         let is_due =

@@ -19,7 +19,7 @@ pub(super) const ENTRY: &str = "hold";
 pub struct Hold {
     /// When the hold ends, in the time of the cluster's oracle.
     pub end_ts: Ts,
-    /// When the hold began. With it, a pump keeps the hold's length if the oracle's time jumps.
+    /// When the hold began. A pump needs this to keep the hold's length if the oracle's time jumps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_ts: Option<Ts>,
     /// The drainers that were paused for the hold. An operator must restart them.

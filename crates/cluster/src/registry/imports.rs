@@ -1,4 +1,4 @@
-//! Imports of files into the source that name no table anywhere.
+//! Records physical imports into the source cluster, whose target tables are not known.
 //!
 //! Since 7.1, Lightning in physical mode, `IMPORT INTO` and newer restores of BR have a key in PD's
 //! etcd while they run: see <https://github.com/pingcap/tidb/blob/v7.5.0/br/pkg/utils/register.go>.
@@ -18,10 +18,10 @@ const LIGHTNING: &str = "lightning/";
 const IMPORT_INTO: &str = "import-into/";
 /// BR, and the SQL statement RESTORE.
 const RESTORE: &str = "restore/";
-/// Beyond this number, the oldest two imports become one.
+/// Beyond this number, the oldest imports are merged into one entry.
 const MAX_IMPORTS: usize = 200;
 
-/// The time in which pumps have seen an import.
+/// The interval in which pumps saw an import running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Import {
     first_seen: CommitTs,
@@ -29,7 +29,8 @@ pub struct Import {
 }
 
 impl Import {
-    /// Returns the doubt for a reader of `range`. `None`: the import ran at another time.
+    /// Returns the doubt for a reader of `range`. Returns `None` if the import ran outside the
+    /// range.
     pub fn doubt_in(&self, range: Range) -> Option<Doubt> {
         let reason = "Lightning or IMPORT INTO has put rows as files into tables that it does not \
                       name, or a restore has";
@@ -40,17 +41,17 @@ impl Import {
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Imports {
-    /// The version of the format. A later one only adds fields.
+    /// The version of the format. A later version only adds fields.
     version: u32,
     tasks: BTreeMap<String, Import>,
-    /// When a pump last saw an import whose table the capture names. Such an import is not in
-    /// `tasks`.
+    /// When a pump last saw an import whose target table the capture reports in a notice. Such an
+    /// import is not in `tasks`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     named_last_seen: Option<CommitTs>,
 }
 
 impl Imports {
-    /// Notes the keys under [`TASK_PREFIX`].
+    /// Records the running imports, given as their keys under [`TASK_PREFIX`].
     fn with_keys(mut self, keys: &[String], now: CommitTs, captures: bool) -> Self {
         let has_known_table = |key: &String| captures && key.starts_with(IMPORT_INTO);
         if keys.iter().any(has_known_table) {
@@ -65,6 +66,7 @@ impl Imports {
         self.tasks.values().map(|import| import.last_seen).chain(self.named_last_seen).max()
     }
 
+    /// Marks the `running` imports as seen at `now`, and keeps at most [`MAX_IMPORTS`] entries.
     fn with_running(self, running: &[String], now: CommitTs) -> Self {
         let mut tasks = self.tasks;
         for name in running {
@@ -116,7 +118,7 @@ impl Registry {
         Ok(self.read_entry::<Imports>(ENTRY).await?.unwrap_or_default().tasks)
     }
 
-    /// When a pump last saw an import of any kind run. `None`: never.
+    /// Returns when a pump last saw a running import of any kind, or `None` if no pump ever has.
     ///
     /// # Errors
     /// As [`Registry::imports`].

@@ -1,16 +1,16 @@
 //! Puts entries back that the registry has lost.
 //!
 //! A node writes only its own entry. So if etcd loses its data, a node that is down vanishes:
-//! drainers would pass the binlogs of such a pump, and pumps would delete those that such a drainer
-//! needs. Therefore the other nodes remember the entries. A node leaves the cluster only by going
-//! offline.
+//! drainers would pass the binlogs of such a pump, and pumps would delete binlogs that such a
+//! drainer needs. Therefore the other nodes remember the entries. A node leaves the cluster only by
+//! going offline.
 
 use super::{Backend, Hold, Listing, Registry, run_blocking};
 use crate::{Error, NodeKind, NodeState, NodeStatus};
 
 impl Registry {
-    /// Like [`Self::listing`], but first puts back the nodes of `known` that are missing and were
-    /// not offline, as paused. Never replaces an entry.
+    /// Like [`Self::listing`], but restores each node of `known` that is missing and was not
+    /// offline. A restored node is paused. Never replaces an entry.
     ///
     /// # Errors
     /// When the registry cannot be reached.
@@ -24,8 +24,8 @@ impl Registry {
             if listing.nodes.iter().any(|listed| listed.node_id == node.node_id) {
                 continue;
             }
-            // A node that runs corrects its state within seconds. TiDB and new pumps must not wait
-            // for one that does not.
+            // Restore the node as paused, so that TiDB and new pumps do not wait for it if it is
+            // down. A running node corrects its state within seconds.
             let node = &NodeStatus { state: NodeState::Paused, ..node.clone() };
             if self.create(kind, node).await? {
                 tracing::warn!(

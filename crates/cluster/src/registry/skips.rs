@@ -13,13 +13,13 @@ const ENTRY: &str = "skips";
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Orders {
-    /// The version of the format. A later one only adds fields.
+    /// The version of the format. A later version only adds fields.
     version: u32,
     drainers: BTreeMap<String, BTreeSet<CommitTs>>,
 }
 
 impl Registry {
-    /// Leaves an order for a drainer.
+    /// Stores an order for a drainer to skip the records at `commit_ts`.
     ///
     /// # Errors
     /// When the registry cannot be reached.
@@ -36,7 +36,7 @@ impl Registry {
         Ok(orders.drainers.get(drainer.as_str()).cloned().unwrap_or_default())
     }
 
-    /// Removes the orders that a drainer has saved itself.
+    /// Removes the orders that a drainer has copied into its own state.
     ///
     /// # Errors
     /// When the registry cannot be reached.

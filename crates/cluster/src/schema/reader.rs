@@ -67,7 +67,7 @@ impl MetaReader {
         stream::iter(versions).map(read_diff).buffered(MAX_PARALLEL_READS).try_collect().await
     }
 
-    /// Reads a page of jobs, starting at `first_id`. Empty: there are no more.
+    /// Reads a page of jobs, starting at `first_id`. Returns an empty page at the end.
     pub(super) async fn jobs(
         &self,
         first_id: i64,
@@ -86,8 +86,8 @@ impl MetaReader {
         value.map(|value| raw_job(KeyValue { key, value })).transpose()
     }
 
-    /// Reads the first page of the jobs that are not in the history yet. The running ones are the
-    /// oldest.
+    /// Reads the first page of the jobs that are not in the history yet. One page is enough,
+    /// because the running jobs are the oldest.
     pub(super) async fn running_jobs(&self, read_ts: Ts) -> Result<Vec<JobStep>, FollowError> {
         let (start, end) = meta::running_jobs_range();
         let pairs = self.tikv.scan(&start, &end, PAGE_SIZE, read_ts).await?;

@@ -14,7 +14,7 @@ const MAX_VERSIONS_WITHOUT_DIFF: i64 = 64;
 /// All databases and tables at one moment.
 #[derive(Clone, Debug, Default)]
 pub struct SchemaSnapshot {
-    /// The moment.
+    /// The timestamp of the snapshot.
     pub ts: Ts,
     /// The last schema version that was visible.
     pub version: SchemaVersion,
@@ -48,8 +48,8 @@ impl SchemaSnapshot {
     }
 }
 
-/// TiDB raises the version first. The version becomes visible with a second transaction, which
-/// writes its diff.
+/// Returns the newest schema version that was visible at `ts`. TiDB raises the version first. The
+/// version becomes visible with a second transaction, which writes its diff.
 async fn visible_version(reader: &MetaReader, ts: Ts) -> Result<SchemaVersion, FollowError> {
     let Some(highest) = reader.version(ts).await? else { return Ok(SchemaVersion(0)) };
     let lowest = (highest.0 - MAX_VERSIONS_WITHOUT_DIFF).max(0);

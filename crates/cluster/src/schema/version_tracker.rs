@@ -1,4 +1,5 @@
-//! Tracks up to which schema version the history is complete. Does no I/O.
+//! Tracks up to which schema version the history is complete. Does no I/O. `diffs` finds the
+//! objects that a schema diff names, and `early_jobs` matches the steps of a DDL with their job.
 //!
 //! A DDL can take several versions: adding a column takes four. Its job names only the last one.
 //! TiDB moves a finished job into the history a little later. So there are three reasons why a
@@ -48,6 +49,7 @@ pub(super) struct VersionTracker {
     needed_after: SchemaVersion,
 }
 
+/// What the tracker knows about a version that is not stored as complete yet.
 #[derive(Debug, Default)]
 struct OpenVersion {
     /// The version's diff. None: not read yet. Some(None): the version has none.
@@ -61,6 +63,7 @@ struct OpenVersion {
     is_exchange: bool,
     /// The job that ended with this version, if it is of a kind that can take effect earlier.
     early_job: Option<JobStep>,
+    /// When the [`JOB_TIMEOUT`] of this version began, on the monotonic clock.
     first_seen: Option<Duration>,
     /// A lower bound for the time at which the version was created; zero if unknown.
     newer_than: Ts,
@@ -73,8 +76,8 @@ struct JobVersion {
     enforced_indexes: HashMap<i64, SchemaObject>,
     /// The start of the transaction that made the version.
     started_at: Ts,
-    /// The start of its first step. A job may show its result long before it ends, while it waits
-    /// for a transaction.
+    /// The start of the job's first step. A job may show its result long before it ends, while it
+    /// waits for a transaction.
     first_step_at: Ts,
 }
 

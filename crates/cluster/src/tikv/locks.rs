@@ -115,7 +115,7 @@ impl TikvClient {
     /// Commits all locks of a transaction in the region of `key`. Without a `commit_ts`, rolls them
     /// back.
     ///
-    /// TiKV does not check the outcome. A wrong one destroys data.
+    /// TiKV trusts the caller here. A wrong outcome destroys data.
     ///
     /// # Errors
     /// When no store has answered in time, or the store refused the request.

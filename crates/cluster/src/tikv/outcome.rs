@@ -19,7 +19,7 @@ use crate::error::hex;
 /// An expired lock does not prove that its TiDB is dead: TiDB does not renew the locks of a small
 /// optimistic transaction. It retries the prewrite for 40 s, for example behind another session's
 /// lock, the timestamp for 15 s, and the commit for 41 s. The default `tidb_backoff_weight` doubles
-/// each of these, so a living TiDB waits for 192 s at most. See `PrewriteMaxBackoff`,
+/// each of these limits, so a living TiDB waits for 192 s at most. See `PrewriteMaxBackoff`,
 /// `TsoMaxBackoff` and `CommitMaxBackoff` in
 /// <https://github.com/tikv/client-go/blob/3f7860f10959/txnkv/transaction/2pc.go>.
 pub const ROLLBACK_AFTER: Duration = Duration::from_secs(200);

@@ -36,7 +36,7 @@ pub(super) struct ChangedTable {
     pub(super) id_removed: bool,
 }
 
-/// Returns each table that a diff names once.
+/// Returns the tables that a diff names, without duplicates.
 pub(super) fn tables_of(diff: &SchemaDiff) -> Vec<ChangedTable> {
     let new = changes_of(diff).map(|(database, table, ..)| ChangedTable {
         database,

@@ -10,14 +10,14 @@ use super::VersionTracker;
 
 impl VersionTracker {
     /// Returns the diffs up to `through` at which a job may have been in effect, each with its job.
-    /// `None`: the job is not in the history yet.
+    /// The job is `None` if it is not in the history yet.
     pub(in crate::schema) fn steps_of_early_jobs(
         &self,
         through: SchemaVersion,
     ) -> Vec<(&SchemaDiff, Option<&JobStep>)> {
         let mut steps = Vec::new();
-        // For each table, the next job that has ended; `None` if it is of another kind. The loop
-        // runs from newest to oldest.
+        // For each table, the next job that has ended; `None` if that job cannot take effect early.
+        // The loop runs from newest to oldest.
         let mut next_jobs: HashMap<i64, Option<&JobStep>> = HashMap::new();
         for (&version, open) in self.versions.iter().rev() {
             if let Some(table) = open.rolled_back_table {
