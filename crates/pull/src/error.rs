@@ -14,7 +14,7 @@ pub enum Error {
     NotCaptured {
         /// The pump.
         pump: NodeId,
-        /// What it has, and what to do.
+        /// Which tables the pump has, and what the user can do.
         why: String,
     },
     /// The pump has purged binlogs of the requested range.

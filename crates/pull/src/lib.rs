@@ -9,12 +9,15 @@
 //! pump C ── task ──► inbox ─┘                                  ▲ SchemaFetcher
 //! ```
 //!
+//! `pump` receives the records of each pump, `merge` orders them, and `stream` connects the two.
+//! `decode` turns the records into events, with the table definitions from `schema_history`.
+//!
 //! The stream returns records only up to the position that every pump has reached. If the pumps
 //! capture from TiKV, one of them is enough. Each pump has a part of the memory budget, which its
 //! records use until their batch is dropped.
 //!
-//! The stream itself retries errors that may pass, such as a lost connection. An error from
-//! `next()` is final.
+//! The stream itself retries transient errors, such as a lost connection. An error from `next()` is
+//! final.
 
 mod decode;
 mod error;

@@ -50,11 +50,11 @@ pub struct StreamOptions {
     /// What the reader looks for. Pumps then skip other records, as far as they can tell without
     /// decoding them. None: everything.
     pub selection: Option<Selection>,
-    /// The stream fails if a pump has not captured these tables. By default, it needs all. None: it
-    /// takes what there is.
+    /// The stream fails if a pump has not captured these tables. The default is all tables. `None`
+    /// turns the check off.
     pub needed_tables: Option<binlog_catalog::FilterLists>,
-    /// The reader needs neither the definitions nor the rows of other tables than these. None: it
-    /// needs all definitions.
+    /// The only tables whose definitions and rows the reader needs. With `None`, it gets all
+    /// definitions.
     pub only_schema_of: Option<binlog_proto::store::TableSelection>,
     /// Bytes of memory for records in flight, over all pumps. An
     /// [`EventStream`](crate::EventStream) uses a quarter of it for payloads, and the rest for
@@ -64,7 +64,7 @@ pub struct StreamOptions {
     pub unknown_ddl: UnknownDdlPolicy,
     /// Whether deleted rows have the values of their virtual columns.
     pub virtual_values: bool,
-    /// Is called for every received record.
+    /// A callback for every received record.
     pub observer: Option<Arc<dyn ReceiveObserver>>,
     /// The transactions and DDLs that an [`EventStream`](crate::EventStream) skips.
     pub skipped_commits: SkippedCommits,

@@ -62,8 +62,8 @@ impl BatchInProgress {
         self.finish_record();
     }
 
-    /// Notes which part of the schema the record at `next_index` lacks. The wait begins when it
-    /// first lacks this part.
+    /// Notes which part of the schema the record at `next_index` lacks. Starts a new wait, unless
+    /// the record already waits for the same part.
     pub(crate) fn note_missing_schema(
         &mut self,
         missing: MissingSchema,
@@ -114,7 +114,7 @@ pub(crate) struct SchemaWait {
     pub(crate) missing: MissingSchema,
     pub(crate) commit_ts: CommitTs,
     pub(crate) since: Instant,
-    /// The pumps were already asked for it, and did not have it.
+    /// Whether the pumps were already asked for the missing part.
     pub(crate) pumps_asked: bool,
     pub(crate) last_logged: Instant,
 }
@@ -139,7 +139,7 @@ pub(crate) fn memory_of(event: &Event) -> usize {
 fn memory_of_row(row: &Row) -> usize {
     let text_bytes = |value: &Value| match value {
         Value::Text(bytes) => bytes.len(),
-        // Statements contain them in hexadecimal.
+        // SQL statements contain binary values in hexadecimal.
         Value::Bytes(bytes) => 2 * bytes.len(),
         // Once as the value, once in the statement.
         Value::Decimal(text) => 2 * text.len(),

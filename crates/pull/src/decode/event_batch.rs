@@ -13,7 +13,7 @@ pub struct EventBatch {
     pub events: Vec<Event>,
     /// Every event at or below this commit_ts is in this batch or an earlier one, or was filtered
     /// out. The last events of a batch can lie above it, because more events with their commit_ts
-    /// follow, or because a DDL has come before its record.
+    /// follow, or because the stream has returned a DDL ahead of its record.
     pub complete_through: CommitTs,
     /// The version of the last DDL at or below `complete_through`.
     pub schema_version: SchemaVersion,

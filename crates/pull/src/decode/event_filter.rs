@@ -11,7 +11,8 @@ pub struct EventFilter {
     pub(crate) wants_table: Option<WantsTable>,
 }
 
-/// Gets a database and a table, and says whether to decode the table's rows.
+/// A callback that gets the names of a database and a table, and returns whether to decode the
+/// table's rows.
 pub(crate) type WantsTable = Box<dyn Fn(&str, &str) -> bool + Send + Sync>;
 
 /// Says whether the rows of a transaction exclude the whole transaction.

@@ -1,5 +1,8 @@
 //! Decodes the merged binlogs of all pumps into events (transactions and DDLs). Fetches the schema
 //! as needed, and applies the filter.
+//!
+//! [`EventStream::next`] alternates between `records`, which decodes until it lacks a part of the
+//! schema, and `missing_schema`, which fetches that part.
 
 mod missing_schema;
 mod records;
@@ -34,7 +37,7 @@ pub struct EventStream {
     skipped_commits: SkippedCommits,
     /// The highest commit_ts that the stream has begun to decode.
     highest_commit_ts: CommitTs,
-    /// The schema version before the first record with that commit_ts.
+    /// The schema version before the first record at `highest_commit_ts`.
     schema_before_highest: SchemaVersion,
     /// The memory budget for decoded events.
     event_budget: Arc<ByteBudget>,
@@ -42,8 +45,8 @@ pub struct EventStream {
     decoded_batch: Option<EventBatch>,
     /// The end of the stream, if it has one.
     through: Option<CommitTs>,
-    /// Set while the stream has returned a DDL ahead of its record: the position before the first
-    /// such DDL.
+    /// The position before the first DDL that was returned ahead of its record. It is cleared when
+    /// the stream has passed the records of all such DDLs.
     before_early_ddl: Option<RestartPoint>,
 }
 
@@ -177,7 +180,7 @@ impl EventStream {
         Some(batch)
     }
 
-    /// Returns the rest of the batch.
+    /// Ends the current batch of records, and returns its remaining events.
     fn finish_batch(&mut self) -> Option<EventBatch> {
         let decoding = self.decoding.take()?;
         let mut batch = decoding.decoded;
@@ -197,8 +200,8 @@ impl EventStream {
         } else {
             self.interpreter.schema_version()
         };
-        // A reader that restarted between an early DDL and its record would get the DDL again, at
-        // another place.
+        // Hold the position back until the record of an early DDL has passed. A reader that
+        // restarted in between would get the DDL again, at another position.
         if let Some(RestartPoint { position, schema_version }) = self.before_early_ddl {
             if batch.is_last
                 || (!self.interpreter.is_inside_ddl(batch.complete_through)

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use binlog_catalog::ddl::{join_batch, split_batch};
 use binlog_catalog::{Event, SchemaChange, TableFilter, TableRef};
 
-/// Returns what the filter leaves of an event. None: nothing is left. This also drops a DDL without
-/// changes, which a sink does not need.
+/// Removes the changes of excluded tables from an event. Returns `None` if no change is left. This
+/// also drops a DDL without changes, which a sink does not need.
 pub fn filter_event(event: Event, filter: &TableFilter) -> Option<Event> {
     match event {
         Event::Transaction(mut txn) => {
@@ -28,7 +28,8 @@ pub fn filter_event(event: Event, filter: &TableFilter) -> Option<Event> {
             let count = all_changes.len();
             ddl.changes =
                 all_changes.into_iter().flat_map(|change| filter_change(change, filter)).collect();
-            // Files and messages have the text, so it must not create the other tables of a batch.
+            // Files and Kafka's messages carry the DDL's text. So remove the excluded tables from
+            // the text of a batched CREATE TABLE, too.
             if ddl.changes.len() < count
                 && let Some(parts) = split_batch(&ddl)
             {

@@ -11,11 +11,12 @@ use crate::{Error, Record};
 /// How long to wait for the DDL job of a skipped DDL. This is long, because TiDB stores a finished
 /// job only when no transaction uses the old schema any more.
 pub(super) const SKIPPED_JOB_TIMEOUT: Duration = Duration::from_secs(600);
-/// How long to wait for the schema of a skipped transaction, which only names its tables.
+/// How long to wait for the schema of a skipped transaction. This is short, because the schema is
+/// needed only to name the tables in doubt.
 pub(super) const SKIPPED_VERSION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Decodes a record. If the operator skips it, `skip_doubts` is given. A record that cannot be
-/// decoded then has no effect.
+/// Decodes a record. Pass `skip_doubts` if the operator skips the record. A decoding error then
+/// adds a doubt there, and the record has no effect.
 pub(super) fn interpret_record(
     interpreter: &mut Interpreter,
     record: &Record,
@@ -40,7 +41,7 @@ pub(super) fn interpret_record(
 }
 
 /// Removes the changes from a skipped event. The sink still gets the empty DDL: it then reads the
-/// destination's columns again, because somebody may have changed them by hand instead.
+/// destination's columns again, because somebody may have applied the DDL by hand.
 pub(super) fn without_effect(event: Event) -> Option<Event> {
     match event {
         Event::Ddl(ddl) => Some(Event::Ddl(Ddl { changes: Vec::new(), ..ddl })),
@@ -48,7 +49,7 @@ pub(super) fn without_effect(event: Event) -> Option<Event> {
     }
 }
 
-/// Returns a doubt for each selected table of a skipped event.
+/// Logs a skipped event, and returns a doubt for each of its selected tables.
 pub(super) fn report_skipped_event(interpreter: &mut Interpreter, event: &Event) -> Vec<Doubt> {
     let mut tables: Vec<&TableRef> = match event {
         Event::Transaction(txn) => txn.changes.iter().map(|change| &change.table).collect(),
@@ -58,6 +59,7 @@ pub(super) fn report_skipped_event(interpreter: &mut Interpreter, event: &Event)
     report_skipped_tables(interpreter, tables.into_iter(), event.commit_ts())
 }
 
+/// Logs a skipped record, and returns a doubt for each of `tables` that the filter selects.
 pub(super) fn report_skipped_tables<'a>(
     interpreter: &mut Interpreter,
     tables: impl Iterator<Item = &'a TableRef>,
@@ -72,7 +74,7 @@ pub(super) fn report_skipped_tables<'a>(
         .collect()
 }
 
-/// Returns the doubt for a skipped record whose tables are not known.
+/// Logs a skipped record whose tables are not known, and returns a doubt about all tables.
 pub(super) fn report_unreadable_skip(commit_ts: CommitTs, why: &str) -> Doubt {
     tracing::warn!(%commit_ts, why, "skipped as the operator ordered: its changes are not applied");
     Doubt::about_all(

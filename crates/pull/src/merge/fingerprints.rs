@@ -47,7 +47,7 @@ impl Fingerprints {
     }
 }
 
-/// Of a payload that is in a file, only the length counts.
+/// Returns a checksum of the payload. For a spooled payload, the checksum covers only the length.
 fn fingerprint(record: &BudgetedRecord) -> u32 {
     crc32c::crc32c_append(record.payload_len() as u32, &record.record.payload)
 }

@@ -41,6 +41,7 @@ impl MemberQueue {
         self.accept_gaps(self.accepted_through);
     }
 
+    /// Removes the parts of the gaps up to `through`, so that the stream can pass them.
     pub(super) fn accept_gaps(&mut self, through: CommitTs) {
         self.accepted_through = self.accepted_through.max(through);
         for gap in &mut self.gaps {

@@ -7,6 +7,9 @@
 //! stream follows the replica that is furthest ahead. Records that one replica lacks come from
 //! another. A record comes from the replica that sends it first.
 //!
+//! [`Merge`] keeps a `member_queue` for each pump. `fingerprints` compares the copies of slower
+//! replicas with the records that were returned.
+//!
 //! **Invariant:** each record has a higher id than the one returned before it. The merge drops a
 //! record only if another pump sent the same transaction.
 

@@ -100,7 +100,8 @@ impl Assembler {
             .map_or(0, |partial| partial.payload_fragments.iter().map(Bytes::len).sum())
     }
 
-    /// Takes the payload that is collected so far. The finished record then contains only the rest.
+    /// Takes the payload that is collected so far. The finished record then contains only the later
+    /// fragments.
     pub(crate) fn take_payload(&mut self) -> Vec<Bytes> {
         self.partial
             .as_mut()

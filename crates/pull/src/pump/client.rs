@@ -50,7 +50,8 @@ pub struct PumpClient {
 struct LastSeenPump {
     cluster: ClusterId,
     store: Option<LastSeenStore>,
-    /// The incarnation of the pump whose captured tables the caller knows.
+    /// The pump's incarnation when the caller fetched its captured tables. Scans send this number
+    /// to confirm that the caller has checked the tables.
     checked_incarnation: Option<u64>,
 }
 
@@ -70,8 +71,8 @@ impl PumpClient {
         Self::connect_with(&name, host, ClusterId(0), &ConnectOptions::default()).await
     }
 
-    /// Connects to the pump `name` at `host:port`. Every call carries `cluster`. 0: any cluster;
-    /// the client takes over the one that the first [`PumpClient::hello`] returns.
+    /// Connects to the pump `name` at `host:port`. Every call carries `cluster`. The id 0 accepts
+    /// any cluster; the client then adopts the id that the first [`PumpClient::hello`] returns.
     ///
     /// # Errors
     /// [`Error::BadAddress`], or [`Error::Rpc`] if nobody answers.
@@ -136,7 +137,7 @@ impl PumpClient {
             host: host.to_owned(),
             status: Box::new(Status::unavailable(why)),
         };
-        // Somebody may be renewing the files right now, so this error is retried.
+        // Somebody may be renewing the TLS files right now, so this error is retried.
         if let Some(tls) = grpc_client_tls(&options.tls).map_err(|e| unavailable(e.to_string()))? {
             endpoint = endpoint.tls_config(tls).map_err(|e| bad_address(text_with_causes(&e)))?;
         }
@@ -287,8 +288,8 @@ impl PumpClient {
         Ok(response.ranges.into_iter().map(Into::into).collect())
     }
 
-    /// Fetches which tables the pump has. The caller must check them, because the pump then leaves
-    /// that to this client.
+    /// Fetches the list of tables that the pump has captured. The caller must check the list,
+    /// because the pump skips its own check for the later scans of this client.
     ///
     /// # Errors
     /// When the call fails.

@@ -15,7 +15,7 @@ pub type Feed = mpsc::Receiver<Result<ScanResponse, Error>>;
 /// A member of a stream that is not a running pump.
 #[derive(Debug)]
 pub struct FeedMember {
-    /// The name of the pump whose records it has.
+    /// The name of the pump whose records the feed sends.
     pub id: NodeId,
     /// The records.
     pub feed: Feed,

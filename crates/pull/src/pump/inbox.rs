@@ -70,7 +70,7 @@ impl Inbox {
         Inbox { member, state: Mutex::new(state), stream_wakeup }
     }
 
-    /// Returns what was received since the last call, and notes how far the stream is.
+    /// Returns what was received since the last call, and saves the stream's position.
     ///
     /// # Errors
     /// The error that ended the receiving task.

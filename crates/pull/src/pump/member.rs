@@ -11,8 +11,8 @@ pub struct Member {
     pub id: NodeId,
     /// Its `host:port`.
     pub host: String,
-    /// Whether it captures from TiKV. Such pumps are replicas: each has all transactions. Other
-    /// pumps share them.
+    /// Whether it captures from TiKV. Such pumps are replicas: each has all transactions. Any other
+    /// pump has only a part of the transactions.
     pub is_replica: bool,
 }
 
@@ -23,14 +23,14 @@ pub struct MemberStatus {
     pub id: NodeId,
     /// Its address.
     pub host: String,
-    /// Whether it captures from TiKV, so that the stream can do without it.
+    /// Whether the pump captures from TiKV, so that another replica can replace it.
     pub is_replica: bool,
-    /// Everything at or below it was received.
+    /// Every record at or below this commit_ts was received.
     pub complete_through: CommitTs,
     /// What the receiving task is doing, or its last error.
     pub activity: String,
-    /// Whether it is connected.
+    /// Whether the pump is connected.
     pub is_connected: bool,
-    /// How long it has not been connected. None: it is connected.
+    /// How long the pump has been disconnected; `None` while it is connected.
     pub unreachable_for: Option<Duration>,
 }

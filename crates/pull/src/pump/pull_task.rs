@@ -195,8 +195,8 @@ impl PullTask {
                 self.inbox().add_gap(Gap { range, reason: GapReason::NotCaptured });
             }
             None if !is_replica => {}
-            // The registry has changed. This task is replaced as soon as the caller has read it
-            // again.
+            // The pump and the member list disagree on whether the pump captures, so the list is
+            // stale. Retry until the caller reads the registry again and replaces this task.
             _ => return Err(Error::ClosedTooEarly { pump: pump_id.clone(), host: host.clone() }),
         }
         let captured = client.captured_tables(&hello).await?;

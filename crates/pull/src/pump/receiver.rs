@@ -19,9 +19,9 @@ use crate::{Error, ReceiveObserver};
 #[derive(Debug)]
 pub(crate) struct Receiver {
     pub(crate) inbox: Arc<Inbox>,
-    /// The memory for payloads.
+    /// Limits the memory that payloads take.
     pub(crate) memory_budget: Arc<ByteBudget>,
-    /// The disk for large transactions.
+    /// Limits the disk space that large transactions take.
     pub(crate) disk_budget: Arc<ByteBudget>,
     /// Where large transactions are spooled. None: they stay in memory.
     pub(crate) spool_dir: Option<SpoolDir>,

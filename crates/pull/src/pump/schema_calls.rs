@@ -14,8 +14,8 @@ use futures::{StreamExt as _, TryFutureExt as _, TryStreamExt as _};
 use super::client::{CALL_TIMEOUT, millis};
 use crate::{Error, PumpClient, SchemaStart};
 
-/// How long a pump may be silent while it sends a part of the history. For the whole one, it gets
-/// [`CALL_TIMEOUT`].
+/// The timeout for each response while a pump sends a part of the history. A request for the whole
+/// history uses [`CALL_TIMEOUT`].
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// All responses to one request.
@@ -46,7 +46,7 @@ impl PumpClient {
         Ok((answer.objects, answer.complete_version))
     }
 
-    /// Like [`PumpClient::schema`]. The pump may leave out other tables than `tables`.
+    /// Like [`PumpClient::schema`]. The pump may leave out the tables that are not in `tables`.
     pub(crate) async fn selected_schema(
         &self,
         after: SchemaVersion,

@@ -18,8 +18,8 @@ use crate::{ConnectOptions, Error, Member, PumpClient, SchemaStart};
 /// Once one pump has answered, wait this long for the others. Their histories are compared, but a
 /// dead pump must not delay the stream.
 const OTHER_PUMPS_TIMEOUT: Duration = Duration::from_millis(300);
-/// The same for the first answers of replicas. Only the oldest replica may have the start of the
-/// history.
+/// Replaces [`OTHER_PUMPS_TIMEOUT`] when replicas are asked for the whole history. It is longer,
+/// because the oldest replica may be the only one with the start of the history.
 const OTHER_REPLICAS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Another source of the schema history, for clusters whose pumps are all from the original, the Go
@@ -115,7 +115,7 @@ impl SchemaFetcher {
         SchemaFetcher { stored_histories, ..self }
     }
 
-    /// Lets the pumps leave out the definitions of other tables.
+    /// Lets the pumps leave out the definitions of the tables that are not in `only_tables`.
     #[must_use]
     pub fn with_only_tables(self, only_tables: Option<TableSelection>) -> Self {
         SchemaFetcher { only_tables, ..self }
@@ -219,7 +219,8 @@ impl SchemaFetcher {
                 }
             })
             .collect();
-        // A long history takes its time. Each call ends by itself if its pump falls silent.
+        // There is no real deadline until the first answer, because a large history takes long to
+        // send. Each call has its own idle timeout.
         let started = Instant::now();
         let mut deadline = started + Duration::from_secs(24 * 3600);
         let mut omitted_tables = Vec::new();
@@ -309,8 +310,10 @@ impl SchemaFetcher {
     }
 }
 
-/// The history of a replica begins with a snapshot, as version 0. A younger replica has tables in
-/// it that the older one saw being created.
+/// Removes the snapshots from all histories but the oldest.
+///
+/// The history of a replica begins with a snapshot, as version 0. The snapshot of a younger replica
+/// contains tables that the older history creates at a later version.
 pub fn keep_oldest_snapshot(answers: &mut [HistoryPart]) {
     let is_snapshot =
         |object: &SchemaObject| object.schema_version == 0 && object.kind() != ObjectKind::Job;
@@ -351,7 +354,8 @@ async fn ask_pump(
 /// the version up to which it is complete.
 ///
 /// # Errors
-/// [`Error::SchemaConflict`] if two of them have different bytes for the same version of an object.
+/// [`Error::SchemaConflict`] if two histories have different bytes for the same version of an
+/// object.
 pub fn unite_schemas(answers: Vec<HistoryPart>) -> Result<HistoryPart, Error> {
     let mut united: BTreeMap<_, SchemaObject> = BTreeMap::new();
     let mut complete_version = SchemaVersion(0);

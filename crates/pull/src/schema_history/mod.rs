@@ -1,4 +1,7 @@
 //! Reads the schema history from the pumps, or from TiKV if no pump has it.
+//!
+//! `fetcher` asks all pumps, and merges their answers. `tikv` is its fallback. `start` tells both
+//! how much of the old history a reader needs.
 
 pub(crate) mod fetcher;
 pub(crate) mod start;

@@ -3,9 +3,9 @@
 use binlog_catalog::Start;
 use binlog_types::{CommitTs, SchemaVersion, Ts};
 
-/// The point in the schema history from which a reader needs every version. Of earlier versions, it
-/// gets only the newest of each object, and no dropped objects or DDL jobs. Zero: it gets the whole
-/// history.
+/// The point in the schema history from which a reader needs every version. Before that point, the
+/// reader gets only the newest version of each object, and no dropped objects or DDL jobs. If both
+/// fields are zero, it gets the whole history.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SchemaStart {
     /// The reader starts after this version.

@@ -55,6 +55,7 @@ struct HistoryState {
 
 #[derive(Debug)]
 struct NeededObjects {
+    /// The objects by (kind, id), and then by schema version.
     objects: BTreeMap<(i32, i64), BTreeMap<i64, SchemaObject>>,
     /// All databases and tables seen so far, by kind and id.
     known_objects: HashSet<(i32, i64)>,
@@ -226,8 +227,8 @@ impl SchemaSource for TikvSchema {
         let history = self.history_after(after, start);
         async move {
             let mut complete_version = history.0.complete_version.subscribe();
-            // Version 0 is what TiDB had before its first DDL. The first poll reads it with the
-            // rest.
+            // Version 0 is what TiDB had before its first DDL. It is complete only when the first
+            // poll has stored a higher version.
             let wait_for_version =
                 complete_version.wait_for(|known| *known >= needed_version && known.0 > 0);
             let Ok(Ok(known)) = tokio::time::timeout(max_wait, wait_for_version)
@@ -350,8 +351,8 @@ mod tests {
         for base in bases {
             for objects in [objects.clone(), objects.iter().rev().cloned().collect()] {
                 let mut needed = needed(base, &objects);
-                // Of what lies behind, the last state; of jobs, those ahead, and the one that is
-                // asked for.
+                // Before the start, only the last version of each table remains. Only later jobs
+                // and the requested job remain.
                 assert_eq!(
                     ids_and_versions(&needed),
                     [(10, 5), (10, 9), (11, 0), (59, 9), (77, 0)]
