@@ -143,8 +143,8 @@ impl Bounds {
     pub fn starting_after(mut self, after: CommitTs) -> Result<Self, Error> {
         self.after = after;
         self.notes.push(format!("start after {after} ({}), exclusive", local_time(after.ts())));
-        // A restore that was killed just after its end is finished. The same command must not fail
-        // then.
+        // Allow the empty range of a restore that was killed just after it finished, so that the
+        // same command succeeds when it is repeated.
         if self.through == Some(after) { Ok(self) } else { self.refuse_empty(local_time) }
     }
 
@@ -160,7 +160,7 @@ impl Bounds {
 }
 
 /// The start of a range that must contain one transaction. `number` is its start_ts or its
-/// commit_ts, which is never lower.
+/// commit_ts. Either works as a start, because the commit_ts is never below the start_ts.
 fn start_of_transaction(
     number: i64,
     zone: &TimeZone,
@@ -188,7 +188,7 @@ fn parse_tso(flag: &str, number: i64) -> Result<Option<Ts>, Error> {
     }
 }
 
-/// Reads one bound. A datetime takes precedence over a TSO, as in the Go version of TiDB Binlog.
+/// Parses one bound. A datetime takes precedence over a TSO, as in the Go version of TiDB Binlog.
 fn parse_bound(
     name: &str,
     datetime: &str,
@@ -247,7 +247,7 @@ fn assumed_zone_note(datetime: &str, zone: &TimeZone) -> String {
     format!(", in the zone {zone}, because it names none")
 }
 
-/// Whether a text means another moment in another zone.
+/// Whether the parsed time depends on the default time zone.
 fn zone_matters(text: &str) -> bool {
     let other_zone = Offset::from_seconds(3600).map(TimeZone::fixed).unwrap_or(TimeZone::UTC);
     parse_ts(text, &TimeZone::UTC).ok() != parse_ts(text, &other_zone).ok()

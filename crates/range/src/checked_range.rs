@@ -30,7 +30,8 @@ pub struct CheckedRange {
 }
 
 impl CheckedRange {
-    /// Opens the source, logs how the range was understood, and waits until all of it is there.
+    /// Opens the source, logs how the range was understood, and waits until the source has the
+    /// whole range.
     ///
     /// # Errors
     /// For a source that cannot be read, and for a range that is not complete, unless `allow_gaps`
@@ -168,7 +169,7 @@ impl CheckedRange {
         Ok(errors)
     }
 
-    /// From now on, readers get only these tables.
+    /// Sets the table filter for the readers that are opened later.
     pub fn select_tables(&mut self, tables: TableFilter) {
         self.filter = tables;
     }
@@ -181,8 +182,9 @@ impl CheckedRange {
         self.open_selective_reader(self.range, Vec::new(), None).await
     }
 
-    /// Starts reading `range`, a part of the range, for one row: pumps may leave out other rows,
-    /// but do not have to. `keys` are the keys that the row had. Without keys, all rows are read.
+    /// Starts reading `range`, which lies within the checked range, to follow one row. Pumps may
+    /// leave out other rows, but do not have to. `keys` are the keys that the row had. Without
+    /// keys, all rows are read.
     ///
     /// With `counting`, pumps count the changes instead of sending them, as far as they can.
     /// [`RangeReader::take_counted_intervals`] returns the counts.

@@ -8,7 +8,7 @@ use crate::holding::Holding;
 use crate::missing_binlogs::CompletenessCheck;
 
 impl RangeFeed {
-    /// What each pump, store or directory has.
+    /// Returns the range and the gaps of each pump, store or directory.
     pub fn holdings(&self) -> Vec<Holding> {
         match self {
             RangeFeed::Pumps(pumps) => pumps.holdings(),
@@ -46,7 +46,8 @@ impl RangeFeed {
             starts.extend(holding.gaps.iter().map(|gap| gap.range.through));
         }
         if let RangeFeed::Pumps(pumps) = self {
-            // Pumps that are not read have no binlogs after this.
+            // An offline pump is not read, but has no binlogs after it was last seen. So a complete
+            // range can start there.
             starts.extend(pumps.offline.iter().map(|(_, last_seen)| CommitTs::from(*last_seen)));
         }
         starts.sort();

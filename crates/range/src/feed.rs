@@ -1,4 +1,13 @@
 //! Opens the source of a range, checks it, and reads from it.
+//!
+//! [`RangeFeed`] forwards each call to `pumps` or to `files`.
+//!
+//! `pumps` combines running pumps (`pump_info`) with the `stores` of stopped ones, each a
+//! `store_dir`. `archive_ends` finds out when the pump of an archive stopped. `replicas` checks
+//! pumps that capture, and `duplicates` finds where pumps may share records. `tikv` captures into a
+//! temporary store, which is then read like any other.
+//!
+//! `files` opens a drainer's `relay_log`, or its `binlog_files`, which `file_reader` decodes.
 
 mod archive_ends;
 mod binlog_files;

@@ -79,7 +79,7 @@ pub(crate) fn find_unread_pump(
     may_have_some.then(|| unread_pump(holder, pump, last_seen, range))
 }
 
-/// The binlogs of a pump that is not read.
+/// Reports the whole range as missing for a pump that is not read.
 pub(crate) fn unread_pump(
     holder: &str,
     pump: &NodeId,

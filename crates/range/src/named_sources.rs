@@ -1,4 +1,4 @@
-//! Reads the values of the flag `-from`, which all commands share.
+//! Parses the values of the flag `-from`, which all commands share.
 
 use std::path::{Path, PathBuf};
 
@@ -28,7 +28,7 @@ pub struct NamedSources {
 }
 
 impl NamedSources {
-    /// Reads the values: `pd://HOST:PORT`, `tikv://HOST:PORT`, `HOST:PORT`, a directory or
+    /// Parses the values: `pd://HOST:PORT`, `tikv://HOST:PORT`, `HOST:PORT`, a directory or
     /// `s3://BUCKET/PREFIX`.
     ///
     /// # Errors
@@ -39,8 +39,7 @@ impl NamedSources {
         let mut follows_pd = false;
         for value in values {
             sources.reads_tikv |= value.starts_with(TIKV_SCHEME);
-            // Not `https://`: without certificates, the connection would be plain against the
-            // user's wish.
+            // Refuse `https://`: the user would expect TLS, but get none without certificates.
             let schemes = [PD_SCHEME, TIKV_SCHEME, "http://"];
             let mut address = schemes.iter().find_map(|scheme| value.strip_prefix(scheme));
             // The list was split at commas, so the further addresses of `pd://A:1,B:2` are values

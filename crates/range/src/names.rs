@@ -26,7 +26,8 @@ const MIN_SIMILARITY: u32 = 800;
 const MAX_SHOWN_NAMES: usize = 5;
 
 /// The names in the flags `-db` and `-table`, which must occur in the binlogs. A name with
-/// wildcards must match one. Regular expressions, which start with `~`, are not checked.
+/// wildcards must match at least one name there. Regular expressions, which start with `~`, are not
+/// checked.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RequiredNames {
     /// Databases.
@@ -41,7 +42,7 @@ impl RequiredNames {
         self.databases.is_empty() && self.tables.is_empty()
     }
 
-    /// Selects the tables that have these names.
+    /// Converts the names to the table selection of a request to a pump.
     pub(crate) fn to_wire(&self) -> Option<TableSelection> {
         let databases: Vec<_> = self.databases.iter().map(|name| wildcard_pattern(name)).collect();
         let tables = self.tables.iter().filter_map(|name| name.split_once('.'));
@@ -52,7 +53,8 @@ impl RequiredNames {
     }
 }
 
-/// `None`: the filter names no tables.
+/// Converts a filter to the table selection of a request to a pump. Returns `None` if the filter
+/// includes no database or table by name.
 pub(crate) fn to_wire(filter: &TableFilter) -> Option<TableSelection> {
     let tables = Selection { tables: filter.clone(), ..Selection::default() }.to_wire().tables;
     tables.filter(|tables| !tables.do_databases.is_empty() || !tables.do_tables.is_empty())
@@ -103,7 +105,7 @@ fn suggestion(requested: &str, known: &BTreeSet<TableName>) -> String {
         .iter()
         .filter(|(database, table)| !database.is_empty() && table.is_empty() != is_table);
     let table_of = |name: &str| name.split_once('.').map(|(_, table)| table.to_lowercase());
-    // An integer, because floating-point numbers cannot be sorted.
+    // The similarity is in thousandths, because floating-point numbers cannot be sorted.
     let similarity_to_requested = |name: &str| {
         if is_table && table_of(name) == table_of(requested) {
             return 1000;

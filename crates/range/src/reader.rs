@@ -50,7 +50,7 @@ pub struct RangeReader {
     idle_time: Duration,
     renames: Renames,
     totals: Arc<ScanTotals>,
-    /// The doubts that no record shows. The first batch gets them.
+    /// Doubts that come from the registry, not from a record. They are added to the first batch.
     doubts: Vec<Doubt>,
 }
 
@@ -108,7 +108,7 @@ impl RangeReader {
         &self.gaps
     }
 
-    /// How much was read so far. Binlog files do not tell.
+    /// The bytes that the pumps have read and skipped so far. Both are 0 for binlog files.
     pub fn read_bytes(&self) -> ReadBytes {
         self.totals.bytes()
     }

@@ -12,7 +12,7 @@ use crate::error::Error;
 pub struct Renames(Vec<(String, Arc<str>)>);
 
 impl Renames {
-    /// Reads `OLD:NEW` pairs.
+    /// Parses `OLD:NEW` pairs.
     ///
     /// # Errors
     /// [`Error::InvalidSettings`] for a text that is not such a pair, and for names that occur
@@ -63,7 +63,7 @@ impl Renames {
         self.0.iter().find(|(old, _)| old.eq_ignore_ascii_case(name)).map(|(_, new)| new)
     }
 
-    /// Returns the database that gets this name. None: none does.
+    /// Returns the old name of the database that is renamed to `name`, if there is one.
     pub fn old_name(&self, name: &str) -> Option<&str> {
         self.0.iter().find(|(_, new)| new.eq_ignore_ascii_case(name)).map(|(old, _)| old.as_str())
     }

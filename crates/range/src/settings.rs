@@ -30,7 +30,7 @@ pub struct RangeSettings {
     pub required_names: RequiredNames,
     /// Databases to rename.
     pub renames: Renames,
-    /// If binlogs are missing, read the others.
+    /// Whether to continue if binlogs are missing.
     pub allow_gaps: bool,
     /// What to do with DDL of a kind that this version does not know.
     pub unknown_ddl: UnknownDdlPolicy,
@@ -77,8 +77,8 @@ pub enum Source {
     },
 }
 
-/// How to decode the records of the original drainer. Those of our drainer have all that a reader
-/// needs.
+/// How to decode the records of the original drainer. The records of our drainer need no such
+/// settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FileDecoding {
     /// The time zone of the drainer's host, in which TIMESTAMPs are written. None: do not convert

@@ -1,7 +1,7 @@
 //! Finds out whether the pump of an archive has stopped for good, and when.
 //!
-//! Archives stay for months after their pumps. Without this, the first pump that left would end
-//! every range.
+//! An archive outlives its pump by months. A range normally ends at the lowest watermark of all
+//! pumps, so no range could pass the last upload of a pump that has left.
 
 use std::time::Duration;
 
@@ -10,13 +10,13 @@ use binlog_types::{CommitTs, Gap, GapReason, NodeId, StoreUuid, Ts};
 
 use super::store_dir::{ArchiveEnd, StoreDir};
 
-/// A pump notes every five minutes which others it sees. So a pump may have run this long after the
-/// last note.
+/// How long a pump may have run after its peers last saw it. Each pump saves its list of peers only
+/// every five minutes.
 const MAX_UNSEEN_TIME: Duration = Duration::from_secs(6 * 60);
 /// How long a pump may take from its final upload until it is offline.
 const MAX_STOPPING_TIME: Duration = Duration::from_secs(60);
 
-/// What the registry and the running pumps say.
+/// The state of the cluster's pumps, as the registry and the running pumps report it.
 #[derive(Debug, Default)]
 pub(super) struct OtherPumps {
     pub(super) running: Vec<RunningPump>,
@@ -40,7 +40,10 @@ impl OtherPumps {
     }
 }
 
-/// `None`: the pump may still run, or no other pump has later binlogs.
+/// Finds out when the pump of `archive` stopped for good. Returns `None` if the pump may still run,
+/// or if no other pump has later binlogs.
+///
+/// An archive `is_final` if its pump went offline and uploaded everything.
 pub(super) fn find_end(
     archive: &StoreDir,
     is_final: bool,
@@ -50,7 +53,8 @@ pub(super) fn find_end(
     let store = archive.store();
     let id = store.node_id();
     let watermark = store.watermark();
-    // A replica has all records, so it is never complete after its end.
+    // A replica should have every transaction, so its archive is never complete above its
+    // watermark.
     if store.captured_after().is_some()
         || others.registered.iter().any(|node| archive.is_store_of(node))
     {
@@ -61,7 +65,7 @@ pub(super) fn find_end(
         .map(|dir| dir.store().watermark())
         .chain(others.running.iter().map(|pump| pump.watermark));
     let newest = watermarks.max().filter(|newest| *newest > watermark)?;
-    // Only one pump has a name at a time.
+    // Two pumps cannot run under one name. So this pump had stopped when a successor began.
     let starts = dirs
         .iter()
         .filter(|dir| dir.store().uuid() != store.uuid())
@@ -78,7 +82,8 @@ pub(super) fn find_end(
         .find(|(other, _)| *other == id)
         .map(|(_, seen)| CommitTs::from(*seen));
     let last_seen = dirs.iter().filter_map(|dir| seen_by(dir, &id)).max();
-    // The pump may have started again after its final upload, and not reached the bucket.
+    // Do not trust a final upload alone: the pump may have started again without reaching the
+    // bucket.
     let stopped_through = later_by(watermark, MAX_STOPPING_TIME);
     if is_final && (successor.is_some() || offline_since.max(last_seen) <= Some(stopped_through)) {
         return Some(ArchiveEnd {
@@ -109,8 +114,11 @@ fn later_by(ts: CommitTs, duration: Duration) -> CommitTs {
     Ts::compose(ts.ts().physical() + duration.as_millis() as u64, 0).into()
 }
 
-/// A pump that takes over a name records a gap for the time of the earlier pumps. Removes the part
-/// of it for which their archives are read. The pump has the name `id`, and began after `start`.
+/// Returns the `gaps` of the pump `id`, which began after `start`, without the parts that archives
+/// in `dirs` cover.
+///
+/// A pump that takes over a name records a gap for the time of its predecessors. Their archives can
+/// fill that gap.
 pub(super) fn unexplained_gaps(
     mut gaps: Vec<Gap>,
     id: &NodeId,

@@ -23,7 +23,7 @@ pub(super) struct BinlogFiles {
     allow_corrupt: bool,
     /// The commit_ts of the last record.
     last_commit_ts: CommitTs,
-    /// Whether our drainer has written the last record.
+    /// Whether the last record has the details that our drainer writes, and the original does not.
     has_details: bool,
 }
 
@@ -74,7 +74,7 @@ impl BinlogFiles {
         notes
     }
 
-    /// What the files have.
+    /// Returns the range and the gaps of the files.
     pub(super) fn holding(&self) -> Holding {
         let after = self.first_commit_ts().ts().prev().into();
         Holding {

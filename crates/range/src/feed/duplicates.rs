@@ -1,5 +1,5 @@
-//! Finds the parts of a range in which several pumps may have the same records. Counts cannot be
-//! merged there.
+//! Finds the parts of a range in which several pumps may have the same records. Adding up the
+//! pumps' counts there could count a change twice.
 
 use binlog_types::Range;
 
@@ -7,7 +7,8 @@ use super::pump_info::{PumpInfo, unreachable_error};
 use super::stores::Stores;
 use crate::error::Error;
 
-/// Returns these parts, sorted and joined. `None`: a pump does not tell.
+/// Returns the parts of `range` that may have duplicates, sorted and joined. Returns `None` if a
+/// pump does not support the request.
 ///
 /// # Errors
 /// When a pump does not answer.

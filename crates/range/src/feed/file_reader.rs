@@ -15,13 +15,14 @@ use crate::settings::FileDecoding;
 /// The payload of a batch has about this size.
 pub(super) const BATCH_BYTES: usize = 4 << 20;
 
-/// Reads and decodes records. It blocks.
+/// Reads and decodes records, with blocking I/O.
 pub(super) struct FileReader {
     archive: Archive,
     pub(super) records: Records,
     decoder: Decoder,
     derives_definitions: bool,
-    /// Made at the first event without definitions, because this reads all earlier files.
+    /// The table definitions that are derived from the texts of DDLs. They are built only at the
+    /// first event without definitions, because that reads all earlier files.
     schema: Option<TextSchema>,
     filter: TableFilter,
     allow_corrupt: bool,
@@ -154,7 +155,7 @@ impl FileReader {
         }
     }
 
-    /// The tables that the DDLs before `commit_ts` have left.
+    /// Derives the table definitions from all DDLs before `commit_ts`.
     fn schema_before(&self, commit_ts: CommitTs) -> Result<TextSchema, Error> {
         // Missing files at the start do no harm: a table is known only if the files have its CREATE
         // TABLE.
@@ -196,7 +197,7 @@ pub(super) fn read_part(
 /// Whether the filter selects a DDL that has only its text.
 pub(super) fn selects_text(filter: &TableFilter, ddl: &Ddl) -> bool {
     let statement = Statement::parse(&ddl.query);
-    // These also change the rows of other tables than their subject.
+    // Some statements also change rows in tables other than their subject.
     let changes_selected_rows = |effect: &StatementEffect| match effect {
         StatementEffect::FlashbackCluster => true,
         StatementEffect::ChangePartitions((database, table)) => {

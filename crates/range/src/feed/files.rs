@@ -59,7 +59,7 @@ impl Files {
         matches!(self.0, Kind::Relay(_))
     }
 
-    /// `None`: the files do not name their cluster.
+    /// Returns the id of the source cluster, or `None` if the files do not store it.
     pub(super) fn cluster(&self) -> Option<ClusterId> {
         match &self.0 {
             Kind::Binlogs(_) => None,
@@ -73,7 +73,7 @@ impl Files {
             Kind::Binlogs(files) => {
                 format!("binlog files that begin at {}", files.first_commit_ts())
             }
-            // Its start moves while its drainer runs.
+            // The start cannot identify a relay log, because it moves while the drainer runs.
             Kind::Relay(_) => {
                 format!("a relay log of cluster {}", self.cluster().unwrap_or(ClusterId(0)))
             }
@@ -91,12 +91,12 @@ impl Files {
     pub(super) fn notes(&self, range: Range) -> Vec<String> {
         match &self.0 {
             Kind::Binlogs(files) => files.notes(range),
-            // Both of its ends are checked.
+            // A relay log needs no note, because `completeness` checks both of its ends.
             Kind::Relay(_) => Vec::new(),
         }
     }
 
-    /// What the files have.
+    /// Returns the range and the gaps of the files.
     pub(crate) fn holding(&self) -> Holding {
         match &self.0 {
             Kind::Binlogs(files) => files.holding(),
@@ -131,7 +131,7 @@ impl Files {
     }
 
     /// The tables that a RECOVER or FLASHBACK in `range` brings back. This reads the whole range,
-    /// unless the Go version has written the files: they do not tell.
+    /// unless the Go version has written the files: such files lack this information.
     ///
     /// # Errors
     /// When the files cannot be read. Corrupt records of binlog files are left to the reader of the

@@ -35,7 +35,7 @@ pub struct PumpInfo {
     /// Whether this is a pump of the original, the Go version of TiDB Binlog. It does not report
     /// its position, so `watermark` is the time of PD.
     pub is_original: bool,
-    /// None for an original pump.
+    /// The UUID of the pump's store. None for an original pump.
     pub(super) store: Option<StoreUuid>,
     /// The connection. None for an original pump.
     pub(super) client: Option<PumpClient>,
@@ -54,7 +54,7 @@ impl PumpInfo {
         RunningPump { id: self.member.id.clone(), store, begins_after, watermark }
     }
 
-    /// None: the pump does not capture from TiKV.
+    /// Describes the pump as a replica. Returns `None` if it does not capture from TiKV.
     pub(super) fn as_replica(&self) -> Option<Replica> {
         let replica =
             || Replica { holding: self.holding(), safe_point: self.safe_point, is_running: true };
@@ -83,7 +83,7 @@ impl UnreachablePump {
     }
 }
 
-/// What the registry says.
+/// The pumps and imports that the registry lists.
 #[derive(Default)]
 pub(super) struct Registered {
     /// The pumps to read.
@@ -150,7 +150,7 @@ pub(super) struct PumpResponses {
     pub(super) stats: StatsResponse,
 }
 
-/// Asks all pumps.
+/// Asks each pump for its state. Returns the answers by host, and the pumps that did not answer.
 pub(super) async fn ask_pumps(
     hosts: Vec<String>,
     connect: &ConnectOptions,
@@ -166,7 +166,7 @@ pub(super) async fn ask_pumps(
     (answers, unreachable)
 }
 
-/// Asks one pump. The error is a text.
+/// Asks one pump for its state. The error is a message without the pump's address.
 async fn ask_pump(host: &str, connect: &ConnectOptions) -> Result<Answer, String> {
     let error_text = |error: binlog_pull::Error| text_without_pump(&error);
     let name = NodeId::new(host).map_err(|e| e.to_string())?;

@@ -1,5 +1,9 @@
 //! Reads a range from the pumps of a cluster: asks the running pumps, and opens the stores of the
 //! others.
+//!
+//! `opening` creates [`Pumps`]. `tables` checks that the wanted tables exist and were captured, and
+//! `watermark` waits for the end of the range. This file finds missing binlogs, and opens the
+//! readers.
 
 mod opening;
 mod tables;
@@ -48,7 +52,7 @@ pub struct Pumps {
     pub(super) unknown_ddl: UnknownDdlPolicy,
     /// Whether the command only shows changes, and writes them nowhere.
     pub(crate) is_display_only: bool,
-    /// Where large transactions wait until they are read.
+    /// The directory for the temporary files of large transactions.
     spool_dir: PathBuf,
     /// The stores of pumps that do not run.
     stores: Stores,
@@ -60,7 +64,7 @@ pub struct Pumps {
     /// Where to read the schema history if some pumps are of the original, the Go version of TiDB
     /// Binlog.
     schema_source: Option<Arc<dyn SchemaSource>>,
-    /// The directory of a store that is deleted with this value.
+    /// The temporary store with the changes that were read from TiKV. It is deleted on drop.
     pub(super) temporary_store: Option<TempDir>,
 }
 
@@ -75,7 +79,7 @@ impl Pumps {
         running.chain(self.stores.names()).collect()
     }
 
-    /// What each pump and store has.
+    /// Returns the range and the gaps of each pump and store.
     pub(crate) fn holdings(&self) -> Vec<Holding> {
         let running =
             self.running.iter().map(|pump| Holding { gaps: self.gaps_of(pump), ..pump.holding() });
@@ -86,7 +90,7 @@ impl Pumps {
         self.stores.unexplained_gaps(pump.gaps.clone(), &pump.member.id, pump.begins_after)
     }
 
-    /// The pumps and stores, if they capture from TiKV. Otherwise none.
+    /// Returns the pumps and stores that capture from TiKV.
     fn replicas(&self) -> Vec<Replica> {
         self.running.iter().filter_map(PumpInfo::as_replica).chain(self.stores.replicas()).collect()
     }
@@ -193,7 +197,8 @@ impl Pumps {
             pump.as_replica().is_some_and(|replica| replica.has_all(Range { after, ..range }))
         };
         if selection.counting.is_some() && self.replicas().len() > 1 {
-            // Every replica would count every change. So let only one count, or else none.
+            // Every replica would count every change. So read only one replica that has the whole
+            // range. If there is none, turn counting off.
             match self.running.iter().find(has_all) {
                 Some(pump) => {
                     members = vec![pump.member.clone()];

@@ -135,7 +135,7 @@ impl RelayLog {
     }
 }
 
-/// Makes batches of the events of a range. It blocks.
+/// Makes batches of the events of a range, with blocking I/O.
 pub(super) struct RelayReader {
     reader: Reader,
     through: CommitTs,
@@ -186,7 +186,8 @@ impl RelayReader {
     }
 }
 
-/// Gives a DDL of the original the text that its binlog files have.
+/// Puts `use DATABASE;` before a DDL of the original drainer, as that drainer does in its binlog
+/// files.
 fn with_default_database(ddl: Ddl) -> Ddl {
     let names_database = matches!(Statement::parse(&ddl.query).subject, Subject::Database { .. });
     if ddl.schema.is_empty() || names_database {

@@ -19,7 +19,8 @@ pub(super) struct Replica {
 }
 
 impl Replica {
-    /// The ranges of which it has all binlogs, or will soon.
+    /// The ranges in which the replica lacks no binlogs. For a running replica, they include the
+    /// future.
     fn complete_ranges(&self) -> Vec<Range> {
         let Range { after, through } = self.holding.range;
         let gaps: Vec<Range> = self.holding.gaps.iter().map(|gap| gap.range).collect();
@@ -27,7 +28,7 @@ impl Replica {
         subtract(Range { after, through }, gaps)
     }
 
-    /// Whether it has all binlogs of `range` now.
+    /// Whether the replica has all binlogs of `range` now.
     pub(super) fn has_all(&self, range: Range) -> bool {
         range.through <= self.holding.range.through
             && subtract(range, self.complete_ranges()).is_empty()

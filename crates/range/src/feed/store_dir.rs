@@ -37,22 +37,23 @@ pub struct StoreDir {
     pub history: History,
     /// The TSO after which the pump received its first binlog. 0: not known.
     pub(super) begins_after: CommitTs,
+    /// The other pumps that this pump has seen in the registry, and when it last saw each.
     pub(super) peers: KnownPumps,
     pub(super) captured: binlog_catalog::CapturedTables,
     /// When the pump last renewed the times in `peers`.
     pub(super) peers_polled_at: CommitTs,
     /// Set if the pump is known to have stopped for good.
     pub(super) end: Option<ArchiveEnd>,
-    /// `None`: only the archive is read.
+    /// Keeps a pump from starting on the store. `None` if only the archive is read.
     lock: Option<Arc<ReadLock>>,
 }
 
 /// What is known about the time after the last upload of a pump that has stopped for good.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ArchiveEnd {
-    /// The pump has received no binlogs after this. Those between its watermark and this are lost.
+    /// When the pump stopped, at the latest. Binlogs between its watermark and this time are lost.
     pub(super) stopped_at: CommitTs,
-    /// Up to here, the archive and its gaps account for all that happened under the pump's name.
+    /// Up to this time, every binlog under the pump's name is in the archive or in one of its gaps.
     pub(super) explains_through: CommitTs,
     /// The highest watermark of the other pumps.
     pub(super) newest: CommitTs,
@@ -61,9 +62,10 @@ pub(super) struct ArchiveEnd {
 /// How to treat the unresolved prewrites in the store of a pump that does not run.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum OpenMode {
-    /// The pump may start again and resolve them. The store ends at its watermark.
+    /// The pump may start again and resolve the prewrites. The store ends at its watermark.
     Stopped,
-    /// The pump will never start again. They become gaps, and the store ends at its last commit.
+    /// The pump will never start again. The prewrites become gaps, and the store ends at its last
+    /// commit.
     Abandoned,
 }
 
@@ -120,7 +122,7 @@ impl StoreDir {
         Self::new(path, archive.open(temp_dir)?, peers, None)
     }
 
-    /// Lets the store read on in its archive.
+    /// Attaches the store's archive, so that reads also find the archived records.
     pub(super) fn with_archive(self, archive: Archive, temp_dir: &Path) -> Result<Self, Error> {
         Self::new(self.path, archive.add_to(self.history, temp_dir), self.peers, self.lock)
     }
@@ -183,7 +185,7 @@ impl StoreDir {
         Error::StoreFailed { path: self.path.clone(), source: Box::new(source) }
     }
 
-    /// What the store and its archive have.
+    /// Returns the range and the gaps of the store together with its archive.
     pub(super) fn holding(&self) -> Holding {
         let snapshot = self.history.snapshot();
         let watermark = self.store().watermark();
@@ -200,7 +202,8 @@ impl StoreDir {
         }
     }
 
-    /// If the store has captured records: all ranges of which it lacks records.
+    /// Returns all ranges in which a replica's store lacks records. Returns `None` if the pump does
+    /// not capture.
     pub(super) fn replica_gaps(&self) -> Option<Vec<Gap>> {
         let store = self.store();
         let snapshot = self.history.snapshot();
@@ -213,7 +216,8 @@ impl StoreDir {
         Some(snapshot.gaps().into_iter().chain(outside).collect())
     }
 
-    /// Starts a thread that reads the records of `range` that `selection` needs. `None`: all.
+    /// Starts a thread that reads the records of `range` that `selection` needs. Without a
+    /// selection, it reads all records.
     pub(super) fn open_feed(&self, range: Range, selection: Option<Arc<Selection>>) -> Feed {
         let (sender, feed) = mpsc::channel(MAX_QUEUED_BATCHES);
         let dir = self.clone();
@@ -234,7 +238,8 @@ impl StoreDir {
     ) -> Result<(), PullError> {
         let snapshot = self.history.snapshot();
         let through = range.through.min(self.store().watermark());
-        // Another replica may have the purged records.
+        // A replica skips its purged records without an error, because another replica may have
+        // them.
         let is_replica = self.store().captured_after().is_some();
         let kept_after = if is_replica { snapshot.safe_point() } else { CommitTs::ZERO };
         let mut after = range.after.min(through).max(kept_after);
@@ -293,8 +298,8 @@ impl StoreDir {
 
 type Sender = mpsc::Sender<Result<ScanResponse, PullError>>;
 
-/// Reads the next batch. Waits for a bucket that does not answer, as long as somebody wants the
-/// records.
+/// Reads the next batch. Retries transient errors of the bucket, unless the receiver of `out` is
+/// gone.
 fn next_batch(scan: &mut HistoryScan, out: &Sender) -> Result<ScanBatch, binlog_history::Error> {
     for _ in 0..MAX_RETRIES {
         match scan.next_batch(BATCH_BYTES) {

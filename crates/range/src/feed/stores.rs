@@ -33,7 +33,7 @@ pub(crate) struct Stores {
     dirs: Vec<StoreDir>,
     /// Archives that are listed, but not opened yet.
     archives: Vec<Archive>,
-    /// Where the downloads from the archives are.
+    /// The temporary directory for the downloads from the archives. It is deleted on drop.
     _downloads: Option<TempDir>,
 }
 
@@ -58,8 +58,8 @@ impl Stores {
         .await
     }
 
-    /// Opens the listed archives, except those of running pumps: these read their archives
-    /// themselves.
+    /// Opens the listed archives, except those of running pumps: a running pump serves its archive
+    /// itself.
     ///
     /// # Errors
     /// When an archive cannot be read, or belongs to another cluster.
@@ -154,7 +154,7 @@ impl Stores {
         })
     }
 
-    /// What each store has.
+    /// Returns the range and the gaps of each store.
     pub(super) fn holdings(&self) -> impl Iterator<Item = Holding> {
         self.dirs.iter().map(|dir| {
             let holding = dir.holding();
@@ -239,8 +239,7 @@ impl Stores {
         self.dirs.iter().any(|dir| dir.is_store_of(pump))
     }
 
-    /// The gaps of a pump, without the time for which the archives of earlier pumps with its name
-    /// are read.
+    /// Returns the gaps of a pump, without the parts that the archives of its predecessors cover.
     pub(super) fn unexplained_gaps(
         &self,
         gaps: Vec<Gap>,
@@ -270,7 +269,7 @@ impl Stores {
     }
 
     /// Starts a thread for each store that reads the records of `range` that `selection` needs.
-    /// `None`: all.
+    /// Without a selection, the threads read all records.
     pub(super) fn open_feeds(
         &self,
         range: Range,
@@ -357,8 +356,9 @@ struct UnreadPump {
     /// The name of a store that knows the pump.
     known_by: String,
     last_seen: Ts,
-    /// Whether a store has renewed its list after `last_seen`, and found the pump offline or
-    /// missing. Otherwise the pump may still run: a store renews its list only every five minutes.
+    /// Whether a store has refreshed its list of peers after `last_seen`, and found the pump
+    /// offline or missing. Otherwise the pump may still run: a store refreshes that list only every
+    /// five minutes.
     has_left: bool,
 }
 

@@ -127,7 +127,7 @@ async fn fill_store(
     Ok(store.close()?)
 }
 
-/// Renews the safe point again and again. Returns only if that fails.
+/// Renews the safe point periodically. Returns only if that fails.
 async fn keep_versions(pd: &PdClient, after: CommitTs) -> Error {
     loop {
         sleep(RENEW_INTERVAL).await;

@@ -39,7 +39,7 @@ impl Pumps {
             }
             is_last_attempt = started.elapsed() > names::SCHEMA_TIMEOUT;
             if is_last_attempt {
-                // The error suggests similar names, so it needs all.
+                // The error suggests similar names, so fetch the names of all tables.
                 fetcher = fetcher.with_only_tables(None);
             }
             sleep(Duration::from_millis(100)).await;
@@ -58,8 +58,9 @@ impl Pumps {
         })
     }
 
-    /// Returns the tables that the reader needs. `None`: it names no tables, and shows what there
-    /// is.
+    /// Checks that every pump and store has captured `tables` in `range`, and returns the filter's
+    /// lists. Returns `None` without a check if the command only displays changes and names no
+    /// tables.
     pub(crate) fn check_captured(
         &self,
         tables: &TableFilter,

@@ -12,7 +12,7 @@ use crate::feed::pump_info::{PumpInfo, unreachable_error};
 /// How long to wait until all running pumps are complete through the end of the range. Without new
 /// binlogs, a pump advances its watermark only every few seconds.
 const WATERMARK_TIMEOUT: Duration = Duration::from_secs(30);
-/// A longer wait is announced to the user.
+/// After this time, log that the command is waiting.
 const LOG_WAIT_AFTER: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -25,7 +25,7 @@ impl Pumps {
         newest.unwrap_or_else(|| self.stores.lowest_watermark())
     }
 
-    /// Whether waiting for `through` is useless.
+    /// Whether `through` is so far in the future that no watermark can reach it before the timeout.
     fn is_in_future(&self, through: CommitTs) -> bool {
         let watermarks = self.running.iter().map(|pump| pump.watermark.ts().physical());
         // If the clock of this machine is slow, the pumps know the time better.
@@ -53,8 +53,8 @@ impl Pumps {
         }
         for pump in late {
             let member = &pump.member;
-            // The watermark of an original pump is the time of PD when it was asked. The range
-            // ended in the future then.
+            // An original pump cannot be polled. Its `watermark` is PD's time when the source was
+            // opened, so a range that ends above it ended in the future.
             if pump.is_original || is_in_future {
                 let holder = format!("pump {}", member.id);
                 let watermark = pump.watermark;
