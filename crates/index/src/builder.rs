@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
+use std::time::Duration;
 
 use binlog_catalog::{
     ChangeKind, Row, RowChange, SYSTEM_SCHEMAS, SchemaHistory, Table, TableRef, Transaction,
@@ -17,12 +18,12 @@ use crate::records::StoredRecord;
 const BLOCK_BYTES: u64 = 1 << 20;
 /// A block never crosses a minute boundary, so changes can be counted per minute.
 const BLOCK_MILLIS: u64 = 60_000;
-/// A table counts as changed for this many milliseconds before and after a change to its schema.
+/// A table counts as changed for this long before and after a change to its schema.
 ///
 /// TiDB starts using a new schema some time before it writes the DDL's binlog, which often goes to
 /// another pump. So a reader may decode rows in this window with the old or the new schema,
 /// depending on where it starts.
-pub(crate) const SCHEMA_CHANGE_MILLIS: u64 = 120_000;
+pub(crate) const SCHEMA_CHANGE_WINDOW: Duration = Duration::from_secs(120);
 /// Limits the memory for a block's keys. If a table has keys beyond this limit, the block's filter
 /// is not used for that table.
 const MAX_BLOCK_KEYS: usize = 8 << 20;
@@ -35,7 +36,7 @@ pub(crate) struct FileBuilder {
     table_numbers: HashMap<TableEntry, u32>,
     /// A cache of tables, keyed by the addresses of the table definition and of the database name.
     /// The values keep both allocations alive. The decoder allocates new names when it loads schema
-    /// changes, so [`KnownTable::changed_at`] is never stale.
+    /// changes, so [`KnownTable::changed_at_millis`] is never stale.
     known_tables: HashMap<(usize, usize), Arc<KnownTable>>,
     blocks: Vec<BlockEntry>,
     counts: Vec<BlockCounts>,
@@ -50,7 +51,7 @@ struct KnownTable {
     is_system: bool,
     /// The times at which the table's name or key changed, in milliseconds since 1970. 0 means that
     /// the time is unknown.
-    changed_at: Vec<u64>,
+    changed_at_millis: Vec<u64>,
     table: TableRef,
 }
 
@@ -163,7 +164,7 @@ impl FileBuilder {
                 _ => self.known_table(&change.table, history),
             };
             if let Some(block) = &mut self.block {
-                if known.is_changed_at(millis) {
+                if known.has_schema_change_near(millis) {
                     block.tables_without_keys.insert(known.number);
                     block.changed_tables.insert(known.number);
                 }
@@ -178,7 +179,7 @@ impl FileBuilder {
         if let Some(block) = &mut self.block {
             let start = id.start_ts.ts().physical();
             let end = id.commit_ts.ts().physical();
-            block.finish_transaction(end.saturating_sub(start));
+            block.finish_transaction(Duration::from_millis(end.saturating_sub(start)));
         }
     }
 
@@ -203,12 +204,12 @@ impl FileBuilder {
         let is_system =
             SYSTEM_SCHEMAS.iter().any(|schema| schema.eq_ignore_ascii_case(&table.schema));
         let changes = history.identity_changes(table.table.id).into_iter();
-        let changed_at = changes.map(|ts| CommitTs::new(ts).ts().physical()).collect();
+        let changed_at_millis = changes.map(|ts| CommitTs::new(ts).ts().physical()).collect();
         let known = Arc::new(KnownTable {
             number,
             key_columns,
             is_system,
-            changed_at,
+            changed_at_millis,
             table: table.clone(),
         });
         binlog_catalog::packed::limit_cache(&mut self.known_tables);
@@ -270,10 +271,10 @@ impl FileBuilder {
 }
 
 impl KnownTable {
-    fn is_changed_at(&self, millis: u64) -> bool {
-        self.changed_at
-            .iter()
-            .any(|change| *change == 0 || change.abs_diff(millis) <= SCHEMA_CHANGE_MILLIS)
+    fn has_schema_change_near(&self, millis: u64) -> bool {
+        self.changed_at_millis.iter().any(|change| {
+            *change == 0 || Duration::from_millis(change.abs_diff(millis)) <= SCHEMA_CHANGE_WINDOW
+        })
     }
 
     fn is_same(&self, table: &TableRef) -> bool {
@@ -327,7 +328,8 @@ impl OpenBlock {
         }
     }
 
-    fn finish_transaction(&mut self, millis: u64) {
+    fn finish_transaction(&mut self, duration: Duration) {
+        let millis = duration.as_millis() as u64;
         let mut rows = 0;
         let mut deleted = 0;
         for (number, changed) in std::mem::take(&mut self.transaction) {

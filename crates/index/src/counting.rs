@@ -57,8 +57,8 @@ impl CountedBlock<'_> {
     /// cover exactly that set.
     fn selects_user_tables(&self) -> bool {
         self.entry.table_numbers().all(|number| {
-            self.is_selected(number)
-                != self.is_system.get(number).is_none_or(|is_system| *is_system)
+            let is_user_table = self.is_system.get(number) == Some(&false);
+            self.is_selected(number) == is_user_table
         })
     }
 
@@ -67,7 +67,7 @@ impl CountedBlock<'_> {
         let block = self.entry.range();
         !self.entry.is_always_read
             && range.covers(block)
-            && counting.counts(block)
+            && counting.may_count(block)
             && !self.has_changed_tables()
     }
 
@@ -93,14 +93,14 @@ impl CountedBlock<'_> {
         let selected = self.selected_tables();
         let sum = selected
             .iter()
-            .map(|(position, _)| value(&self.counts.table_transactions, *position))
+            .map(|(position, _)| count_at(&self.counts.table_transactions, *position))
             .sum();
         let has_no_shared_transactions = || {
             let is_user = |number: usize| self.is_system.get(number) == Some(&false);
             let user_tables =
                 self.entry.table_numbers().enumerate().filter(|(_, number)| is_user(*number));
             let all: u64 = user_tables
-                .map(|(position, _)| value(&self.counts.table_transactions, position))
+                .map(|(position, _)| count_at(&self.counts.table_transactions, position))
                 .sum();
             let selects_system = selected.iter().any(|(_, number)| !is_user(*number));
             !selects_system && all == self.counts.transactions
@@ -120,7 +120,7 @@ impl CountedBlock<'_> {
         }
         let selected = self.selected_tables();
         let of_list = |list: &[u64]| {
-            let values = || selected.iter().map(|(position, _)| value(list, *position));
+            let values = || selected.iter().map(|(position, _)| count_at(list, *position));
             Maximum { at_least: values().max().unwrap_or(0), at_most: values().sum() }
         };
         BlockMaxima {
@@ -136,7 +136,7 @@ pub(crate) fn is_system(table: &TableEntry) -> bool {
     SYSTEM_SCHEMAS.iter().any(|schema| schema.eq_ignore_ascii_case(&table.database))
 }
 
-pub(crate) fn value(list: &[u64], position: usize) -> u64 {
+pub(crate) fn count_at(list: &[u64], position: usize) -> u64 {
     list.get(position).copied().unwrap_or(0)
 }
 
@@ -159,20 +159,20 @@ fn add_top_blocks(
     if top == 0 {
         return;
     }
-    let mut lowest: Vec<u64> = blocks.iter().map(|block| maximum(block).at_least).collect();
-    lowest.sort_unstable_by(|a, b| b.cmp(a));
+    let mut lower_bounds: Vec<u64> = blocks.iter().map(|block| maximum(block).at_least).collect();
+    lower_bounds.sort_unstable_by(|a, b| b.cmp(a));
     // At least `top` blocks contain a transaction of size `limit` or larger. So no smaller
     // transaction is among the `top` largest.
-    let limit = lowest.get(top - 1).copied().unwrap_or(0);
-    let mut missing =
+    let limit = lower_bounds.get(top - 1).copied().unwrap_or(0);
+    let mut open_ranks =
         top.saturating_sub(blocks.iter().filter(|block| maximum(block).at_least > limit).count());
     for block in blocks {
         let Maximum { at_least, at_most } = maximum(block);
-        if at_most > limit || at_most == limit && limit > 0 && missing > 0 {
+        if at_most > limit || at_most == limit && limit > 0 && open_ranks > 0 {
             found.insert(block.first);
         }
         if at_least == limit {
-            missing = missing.saturating_sub(1);
+            open_ranks = open_ranks.saturating_sub(1);
         }
     }
 }
@@ -186,8 +186,15 @@ pub(crate) struct CountSum {
 #[derive(Debug, Default)]
 struct IntervalSum {
     transactions: u64,
-    /// Inserted, updated and deleted rows, by the table's number in the file.
-    rows: Vec<Option<[u64; 3]>>,
+    /// Indexed by the table's number in the file.
+    rows: Vec<Option<RowCounts>>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct RowCounts {
+    inserted: u64,
+    updated: u64,
+    deleted: u64,
 }
 
 impl CountSum {
@@ -198,17 +205,17 @@ impl CountSum {
         interval.rows.resize(block.selected.len(), None);
         for (position, number) in block.selected_tables() {
             let Some(rows) = interval.rows.get_mut(number) else { continue };
-            let [inserted, updated, deleted] = rows.get_or_insert_default();
-            *inserted += value(&block.counts.inserted, position);
-            *updated += value(&block.counts.updated, position);
-            *deleted += value(&block.counts.deleted, position);
+            let RowCounts { inserted, updated, deleted } = rows.get_or_insert_default();
+            *inserted += count_at(&block.counts.inserted, position);
+            *updated += count_at(&block.counts.updated, position);
+            *deleted += count_at(&block.counts.deleted, position);
         }
     }
 
     /// Returns the sums with the names of the tables, and resets the sums.
     pub(crate) fn take(&mut self, tables: &[TableEntry]) -> Vec<wire::IntervalCounts> {
-        let table_counts = |(number, rows): (usize, Option<[u64; 3]>)| {
-            let [inserted, updated, deleted] = rows?;
+        let table_counts = |(number, rows): (usize, Option<RowCounts>)| {
+            let RowCounts { inserted, updated, deleted } = rows?;
             let TableEntry { database, name, .. } = tables.get(number)?.clone();
             Some(wire::TableCounts { database, table: name, inserted, updated, deleted })
         };

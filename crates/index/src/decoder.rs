@@ -185,7 +185,7 @@ impl Decoder {
                 Err(binlog_catalog::Error::UnknownTable { table, .. })
                     if !self.loaded_tables.contains(&table) =>
                 {
-                    _ = self.load_tables([table])?
+                    self.load_tables([table])?;
                 }
                 Ok(InterpretedLarge::NoRows) => {
                     let mut bytes = vec![0; payload.len() as usize];
@@ -226,10 +226,12 @@ impl Decoder {
         for id in self.store.schema_ids(self.loaded_version)? {
             match ObjectKind::try_from(i32::from(id.kind)) {
                 Ok(ObjectKind::Database) => databases.extend(self.store.schema_entry(id)?),
-                Ok(ObjectKind::Table) => {
-                    changed.extend(self.loaded_tables.get(&TableId(id.id)).copied())
+                Ok(ObjectKind::Table) if self.loaded_tables.contains(&TableId(id.id)) => {
+                    changed.insert(TableId(id.id));
                 }
-                Ok(ObjectKind::Job) => _ = self.jobs.insert(id.schema_version.0, id.id),
+                Ok(ObjectKind::Job) => {
+                    self.jobs.insert(id.schema_version.0, id.id);
+                }
                 _ => {}
             }
         }

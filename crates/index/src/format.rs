@@ -211,26 +211,26 @@ impl IndexFile {
         let file = File::open(path).map_err(Error::file(path))?;
         let mut header = [0; HEADER_LEN];
         read_exact(&file, path, &mut header, 0)?;
-        let number = |offset: usize| {
+        let u32_at = |offset: usize| {
             let bytes = header.get(offset..offset + 4).and_then(|bytes| bytes.try_into().ok());
             bytes.map_or(0, u32::from_le_bytes)
         };
         if header[..8] != *MAGIC
-            || number(HEADER_LEN - 4) != crc32c::crc32c(&header[..HEADER_LEN - 4])
+            || u32_at(HEADER_LEN - 4) != crc32c::crc32c(&header[..HEADER_LEN - 4])
         {
             return Err(Error::damaged(path, "the header is damaged"));
         }
-        if number(8) != VERSION {
+        if u32_at(8) != VERSION {
             return Err(Error::damaged(
                 path,
-                format!("its format is {}, not {VERSION}", number(8)),
+                format!("its format is {}, not {VERSION}", u32_at(8)),
             ));
         }
         let part = |offset: u64, at: usize| Part {
             offset,
-            stored_len: number(at),
-            plain_len: number(at + 4),
-            checksum: number(at + 8),
+            stored_len: u32_at(at),
+            plain_len: u32_at(at + 4),
+            checksum: u32_at(at + 8),
         };
         let outline_part = part(HEADER_LEN as u64, 12);
         let counts = part(outline_part.offset + u64::from(outline_part.stored_len), 24);
@@ -241,11 +241,11 @@ impl IndexFile {
             return Err(Error::damaged(path, "it describes another store or range"));
         }
         let mut offset = counts.offset + u64::from(counts.stored_len);
-        let filter_offsets = outline.blocks.iter().map(|block| {
+        let mut filter_offsets = Vec::with_capacity(outline.blocks.len());
+        for block in &outline.blocks {
+            filter_offsets.push(offset);
             offset += block.filter_len;
-            offset - block.filter_len
-        });
-        let filter_offsets = filter_offsets.collect();
+        }
         Ok(IndexFile { path: path.to_owned(), file, outline, counts, filter_offsets })
     }
 

@@ -3,7 +3,7 @@
 use binlog_storage::Store;
 use binlog_types::{CommitTs, Ts};
 
-use crate::builder::{FileBuilder, SCHEMA_CHANGE_MILLIS};
+use crate::builder::{FileBuilder, SCHEMA_CHANGE_WINDOW};
 use crate::decoder::{Decoded, Decoder};
 use crate::directory::IndexDirectory;
 use crate::error::Error;
@@ -48,6 +48,14 @@ struct UnfinishedFile {
     decoder: Decoder,
 }
 
+/// The file that was just written. If the next file follows directly, it reuses the reader and the
+/// decoder.
+struct PreviousFile {
+    through: CommitTs,
+    records: RecordReader,
+    decoder: Decoder,
+}
+
 impl Indexer {
     /// Creates an indexer. Deletes files that cover records above the watermark. Such files may
     /// come from another copy of the store.
@@ -61,9 +69,12 @@ impl Indexer {
     }
 
     /// The commit_ts up to which records are old enough to index.
-    fn newest_position(&self) -> CommitTs {
+    fn indexable_through(&self) -> CommitTs {
         let millis = self.store.watermark().ts().physical();
-        CommitTs::from(Ts::compose(millis.saturating_sub(SCHEMA_CHANGE_MILLIS), 0))
+        CommitTs::from(Ts::compose(
+            millis.saturating_sub(SCHEMA_CHANGE_WINDOW.as_millis() as u64),
+            0,
+        ))
     }
 
     /// Reads new records until a file is written or everything is read. Also deletes the files of
@@ -80,7 +91,7 @@ impl Indexer {
                 None => return Ok(Progress::UpToDate),
             },
         };
-        let newest = self.newest_position().min(file.limit);
+        let newest = self.indexable_through().min(file.limit);
         file.decoder.load_schema()?;
         let progress = loop {
             if is_stopped() {
@@ -133,16 +144,12 @@ impl Indexer {
         let UnfinishedFile { builder, records, decoder, .. } = file;
         let (outline, counts, filters) = builder.finish(through);
         self.directory.write(outline, &counts, &filters)?;
-        self.begin_file(Some((through, records, decoder)))
+        self.begin_file(Some(PreviousFile { through, records, decoder }))
     }
 
-    /// Finds the first unindexed records, and begins a file for them. `previous` holds the end of
-    /// the file just written, and its reader and decoder for reuse. Returns `None` if all records
+    /// Finds the first unindexed records, and begins a file for them. Returns `None` if all records
     /// that are old enough are indexed.
-    fn begin_file(
-        &self,
-        previous: Option<(CommitTs, RecordReader, Decoder)>,
-    ) -> Result<Option<UnfinishedFile>, Error> {
+    fn begin_file(&self, previous: Option<PreviousFile>) -> Result<Option<UnfinishedFile>, Error> {
         let safe_point = self.store.safe_point();
         self.directory.remove_files(|range| range.through <= safe_point)?;
         let mut after = safe_point;
@@ -154,11 +161,11 @@ impl Indexer {
             }
             after = after.max(file.range.through);
         }
-        if after >= self.newest_position() {
+        if after >= self.indexable_through() {
             return Ok(None);
         }
         let builder = FileBuilder::new(after);
-        if let Some((through, records, decoder)) = previous
+        if let Some(PreviousFile { through, records, decoder }) = previous
             && through == after
         {
             return Ok(Some(UnfinishedFile { limit, builder, records, decoder }));

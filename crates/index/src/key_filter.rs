@@ -6,7 +6,7 @@
 //! bits. The filter takes 8.6 bits per key, and its false positive rate is 1 in 128.
 
 const REMAINDER_BITS: u32 = 7;
-/// Zeros after the last difference, so that the decoder can always read 8 bytes.
+/// Zeros after the last delta, so that the decoder can always read 8 bytes.
 const PADDING: usize = 8;
 /// The minimum number of valid bits in each 8-byte read of the decoder.
 const WINDOW_BITS: u32 = 57;
@@ -21,16 +21,22 @@ pub(crate) fn encode(mut hashes: Vec<u64>) -> (u64, Vec<u8>) {
     hashes.sort_unstable();
     hashes.dedup();
     let count = hashes.len() as u64;
-    let mut writer =
-        BitWriter { bytes: Vec::with_capacity(hashes.len() * 9 / 8 + PADDING), buffer: 0, used: 0 };
+    let mut writer = BitWriter {
+        bytes: Vec::with_capacity(hashes.len() * 9 / 8 + PADDING),
+        buffer: 0,
+        buffered_bits: 0,
+    };
     let mut previous = 0;
     for hash in hashes {
         let number = scale(hash, count);
-        let difference = number - previous;
+        let delta = number - previous;
         previous = number;
-        (0..difference >> REMAINDER_BITS).for_each(|_| writer.put(1, 1));
+        let quotient = delta >> REMAINDER_BITS;
+        for _ in 0..quotient {
+            writer.put(1, 1);
+        }
         writer.put(0, 1);
-        writer.put(difference & ((1 << REMAINDER_BITS) - 1), REMAINDER_BITS);
+        writer.put(delta & ((1 << REMAINDER_BITS) - 1), REMAINDER_BITS);
     }
     (count, writer.finish())
 }
@@ -45,8 +51,8 @@ pub(crate) fn may_contain(count: u64, filter: &[u8], hashes: &[u64]) -> bool {
     let mut number = 0;
     for _ in 0..count {
         // A truncated filter is damaged, so report a possible match.
-        let Some(difference) = reader.difference() else { return true };
-        number += difference;
+        let Some(delta) = reader.read_delta() else { return true };
+        number += delta;
         while next < number {
             match wanted.next() {
                 Some(wanted) => next = wanted,
@@ -63,18 +69,18 @@ pub(crate) fn may_contain(count: u64, filter: &[u8], hashes: &[u64]) -> bool {
 struct BitWriter {
     bytes: Vec<u8>,
     buffer: u64,
-    used: u32,
+    buffered_bits: u32,
 }
 
 impl BitWriter {
     /// Appends up to 8 bits, the lowest first.
     fn put(&mut self, value: u64, bits: u32) {
-        self.buffer |= value << self.used;
-        self.used += bits;
-        while self.used >= 8 {
+        self.buffer |= value << self.buffered_bits;
+        self.buffered_bits += bits;
+        while self.buffered_bits >= 8 {
             self.bytes.push(self.buffer as u8);
             self.buffer >>= 8;
-            self.used -= 8;
+            self.buffered_bits -= 8;
         }
     }
 
@@ -92,8 +98,8 @@ struct BitReader<'a> {
 }
 
 impl BitReader<'_> {
-    /// Reads the next difference. Returns `None` if the filter is truncated.
-    fn difference(&mut self) -> Option<u64> {
+    /// Reads the next delta. Returns `None` if the filter is truncated.
+    fn read_delta(&mut self) -> Option<u64> {
         let mut quotient = 0;
         loop {
             let ones = (!self.window()?).trailing_zeros();

@@ -6,20 +6,29 @@ use std::collections::HashMap;
 use binlog_catalog::accidents::{AccidentKind, MIN_FACTOR, MIN_ROWS, USUAL_RANK};
 use binlog_types::TableId;
 
-use crate::counting::value;
+use crate::counting::count_at;
 use crate::format::{BlockCounts, BlockEntry, TableEntry};
 
 /// For updates, the index gives only bounds. A scan reads so many of the blocks with the highest
 /// upper bound.
-const MAX_UNSURE_BLOCKS: usize = 16;
+const MAX_INEXACT_BLOCKS: usize = 16;
 
-/// Numbers of rows in descending order, each with the first commit_ts of its block.
+/// The size of the largest change in a block.
+#[derive(Debug)]
+struct Candidate {
+    rows: u64,
+    /// The first commit_ts of the block, which identifies it.
+    block: u64,
+}
+
+/// The candidates with the most rows, in descending order.
 #[derive(Debug, Default)]
-struct Largest(Vec<(u64, u64)>);
+struct Largest(Vec<Candidate>);
 
 impl Largest {
     fn add(&mut self, rows: u64, block: u64, limit: usize) {
-        self.0.insert(self.0.partition_point(|(other, _)| *other >= rows), (rows, block));
+        let rank = self.0.partition_point(|other| other.rows >= rows);
+        self.0.insert(rank, Candidate { rows, block });
         self.0.truncate(limit);
     }
 }
@@ -44,7 +53,7 @@ impl LargeChanges {
         is_selected: impl Fn(usize) -> bool,
     ) {
         for (position, number) in block.table_numbers().enumerate() {
-            let of = |list: &[u64]| value(list, position);
+            let of = |list: &[u64]| count_at(list, position);
             let rows = of(&counts.table_most_rows);
             let deleted = of(&counts.table_most_deleted);
             let updated = of(&counts.updated);
@@ -54,16 +63,14 @@ impl LargeChanges {
                 (AccidentKind::Delete, deleted, deleted),
                 (AccidentKind::Update, updated_at_least, rows.min(updated)),
             ] {
-                let Some(table) = tables
-                    .get(number)
-                    .filter(|_| upper >= MIN_ROWS / MIN_FACTOR && is_selected(number))
-                else {
+                let Some(table) = tables.get(number) else { continue };
+                if upper < MIN_ROWS / MIN_FACTOR || !is_selected(number) {
                     continue;
-                };
+                }
                 let bounds = self.0.entry((TableId(table.id), kind)).or_default();
                 bounds.lower.add(lower, block.first, USUAL_RANK);
                 if upper > lower {
-                    bounds.upper.add(upper, block.first, MAX_UNSURE_BLOCKS);
+                    bounds.upper.add(upper, block.first, MAX_INEXACT_BLOCKS);
                 }
             }
         }
@@ -74,15 +81,15 @@ impl LargeChanges {
     pub(crate) fn blocks(&self) -> impl Iterator<Item = u64> {
         let lists = self.0.values().map(|Bounds { lower, upper }| lower.0.iter().chain(&upper.0));
         lists
-            .filter(|blocks| blocks.clone().any(|(rows, _)| *rows >= MIN_ROWS))
+            .filter(|blocks| blocks.clone().any(|candidate| candidate.rows >= MIN_ROWS))
             .flatten()
-            .map(|(_, block)| *block)
+            .map(|candidate| candidate.block)
     }
 
     /// For each table and kind, a number of rows that is at least usual.
-    pub(crate) fn usual(&self) -> impl Iterator<Item = (TableId, AccidentKind, u64)> {
+    pub(crate) fn usual_rows(&self) -> impl Iterator<Item = (TableId, AccidentKind, u64)> {
         self.0.iter().filter_map(|((table, kind), bounds)| {
-            Some((*table, *kind, bounds.lower.0.get(USUAL_RANK - 1)?.0))
+            Some((*table, *kind, bounds.lower.0.get(USUAL_RANK - 1)?.rows))
         })
     }
 }

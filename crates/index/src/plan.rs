@@ -22,7 +22,7 @@ use crate::table_names::table_names;
 pub(crate) struct Step {
     /// The end of the part.
     pub(crate) through: CommitTs,
-    pub(crate) is_read: bool,
+    pub(crate) must_read: bool,
     /// The size of its payloads, if it is not read.
     pub(crate) skipped_bytes: u64,
     /// Whether an index file ends here.
@@ -43,7 +43,7 @@ pub(crate) struct Plan {
     open: Option<OpenFile>,
     /// For a scan that counts: the blocks that are read anyway, by the commit_ts of their first
     /// record.
-    read_blocks: BTreeSet<u64>,
+    blocks_to_read: BTreeSet<u64>,
     counted: Vec<wire::IntervalCounts>,
 }
 
@@ -80,7 +80,7 @@ impl Plan {
             wanted_tables: HashMap::new(),
             files,
             open: None,
-            read_blocks: BTreeSet::new(),
+            blocks_to_read: BTreeSet::new(),
             counted: Vec::new(),
         };
         if let Some(counting) = &Arc::clone(&plan.selection).counting {
@@ -101,11 +101,13 @@ impl Plan {
                 large_changes.add(&open.file.outline.tables, block.entry, block.counts, |number| {
                     block.entry.range().overlaps(range) && block.is_selected(number)
                 });
-                blocks.extend(is_counted(&block).then(|| block.maxima()));
+                if is_counted(&block) {
+                    blocks.push(block.maxima());
+                }
             }
         }
-        self.read_blocks = blocks_with_top_transactions(&blocks, counting.top);
-        self.read_blocks.extend(large_changes.blocks());
+        self.blocks_to_read = blocks_with_top_transactions(&blocks, counting.top);
+        self.blocks_to_read.extend(large_changes.blocks());
     }
 
     /// Opens a file. If the file is unreadable, drops it from the plan and returns `None`.
@@ -141,26 +143,25 @@ impl Plan {
                     || names.iter().any(|(database, table)| tables.allows(database, table))
             })
         });
-        match had_wanted_name {
-            false => SelectedRows::None,
-            // Counts are reported under the name that the table had at the time of the change.
-            true if self.selection.counting.is_some() => SelectedRows::UnderOtherName,
-            // The reader may need these rows, because the table has a selected name at another
-            // time.
-            true => self.selection.rows_of(table),
+        if !had_wanted_name {
+            return SelectedRows::None;
         }
+        if self.selection.counting.is_some() {
+            // Counts are reported under the name that the table had at the time of the change.
+            return SelectedRows::UnderOtherName;
+        }
+        // The reader may need these rows, because the table has a selected name at another time.
+        self.selection.rows_of(table)
     }
 
     /// Drops a file from the plan, so that the scan reads the file's whole range.
     fn forget_file(&mut self, range: Range, error: &Error) {
         tracing::warn!(%error, %range, "cannot use a file of the index; reading all binlogs of its \
             range");
-        let damaged = self
-            .files
-            .iter()
-            .position(|name| name.range == range)
-            .map(|index| self.files.remove(index));
-        if let (true, Some(name), Error::Damaged { .. }) = (self.deletes_damaged, damaged, error)
+        let Some(index) = self.files.iter().position(|name| name.range == range) else { return };
+        let name = self.files.remove(index);
+        if self.deletes_damaged
+            && matches!(error, Error::Damaged { .. })
             && let Err(error) = remove(&name.path)
         {
             tracing::warn!(%error, "cannot delete a damaged file of the index");
@@ -172,7 +173,7 @@ impl Plan {
         let Range { after, through } = remaining;
         let read = |end: CommitTs| Step {
             through: end.min(through),
-            is_read: true,
+            must_read: true,
             skipped_bytes: 0,
             ends_file: false,
         };
@@ -196,12 +197,12 @@ impl Plan {
         let Some(block) = open.file.outline.blocks.get(index) else {
             // There are no records up to the end of the file.
             let end = open.file.range().through.min(through);
-            return Step { through: end, is_read: false, skipped_bytes: 0, ends_file: true };
+            return Step { through: end, must_read: false, skipped_bytes: 0, ends_file: true };
         };
         let end = CommitTs::new(block.through);
         let bytes = block.bytes;
         let needs_reading = match &self.selection.counting {
-            Some(counting) => !open.count(index, remaining, counting, &self.read_blocks),
+            Some(counting) => !open.try_count(index, remaining, counting, &self.blocks_to_read),
             None => match open.may_match(index) {
                 Ok(may_match) => may_match,
                 Err(error) => {
@@ -215,7 +216,7 @@ impl Plan {
         if needs_reading {
             return read(end);
         }
-        Step { through: end.min(through), is_read: false, skipped_bytes: bytes, ends_file: false }
+        Step { through: end.min(through), must_read: false, skipped_bytes: bytes, ends_file: false }
     }
 
     fn close_file(&mut self) {
@@ -270,19 +271,19 @@ impl OpenFile {
     }
 
     /// Counts the changes of a block. Returns `false` if the block must be read instead.
-    fn count(
+    fn try_count(
         &mut self,
         index: usize,
         remaining: Range,
         counting: &Counting,
-        read_blocks: &BTreeSet<u64>,
+        blocks_to_read: &BTreeSet<u64>,
     ) -> bool {
         let mut sum = std::mem::take(&mut self.sum);
         let interval = |ts: u64| CommitTs::new(ts).ts().physical() / counting.interval_millis;
         let is_counted = self.block(index).is_some_and(|block| {
             let BlockEntry { first, through, .. } = *block.entry;
             if !block.can_be_counted(remaining, counting)
-                || read_blocks.contains(&first)
+                || blocks_to_read.contains(&first)
                 || interval(first) != interval(through)
             {
                 return false;

@@ -97,7 +97,7 @@ impl SelectiveScan {
         let plan = selection.map(|selection| {
             Plan::new(store.clone(), directory.clone(), deletes_damaged, selection, range)
         });
-        let scan = Some(scan).filter(|_| plan.is_none());
+        let scan = plan.is_none().then_some(scan);
         Ok(SelectiveScan { source: store.clone(), through, position: range.after, plan, scan })
     }
 }
@@ -153,7 +153,7 @@ impl<S: RecordSource> SelectiveScan<S> {
                 continue;
             };
             let step = plan.next_step(remaining);
-            if step.is_read {
+            if step.must_read {
                 self.scan = Some(
                     self.source.scan_first_part(Range { through: step.through, ..remaining })?,
                 );

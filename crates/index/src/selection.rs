@@ -44,7 +44,7 @@ pub struct Counting {
 
 impl Counting {
     /// Whether the records of a block may be counted.
-    pub(crate) fn counts(&self, block: Range) -> bool {
+    pub(crate) fn may_count(&self, block: Range) -> bool {
         let next = self.uncounted.partition_point(|range| range.through <= block.after);
         self.uncounted.get(next).is_none_or(|range| !range.overlaps(block))
     }
@@ -160,12 +160,15 @@ impl RowKey {
                 self.columns.iter().position(|name| name.eq_ignore_ascii_case(column))?;
             self.values.get(position)
         };
-        let values: Vec<&Vec<u8>> = match self.columns.is_empty() {
+        let values: Vec<&Vec<u8>> = if self.columns.is_empty() {
             // On a column count mismatch, select all rows, so that the reader can tell the user why
             // nothing matches.
-            true if self.values.len() != table.key_columns.len() => return None,
-            true => self.values.iter().collect(),
-            false => table.key_columns.iter().map(value_of).collect::<Option<_>>()?,
+            if self.values.len() != table.key_columns.len() {
+                return None;
+            }
+            self.values.iter().collect()
+        } else {
+            table.key_columns.iter().map(value_of).collect::<Option<_>>()?
         };
         Some(hash_key(TableId(table.id), values.into_iter().map(Vec::as_slice)))
     }

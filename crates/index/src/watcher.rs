@@ -4,6 +4,7 @@
 //! them.
 
 use std::collections::HashSet;
+use std::time::Duration;
 
 use binlog_catalog::accidents::{Accident, AccidentKind, Detector, deletes_data};
 use binlog_proto::PrewriteBody;
@@ -18,20 +19,19 @@ use crate::error::Error;
 use crate::large_changes::LargeChanges;
 use crate::records::{Payload, RecordReader, StoredRecord};
 
-const MINUTE_MILLIS: u64 = 60_000;
 /// After a start, read this far back, so that a restart hides no accident.
-const REREAD_MILLIS: u64 = 10 * MINUTE_MILLIS;
+const REREAD_WINDOW: Duration = Duration::from_secs(10 * 60);
 /// How long an accident is reported.
-const REPORTED_MILLIS: u64 = 60 * MINUTE_MILLIS;
+const REPORT_WINDOW: Duration = Duration::from_secs(3600);
 /// The last one or two periods of this length say what is usual.
-const PERIOD_MILLIS: u64 = 8 * 24 * 60 * MINUTE_MILLIS;
+const BASELINE_PERIOD: Duration = Duration::from_secs(8 * 24 * 3600);
 /// How long a DDL may hold up the records after it, while the store lacks its job.
-const JOB_MILLIS: u64 = 20_000;
+const MAX_JOB_WAIT: Duration = Duration::from_secs(20);
 /// TiDB writes a first binlog for a DROP COLUMN in this state.
 const DELETE_ONLY: i32 = 1;
 
-fn earlier(ts: CommitTs, millis: u64) -> CommitTs {
-    Ts::compose(ts.ts().physical().saturating_sub(millis), 0).into()
+fn earlier(ts: CommitTs, by: Duration) -> CommitTs {
+    Ts::compose(ts.ts().physical().saturating_sub(by.as_millis() as u64), 0).into()
 }
 
 /// Follows a store, and knows its recent accidents.
@@ -50,11 +50,12 @@ pub struct AccidentWatcher {
 impl AccidentWatcher {
     /// Starts shortly before the watermark. The index tells what was usual until then.
     pub fn new(store: Store, directory: IndexDirectory) -> Self {
-        let start = earlier(store.watermark(), REREAD_MILLIS).max(store.safe_point());
+        let start = earlier(store.watermark(), REREAD_WINDOW).max(store.safe_point());
         let mut changes = LargeChanges::default();
         let mut detector = Detector::default();
         let files = directory.files().unwrap_or_default();
-        let files = files.iter().filter(|name| name.range.through > earlier(start, PERIOD_MILLIS));
+        let files =
+            files.iter().filter(|name| name.range.through > earlier(start, BASELINE_PERIOD));
         for file in files.filter_map(|name| directory.open(name).ok()) {
             for (block, counts) in
                 file.outline.blocks.iter().zip(&file.read_counts().unwrap_or_default())
@@ -62,7 +63,9 @@ impl AccidentWatcher {
                 changes.add(&file.outline.tables, block, counts, |_| true);
             }
         }
-        changes.usual().for_each(|(table, kind, rows)| detector.set_usual(table, kind, rows));
+        for (table, kind, rows) in changes.usual_rows() {
+            detector.set_usual(table, kind, rows);
+        }
         let records = RecordReader::new(store.clone(), directory.path().to_owned(), start);
         let decoder = Decoder::new(store.clone(), start);
         AccidentWatcher {
@@ -83,16 +86,17 @@ impl AccidentWatcher {
     /// When the store cannot be read. The next call goes on after the records of this one.
     pub fn advance(&mut self, is_stopped: &dyn Fn() -> bool) -> Result<Vec<Accident>, Error> {
         let watermark = self.store.watermark();
-        let oldest = earlier(watermark, REPORTED_MILLIS);
-        if self.period_start < earlier(watermark, PERIOD_MILLIS) {
+        let oldest = earlier(watermark, REPORT_WINDOW);
+        if self.period_start < earlier(watermark, BASELINE_PERIOD) {
             self.detector.begin_period(oldest);
             self.period_start = watermark;
         }
         self.update_followed(oldest);
-        self.read(watermark, is_stopped).inspect_err(|_| {
+        if let Err(error) = self.read(watermark, is_stopped) {
             self.records =
                 RecordReader::new(self.store.clone(), self.directory.path().to_owned(), watermark);
-        })?;
+            return Err(error);
+        }
         Ok(self
             .detector
             .accidents()
@@ -116,12 +120,13 @@ impl AccidentWatcher {
             };
             let has_schema = match body {
                 Some(body) if record.is_ddl => self.add_ddl(&record, &body, through)?,
-                Some(body) if !self.needs(&body) => true,
+                Some(body) if !self.needs_decoding(&body) => true,
                 _ => {
                     let decoded = self.decoder.decode(&record, is_stopped, &mut |txn, _| {
                         self.detector.add_transaction(txn);
-                        self.followed
-                            .extend(txn.changes.last().map(|change| change.table.table.id));
+                        if let Some(change) = txn.changes.last() {
+                            self.followed.insert(change.table.table.id);
+                        }
                     })?;
                     !matches!(decoded, Decoded::NeedsSchema)
                 }
@@ -134,7 +139,7 @@ impl AccidentWatcher {
         Ok(())
     }
 
-    fn needs(&self, body: &PrewriteBody) -> bool {
+    fn needs_decoding(&self, body: &PrewriteBody) -> bool {
         let value = body.prewrite_value.clone().and_then(|bytes| PrewriteValue::decode(bytes).ok());
         value.iter().flat_map(|value| &value.mutations).any(|rows| {
             let table = TableId(rows.table_id);
@@ -157,7 +162,7 @@ impl AccidentWatcher {
         }
         match self.decoder.job(JobId(body.ddl_job_id))? {
             Some(job) if !job.effective => {}
-            None if record.id.commit_ts > earlier(watermark, JOB_MILLIS) => return Ok(false),
+            None if record.id.commit_ts > earlier(watermark, MAX_JOB_WAIT) => return Ok(false),
             job => self.detector.add_statement(
                 record.id,
                 job.as_ref().map_or("?", |job| &job.schema_name),
