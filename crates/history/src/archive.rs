@@ -37,10 +37,8 @@ impl Archive {
             };
         let mut archives = Vec::new();
         for folder in folders {
-            let (Some(uuid), bucket) = (names::parse_folder(&folder), prefix.folder(&folder))
-            else {
-                continue;
-            };
+            let Some(uuid) = names::parse_folder(&folder) else { continue };
+            let bucket = prefix.folder(&folder);
             match Catalog::read(&bucket)? {
                 Some(catalog) => {
                     archives.push(Archive { bucket, uuid, catalog: Arc::new(catalog) })
@@ -72,11 +70,9 @@ impl Archive {
     /// The other pumps that its pump knew.
     pub fn peers(&self) -> KnownPumps {
         let mut peers = KnownPumps::default();
-        self.catalog
-            .manifest
-            .peers
-            .iter()
-            .for_each(|(pump, seen)| peers.mark_seen(pump.clone(), *seen));
+        for (pump, seen) in &self.catalog.manifest.peers {
+            peers.mark_seen(pump.clone(), *seen);
+        }
         peers
     }
 

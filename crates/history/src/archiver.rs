@@ -8,7 +8,7 @@ use binlog_types::{CommitTs, Gap, GapReason, KnownPumps, Range};
 
 use crate::catalog::{self, Catalog, Listed};
 use crate::history::SharedArchive;
-use crate::manifest::{FORMAT, FORMAT_OF_SOME_TABLES, Manifest, SchemaFile};
+use crate::manifest::{FORMAT, FORMAT_WITH_CAPTURED_TABLES, Manifest, SchemaFile};
 use crate::names::{Kind, Name};
 use crate::schema::SchemaHistory;
 use crate::snapshot::NOT_ARCHIVED;
@@ -90,7 +90,7 @@ impl Archiver {
         }
         let archiver =
             Archiver { history: history.clone(), archive, lock, manifest, objects, schema: None };
-        archiver.show_to_readers();
+        archiver.publish_catalog();
         Ok(archiver)
     }
 
@@ -141,7 +141,11 @@ impl Archiver {
         let peers = peers.as_deref().and_then(KnownPumps::from_bytes).unwrap_or_default();
         let captured_tables = self.history.captured_tables()?;
         let mut manifest = Manifest {
-            format: if captured_tables.is_everything() { FORMAT } else { FORMAT_OF_SOME_TABLES },
+            format: if captured_tables.is_everything() {
+                FORMAT
+            } else {
+                FORMAT_WITH_CAPTURED_TABLES
+            },
             captured_tables,
             number: self.manifest.number + 1,
             node_id: store.node_id(),
@@ -165,7 +169,7 @@ impl Archiver {
         self.bucket().create(&name.to_string(), &manifest.to_bytes())?;
         self.objects.push(Listed { name, size: 0 });
         self.manifest = manifest;
-        self.show_to_readers();
+        self.publish_catalog();
         Ok(range.through)
     }
 
@@ -176,9 +180,8 @@ impl Archiver {
     /// When the bucket fails. The archiver can still be used.
     pub fn clean_up(&mut self) -> Result<(), Error> {
         self.objects = catalog::list(self.bucket())?;
-        for name in
-            cleanup::obsolete_objects(&self.show_to_readers()).into_iter().take(MAX_DELETIONS)
-        {
+        let catalog = self.publish_catalog();
+        for name in cleanup::obsolete_objects(&catalog).into_iter().take(MAX_DELETIONS) {
             self.lock.check()?;
             self.bucket().delete(&name.to_string())?;
         }
@@ -195,7 +198,7 @@ impl Archiver {
             .fold(self.manifest.range.after, CommitTs::max)
     }
 
-    fn show_to_readers(&self) -> Arc<Catalog> {
+    fn publish_catalog(&self) -> Arc<Catalog> {
         let catalog = Arc::new(Catalog::new(self.manifest.clone(), self.objects.clone()));
         *self.archive.catalog.lock() = Some(Arc::clone(&catalog));
         catalog

@@ -47,7 +47,7 @@ impl Cache {
     }
 
     pub(crate) fn has(&self, name: Name) -> bool {
-        self.segments.lock().iter().any(|(kept, _)| kept.name == name)
+        self.segments.lock().iter().any(|(cached, _)| cached.name == name)
     }
 
     /// Downloads a segment into a directory of its own.
@@ -58,7 +58,7 @@ impl Cache {
     }
 
     /// Opens a segment with records. The caller may have downloaded it already.
-    pub(crate) fn segment(
+    pub(crate) fn open_segment(
         &self,
         segment: Listed,
         downloaded: Option<TempDir>,
@@ -77,7 +77,7 @@ impl Cache {
         let mut segments = self.segments.lock();
         segments.push_back((segment, records.clone()));
         while segments.len() > MAX_SEGMENTS
-            || segments.iter().map(|(kept, _)| kept.size).sum::<u64>() > MAX_BYTES
+            || segments.iter().map(|(cached, _)| cached.size).sum::<u64>() > MAX_BYTES
         {
             evicted.extend(segments.pop_front());
         }
@@ -87,7 +87,7 @@ impl Cache {
 
     fn take(&self, name: Name) -> Option<ImportedRecords> {
         let mut segments = self.segments.lock();
-        let index = segments.iter().position(|(kept, _)| kept.name == name)?;
+        let index = segments.iter().position(|(cached, _)| cached.name == name)?;
         segments.remove(index).map(|(_, records)| records)
     }
 

@@ -1,5 +1,7 @@
 //! Decides which objects of an archive nobody needs any more.
 
+use std::time::Duration;
+
 use binlog_types::CommitTs;
 
 use crate::catalog::Catalog;
@@ -8,7 +10,7 @@ use crate::names::{Kind, Name};
 const DAY_MILLIS: u64 = 86_400_000;
 /// A reader may have listed a manifest shortly before the next one came. So a manifest stays for
 /// this long after that.
-const GRACE_MILLIS: u64 = 3_600_000;
+const GRACE_PERIOD: Duration = Duration::from_secs(3600);
 
 /// The number of the day, in UTC.
 pub(crate) fn day(ts: CommitTs) -> u64 {
@@ -21,12 +23,13 @@ pub(crate) fn day(ts: CommitTs) -> u64 {
 /// be read up to that day.
 pub(crate) fn obsolete_objects(catalog: &Catalog) -> Vec<Name> {
     let range = catalog.manifest.range;
+    let grace_start = range.through.ts().minus_millis(GRACE_PERIOD.as_millis() as u64);
     let names = |kind| catalog.of_kind(kind).map(|object| object.name);
     let ranges = [Kind::Records, Kind::NoRecords, Kind::Index].into_iter().flat_map(names);
     let mut obsolete: Vec<Name> = ranges.filter(|name| name.through <= range.after).collect();
     for kind in [Kind::Manifest, Kind::Schema] {
         for (name, next) in names(kind).zip(names(kind).skip(1)) {
-            let is_replaced = next.through.ts() < range.through.ts().minus_millis(GRACE_MILLIS);
+            let is_replaced = next.through.ts() < grace_start;
             let is_in_use = name.to_string() == catalog.manifest.schema.name;
             let is_last_of_kept_day =
                 (day(range.after)..day(next.through)).contains(&day(name.through));

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use binlog_bucket::Bucket;
 use binlog_catalog::CapturedTables;
@@ -22,7 +23,7 @@ const ARCHIVED_RANGES_KEY: &str = "archived-ranges";
 /// The key for the time at which the pump last renewed its list of the other pumps.
 const PEERS_POLLED_KEY: &str = "peers-polled-at";
 /// How long the store keeps the schema history for an archive that it no longer writes to: a year.
-const PAUSE_MILLIS: u64 = 365 * 24 * 3_600_000;
+const MAX_ARCHIVE_PAUSE: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// All records of one pump. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -46,12 +47,14 @@ pub(crate) struct SharedArchive {
 /// # Errors
 /// When the store cannot be read.
 pub fn captured_tables_of(store: &Store) -> Result<CapturedTables, binlog_storage::Error> {
-    let Some(bytes) = store.captured_after().and_then(|_| store.captured_tables().transpose())
-    else {
+    if store.captured_after().is_none() {
+        return Ok(CapturedTables::default());
+    }
+    let Some(bytes) = store.captured_tables()? else {
         return Ok(CapturedTables::default());
     };
     let position = "the list of the captured tables".to_owned();
-    CapturedTables::from_bytes(&bytes?)
+    CapturedTables::from_bytes(&bytes)
         .map_err(|problem| binlog_storage::Error::Corrupt { position, problem })
 }
 
@@ -127,7 +130,7 @@ impl History {
     /// turned on again.
     pub fn schema_needed_after(&self) -> CommitTs {
         let url = self.archive_url();
-        let limit = self.store.safe_point().ts().minus_millis(PAUSE_MILLIS);
+        let limit = self.store.safe_point().ts().minus_millis(MAX_ARCHIVE_PAUSE.as_millis() as u64);
         let ranges = self.remembered_ranges().into_iter();
         let needed = ranges
             .filter(|(other, range)| Some(other) == url.as_ref() || range.through.ts() > limit);
@@ -144,7 +147,9 @@ impl History {
 
     pub(crate) fn remember_range(&self, range: Range) -> Result<(), binlog_storage::Error> {
         let mut ranges = self.remembered_ranges();
-        ranges.extend(self.archive_url().map(|url| (url, range)));
+        if let Some(url) = self.archive_url() {
+            ranges.insert(url, range);
+        }
         self.write_meta(ARCHIVED_RANGES_KEY, &ranges)
     }
 

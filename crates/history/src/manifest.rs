@@ -13,7 +13,7 @@ use crate::names::Name;
 
 pub(crate) const FORMAT: u32 = 1;
 /// The format of an archive that has `captured_tables`. Readers refuse later formats.
-pub(crate) const FORMAT_OF_SOME_TABLES: u32 = 2;
+pub(crate) const FORMAT_WITH_CAPTURED_TABLES: u32 = 2;
 /// Above this number, neighbouring gaps are merged.
 const MAX_GAPS: usize = 10_000;
 
@@ -69,10 +69,10 @@ impl Manifest {
         binlog_disk::checksum::verify(&bytes).map_err(|error| damaged(&error))?;
         let OnlyFormat { format } =
             serde_json::from_slice(&bytes).map_err(|error| damaged(&error))?;
-        if format > FORMAT_OF_SOME_TABLES {
+        if format > FORMAT_WITH_CAPTURED_TABLES {
             let problem = format!(
-                "it has format {format}, this version reads up to {FORMAT_OF_SOME_TABLES}: use the \
-                 newer version"
+                "it has format {format}, this version reads up to {FORMAT_WITH_CAPTURED_TABLES}: \
+                 use the newer version"
             );
             return Err(Error::unusable(bucket, &name, problem));
         }

@@ -63,11 +63,14 @@ impl HistoryScan {
         };
         let batch = match &mut part {
             Part::Archived { scan, .. } => {
-                scan.next_batch(max_bytes).map_err(|error| scan.source().explain(error))
+                scan.next_batch(max_bytes).map_err(|error| scan.source().evict_if_damaged(error))
             }
             Part::Stored(scan) => scan.next_batch(max_bytes).map_err(Error::from),
         };
-        self.part = Some(part).filter(|_| !batch.as_ref().is_ok_and(|batch| batch.is_last));
+        let is_part_finished = batch.as_ref().is_ok_and(|batch| batch.is_last);
+        if !is_part_finished {
+            self.part = Some(part);
+        }
         batch
             .map(|batch| ScanBatch { is_last: batch.is_last && self.remaining.is_empty(), ..batch })
     }
@@ -88,8 +91,11 @@ impl HistoryScan {
         } else {
             range.through = range.through.min(self.snapshot.stored_after);
             let segments = Segments::new(&self.snapshot, range.after)?;
-            let dir =
-                selection.as_ref().map(|_| segments.archive.cache.temporary_dir()).transpose()?;
+            let dir = if selection.is_some() {
+                Some(segments.archive.cache.temporary_dir()?)
+            } else {
+                None
+            };
             let mut index = history.index.clone();
             if let Some(dir) = &dir {
                 index = IndexDirectory::new(dir.path().to_owned(), history.store().uuid());
@@ -102,6 +108,13 @@ impl HistoryScan {
         self.remaining.after = range.through;
         Ok(part)
     }
+}
+
+/// What a scan downloads in the background while it reads a segment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Prefetch {
+    NextSegment,
+    Nothing,
 }
 
 /// The segments of an archive, for one scan.
@@ -158,9 +171,8 @@ impl Segments {
         Ok(range.through)
     }
 
-    /// Reads `range` up to the end of its first segment or gap. With `reads_ahead`, downloads the
-    /// next segment meanwhile.
-    pub(crate) fn open(&mut self, range: Range, reads_ahead: bool) -> Result<Scan, Error> {
+    /// Starts a scan of `range` up to the end of its first segment or gap.
+    fn open(&mut self, range: Range, prefetch: Prefetch) -> Result<Scan, Error> {
         let empty_through = |end: CommitTs| {
             self.store.empty_scan(Range { through: end.min(range.through), ..range })
         };
@@ -179,13 +191,14 @@ impl Segments {
             None => {
                 let download = self.next.take().filter(|(name, _)| *name == segment.name);
                 let downloaded = download.and_then(|(_, thread)| thread.join().ok()).transpose()?;
-                self.archive.cache.segment(segment, downloaded)?
+                self.archive.cache.open_segment(segment, downloaded)?
             }
         };
         let next = self.catalog.segment_after(segment.name.through).map(|next| next.name);
         let is_needed = |next: &Name| next.kind == Kind::Records && !self.archive.cache.has(*next);
-        if let Some(next) =
-            next.filter(|_| reads_ahead && segment.name.through < range.through).filter(is_needed)
+        if prefetch == Prefetch::NextSegment
+            && segment.name.through < range.through
+            && let Some(next) = next.filter(is_needed)
         {
             let archive = Arc::clone(&self.archive);
             let thread = std::thread::Builder::new().name("download".to_owned());
@@ -194,10 +207,11 @@ impl Segments {
                 .ok()
                 .map(|thread| (next, thread));
         }
-        Ok(self.current.insert((segment.name, records)).1.scan(range)?)
+        let (_, records) = self.current.insert((segment.name, records));
+        Ok(records.scan(range)?)
     }
 
-    fn explain(&self, error: Error) -> Error {
+    fn evict_if_damaged(&self, error: Error) -> Error {
         match (error, &self.current) {
             (Error::Store(error), Some((name, _))) => {
                 self.archive.cache.evict_if_damaged(*name, error)
@@ -215,7 +229,7 @@ impl RecordSource for Segments {
     }
 
     fn scan_first_part(&mut self, range: Range) -> Result<Scan, Error> {
-        self.open(range, true)
+        self.open(range, Prefetch::NextSegment)
     }
 }
 
@@ -241,6 +255,6 @@ impl Snapshot {
             return Ok(self.history.store().scan(range)?);
         }
         let archived = Range { after: range.after, through: range.through.min(self.stored_after) };
-        Segments::new(self, range.after)?.open(archived, false)
+        Segments::new(self, range.after)?.open(archived, Prefetch::Nothing)
     }
 }

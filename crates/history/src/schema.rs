@@ -44,14 +44,16 @@ impl SchemaHistory {
 
     pub(crate) fn upload(&self, store: &Store, bucket: &Bucket, name: &str) -> Result<(), Error> {
         let mut encoder = GzEncoder::new(bucket.writer(name), Compression::default());
-        if encode(store, &self.ids, |bytes| Ok(encoder.write_all(bytes)?))? != self.sha256 {
+        let written_sha256 = encode(store, &self.ids, |bytes| Ok(encoder.write_all(bytes)?))?;
+        if written_sha256 != self.sha256 {
             return Err(Error::unusable(
                 bucket,
                 name,
                 "GC has changed the schema history during the upload",
             ));
         }
-        Ok(encoder.finish().map_err(binlog_bucket::Error::from)?.finish()?)
+        let object = encoder.finish().map_err(binlog_bucket::Error::from)?;
+        Ok(object.finish()?)
     }
 }
 

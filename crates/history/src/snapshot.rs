@@ -68,7 +68,8 @@ impl Snapshot {
     /// The gaps in the part that is read from the archive.
     fn archive_gaps(&self) -> impl Iterator<Item = Gap> {
         let archived = Range { after: self.safe_point(), through: self.stored_after };
-        self.catalog.iter().filter(move |_| !archived.is_empty()).flat_map(move |catalog| {
+        let catalog = if archived.is_empty() { None } else { self.catalog.as_ref() };
+        catalog.into_iter().flat_map(move |catalog| {
             let between =
                 Range { after: catalog.manifest.range.through, through: archived.through };
             let between = Some(Gap::new(between, NOT_ARCHIVED)).filter(|gap| !gap.range.is_empty());
@@ -111,9 +112,10 @@ impl Snapshot {
                         }
                     }
                     Err(error) if error.is_damage() => {
-                        break report
+                        report
                             .corrupt_ranges
                             .push(CorruptRange { range: part, problem: error.to_string() });
+                        break;
                     }
                     Err(error) => return Err(error),
                 }
