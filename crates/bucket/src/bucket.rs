@@ -103,7 +103,8 @@ impl Bucket {
     /// # Errors
     /// When the request fails.
     pub fn folders(&self) -> Result<Vec<String>, Error> {
-        Ok(self.list_folder()?.1)
+        let (_, folders) = self.list_folder()?;
+        Ok(folders)
     }
 
     pub(crate) fn contains(&self, name: &str) -> Result<bool, Error> {

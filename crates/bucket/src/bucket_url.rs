@@ -83,8 +83,10 @@ impl BucketUrl {
             return Err(self
                 .invalid(format!("it has an unknown option. Known are: {}", OPTIONS.join(", "))));
         };
+        if value.is_empty() {
+            return Err(self.invalid(format!("the option {name} needs a value")));
+        }
         let expected = match name {
-            _ if value.is_empty() => Some("a value"),
             "endpoint" if value.contains('@') => return Err(self.invalid(NO_SECRETS)),
             "endpoint" if !is_http_url(value) => Some(ENDPOINT_FORM),
             "region" if !is_host_name(value) => Some(REGION_FORM),

@@ -42,7 +42,8 @@ impl FileKey {
             .iter()
             .map(|[high, low]| Some((digit(*high)? << 4 | digit(*low)?) as u8))
             .collect();
-        let key = bytes.filter(|_| rest.is_empty()).and_then(|bytes| bytes.try_into().ok());
+        let key =
+            if rest.is_empty() { bytes.and_then(|bytes| bytes.try_into().ok()) } else { None };
         key.map(FileKey).ok_or_else(|| {
             format!(
                 "the key file {path} must contain 64 hexadecimal digits. `openssl rand -hex 32` \

@@ -19,7 +19,7 @@ pub(crate) struct Download {
     offset: u64,
     bytes: Bytes,
     /// The range that follows `bytes`.
-    next: Option<Request<Bytes>>,
+    prefetch: Option<Request<Bytes>>,
 }
 
 impl Download {
@@ -34,7 +34,14 @@ impl Download {
                 result => result,
             }
         })?;
-        Ok(Download { object, size: meta.size, e_tag: meta.e_tag, offset: 0, bytes, next: None })
+        Ok(Download {
+            object,
+            size: meta.size,
+            e_tag: meta.e_tag,
+            offset: 0,
+            bytes,
+            prefetch: None,
+        })
     }
 
     /// The next bytes at `offset`. Empty only at the end of the object.
@@ -44,13 +51,17 @@ impl Download {
         }
         let end = self.offset + self.bytes.len() as u64;
         if !(self.offset..end).contains(&offset) {
-            let is_in_order = offset == end;
-            let next = self.next.take().filter(|_| is_in_order);
-            self.bytes = next.unwrap_or_else(|| self.request(offset, MIN_RANGE_BYTES)).wait()?;
+            let is_sequential = offset == end;
+            if !is_sequential {
+                self.prefetch = None;
+            }
+            let request =
+                self.prefetch.take().unwrap_or_else(|| self.request(offset, MIN_RANGE_BYTES));
+            self.bytes = request.wait()?;
             self.offset = offset;
             let len = self.bytes.len() as u64;
-            if is_in_order && offset + len < self.size {
-                self.next = Some(self.request(offset + len, (4 * len).min(MAX_RANGE_BYTES)));
+            if is_sequential && offset + len < self.size {
+                self.prefetch = Some(self.request(offset + len, (4 * len).min(MAX_RANGE_BYTES)));
             }
         }
         Ok(&self.bytes[(offset - self.offset) as usize..])

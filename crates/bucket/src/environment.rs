@@ -16,7 +16,8 @@ pub(crate) fn builder(
     for (name, value) in variables {
         let name = name.to_string_lossy();
         let value = value.to_string_lossy();
-        let (Ok(key), value) = (name.to_ascii_lowercase().parse(), value.trim()) else { continue };
+        let value = value.trim();
+        let Ok(key) = name.to_ascii_lowercase().parse() else { continue };
         if !name.starts_with("AWS_") || value.is_empty() {
             continue;
         }

@@ -196,7 +196,8 @@ mod tests {
     fn the_session_token_in_an_answer_is_not_passed_on() {
         let answer = "Server returned non-2xx status code: 403 Forbidden: \
                       <Error><Code>SignatureDoesNotMatch</Code><Message>Check your \
-                      key.</Message><CanonicalRequest>x-amz-security-token:hush</CanonicalRequest></Error>";
+                      key.</Message>\
+                      <CanonicalRequest>x-amz-security-token:hush</CanonicalRequest></Error>";
         let error = object_store::Error::Generic { store: "S3", source: answer.into() };
         let action = "list";
         let url = "s3://b".to_owned();

@@ -25,7 +25,8 @@ fn read_key(text: &[u8]) -> Option<FileKey> {
 fn object(data: &[u8]) {
     assert!(cipher::content_size(data.len() as u64) <= data.len() as u64);
     let Some((header, piece)) = data.split_at_checked(HEADER_LEN) else { return };
-    let (Some(salt), mut piece) = (header.strip_prefix(MAGIC), piece.to_vec()) else { return };
+    let Some(salt) = header.strip_prefix(MAGIC) else { return };
+    let mut piece = piece.to_vec();
     let is_intact = KEY.cipher(salt).decrypt(0, true, &mut piece);
     assert_eq!(piece, if is_intact { CONTENT } else { b"" });
 }

@@ -68,9 +68,11 @@ impl WriterLock {
         let taking = Arc::clone(&holder);
         let version = request::run(async move {
             let version = taking.take().await?;
-            taking.check_conditions().await.map(|()| version)
+            taking.check_conditional_writes().await?;
+            Ok(version)
         })?;
-        Ok(WriterLock { renewals: request::spawn(Arc::clone(&holder).renew(version))?, holder })
+        let renewals = request::spawn(Arc::clone(&holder).renew(version))?;
+        Ok(WriterLock { holder, renewals })
     }
 
     /// Checks that this program still is the only writer. Call it before each upload.
@@ -80,12 +82,13 @@ impl WriterLock {
     /// was not renewed in time.
     pub fn check(&self) -> Result<(), Error> {
         let State { renewed_at, failure } = self.holder.state.lock().clone();
-        match failure {
-            Some(error @ Error::Locked { .. }) => Err(error),
-            _ if renewed_at.elapsed() < VALID_FOR => Ok(()),
-            Some(error) => Err(error),
-            None => Err(self.holder.unavailable("the store does not answer")),
+        if let Some(error @ Error::Locked { .. }) = failure {
+            return Err(error);
         }
+        if renewed_at.elapsed() < VALID_FOR {
+            return Ok(());
+        }
+        Err(failure.unwrap_or_else(|| self.holder.unavailable("the store does not answer")))
     }
 }
 
@@ -138,7 +141,7 @@ impl Holder {
     }
 
     /// Tries two writes that must fail. Google Cloud Storage, for one, ignores their conditions.
-    async fn check_conditions(&self) -> Result<(), Error> {
+    async fn check_conditional_writes(&self) -> Result<(), Error> {
         let wrong = UpdateVersion { e_tag: Some(format!("\"{:032x}\"", 0)), version: None };
         if self.put(None).await?.is_none() && self.put(Some(wrong)).await?.is_none() {
             return Ok(());
@@ -210,7 +213,10 @@ impl Holder {
     /// Writes the object if it still has the version `previous`. `None`: it has another.
     async fn write(&self, previous: Option<UpdateVersion>) -> Result<Option<UpdateVersion>, Error> {
         let written = self.put(previous.clone()).await?;
-        let (None, Some(previous)) = (&written, previous) else { return Ok(written) };
+        if written.is_some() {
+            return Ok(written);
+        }
+        let Some(previous) = previous else { return Ok(None) };
         if self.read().await?.is_none_or(|entry| entry.version.e_tag != previous.e_tag) {
             return Ok(None);
         }

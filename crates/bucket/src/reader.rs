@@ -30,11 +30,8 @@ impl Decryption {
         }
         let offset = HEADER_LEN as u64 + number * STORED_PIECE_LEN as u64;
         let mut piece = download.read_at(offset, STORED_PIECE_LEN)?;
-        if !self.cipher.decrypt(
-            number,
-            number + 1 == cipher::piece_count(download.size),
-            &mut piece,
-        ) {
+        let is_last = number + 1 == cipher::piece_count(download.size);
+        if !self.cipher.decrypt(number, is_last, &mut piece) {
             let problem = "it is damaged, or it was encrypted with another key file";
             return Err(Error::Unreadable { url: download.object.url.clone(), problem });
         }

@@ -17,7 +17,7 @@ use crate::{Error, ObjectReader};
 
 /// The size of the first parts. S3 allows 10 000 parts, so the size doubles after each 1000.
 const PART_BYTES: usize = 8 << 20;
-const MAX_PARTS_UNDER_WAY: usize = 2;
+const MAX_PARTS_IN_FLIGHT: usize = 2;
 
 /// Writes a new object. Nobody sees the object before [`ObjectWriter::finish`]. After an error,
 /// begin again with a new writer.
@@ -31,7 +31,7 @@ pub struct ObjectWriter {
     buffer: Vec<u8>,
     /// `None` while the object fits into one request.
     upload: Option<Box<dyn MultipartUpload>>,
-    parts_under_way: VecDeque<Request<()>>,
+    parts_in_flight: VecDeque<Request<()>>,
     part_count: usize,
     /// The first error. It leaves a hole, so the object must not be finished.
     failure: Option<Error>,
@@ -61,7 +61,7 @@ impl ObjectWriter {
             digest: Context::new(&SHA256),
             buffer: header.unwrap_or_default(),
             upload: None,
-            parts_under_way: VecDeque::new(),
+            parts_in_flight: VecDeque::new(),
             part_count: 0,
             failure: None,
         }
@@ -111,7 +111,10 @@ impl ObjectWriter {
         }
         let Some(mut upload) = self.upload.take() else { return Ok(false) };
         let (result, upload) = request::run(async move { Ok((upload.complete().await, upload)) })?;
-        self.upload = result.is_err().then_some(upload);
+        if result.is_err() {
+            // Keep the upload, so that `drop` aborts it.
+            self.upload = Some(upload);
+        }
         result.map(|_| true).map_err(self.object.error("write"))
     }
 
@@ -127,7 +130,7 @@ impl ObjectWriter {
 
     /// Sends the buffer, and begins the next one with `rest`.
     fn send_part(&mut self, rest: Vec<u8>) -> Result<(), Error> {
-        self.wait_for_parts(MAX_PARTS_UNDER_WAY - 1)?;
+        self.wait_for_parts(MAX_PARTS_IN_FLIGHT - 1)?;
         let upload = match &mut self.upload {
             Some(upload) => upload,
             none => {
@@ -139,23 +142,24 @@ impl ObjectWriter {
             }
         };
         let part = upload.put_part(mem::replace(&mut self.buffer, rest).into());
-        self.parts_under_way.push_back(Request::start(part.map_err(self.object.error("write"))));
+        self.parts_in_flight.push_back(Request::start(part.map_err(self.object.error("write"))));
         self.part_count += 1;
         Ok(())
     }
 
     fn wait_for_parts(&mut self, remaining: usize) -> Result<(), Error> {
-        let count = self.parts_under_way.len().saturating_sub(remaining);
-        self.parts_under_way.drain(..count).try_for_each(Request::wait)
+        let count = self.parts_in_flight.len().saturating_sub(remaining);
+        self.parts_in_flight.drain(..count).try_for_each(Request::wait)
     }
 }
 
 impl Write for ObjectWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if self.failure.is_none() && self.buffer.len() >= PART_BYTES << (self.part_count / 1000) {
+        let part_bytes = PART_BYTES << (self.part_count / 1000);
+        if self.failure.is_none() && self.buffer.len() >= part_bytes {
             // Cloudflare R2 needs parts of equal size:
             // <https://developers.cloudflare.com/r2/objects/multipart-objects/>.
-            let rest = self.buffer.split_off(PART_BYTES << (self.part_count / 1000));
+            let rest = self.buffer.split_off(part_bytes);
             self.failure = self.send_part(rest).err();
         }
         if let Some(failure) = &self.failure {
