@@ -9,7 +9,7 @@ use std::ffi::OsString;
 use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, ArgAction, Command};
 
-use crate::flags::{Flag, go_bool};
+use crate::flags::{Flag, parse_go_bool};
 
 /// The values on a command line.
 #[derive(Debug, Default)]
@@ -31,7 +31,8 @@ impl Flag {
             "" => arg,
             value => arg.num_args(0..=1).require_equals(true).default_missing_value(value),
         };
-        let check = |text: &str| go_bool(text).map(|_| text.to_owned()).ok_or("not true or false");
+        let check =
+            |text: &str| parse_go_bool(text).map(|_| text.to_owned()).ok_or("not true or false");
         if self.is_switch() { arg.value_parser(check) } else { arg }
     }
 }
@@ -44,7 +45,7 @@ impl Arguments {
         args: impl IntoIterator<Item = OsString>,
     ) -> Result<Self, String> {
         let mut arguments = Arguments::default();
-        let words = arguments.adapt(flags, args)?;
+        let words = arguments.rewrite_for_clap(flags, args)?;
         let command = Command::new("").no_binary_name(true).disable_help_flag(true);
         let matches =
             command.args(flags.iter().map(|flag| flag.to_arg())).try_get_matches_from(words);
@@ -57,13 +58,15 @@ impl Arguments {
             } else {
                 values.pop()
             };
-            arguments.values.extend(value.map(|value| (flag.name, value)));
+            if let Some(value) = value {
+                arguments.values.insert(flag.name, value);
+            }
         }
         Ok(arguments)
     }
 
     /// Writes each flag as one word: `--name` or `--name=value`.
-    fn adapt(
+    fn rewrite_for_clap(
         &mut self,
         flags: &[&Flag],
         args: impl IntoIterator<Item = OsString>,
@@ -75,8 +78,11 @@ impl Arguments {
             let Some(text) =
                 word.strip_prefix("--").or(word.strip_prefix('-')).filter(|text| !text.is_empty())
             else {
-                let next = || args.next().map(|word| word.to_string_lossy().into_owned());
-                self.first_non_flag = Some(word).filter(|word| word != "--").or_else(next);
+                self.first_non_flag = if word == "--" {
+                    args.next().map(|word| word.to_string_lossy().into_owned())
+                } else {
+                    Some(word)
+                };
                 break;
             };
             self.wants_help = matches!(text.split('=').next(), Some("h" | "help"));
@@ -85,9 +91,9 @@ impl Arguments {
             }
             let is_value = |next: &OsString| {
                 let is_flag = next.as_encoded_bytes().starts_with(b"-");
-                let takes_it =
+                let takes_next_word =
                     |flag: &&Flag| flag.implied_value.is_empty() || !(flag.is_switch() || is_flag);
-                flags.iter().find(|flag| flag.name == text).is_some_and(takes_it)
+                flags.iter().find(|flag| flag.name == text).is_some_and(takes_next_word)
             };
             let value = args.next_if(is_value).map(utf8).transpose()?;
             words.push(
@@ -99,7 +105,7 @@ impl Arguments {
 
     /// Whether a switch is on, such as `-config-check`.
     pub(crate) fn is_on(&self, name: &str) -> bool {
-        self.values.get(name).and_then(|value| go_bool(value)).unwrap_or(false)
+        self.values.get(name).and_then(|value| parse_go_bool(value)).unwrap_or(false)
     }
 }
 

@@ -107,18 +107,22 @@ pub struct Setting {
     flag: Flag,
     is_shared: bool,
     is_in_file: bool,
-    default_is_value: bool,
+    default_fills_field: bool,
 }
 
-type Declare = fn(&Place, &mut Vec<Flag>);
-
-/// A field that is not one setting. For a section, this has its `declare`, and whether its flags
-/// have a prefix.
+/// A [`Section`] that is a field of another one.
 #[derive(Clone, Copy, Debug)]
-pub struct Table(Option<(Declare, bool)>);
+struct Subsection {
+    declare: fn(&Place, &mut Vec<Flag>),
+    flags_have_prefix: bool,
+}
+
+/// A field that is not a single setting. See [`section`], [`dotted_section`] and [`listed`].
+#[derive(Clone, Copy, Debug)]
+pub struct Table(Option<Subsection>);
 
 const fn new(flag: Flag) -> Setting {
-    Setting { flag, is_shared: false, is_in_file: true, default_is_value: true }
+    Setting { flag, is_shared: false, is_in_file: true, default_fills_field: true }
 }
 
 /// See [`Flag::text`].
@@ -159,12 +163,12 @@ pub const fn listed() -> Table {
 
 /// A table of the file, or a list of tables. Its flags are named after their fields alone.
 pub const fn section<T: Section>() -> Table {
-    Table(Some((T::declare, false)))
+    Table(Some(Subsection { declare: T::declare, flags_have_prefix: false }))
 }
 
 /// Like [`section`], but each flag has the name of its whole key, such as `-up.topic`.
 pub const fn dotted_section<T: Section>() -> Table {
-    Table(Some((T::declare, true)))
+    Table(Some(Subsection { declare: T::declare, flags_have_prefix: true }))
 }
 
 impl Setting {
@@ -184,7 +188,7 @@ impl Setting {
     /// tell whether it was given.
     #[must_use]
     pub const fn empty_means(self, default: &'static str) -> Self {
-        Setting { default_is_value: false, ..self.default(default) }
+        Setting { default_fills_field: false, ..self.default(default) }
     }
 
     /// Shows a default, but leaves the field `None`. So the program can tell whether the user has
@@ -247,7 +251,7 @@ impl Setting {
     #[doc(hidden)]
     pub fn default_value<T: DeserializeOwned + Default>(self) -> T {
         let text = self.flag.default;
-        if text.is_empty() || !self.default_is_value {
+        if text.is_empty() || !self.default_fills_field {
             return T::default();
         }
         let value = self.flag.kind.parse(text).ok().flatten();
@@ -268,7 +272,7 @@ impl Table {
         _help: &str,
         flags: &mut Vec<Flag>,
     ) {
-        if let Some((declare, flags_have_prefix)) = self.0 {
+        if let Some(Subsection { declare, flags_have_prefix }) = self.0 {
             declare(&Place { prefix: format!("{}{key}.", place.prefix), flags_have_prefix }, flags);
         }
     }

@@ -12,8 +12,8 @@ const BOUND_LABEL: &str = "le=\"";
 pub fn with_go_bucket_bounds(exposition: &str) -> String {
     let mut out = String::with_capacity(exposition.len());
     for line in exposition.split_inclusive('\n') {
-        match line.rfind(BOUND_LABEL).filter(|_| !line.starts_with('#')) {
-            Some(label_start) => {
+        match line.rfind(BOUND_LABEL) {
+            Some(label_start) if !line.starts_with('#') => {
                 let (before, rest) = line.split_at(label_start + BOUND_LABEL.len());
                 let (bound, after) = rest.split_at(rest.find('"').unwrap_or(rest.len()));
                 out.push_str(before);
@@ -23,7 +23,7 @@ pub fn with_go_bucket_bounds(exposition: &str) -> String {
                 }
                 out.push_str(after);
             }
-            None => out.push_str(line),
+            _ => out.push_str(line),
         }
     }
     out

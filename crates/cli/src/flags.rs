@@ -29,7 +29,7 @@ impl FlagKind {
             FlagKind::IgnoredValue | FlagKind::IgnoredBool | FlagKind::FileOnly => return Ok(None),
             FlagKind::Text => text.into(),
             FlagKind::Integer => Value::Integer(text.trim().parse().map_err(|_| "not an integer")?),
-            FlagKind::Bool => go_bool(text).ok_or("not true or false")?.into(),
+            FlagKind::Bool => parse_go_bool(text).ok_or("not true or false")?.into(),
             FlagKind::List => split_list(text).into(),
         }))
     }
@@ -42,7 +42,7 @@ pub fn split_list(text: &str) -> Vec<String> {
 }
 
 /// Accepts the same values as Go's `strconv.ParseBool`.
-pub(crate) fn go_bool(text: &str) -> Option<bool> {
+pub(crate) fn parse_go_bool(text: &str) -> Option<bool> {
     match text {
         "1" | "t" | "T" | "true" | "TRUE" | "True" => Some(true),
         "0" | "f" | "F" | "false" | "FALSE" | "False" => Some(false),

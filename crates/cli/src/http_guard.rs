@@ -109,7 +109,11 @@ async fn check_request(State(guard): State<HttpGuard>, request: Request, next: N
     match guard.check(request.extensions().get().copied(), request.headers()) {
         Ok(()) => next.run(request).await,
         Err(refused) => {
-            tracing::warn!(method = %request.method(), path = request.uri().path(), "refused a call to a guarded HTTP endpoint");
+            tracing::warn!(
+                method = %request.method(),
+                path = request.uri().path(),
+                "refused a call to a guarded HTTP endpoint"
+            );
             refused.into_response()
         }
     }

@@ -242,8 +242,10 @@ impl Program {
                 last_part.is_some_and(|part| part == WILDCARD || part.eq_ignore_ascii_case(name))
             });
             let spelling = last_part.filter(|part| *part != WILDCARD);
+            if !is_prefix {
+                continue;
+            }
             match parts.next() {
-                _ if !is_prefix => {}
                 None => return Some(KnownKey { spelling, flag: Some(flag) }),
                 Some(_) => parent_table = Some(KnownKey { spelling, flag: None }),
             }

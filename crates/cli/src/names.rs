@@ -6,7 +6,9 @@ pub(crate) fn split_outside_backticks(text: &str, separator: char) -> Vec<&str> 
     let has_quotes = text.matches('`').count().is_multiple_of(2);
     let mut is_quoted = false;
     let is_separator = |c: char| {
-        is_quoted ^= has_quotes && c == '`';
+        if has_quotes && c == '`' {
+            is_quoted = !is_quoted;
+        }
         c == separator && !is_quoted
     };
     text.split(is_separator).collect()

@@ -15,7 +15,7 @@ pub fn new_action_entry(now: Ts) -> ActionEntry {
         id: format!("{:016x}", rand::random::<u64>()),
         time: now,
         user: user_name(|name| std::env::var(name).ok()),
-        host: host_name(),
+        host: hostname_or_unknown(),
         command: command_text(&args),
         ..ActionEntry::default()
     }
@@ -23,10 +23,10 @@ pub fn new_action_entry(now: Ts) -> ActionEntry {
 
 /// Returns who runs this process, as the action log shows it: `anna on db-admin1`.
 pub fn operator_name() -> String {
-    format!("{} on {}", user_name(|name| std::env::var(name).ok()), host_name())
+    format!("{} on {}", user_name(|name| std::env::var(name).ok()), hostname_or_unknown())
 }
 
-fn host_name() -> String {
+fn hostname_or_unknown() -> String {
     hostname().unwrap_or_else(|_| "an unknown host".to_owned())
 }
 
@@ -60,14 +60,18 @@ fn command_text(args: &[String]) -> String {
     let hides = |name: &str| is_secret(name) || hides_values() && matches!(name, "where" | "key");
     let mut hides_next = false;
     for arg in args {
+        if hides_next {
+            words.push(REDACTED.to_owned());
+            hides_next = false;
+            continue;
+        }
         let name = arg.strip_prefix("--").or_else(|| arg.strip_prefix('-')).unwrap_or_default();
         let name_and_value = name.split_once('=');
         words.push(match name_and_value {
-            _ if hides_next => REDACTED.to_owned(),
             Some((name, _)) if hides(name) => format!("-{name}={REDACTED}"),
             _ => shell_word(&without_password(arg)),
         });
-        hides_next = !hides_next && name_and_value.is_none() && hides(name);
+        hides_next = name_and_value.is_none() && hides(name);
     }
     words.join(" ")
 }

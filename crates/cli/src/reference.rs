@@ -23,20 +23,26 @@ pub fn markdown_reference(commands: &[(&str, &Program)]) -> String {
         }
         let flags =
             Vec::from_iter(program.flags_in(group).map(|flag| (flag, scope(flag, commands))));
-        let share = |scope: &&String| flags.iter().filter(|(_, other)| other == *scope).count();
-        let usual =
-            flags.iter().map(|(_, scope)| scope).max_by_key(share).cloned().unwrap_or_default();
-        if usual != FOR_ALL {
-            let exception =
-                if share(&&usual) < flags.len() { ", unless a row says otherwise" } else { "" };
-            out.push_str(&format!("{usual}{exception}.\n\n"));
+        let flag_count =
+            |scope: &&String| flags.iter().filter(|(_, other)| other == *scope).count();
+        let group_scope = flags
+            .iter()
+            .map(|(_, scope)| scope)
+            .max_by_key(flag_count)
+            .cloned()
+            .unwrap_or_default();
+        if group_scope != FOR_ALL {
+            let exception = if flag_count(&&group_scope) < flags.len() {
+                ", unless a row says otherwise"
+            } else {
+                ""
+            };
+            out.push_str(&format!("{group_scope}{exception}.\n\n"));
         }
         out.push_str("| flag | key in the file | value | default | |\n|---|---|---|---|---|\n");
         for (flag, scope) in &flags {
-            out.push_str(&table_row(
-                flag,
-                &if *scope == usual { String::new() } else { format!(" {scope}.") },
-            ));
+            let note = if *scope == group_scope { String::new() } else { format!(" {scope}.") };
+            out.push_str(&table_row(flag, &note));
         }
         out.push('\n');
     }

@@ -8,7 +8,7 @@ use crate::{Flag, without_password};
 pub(crate) fn refuse_value(flag: &Flag, table: &Table) -> Option<String> {
     let key = if flag.key.is_empty() { flag.name } else { flag.key };
     let texts = texts_of(table, key);
-    refuse_url(flag, key, &texts).or_else(|| refuse_account(flag, key, &texts))
+    refuse_url(flag, key, &texts).or_else(|| refuse_credentials(flag, key, &texts))
 }
 
 /// Refuses a certificate or a key without an authority. TLS would be off, although the user expects
@@ -48,14 +48,14 @@ fn refuse_url(flag: &Flag, key: &str, texts: &[&str]) -> Option<String> {
 
 /// Refuses `USER:PASSWORD@` in an address. No client would use it, and logs and errors show
 /// addresses.
-fn refuse_account(flag: &Flag, key: &str, texts: &[&str]) -> Option<String> {
+fn refuse_credentials(flag: &Flag, key: &str, texts: &[&str]) -> Option<String> {
     let is_address = flag.value_name.contains("HOST") || flag.value_name == "URL,…";
     // `-from` has its own errors for URLs, and a directory may have an `@` in its name.
-    let has_account = |text: &&str| match flag.value_name {
+    let has_credentials = |text: &&str| match flag.value_name {
         "WHERE" => !text.contains("://") && without_password(text) != *text,
         _ => is_address && text.contains('@'),
     };
-    texts.iter().any(has_account).then(|| {
+    texts.iter().any(has_credentials).then(|| {
         format!(
             "{key} must not contain a user or a password, because the log shows it. Give only the \
              address"
