@@ -119,9 +119,9 @@ impl FileBuilder {
         last.map(|block| CommitTs::new(block.through))
     }
 
-    /// Whether this record begins a new block. All records with one commit_ts are in the same
-    /// block, because a scan cannot start between them. DDLs go into separate blocks from rows,
-    /// because every reader needs the DDLs.
+    /// Whether a record at `commit_ts` begins a new block. All records with one commit_ts are in
+    /// the same block, because a scan cannot start between them. DDLs go into separate blocks from
+    /// rows, because every reader needs the DDLs.
     pub(crate) fn begins_block(&self, commit_ts: CommitTs, is_ddl: bool) -> bool {
         let minute = |ts: u64| CommitTs::new(ts).ts().physical() / BLOCK_MILLIS;
         self.block.as_ref().is_none_or(|OpenBlock { entry, .. }| {

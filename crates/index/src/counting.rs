@@ -95,6 +95,8 @@ impl CountedBlock<'_> {
             .iter()
             .map(|(position, _)| count_at(&self.counts.table_transactions, *position))
             .sum();
+        // The sum counts a transaction twice if it changed two selected tables. No transaction did
+        // so if the per-table counts add up to the block's total.
         let has_no_shared_transactions = || {
             let is_user = |number: usize| self.is_system.get(number) == Some(&false);
             let user_tables =
@@ -164,6 +166,7 @@ fn add_top_blocks(
     // At least `top` blocks contain a transaction of size `limit` or larger. So no smaller
     // transaction is among the `top` largest.
     let limit = lower_bounds.get(top - 1).copied().unwrap_or(0);
+    // The ranks that remain for transactions of exactly the size `limit`.
     let mut open_ranks =
         top.saturating_sub(blocks.iter().filter(|block| maximum(block).at_least > limit).count());
     for block in blocks {

@@ -24,18 +24,18 @@ use crate::records::{Payload, StoredRecord};
 /// A DDL's binlog may be in the store of another pump. So the decoder does not wait for DDLs, but
 /// uses the newest schema version of the records that it has decoded.
 ///
-/// It reads the definitions of a table when it meets its first row.
+/// The decoder loads a table's definitions on demand, at the first row of that table.
 #[derive(Debug)]
 pub(crate) struct Decoder {
     store: Store,
     interpreter: Interpreter,
     /// The version up to which the interpreter has the schema history.
     loaded_version: SchemaVersion,
-    /// The tables that this history includes.
+    /// The tables whose definitions the interpreter has loaded.
     loaded_tables: HashSet<TableId>,
-    /// The id of the job that has made each version.
+    /// Maps each schema version to the id of the DDL job that created it.
     jobs: HashMap<i64, i64>,
-    /// The rows that earlier interpreters have skipped.
+    /// The number of rows that were skipped before the last reset of the interpreter.
     skipped_before: u64,
 }
 
@@ -99,6 +99,7 @@ impl Decoder {
         is_stopped: &dyn Fn() -> bool,
         add_rows: &mut dyn FnMut(&Transaction, &SchemaHistory),
     ) -> Result<Decoded, Error> {
+        // Reset the interpreter, to bound the memory for table definitions.
         if self.loaded_tables.len() > MAX_CACHED_TABLES / 2 {
             let after = record.id.commit_ts.ts().prev().into();
             *self = Decoder {
@@ -129,7 +130,8 @@ impl Decoder {
                 self.interpreter.interpret(record.id.start_ts, record.id.commit_ts, body);
             let has_schema = match interpreted {
                 Ok(Interpreted::Event(Event::Transaction(transaction))) => {
-                    // The job of another table may have brought single versions of a table along.
+                    // A job on several tables may have loaded only some versions of these tables.
+                    // Load their whole history, and decode again.
                     let tables =
                         transaction.changes.chunk_by(|a, b| a.table.table.id == b.table.table.id);
                     if self.load_tables(tables.map(|rows| rows[0].table.table.id))? {
@@ -216,7 +218,7 @@ impl Decoder {
     /// Loads the schema history up to `needed`. Returns `false` if the store does not have that
     /// version yet.
     fn load_versions(&mut self, needed: SchemaVersion) -> Result<bool, Error> {
-        // Read the version first, so that `entries` includes everything up to that version.
+        // Read the version first, so that the ids below include everything up to that version.
         let complete = self.store.schema_version();
         if complete < needed {
             return Ok(false);
@@ -244,7 +246,8 @@ impl Decoder {
         Ok(true)
     }
 
-    /// Returns whether any of the tables was new.
+    /// Loads the schema history of the tables that are not loaded yet. Returns whether there was
+    /// any such table.
     fn load_tables(&mut self, ids: impl IntoIterator<Item = TableId>) -> Result<bool, Error> {
         let count = self.loaded_tables.len();
         for id in ids {
@@ -256,8 +259,9 @@ impl Decoder {
         Ok(self.loaded_tables.len() > count)
     }
 
-    /// The versions of a table above `after`. After a job on several tables, only that job and
-    /// their earlier versions tell in which database each one is. So these are included.
+    /// Returns the versions of a table above `after`, the jobs that changed it, and the other
+    /// tables of those jobs. After a job on several tables, the interpreter needs all of that to
+    /// find each table's database.
     fn history_of(&self, id: TableId, after: SchemaVersion) -> Result<Vec<SchemaObject>, Error> {
         let stored =
             |kind: ObjectKind, id| decode_objects(self.store.schema_object(kind as u8, id)?);

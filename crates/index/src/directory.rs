@@ -20,7 +20,7 @@ pub struct IndexDirectory {
     store: StoreUuid,
 }
 
-/// A file, as its name describes it.
+/// An index file's path, and the range in its name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct FileName {
     pub(crate) range: Range,

@@ -75,7 +75,7 @@ pub(crate) struct BlockEntry {
     /// Every reader must read the block: it has DDLs, or records that the indexer could not decode.
     #[prost(bool, tag = "4")]
     pub(crate) is_always_read: bool,
-    /// Whether it has DDLs.
+    /// Whether the block has DDLs.
     #[prost(bool, tag = "5")]
     pub(crate) has_ddl: bool,
     /// The table numbers, ascending and delta-encoded.

@@ -16,13 +16,13 @@ const FILE_MILLIS: u64 = 3_600_000;
 /// What the indexer has done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
-    /// It has written a file, and can continue.
+    /// The indexer has written a file, and can continue.
     FileWritten,
-    /// It has read all records that are old enough to index.
+    /// The indexer has read all records that are old enough to index.
     UpToDate,
-    /// It waits until the pump knows the schema of the next record.
+    /// The indexer waits until the pump knows the schema of the next record.
     NeedsSchema,
-    /// It was stopped. Do not use it any more.
+    /// The indexer was stopped. Do not use it any more.
     Stopped,
 }
 
@@ -122,7 +122,7 @@ impl Indexer {
     }
 
     /// Writes the unfinished file, before the pump stops. Does nothing if the file is empty, or if
-    /// its last record is above the position up to which reading is complete.
+    /// unread records may share the commit_ts of its last record.
     ///
     /// # Errors
     /// When the file cannot be written.

@@ -1,5 +1,5 @@
-//! Finds the blocks with the largest deletes and updates of each table. The detector of accidents
-//! needs these.
+//! Finds the blocks with the largest deletes and updates of each table. The accident detector needs
+//! to read these blocks.
 
 use std::collections::HashMap;
 
@@ -9,8 +9,8 @@ use binlog_types::TableId;
 use crate::counting::count_at;
 use crate::format::{BlockCounts, BlockEntry, TableEntry};
 
-/// For updates, the index gives only bounds. A scan reads so many of the blocks with the highest
-/// upper bound.
+/// How many of the blocks with the highest upper bounds a scan reads. For updates, the index gives
+/// only bounds, and no exact size.
 const MAX_INEXACT_BLOCKS: usize = 16;
 
 /// The size of the largest change in a block.
@@ -35,8 +35,9 @@ impl Largest {
 
 #[derive(Debug, Default)]
 struct Bounds {
+    /// The blocks with the highest lower bounds.
     lower: Largest,
-    /// Only of the blocks whose bounds differ.
+    /// The blocks with the highest upper bounds, among those whose size is not exact.
     upper: Largest,
 }
 
@@ -44,7 +45,8 @@ struct Bounds {
 pub(crate) struct LargeChanges(HashMap<(TableId, AccidentKind), Bounds>);
 
 impl LargeChanges {
-    /// Adds a block. `tables` are those of its file, and `is_selected` gets a number among them.
+    /// Adds a block. `tables` is the table list of its file. `is_selected` takes an index into that
+    /// list.
     pub(crate) fn add(
         &mut self,
         tables: &[TableEntry],
@@ -76,8 +78,8 @@ impl LargeChanges {
         }
     }
 
-    /// The blocks to read, by their first commit_ts. A table without a change that is large enough
-    /// for an accident has none.
+    /// The blocks to read, by their first commit_ts. Leaves out the tables whose changes are all
+    /// too small for an accident.
     pub(crate) fn blocks(&self) -> impl Iterator<Item = u64> {
         let lists = self.0.values().map(|Bounds { lower, upper }| lower.0.iter().chain(&upper.0));
         lists
@@ -86,7 +88,8 @@ impl LargeChanges {
             .map(|candidate| candidate.block)
     }
 
-    /// For each table and kind, a number of rows that is at least usual.
+    /// For each table and kind of change, a lower bound for the usual size: the rows of the
+    /// transaction at `USUAL_RANK`.
     pub(crate) fn usual_rows(&self) -> impl Iterator<Item = (TableId, AccidentKind, u64)> {
         self.0.iter().filter_map(|((table, kind), bounds)| {
             Some((*table, *kind, bounds.lower.0.get(USUAL_RANK - 1)?.rows))

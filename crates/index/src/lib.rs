@@ -3,6 +3,11 @@
 //!
 //! This crate is internal: its items may change in any release.
 //!
+//! To build a file, the indexer reads records (`records.rs`), decodes their rows (`decoder.rs`),
+//! and sums them up by block (`builder.rs`). A scan asks `plan.rs` whether to read, skip or count
+//! each block. The plan tests keys against the block's filter (`key_filter.rs`), and takes counts
+//! from `counting.rs`.
+//!
 //! - [`Indexer`] builds the index from the records below the watermark.
 //! - [`SelectiveScan`] reads the records that match a [`Selection`], and skips blocks that cannot
 //!   contain any.

@@ -23,7 +23,7 @@ pub(crate) struct Step {
     /// The end of the part.
     pub(crate) through: CommitTs,
     pub(crate) must_read: bool,
-    /// The size of its payloads, if it is not read.
+    /// The size of the part's payloads, if the part is skipped or counted.
     pub(crate) skipped_bytes: u64,
     /// Whether an index file ends here.
     pub(crate) ends_file: bool,
@@ -50,7 +50,7 @@ pub(crate) struct Plan {
 #[derive(Debug)]
 struct OpenFile {
     file: IndexFile,
-    /// What the selection wants of each table of the file.
+    /// The selected rows of each table, by the table's number in the file.
     selected: Vec<SelectedRows>,
     is_system: Vec<bool>,
     /// Empty unless the scan counts.
@@ -94,7 +94,7 @@ impl Plan {
         let mut large_changes = LargeChanges::default();
         for name in self.files.clone() {
             let Some(open) = self.open_file(&name) else { continue };
-            // The scan reads the other blocks anyway.
+            // Rank only the blocks that can be counted. The scan reads all others anyway.
             let is_counted = |block: &CountedBlock<'_>| block.can_be_counted(range, counting);
             let counted = (0..open.counts.len()).filter_map(|index| open.block(index));
             for block in counted {

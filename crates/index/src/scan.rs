@@ -18,7 +18,8 @@ pub trait RecordSource {
     /// Records at or below this commit_ts are purged.
     fn safe_point(&self) -> CommitTs;
 
-    /// Starts to read `range`. The scan may end early, but must cover something.
+    /// Starts to read `range`. The scan may cover only the start of the range, but must advance
+    /// past `range.after`.
     ///
     /// # Errors
     /// When the records cannot be read.
@@ -48,7 +49,7 @@ pub struct SelectiveScan<S = Store> {
     through: CommitTs,
     /// All selected records at or below this commit_ts were returned.
     position: CommitTs,
-    /// `None`: all records are selected.
+    /// Decides which blocks to read. It is `None` if all records are selected.
     plan: Option<Plan>,
     /// Reads the current part.
     scan: Option<Scan>,
@@ -103,7 +104,8 @@ impl SelectiveScan {
 }
 
 impl<S: RecordSource> SelectiveScan<S> {
-    /// Starts to read records that `store` once had, and that `source` still has.
+    /// Starts to read `range` from `source`, such as an archive. `store` is where the records came
+    /// from, and provides the table names.
     pub fn of_source(
         source: S,
         store: &Store,

@@ -1,7 +1,7 @@
 //! Looks for accidents in the newest records of a store.
 //!
-//! It reads right behind the watermark, and counts the rows of most transactions without decoding
-//! them.
+//! The watcher reads right behind the watermark, and counts the rows of most transactions without
+//! decoding them.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -23,11 +23,11 @@ use crate::records::{Payload, RecordReader, StoredRecord};
 const REREAD_WINDOW: Duration = Duration::from_secs(10 * 60);
 /// How long an accident is reported.
 const REPORT_WINDOW: Duration = Duration::from_secs(3600);
-/// The last one or two periods of this length say what is usual.
+/// The detector learns the usual transaction sizes from the last one or two periods of this length.
 const BASELINE_PERIOD: Duration = Duration::from_secs(8 * 24 * 3600);
 /// How long a DDL may hold up the records after it, while the store lacks its job.
 const MAX_JOB_WAIT: Duration = Duration::from_secs(20);
-/// TiDB writes a first binlog for a DROP COLUMN in this state.
+/// The schema state in which TiDB writes an extra, early binlog for a DROP COLUMN.
 const DELETE_ONLY: i32 = 1;
 
 fn earlier(ts: CommitTs, by: Duration) -> CommitTs {
@@ -48,7 +48,8 @@ pub struct AccidentWatcher {
 }
 
 impl AccidentWatcher {
-    /// Starts shortly before the watermark. The index tells what was usual until then.
+    /// Starts shortly before the watermark. The index provides the usual transaction sizes up to
+    /// there.
     pub fn new(store: Store, directory: IndexDirectory) -> Self {
         let start = earlier(store.watermark(), REREAD_WINDOW).max(store.safe_point());
         let mut changes = LargeChanges::default();
@@ -83,7 +84,8 @@ impl AccidentWatcher {
     /// order.
     ///
     /// # Errors
-    /// When the store cannot be read. The next call goes on after the records of this one.
+    /// When the store cannot be read. The next call skips the records that this call failed to
+    /// read.
     pub fn advance(&mut self, is_stopped: &dyn Fn() -> bool) -> Result<Vec<Accident>, Error> {
         let watermark = self.store.watermark();
         let oldest = earlier(watermark, REPORT_WINDOW);
@@ -139,6 +141,8 @@ impl AccidentWatcher {
         Ok(())
     }
 
+    /// Whether a transaction changes a followed table, or has enough rows to matter to the
+    /// detector.
     fn needs_decoding(&self, body: &PrewriteBody) -> bool {
         let value = body.prewrite_value.clone().and_then(|bytes| PrewriteValue::decode(bytes).ok());
         value.iter().flat_map(|value| &value.mutations).any(|rows| {
@@ -149,7 +153,8 @@ impl AccidentWatcher {
         })
     }
 
-    /// Returns false if the store does not have the job yet.
+    /// Passes a DDL to the detector if it deletes data. Returns false if the caller should retry,
+    /// because the store does not have the job yet.
     fn add_ddl(
         &mut self,
         record: &StoredRecord,
