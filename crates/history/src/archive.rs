@@ -21,7 +21,7 @@ pub struct Archive {
 }
 
 impl Archive {
-    /// Lists the archives under a prefix. The URL may also name the folder of a single one.
+    /// Lists the archives under a prefix. The URL may also name the folder of a single archive.
     ///
     /// # Errors
     /// When the bucket or a manifest cannot be read.
@@ -76,7 +76,8 @@ impl Archive {
         peers
     }
 
-    /// Opens the archive alone. Downloads go to temporary directories in `temp_dir`.
+    /// Opens the archive without its pump's store. Downloads go to temporary directories in
+    /// `temp_dir`.
     ///
     /// # Errors
     /// When the schema history cannot be read.

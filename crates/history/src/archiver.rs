@@ -14,20 +14,20 @@ use crate::schema::SchemaHistory;
 use crate::snapshot::NOT_ARCHIVED;
 use crate::{Error, History, cleanup};
 
-/// Limits how long one call deletes objects.
+/// The most objects that one cleanup deletes, to keep the call short.
 const MAX_DELETIONS: usize = 5000;
-/// Limits how long one call uploads files of the index.
+/// The most index files that one upload includes, to keep the call short.
 const MAX_INDEX_UPLOADS: usize = 20;
 
-/// What the archive should have next.
+/// The parameters of one [`Archiver::upload`].
 #[derive(Clone, Copy, Debug)]
 pub struct Upload {
     /// The segments that end at or below this commit_ts expire, unless the store still has their
     /// records.
     pub expires_through: CommitTs,
-    /// Where the segment ends at the latest. At most the watermark.
+    /// The upper limit for the end of the segment. It is capped at the watermark.
     pub through: CommitTs,
-    /// About how many bytes of records the segment has at most, before compression.
+    /// The approximate size limit of the segment, before compression.
     pub max_bytes: usize,
     /// Whether the pump goes offline at `through`.
     pub is_final: bool,
@@ -46,9 +46,9 @@ pub struct Archiver {
 }
 
 impl Archiver {
-    /// Locks the archive of a history, and reads what it has. From then on, the history can read
-    /// it. See [`Bucket::lock`] for `owner`. `started_at` is a timestamp from the start of the
-    /// pump.
+    /// Locks the archive of a history, and loads its catalog. From then on, the history can read
+    /// archived records. See [`Bucket::lock`] for `owner`. `started_at` is a timestamp from the
+    /// start of the pump.
     ///
     /// # Errors
     /// When the history has no archive, or the bucket cannot be read or written.
@@ -77,8 +77,9 @@ impl Archiver {
                 (manifest, Vec::new())
             }
         };
-        // A store remembers each manifest before it is uploaded. A captured store gets lost records
-        // again.
+        // A store saves each manifest's range before the upload. So an archive that is ahead proves
+        // that the store is an old copy. That makes a gap, unless the pump captures from TiKV and
+        // so fetches the missing records again.
         let known =
             history.last_archived_range().map_or_else(|| store.watermark(), |range| range.through);
         if manifest.number > 0 && manifest.range.through > known && store.captured_after().is_none()
@@ -102,7 +103,8 @@ impl Archiver {
     /// archive.
     ///
     /// # Errors
-    /// When the store or the bucket fails. The archive then is as before, or has the segment.
+    /// When the store or the bucket fails. The archive is then either unchanged, or has the whole
+    /// new segment.
     pub fn upload(&mut self, upload: Upload) -> Result<CommitTs, Error> {
         self.lock.check()?;
         let store = self.history.store().clone();
@@ -112,7 +114,7 @@ impl Archiver {
             after: old_end.max(safe_point),
             through: upload.through.min(store.watermark()),
         };
-        // Read the gaps before the records. If GC makes the store forget them in between, the
+        // Read the gaps before the records. If GC makes the store forget a gap in between, the
         // export fails.
         let mut gaps = store.gaps();
         range.through = if range.is_empty() {
@@ -120,8 +122,9 @@ impl Archiver {
         } else {
             self.upload_segment(range, upload.max_bytes)?
         };
-        // A store that was restored from a copy has gaps where the archive has none. Only a late
-        // commit makes a gap afterwards.
+        // Keep only the gaps in the new range. A store that was restored from a copy has older gaps
+        // whose records the archive does have. Only a late commit can add a gap to a range that is
+        // already archived.
         gaps.retain_mut(|gap| {
             if gap.reason == GapReason::OtherPump {
                 gap.range.after = gap.range.after.max(old_end);
@@ -135,7 +138,8 @@ impl Archiver {
                 records a gap");
             gaps.push(Gap::new(lost, NOT_ARCHIVED));
         }
-        // Read the time first. The list must be at least as new.
+        // Read the poll time before the list of peers, so that the list is at least as new as that
+        // time.
         let peers_polled_at = self.history.peers_polled_at();
         let peers = store.get_meta(KnownPumps::STORE_KEY)?;
         let peers = peers.as_deref().and_then(KnownPumps::from_bytes).unwrap_or_default();
@@ -173,8 +177,8 @@ impl Archiver {
         Ok(range.through)
     }
 
-    /// Deletes the objects that nobody needs any more. Also shows readers which objects somebody
-    /// else has removed or put back.
+    /// Deletes the objects that nobody needs any more. Also refreshes the catalog, so that readers
+    /// notice objects that somebody else has removed or restored.
     ///
     /// # Errors
     /// When the bucket fails. The archiver can still be used.
@@ -188,7 +192,8 @@ impl Archiver {
         Ok(())
     }
 
-    /// Only whole segments expire. So the archive begins at 0 for as long as it has everything.
+    /// Returns the start of the archive after the segments up to `limit` have expired. Only whole
+    /// segments expire, so a complete archive keeps starting at 0.
     fn start_after_expiry(&self, limit: CommitTs) -> CommitTs {
         let segments =
             self.objects.iter().map(|object| object.name).filter(|name| name.kind.is_segment());
@@ -204,7 +209,8 @@ impl Archiver {
         catalog
     }
 
-    /// Returns the end of the segment.
+    /// Exports and uploads the records of `range`. Returns the end of the segment, which is earlier
+    /// than `range.through` if `max_bytes` is reached.
     fn upload_segment(&mut self, range: Range, max_bytes: usize) -> Result<CommitTs, Error> {
         let dir = self.archive.cache.temporary_dir()?;
         let file = dir.path().join("upload");
@@ -218,8 +224,8 @@ impl Archiver {
         Ok(range.through)
     }
 
-    /// Uploads the schema history if it has changed. Also once a day, because a rule of the bucket
-    /// may delete old objects.
+    /// Uploads the schema history if it has changed. Uploads it at least once a day, because a
+    /// lifecycle rule of the bucket may delete old objects.
     fn upload_schema(&mut self, manifest: &mut Manifest) -> Result<(), Error> {
         let history = SchemaHistory::of(self.history.store(), self.schema.take())?;
         self.schema = Some(history.clone());
@@ -235,7 +241,7 @@ impl Archiver {
                 kind: Kind::Schema,
             };
             // An earlier attempt may have left other content under this name. No manifest refers to
-            // that.
+            // that object, so it can be replaced.
             if let Err(error) =
                 history.upload(self.history.store(), self.bucket(), &name.to_string())
             {
@@ -276,7 +282,7 @@ impl Archiver {
         };
         for range in new.filter(is_complete).take(MAX_INDEX_UPLOADS).collect::<Vec<_>>() {
             match self.upload_file(Name::of_range(Kind::Index, range), &index.path_of(range)) {
-                // The indexer has deleted it in the meantime.
+                // The indexer has deleted the file in the meantime.
                 Err(Error::File { .. } | Error::Bucket(binlog_bucket::Error::Local(_))) => {}
                 result => result?,
             }
@@ -287,8 +293,8 @@ impl Archiver {
     fn upload_file(&mut self, name: Name, path: &std::path::Path) -> Result<(), Error> {
         let size = path.metadata().map_err(Error::file(path))?.len();
         match self.bucket().upload(&name.to_string(), path) {
-            // An earlier attempt has written the same records. RocksDB's files also contain the
-            // time.
+            // `Exists` means that an earlier attempt has uploaded the same records. The bytes
+            // differ only because RocksDB's files contain their creation time.
             Ok(()) | Err(binlog_bucket::Error::Exists { .. }) => {}
             Err(error) => return Err(error.into()),
         }

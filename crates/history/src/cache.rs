@@ -1,4 +1,4 @@
-//! Downloads segments, and keeps the last ones on the disk.
+//! Downloads segments, and caches the most recently used ones on the disk.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -16,7 +16,7 @@ use crate::names::Name;
 
 const SEGMENT_FILE: &str = "segment";
 const MAX_BYTES: u64 = 512 << 20;
-/// Each segment is an open database, with its files.
+/// The most segments in the cache. Each is an open RocksDB database, which holds files open.
 const MAX_SEGMENTS: usize = 8;
 
 /// The objects of one archive on the local disk. The limits do not count the segments that scans

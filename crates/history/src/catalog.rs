@@ -30,10 +30,11 @@ pub(crate) struct Catalog {
 }
 
 impl Catalog {
-    /// `None`: the archive has no manifest yet.
+    /// Lists the archive, and reads its newest manifest. Returns `None` if there is no manifest
+    /// yet.
     ///
-    /// A listing takes many requests, in order of the names. Manifests come first, so it includes
-    /// their segments.
+    /// A listing is not atomic: it takes many requests, in order of the names. Manifests sort
+    /// first, so the listing includes the segments of every manifest that it finds.
     pub(crate) fn read(bucket: &Bucket) -> Result<Option<Self>, Error> {
         let objects = list(bucket)?;
         let manifests =
@@ -49,8 +50,8 @@ impl Catalog {
         let mut segments = Vec::new();
         let mut holes = Vec::new();
         let mut position = range.after;
-        // A crash between a segment and its manifest leaves segments that overlap. All have the
-        // right records.
+        // A crash between a segment and its manifest leaves segments that overlap. Their records
+        // agree, so any of them can be read.
         for object in objects.iter().filter(|object| object.name.kind.is_segment()) {
             let covered = object.name.range();
             if covered.through > position && covered.after < range.through {
@@ -60,7 +61,8 @@ impl Catalog {
             }
         }
         holes.push(Range { after: position, through: range.through });
-        // The original's drainers stop only at gaps with a reason of this kind.
+        // A hole needs a gap of its own, unless a gap with the reason `Other` covers it. The
+        // original's drainers stop only at that reason.
         let explains = |gap: &Gap, hole: Range| {
             matches!(gap.reason, GapReason::Other(_)) && gap.range.covers(hole)
         };

@@ -8,8 +8,8 @@ use crate::catalog::Catalog;
 use crate::names::{Kind, Name};
 
 const DAY_MILLIS: u64 = 86_400_000;
-/// A reader may have listed a manifest shortly before the next one came. So a manifest stays for
-/// this long after that.
+/// How long a replaced manifest is kept. A reader may have listed it just before its successor was
+/// uploaded.
 const GRACE_PERIOD: Duration = Duration::from_secs(3600);
 
 /// The number of the day, in UTC.

@@ -57,7 +57,8 @@ impl Error {
         matches!(self, Error::Damaged { .. } | Error::Bucket(NotFound { .. } | Unreadable { .. }))
     }
 
-    /// For `map_err`: wraps the error of a file, or unwraps that of a bucket.
+    /// Returns a closure for `map_err` that makes an [`Error::File`]. If the I/O error wraps an
+    /// error of the bucket, the closure returns that one.
     pub(crate) fn file(path: &Path) -> impl Fn(io::Error) -> Self {
         move |error| match error.downcast() {
             Ok(error) => Error::Bucket(error),

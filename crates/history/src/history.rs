@@ -36,13 +36,14 @@ pub struct History {
 #[derive(Debug)]
 pub(crate) struct SharedArchive {
     pub(crate) cache: Cache,
-    /// `None`: the bucket has not answered yet.
+    /// The latest catalog, or `None` if the bucket has not answered yet.
     pub(crate) catalog: Mutex<Option<Arc<Catalog>>>,
-    /// The range that the store remembered at the start, for times when the bucket does not answer.
+    /// The archive's range as the store had saved it at startup. It is the fallback while there is
+    /// no catalog.
     pub(crate) remembered: Option<Range>,
 }
 
-/// Which tables the records of a store have.
+/// The tables that a store's records cover.
 ///
 /// # Errors
 /// When the store cannot be read.
@@ -87,7 +88,7 @@ impl History {
         &self.store
     }
 
-    /// Which tables the records have.
+    /// The tables that the history's records cover.
     ///
     /// # Errors
     /// When the store cannot be read.
@@ -119,15 +120,15 @@ impl History {
         Some(self.catalog()?.manifest.range)
     }
 
-    /// The range that the store remembers for its archive. `None`: it has never written to this
-    /// one.
+    /// The range that the store remembers for its archive. `None`: the store has never written to
+    /// this archive.
     pub fn last_archived_range(&self) -> Option<Range> {
         self.remembered_ranges().remove(&self.archive_url()?)
     }
 
-    /// The position from which archives need the schema history. Each upload takes the whole
-    /// history from the store. So this includes archives that are turned off, because they may be
-    /// turned on again.
+    /// The position from which archives need the schema history. Each upload copies the whole
+    /// schema history from the store, so the store must keep it. Archives that are turned off count
+    /// too, because they may be turned on again.
     pub fn schema_needed_after(&self) -> CommitTs {
         let url = self.archive_url();
         let limit = self.store.safe_point().ts().minus_millis(MAX_ARCHIVE_PAUSE.as_millis() as u64);
@@ -153,14 +154,14 @@ impl History {
         self.write_meta(ARCHIVED_RANGES_KEY, &ranges)
     }
 
-    /// When the pump last renewed its list of the other pumps. A pump with an earlier time in that
-    /// list was gone by then.
+    /// When the pump last renewed its list of the other pumps. A peer that was last seen before
+    /// this time had left the cluster by then.
     pub fn peers_polled_at(&self) -> CommitTs {
         let archived = self.catalog().map(|catalog| catalog.manifest.peers_polled_at);
         archived.unwrap_or_default().max(self.read_meta(PEERS_POLLED_KEY))
     }
 
-    /// Call this after the list is stored.
+    /// Saves the time of the last poll. Call this after the list of peers is stored.
     ///
     /// # Errors
     /// As [`Store::put_meta`].

@@ -10,10 +10,12 @@
 //!   starts a [`HistoryScan`].
 //! - [`Archive`] opens the archive of a pump that is gone.
 //!
-//! `names.rs` describes the objects.
+//! `names.rs` describes the objects. After each upload, the archiver publishes a catalog
+//! (`catalog.rs`): the newest manifest and the list of objects. A scan finds its segments in the
+//! catalog, and downloads them through `cache.rs`. `cleanup.rs` picks the objects to delete.
 //!
 //! **Invariant:** the newest manifest says what the archive has. It is uploaded after everything
-//! that it refers to, and before anything that it gives up is deleted.
+//! that it refers to, and before any object that it drops is deleted.
 //!
 //! **Invariant:** each commit_ts in the manifest's range is in a segment, or in a gap.
 

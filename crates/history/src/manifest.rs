@@ -37,7 +37,7 @@ pub(crate) struct Manifest {
     pub(crate) gaps: Vec<Gap>,
     /// The other pumps, and when each was last seen.
     pub(crate) peers: BTreeMap<NodeId, Ts>,
-    /// When the pump last renewed these times.
+    /// When the pump last refreshed `peers`.
     pub(crate) peers_polled_at: CommitTs,
     pub(crate) schema: SchemaFile,
 }
@@ -48,7 +48,7 @@ pub(crate) struct SchemaFile {
     pub(crate) name: String,
     /// The history is complete up to this version.
     pub(crate) version: SchemaVersion,
-    /// Of the content before compression.
+    /// The SHA-256 of the uncompressed content.
     pub(crate) sha256: String,
 }
 

@@ -19,7 +19,7 @@ pub(crate) fn folder(store: StoreUuid) -> String {
     format!("{FOLDER_PREFIX}{store}")
 }
 
-/// The store whose archive a folder is.
+/// Parses the name of an archive's folder, and returns the UUID of its store.
 pub(crate) fn parse_folder(name: &str) -> Option<StoreUuid> {
     let digits = name.strip_prefix(FOLDER_PREFIX).filter(|digits| digits.len() == 32)?;
     Some(StoreUuid(u128::from_str_radix(digits, 16).ok()?.to_be_bytes()))

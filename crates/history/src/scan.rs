@@ -234,8 +234,9 @@ impl RecordSource for Segments {
 }
 
 impl Snapshot {
-    /// Reads the records of `range` that `selection` needs, up to the watermark. `None`: all. With
-    /// `deletes_damaged`, deletes damaged files of the store's index.
+    /// Reads the records of `range` that `selection` needs, up to the watermark. Without a
+    /// selection, reads all records. With `deletes_damaged`, deletes damaged files of the store's
+    /// index.
     pub fn scan(
         self,
         range: Range,

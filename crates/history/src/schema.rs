@@ -30,7 +30,8 @@ pub(crate) struct SchemaHistory {
 }
 
 impl SchemaHistory {
-    /// Reads the entries only if they are not those of `earlier`. A stored entry never changes.
+    /// Takes a snapshot of the store's schema history. Reuses the checksum of `earlier` if the ids
+    /// are the same, because a stored entry never changes.
     pub(crate) fn of(store: &Store, earlier: Option<Self>) -> Result<Self, Error> {
         // Read the version first, so that the entries include everything up to it.
         let version = store.schema_version();

@@ -127,9 +127,10 @@ impl Snapshot {
 }
 
 impl History {
-    /// What the history has now.
+    /// Takes a snapshot of the history.
     pub fn snapshot(&self) -> Snapshot {
-        // Read the safe point first. GC moves it after the catalog has the records.
+        // Read the safe point before the catalog. GC advances the safe point after the catalog has
+        // the records, so this order shows no false gap.
         let stored_after = self.store.safe_point();
         Snapshot { history: self.clone(), stored_after, catalog: self.catalog() }
     }
