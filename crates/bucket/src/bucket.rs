@@ -71,7 +71,7 @@ impl Bucket {
         Bucket { url: self.url.join(name), ..self.clone() }
     }
 
-    /// Lists all objects but locks, in order of their names. Includes those in folders.
+    /// Lists all objects recursively, in order of their names. Leaves out locks.
     ///
     /// # Errors
     /// When the request fails.
@@ -166,7 +166,8 @@ impl Bucket {
         request::run(async move { object.delete().await })
     }
 
-    /// Makes this program the only writer of the prefix. This also proves that it may write.
+    /// Makes this program the only writer of the prefix. Taking the lock also checks the write
+    /// permission.
     ///
     /// `owner` must name something that only one running program can have, such as a locked
     /// directory on a host. After a crash, the same owner gets the lock at once, and another one

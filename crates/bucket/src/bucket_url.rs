@@ -35,7 +35,7 @@ pub fn is_url(text: &str) -> bool {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BucketUrl {
     pub(crate) bucket: String,
-    /// Without a slash at either end. May be empty.
+    /// The path in the bucket, without a slash at either end. May be empty.
     pub(crate) path: String,
     options: BTreeMap<&'static str, String>,
 }
@@ -78,7 +78,7 @@ impl BucketUrl {
         if ["access-key", "secret-access-key", "session-token"].contains(&name.as_str()) {
             return Err(self.invalid(NO_SECRETS));
         }
-        // Do not repeat the name: it may be a part of a secret.
+        // The error omits the name, because it may be a part of a secret.
         let Some(name) = OPTIONS.into_iter().find(|known| *known == name) else {
             return Err(self
                 .invalid(format!("it has an unknown option. Known are: {}", OPTIONS.join(", "))));

@@ -76,7 +76,7 @@ impl Cipher {
         sealed.expect("a piece is far below the size limit of GCM");
     }
 
-    /// Returns `false` if the piece is damaged, or the key is wrong.
+    /// Decrypts a piece in place. Returns `false` if the piece is damaged, or the key is wrong.
     pub(crate) fn decrypt(&self, number: u64, is_last: bool, piece: &mut Vec<u8>) -> bool {
         let is_intact = self.0.open_in_place(nonce(number, is_last), Aad::empty(), piece).is_ok();
         piece.truncate(if is_intact { piece.len() - TAG_LEN } else { 0 });

@@ -13,7 +13,7 @@ use crate::{BucketUrl, Error, credentials, environment};
 const REQUEST_TIMEOUT: &str = "60s";
 
 pub(crate) fn connect(url: &BucketUrl) -> Result<Arc<dyn ObjectStore>, Error> {
-    // This fails if the program has already chosen a provider.
+    // Installing fails if the program has already chosen a crypto provider, which is fine.
     let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
     let backoff = BackoffConfig {
         init_backoff: Duration::from_millis(50),
@@ -25,7 +25,7 @@ pub(crate) fn connect(url: &BucketUrl) -> Result<Arc<dyn ObjectStore>, Error> {
         .with_bucket_name(&url.bucket)
         .with_retry(RetryConfig { backoff, max_retries: 6, retry_timeout: Duration::from_secs(5) })
         .with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), REQUEST_TIMEOUT)
-        // Only an endpoint that the user has named can have this scheme.
+        // The default endpoints use HTTPS, so this affects only one that the user has named.
         .with_allow_http(true)
         .with_disable_bulk_delete(true);
     builder = credentials::add_profile(builder, url)?;

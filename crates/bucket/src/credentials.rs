@@ -12,8 +12,8 @@ use object_store::aws::{AmazonS3Builder, AwsCredential};
 use crate::environment::fits_header;
 use crate::{BucketUrl, Error};
 
-/// Gives the builder the keys of a profile. Credentials in the environment come first, unless the
-/// URL names a profile or a file.
+/// Gives the builder the keys of a profile. Credentials in the environment take precedence, unless
+/// the URL names a profile or a file.
 pub(crate) fn add_profile(
     builder: AmazonS3Builder,
     url: &BucketUrl,

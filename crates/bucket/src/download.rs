@@ -1,4 +1,5 @@
-//! Reads the stored bytes of an object, in ranges that grow while the reader continues in order.
+//! Reads the stored bytes of an object, with range requests that grow while the reads are
+//! sequential.
 
 use bytes::Bytes;
 
@@ -9,16 +10,16 @@ use crate::request::{self, Request};
 const MIN_RANGE_BYTES: u64 = 256 << 10;
 const MAX_RANGE_BYTES: u64 = 8 << 20;
 
-/// Has at most two ranges in memory: the current one and the next.
+/// A download with read-ahead. It has at most two ranges in memory: the current one and the next.
 #[derive(Debug)]
 pub(crate) struct Download {
     pub(crate) object: ObjectHandle,
     pub(crate) size: u64,
-    /// Shows whether somebody has replaced the object.
+    /// The ETag of the first response. A different one later means that the object was replaced.
     e_tag: Option<String>,
     offset: u64,
     bytes: Bytes,
-    /// The range that follows `bytes`.
+    /// The request for the range that follows `bytes`.
     prefetch: Option<Request<Bytes>>,
 }
 
@@ -27,7 +28,7 @@ impl Download {
         let requested = object.clone();
         let (bytes, meta) = request::run(async move {
             match requested.get(Some(0..MIN_RANGE_BYTES)).await {
-                // An empty object has no ranges.
+                // S3 refuses a range request for an empty object.
                 Err(Error::Refused { .. }) if requested.size().await? == Some(0) => {
                     requested.get(None).await
                 }

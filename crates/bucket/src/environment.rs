@@ -7,8 +7,8 @@ use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key};
 
 use crate::bucket_url::{ENDPOINT_FORM, REGION_FORM, is_host_name, is_http_url};
 
-/// Makes a builder with the settings in `variables`. Blanks around a value do not count, and an
-/// empty one is not set.
+/// Makes a builder with the settings in `variables`. Values are trimmed, and empty ones are
+/// ignored.
 pub(crate) fn builder(
     variables: impl Iterator<Item = (OsString, OsString)>,
 ) -> Result<AmazonS3Builder, String> {

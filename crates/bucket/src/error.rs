@@ -38,7 +38,7 @@ pub enum Error {
         /// The answer of the store.
         reason: String,
     },
-    /// The store does not accept the request. Repeating it does not help.
+    /// The store does not accept the request. A retry does not help.
     #[error(
         "cannot {action} {url}: {reason}. Check the bucket's name, and the options endpoint and \
          region"
@@ -91,8 +91,7 @@ impl Error {
     /// Converts an error of a request.
     ///
     /// `object_store` shows the status only in its texts. The rest of the store's answer must not
-    /// be passed on: S3 repeats a request with a wrong signature, and that includes the session
-    /// token.
+    /// be passed on: if the signature is wrong, S3 echoes the request, including the session token.
     pub(crate) fn of_request(
         action: &'static str,
         url: String,
@@ -134,12 +133,12 @@ impl Error {
     }
 }
 
-/// Without other credentials, the client asks the metadata service of a cloud machine. It begins
-/// with this path.
+/// Without other credentials, the client asks the metadata service of a cloud machine. Its first
+/// request goes to this path.
 const METADATA_TOKEN_PATH: &str = "/latest/api/token";
 
-/// Errors that S3 reports as mistakes of the client, although a new attempt helps. KMS and STS
-/// throttle with the status 400.
+/// Errors that S3 reports as mistakes of the client, although a retry helps. KMS and STS throttle
+/// with the status 400.
 const TRANSIENT_CODES: [&str; 6] = [
     "RequestTimeout",
     "IncompleteBody",

@@ -2,13 +2,17 @@
 //!
 //! This crate is internal: its items may change in any release.
 //!
+//! `client.rs` builds the S3 client from the URL, the environment and the credentials. The reader,
+//! the writer and the lock send their requests through `object.rs`, and `request.rs` runs those on
+//! a runtime of this crate. If the URL names a key file, `cipher.rs` encrypts the content.
+//!
 //! - [`BucketUrl`] names a prefix, and says how to reach it.
 //! - [`Bucket`] lists, reads and creates the objects under a prefix. An object never changes.
 //! - [`ObjectReader`] and [`ObjectWriter`] stream an object of any size.
 //! - [`WriterLock`] keeps a second writer away from a prefix.
 //! - [`Location`] is a file or a directory that may be local or in a bucket.
 //!
-//! All calls block, like those of `std::fs`. Each call repeats failed requests for a few seconds.
+//! All calls block, like those of `std::fs`. Each call retries failed requests for a few seconds.
 //! After that, the caller decides: see [`Error::is_transient`].
 
 mod bucket;

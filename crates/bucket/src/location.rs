@@ -112,7 +112,8 @@ impl Location {
         for entry in fs::read_dir(&self.path)? {
             let entry = entry?;
             let name = entry.file_name().to_string_lossy().into_owned();
-            // A broken link, or a file that has just been deleted, fails when it is opened.
+            // A broken link, or a file that has just been deleted, is listed with size 0. The error
+            // comes when it is opened.
             match fs::metadata(entry.path()) {
                 Ok(metadata) if metadata.is_dir() => listing.directories.push(name),
                 metadata => {
@@ -136,7 +137,7 @@ impl Location {
         })
     }
 
-    /// Begins this file. It never replaces another one.
+    /// Creates this file for writing. Never replaces an existing file.
     ///
     /// # Errors
     /// When a local file exists, or cannot be created. A bucket reports errors later.

@@ -39,7 +39,7 @@ struct Holder {
     /// The prefix, for messages.
     url: String,
     owner: String,
-    /// Tells this holder from earlier ones with the same owner.
+    /// A random id that distinguishes this holder from earlier ones with the same owner.
     token: String,
     state: Mutex<State>,
 }
@@ -111,7 +111,7 @@ impl Holder {
         for _ in 0..2 * TAKEOVER_AFTER.as_millis() / POLL_INTERVAL.as_millis() {
             let previous = match self.read().await? {
                 None => None,
-                // Only the answer to our write was lost.
+                // Our earlier write succeeded, but its response was lost.
                 Some(entry) if entry.token == self.token => return Ok(entry.version),
                 Some(entry) if entry.owner == self.owner => Some(entry.version),
                 Some(Entry { owner, version, .. }) => {
@@ -140,7 +140,8 @@ impl Holder {
         Err(self.unavailable("the lock keeps changing"))
     }
 
-    /// Tries two writes that must fail. Google Cloud Storage, for one, ignores their conditions.
+    /// Checks that the store enforces conditional writes, with two writes that must fail. Google
+    /// Cloud Storage, for example, ignores the conditions.
     async fn check_conditional_writes(&self) -> Result<(), Error> {
         let wrong = UpdateVersion { e_tag: Some(format!("\"{:032x}\"", 0)), version: None };
         if self.put(None).await?.is_none() && self.put(Some(wrong)).await?.is_none() {
@@ -210,7 +211,8 @@ impl Holder {
         }))
     }
 
-    /// Writes the object if it still has the version `previous`. `None`: it has another.
+    /// Writes the lock object if it still has the version `previous` (compare-and-swap). Returns
+    /// the new version, or `None` on a conflict.
     async fn write(&self, previous: Option<UpdateVersion>) -> Result<Option<UpdateVersion>, Error> {
         let written = self.put(previous.clone()).await?;
         if written.is_some() {
@@ -220,8 +222,8 @@ impl Holder {
         if self.read().await?.is_none_or(|entry| entry.version.e_tag != previous.e_tag) {
             return Ok(None);
         }
-        // The condition was true. Many gateways of Ceph want the ETag without its quotes:
-        // https://github.com/slatedb/slatedb/issues/1818
+        // The write was refused although the ETag matches. Retry without the ETag's quotes, as many
+        // Ceph gateways require: https://github.com/slatedb/slatedb/issues/1818
         let e_tag = previous.e_tag.map(|tag| tag.trim_matches('"').to_owned());
         self.put(Some(UpdateVersion { e_tag, ..previous })).await
     }

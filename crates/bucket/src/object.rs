@@ -16,7 +16,7 @@ use crate::Error;
 pub(crate) struct ObjectHandle {
     pub(crate) store: Arc<dyn ObjectStore>,
     pub(crate) path: Path,
-    /// For messages.
+    /// The object's URL, for messages.
     pub(crate) url: String,
 }
 
@@ -36,7 +36,8 @@ impl ObjectHandle {
         move |error| Error::of_request(action, url.clone(), &error)
     }
 
-    /// Reads the stored bytes of `range`, or all. The range may reach beyond the end.
+    /// Reads the stored bytes of `range`, or the whole object if `range` is `None`. The range may
+    /// reach beyond the end.
     pub(crate) async fn get(
         &self,
         range: Option<Range<u64>>,

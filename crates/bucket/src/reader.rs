@@ -8,7 +8,7 @@ use crate::download::Download;
 use crate::object::ObjectHandle;
 
 /// Reads the content of an object. It reads ahead, and needs at most 16 MiB. After an error, the
-/// same read can be repeated.
+/// same read can be retried.
 #[derive(Debug)]
 pub struct ObjectReader {
     download: Download,

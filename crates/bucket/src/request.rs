@@ -40,7 +40,8 @@ impl<T: Send + 'static> Request<T> {
 
     pub(crate) fn wait(self) -> Result<T, Error> {
         self.task.as_ref().map_err(Error::clone)?;
-        // `object_store` panics if it cannot put a setting into a request.
+        // `object_store` panics if it cannot put a setting into a request. The task then ends
+        // without a result.
         let failed = || {
             Error::Local(
                 "the S3 client cannot make a request. Check the URL and the AWS_… variables"

@@ -25,11 +25,12 @@ pub struct ObjectWriter {
     object: ObjectHandle,
     key: Option<Arc<FileKey>>,
     encryption: Option<Encryption>,
-    /// Of the content, to recognize an object that an earlier attempt has written.
+    /// The SHA-256 of the content so far, to recognize an object that an earlier attempt has
+    /// written.
     digest: Context,
-    /// The stored bytes that are in no part yet.
+    /// The bytes that wait for their upload, already encrypted if there is a key.
     buffer: Vec<u8>,
-    /// `None` while the object fits into one request.
+    /// The multipart upload. It is `None` while the object fits into one request.
     upload: Option<Box<dyn MultipartUpload>>,
     parts_in_flight: VecDeque<Request<()>>,
     part_count: usize,
@@ -85,21 +86,21 @@ impl ObjectWriter {
             Ok(true) => Ok(()),
             Ok(false) if self.has_same_content()? => Ok(()),
             Ok(false) => Err(Error::Exists { url: self.object.url.clone() }),
-            // Perhaps only the answer was lost.
+            // The write may have succeeded, with only its response lost.
             Err(error) if error.is_transient() && self.has_same_content() == Ok(true) => Ok(()),
             Err(error) => Err(error),
         }
     }
 
-    /// Returns `false` if the object exists.
+    /// Uploads the object in one request. Returns `false` if it already exists.
     fn put_whole(&mut self) -> Result<bool, Error> {
         let object = self.object.clone();
         let bytes = Bytes::from(mem::take(&mut self.buffer));
         request::run(async move { Ok(object.put(bytes, PutMode::Create).await?.is_some()) })
     }
 
-    /// Returns `false` if the object exists. `object_store` cannot make this one step, so writers
-    /// need a lock.
+    /// Completes the multipart upload. Returns `false` if the object exists. `object_store` cannot
+    /// make the check and the write atomic, so writers need a lock.
     fn complete_parts(&mut self) -> Result<bool, Error> {
         if !self.buffer.is_empty() {
             self.send_part(Vec::new())?;
@@ -128,7 +129,7 @@ impl ObjectWriter {
         Ok(digest.finish().as_ref() == self.digest.clone().finish().as_ref())
     }
 
-    /// Sends the buffer, and begins the next one with `rest`.
+    /// Uploads the buffer as the next part. `rest` becomes the new buffer.
     fn send_part(&mut self, rest: Vec<u8>) -> Result<(), Error> {
         self.wait_for_parts(MAX_PARTS_IN_FLIGHT - 1)?;
         let upload = match &mut self.upload {
@@ -147,6 +148,7 @@ impl ObjectWriter {
         Ok(())
     }
 
+    /// Waits until at most `remaining` parts are in flight.
     fn wait_for_parts(&mut self, remaining: usize) -> Result<(), Error> {
         let count = self.parts_in_flight.len().saturating_sub(remaining);
         self.parts_in_flight.drain(..count).try_for_each(Request::wait)
