@@ -8,7 +8,7 @@ use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 pub struct HostPort {
     /// A name or an IP address, without brackets.
     pub host: String,
-    /// 0: any free port.
+    /// The port. 0 means any free port.
     pub port: u16,
 }
 
@@ -86,7 +86,7 @@ pub fn normalize_pd_urls(
 /// Returns the IP address that this machine uses for its default route. Without a default route,
 /// returns its first address that is not a loopback address.
 pub fn default_ip_address() -> String {
-    // Connecting a datagram socket sends nothing.
+    // Connecting a UDP socket sends nothing, but makes the kernel choose a source address.
     let default_route_address = || -> std::io::Result<IpAddr> {
         let socket = UdpSocket::bind("0.0.0.0:0")?;
         socket.connect("192.0.2.1:9")?;

@@ -1,7 +1,7 @@
-//! Parses a command line with clap. An adapter first gives Go's flags the form that clap knows.
+//! Parses a command line with clap. Go-style flags are first rewritten to clap's syntax.
 //!
 //! Go accepts `-name value` and `-name=value`, with one dash or two, and stops at the first word
-//! that is no flag: <https://pkg.go.dev/flag#hdr-Command_line_flag_syntax>.
+//! that is not a flag: <https://pkg.go.dev/flag#hdr-Command_line_flag_syntax>.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -24,7 +24,7 @@ pub(crate) struct Arguments {
 }
 
 impl Flag {
-    /// The flag as clap knows it.
+    /// Converts the flag to an argument of clap.
     pub fn to_arg(&self) -> Arg {
         let arg = Arg::new(self.name).long(self.name).action(ArgAction::Append);
         let arg = match self.implied_value {
@@ -109,7 +109,7 @@ impl Arguments {
     }
 }
 
-/// Words an error of clap with one dash.
+/// Turns an error of clap into our own message, which spells flags with one dash.
 fn explain(program: &str, error: &clap::Error) -> String {
     let text = |kind| error.get(kind).map(ToString::to_string);
     // Clap adds the name of the value, as in `--gc <gc>` and `--V[=<V>]`.

@@ -84,7 +84,7 @@ macro_rules! settings {
     )*};
 }
 
-/// A struct of [`settings!`].
+/// A struct that [`settings!`] has declared.
 pub trait Section {
     /// Adds the flags of all fields.
     fn declare(place: &Place, flags: &mut Vec<Flag>);
@@ -96,7 +96,7 @@ pub trait Section {
 /// Where a section is in the file.
 #[derive(Debug, Default)]
 pub struct Place {
-    /// The start of its keys, such as `syncer.to.`.
+    /// The prefix of the section's keys, such as `syncer.to.`.
     prefix: String,
     flags_have_prefix: bool,
 }
@@ -150,13 +150,14 @@ pub const fn in_file(value_name: &'static str) -> Setting {
     new(Flag::in_file("", value_name, ""))
 }
 
-/// A flag that several programs share. A group lists it, and the field takes its default.
+/// A field for a flag that several programs share. The flag must be in a group's `flags`. The field
+/// only takes its default from it.
 pub const fn shared(flag: Flag) -> Setting {
     Setting { is_shared: true, ..new(flag) }
 }
 
-/// A table whose keys a group lists, because its type is not a [`Section`]. Also a field that is no
-/// setting.
+/// A field that declares no flags itself. Use it for a table that is not a [`Section`], and list
+/// its keys in a group's `flags`. Also use it for a field that is not a setting.
 pub const fn listed() -> Table {
     Table(None)
 }
@@ -218,7 +219,8 @@ impl Setting {
         Setting { is_in_file: false, ..self }
     }
 
-    /// For [`settings!`]. Runs once in a process, so the names may live for ever.
+    /// Adds this setting's flag, for [`settings!`]. It leaks the key to get a `&'static str`, which
+    /// is harmless because it runs once per process.
     #[doc(hidden)]
     pub fn declare(
         self,

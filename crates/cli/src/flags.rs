@@ -23,7 +23,8 @@ pub enum FlagKind {
 }
 
 impl FlagKind {
-    /// Parses the text of a flag or of a variable. `None`: this kind has no value there.
+    /// Parses the text of a flag or an environment variable. Returns `None` for ignored and
+    /// file-only settings.
     pub(crate) fn parse(self, text: &str) -> Result<Option<Value>, &'static str> {
         Ok(Some(match self {
             FlagKind::IgnoredValue | FlagKind::IgnoredBool | FlagKind::FileOnly => return Ok(None),
@@ -157,7 +158,8 @@ impl Flag {
         Flag { implied_value, ..self }
     }
 
-    /// The help, with the default if that says something.
+    /// The help, followed by the default. Omits the default of a switch, and one that is empty or
+    /// 0.
     pub fn help_with_default(&self) -> String {
         if self.is_switch() || matches!(self.default, "" | "0") {
             return self.help.to_owned();
@@ -178,8 +180,8 @@ pub struct Group {
     pub title: &'static str,
     /// What the settings have in common, shown below the title. May be empty.
     pub note: &'static str,
-    /// Its settings besides those that [`settings!`](crate::settings) declares: shared ones, and
-    /// those without a field.
+    /// The group's settings that [`settings!`](crate::settings) does not declare: shared flags, and
+    /// flags without a field.
     pub flags: &'static [Flag],
     /// Whether the help lists only the names of the flags.
     pub names_only: bool,
@@ -212,7 +214,7 @@ impl Group {
     }
 }
 
-/// Reads a setting that is one of some words, in any case: `db-type = "MySQL"`.
+/// Deserializes a string in lower case, for case-insensitive settings such as `db-type = "MySQL"`.
 ///
 /// # Errors
 /// If the value is not a text.

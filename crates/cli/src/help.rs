@@ -1,6 +1,7 @@
 //! The text of `-help`, for a terminal of 80 columns.
 //!
-//! Clap cannot write it: it has no flags with one dash, and no text under the title of a group.
+//! Clap cannot generate this help. It supports neither long flags with one dash, nor a note under
+//! the title of a group.
 
 use crate::{Flag, Group, Program};
 
@@ -14,6 +15,7 @@ impl Program {
     pub fn help(&self) -> String {
         let mut out = introduction(self);
         for (group, flags) in self.accepted_groups() {
+            // Leave out a group if all its flags belong to other commands.
             let has_flags = self.flags_in(group).any(|flag| !flag.name.is_empty());
             if !has_flags || flags.iter().any(|flag| !flag.name.is_empty()) {
                 push_group(&mut out, group, flags);

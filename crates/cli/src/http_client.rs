@@ -9,7 +9,7 @@ use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-/// A longer answer is an error. The metrics of TiDB are the longest answer.
+/// The size limit for a response body. The largest one that we expect is TiDB's metrics page.
 const MAX_BODY_BYTES: usize = 16 << 20;
 
 /// Why a request got no complete answer. The text includes all causes.
@@ -30,7 +30,8 @@ impl From<hyper::Error> for HttpError {
     }
 }
 
-/// Sends `request`, reads the whole answer, and closes the connection. The caller limits the time.
+/// Sends `request`, reads the whole answer, and closes the connection. The caller must set a
+/// timeout.
 ///
 /// # Errors
 /// If the connection breaks, or if the answer is not HTTP or too long. The caller checks the status

@@ -1,5 +1,5 @@
-//! Serves the port of a drainer or an arbiter, with little memory and few open files whatever the
-//! clients do.
+//! Serves the HTTP port of a drainer or an arbiter. Memory and open files stay bounded, whatever
+//! the clients do.
 //!
 //! All requests to these ports are small and short. So if there are too many connections, the
 //! oldest one is closed: clients that are slow or silent cannot keep a new one out.
@@ -59,7 +59,7 @@ pub async fn serve_http(
         let serving = serve_connection(stream, handshake.clone(), router.clone(), stop.clone());
         oldest_first.push_back(tasks.spawn(serving));
     }
-    // The port may be needed again before the last connection has ended.
+    // Release the port before waiting for the open connections, so that it can be bound again.
     drop(listener);
     while tasks.join_next().await.is_some() {}
 }

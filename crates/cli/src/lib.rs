@@ -8,6 +8,11 @@
 //! `docs/configuration.md`. [`Program::load`] reads the settings into the program's own `Config`.
 //! The command line overrides the environment, the environment overrides the file, and the file
 //! overrides the defaults.
+//!
+//! The macro in [`declare`] turns each field into a [`Flag`]. `arguments.rs` parses the command
+//! line by these flags, `load.rs` merges all sources, and `refusals.rs` rejects harmful values.
+//! `help.rs` and `reference.rs` print the flags. For a server, [`serve_http`] accepts connections
+//! through [`tls`], and [`HttpGuard`] decides who may call an endpoint.
 
 mod address;
 mod arguments;

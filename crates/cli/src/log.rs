@@ -45,7 +45,7 @@ pub fn init_logging(level: &str, file: &str, output: LogTo) -> anyhow::Result<()
     let targets = Targets::new()
         .with_default(library_level)
         .with_targets(["binlog", "fatal"].map(|target| (target, level)))
-        // It logs each repeated request. The caller reports a failure once.
+        // `object_store` logs each retry, but our code already reports the failure once.
         .with_target("object_store", level.min(LevelFilter::WARN))
         .with_target(ALWAYS_LOGGED, LevelFilter::INFO);
     install(targets, file, output, LineFormat::Unified)

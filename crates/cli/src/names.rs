@@ -1,7 +1,7 @@
 //! Names of databases and tables as people type them: plain, or in backticks as in SQL.
 
-/// Splits a text at the separators that are not in backticks. A text with an odd number of
-/// backticks has no quotes.
+/// Splits a text at the separators that are not in backticks. If the number of backticks is odd,
+/// they count as ordinary characters.
 pub(crate) fn split_outside_backticks(text: &str, separator: char) -> Vec<&str> {
     let has_quotes = text.matches('`').count().is_multiple_of(2);
     let mut is_quoted = false;

@@ -19,8 +19,8 @@ pub struct Program {
     /// The prefix of environment variables, such as `PUMP_`. Empty: the program does not read the
     /// environment.
     pub env_prefix: &'static str,
-    /// The settings that [`settings!`](crate::settings) has declared. The program has those of its
-    /// `groups`.
+    /// The settings that [`settings!`](crate::settings) has declared. The program uses only those
+    /// whose group is in `groups`.
     pub settings: fn() -> &'static [Flag],
     /// The groups of settings, in the order of the help.
     pub groups: &'static [Group],
@@ -64,8 +64,8 @@ impl Program {
         (self.settings)().iter().filter(move |flag| flag.group == title).chain(group.flags)
     }
 
-    /// Its groups, and the one that every program has, each with the settings that this program
-    /// accepts.
+    /// The program's groups, followed by the group "General". Each comes with the settings that
+    /// this program accepts.
     pub fn accepted_groups(&self) -> impl Iterator<Item = (&'static Group, Vec<&'static Flag>)> {
         let accepted = |group| {
             self.flags_in(group).filter(|flag| self.refusal_reason(flag).is_none()).collect()

@@ -1,4 +1,4 @@
-//! Shows how far long work has come: with a bar on a terminal, or else with a line in the log.
+//! Shows the progress of a long task: with a bar on a terminal, or else with lines in the log.
 
 use std::time::Duration;
 
@@ -7,8 +7,8 @@ use tokio::time::Instant;
 
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Estimates when work ends that has done `done` of `total` in `elapsed`. The text is empty while
-/// it is too early to say.
+/// Estimates the time left, given that `done` of `total` units took `elapsed`. Returns an empty
+/// text while it is too early to say.
 ///
 /// ```
 /// # use std::time::Duration;
@@ -26,7 +26,7 @@ pub fn time_left(elapsed: Duration, done: u64, total: u64) -> String {
 /// The progress of one piece of work. Its bar vanishes when this is dropped.
 #[derive(Debug)]
 pub struct Progress {
-    /// `None`: stderr is not a terminal.
+    /// The bar, or `None` if stderr is not a terminal.
     bar: Option<ProgressBar>,
     start: u64,
     total: u64,

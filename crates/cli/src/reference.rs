@@ -25,6 +25,7 @@ pub fn markdown_reference(commands: &[(&str, &Program)]) -> String {
             Vec::from_iter(program.flags_in(group).map(|flag| (flag, scope(flag, commands))));
         let flag_count =
             |scope: &&String| flags.iter().filter(|(_, other)| other == *scope).count();
+        // State the most common scope once above the table. Rows mention only a different one.
         let group_scope = flags
             .iter()
             .map(|(_, scope)| scope)

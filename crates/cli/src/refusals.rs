@@ -4,15 +4,15 @@ use toml::{Table, Value};
 
 use crate::{Flag, without_password};
 
-/// Why the value of this setting is refused.
+/// Returns the reason to refuse this setting's value, or `None` if the value is fine.
 pub(crate) fn refuse_value(flag: &Flag, table: &Table) -> Option<String> {
     let key = if flag.key.is_empty() { flag.name } else { flag.key };
     let texts = texts_of(table, key);
     refuse_url(flag, key, &texts).or_else(|| refuse_credentials(flag, key, &texts))
 }
 
-/// Refuses a certificate or a key without an authority. TLS would be off, although the user expects
-/// it.
+/// Refuses a certificate or a key without a CA (`ssl-ca`). TLS would be off, although the user
+/// expects it.
 pub(crate) fn refuse_unused_certificate(flag: &Flag, table: &Table) -> Option<String> {
     let section = flag.key.strip_suffix("ssl-cert").or_else(|| flag.key.strip_suffix("ssl-key"))?;
     let is_set = |key: &str| texts_of(table, key).iter().any(|text| !text.is_empty());
@@ -22,7 +22,7 @@ pub(crate) fn refuse_unused_certificate(flag: &Flag, table: &Table) -> Option<St
     })
 }
 
-/// The text at a dotted key, or the texts of the list there.
+/// Returns the string at a dotted key, or all strings if the value is an array.
 fn texts_of<'a>(table: &'a Table, key: &str) -> Vec<&'a str> {
     let mut parts = key.split('.');
     let first = parts.next().and_then(|part| table.get(part));

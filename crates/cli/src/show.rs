@@ -6,8 +6,8 @@ use crate::Program;
 
 pub(crate) const REDACTED: &str = "******";
 
-/// Parts of the keys that hold secrets. The later ones are properties of Kafka clients, and
-/// Oracle's connect string.
+/// A key that contains one of these words holds a secret. The list includes properties of Kafka
+/// clients, and Oracle's connect string.
 const SECRET_WORDS: [&str; 8] = [
     "password",
     "secret",
@@ -76,8 +76,8 @@ fn redact(path: &str, value: &mut Value) {
         Value::Table(table) => {
             for (key, value) in table.iter_mut() {
                 let is_empty = value.as_str().is_some_and(str::is_empty);
-                // TOML reads `ssl.key.pem` without quotes as tables in tables, so the last key
-                // alone is not enough.
+                // TOML reads `ssl.key.pem` without quotes as nested tables, so the last key alone
+                // is not enough.
                 let path = format!("{path}.{key}");
                 if is_secret(&path) && !is_empty {
                     *value = REDACTED.into()

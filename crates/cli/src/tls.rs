@@ -1,5 +1,8 @@
 //! TLS for HTTP and gRPC servers, and for HTTP clients. Servers reload renewed certificates, and
 //! check the common names of clients.
+//!
+//! [`Handshake`] turns an accepted socket into a [`Connection`] (`stream.rs`). `allowed.rs` checks
+//! the client's chain against `cert-allowed-cn`, with the names that `common_name.rs` extracts.
 
 mod allowed;
 mod common_name;

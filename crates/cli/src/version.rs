@@ -12,8 +12,8 @@ pub(crate) struct BuildInfo {
 
 static BUILD: std::sync::OnceLock<(&str, &str)> = std::sync::OnceLock::new();
 
-/// Sets the commit and its time. Only the last crate of a build knows them, so that a commit does
-/// not rebuild the others.
+/// Sets the git commit and its time. Only the top-level crate embeds them, so that a new commit
+/// does not rebuild the other crates.
 pub fn set_build(commit: &'static str, time: &'static str) {
     let _ = BUILD.set((commit, time));
 }
