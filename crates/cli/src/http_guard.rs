@@ -153,7 +153,8 @@ mod tests {
         // With an empty file or without a file, no token is accepted.
         std::fs::write(&path, " \n").unwrap();
         assert_eq!(guard.check(None, &with("Bearer ")), Err(CallRefused));
-        assert!(HttpGuard::new(path.to_str().unwrap(), false).is_err());
+        let error = HttpGuard::new(path.to_str().unwrap(), false).unwrap_err();
+        assert!(error.why.contains("the file is empty"), "{error}");
         assert_eq!(HttpGuard::default().check(None, &with("Bearer ")), Err(CallRefused));
     }
 }

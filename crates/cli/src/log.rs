@@ -289,6 +289,7 @@ mod tests {
 
     #[test]
     fn a_wrong_level_is_refused() {
-        assert!(init_logging("loud", "", LogTo::Stderr).is_err());
+        let error = init_logging("loud", "", LogTo::Stderr).unwrap_err();
+        assert!(error.to_string().contains("unknown log level \"loud\""), "{error}");
     }
 }

@@ -110,7 +110,10 @@ mod tests {
             "-into=mysql://me:p3@db:1",
             "-from=pd://me@pd:1",
         ];
-        let expected = r"reparo undo -where 'a = '\''it'\'''\''s'\''' -dest-password=****** -token ****** -http-token-file f '-into=mysql://me:******@db:1' -from=pd://me@pd:1";
+        let expected = concat!(
+            r"reparo undo -where 'a = '\''it'\'''\''s'\''' -dest-password=****** -token ****** ",
+            "-http-token-file f '-into=mysql://me:******@db:1' -from=pd://me@pd:1"
+        );
         assert_eq!(command_text(&args.map(str::to_owned)), expected);
     }
 

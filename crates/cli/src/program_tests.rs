@@ -218,9 +218,8 @@ fn what_is_of_use_to_others_only_is_refused_on_the_command_line() {
 #[test]
 fn each_ending_has_its_exit_code() {
     assert!(matches!(load(&["-V"]), Err(EarlyExit::Print(_))));
-    assert!(
-        matches!(load(&["-h"]), Err(EarlyExit::Help(text)) if text.contains("\nUsage: pump [FLAGS]\n"))
-    );
+    let usage = "\nUsage: pump [FLAGS]\n";
+    assert!(matches!(load(&["-h"]), Err(EarlyExit::Help(text)) if text.contains(usage)));
     assert!(matches!(load(&["-nonsense"]), Err(EarlyExit::Usage(_))));
     assert!(matches!(load(&["-initial-commit-ts=x"]), Err(EarlyExit::Usage(_))));
     assert!(matches!(load(&["-sync-ddl=maybe"]), Err(EarlyExit::Usage(_))));

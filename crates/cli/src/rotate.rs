@@ -111,6 +111,7 @@ mod tests {
         RotatingFile::open(&path, 10).unwrap().write_all(b"12345678").unwrap();
         RotatingFile::open(&path, 10).unwrap().write_all(b"abc").unwrap();
         assert_eq!(fs::read_to_string(&path).unwrap(), "abc");
-        assert!(RotatingFile::open(dir.path(), 10).is_err());
+        let error = RotatingFile::open(dir.path(), 10).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::IsADirectory);
     }
 }
