@@ -263,10 +263,13 @@ mod tests {
         assert_eq!(options.range.cluster.pd_urls, ["http://a:1"]);
         let options = load_dump(&["-store", "d", "-store", "e", "-raw"]).unwrap();
         assert_eq!(options.range.source, Source::stores(vec!["d".into(), "e".into()]));
-        for bad in
-            [&[][..], &["-store", "d", "-from", "a:1"], &["-from", "a:1", "-raw", "-db", "x"]]
-        {
-            assert!(load_dump(bad).is_err(), "{bad:?}");
+        for (args, reason) in [
+            (&[][..], "say what to read"),
+            (&["-store", "d", "-from", "a:1"], "give one kind"),
+            (&["-from", "a:1", "-raw", "-db", "x"], "-raw does not decode rows"),
+        ] {
+            let error = load_dump(args).unwrap_err();
+            assert!(error.to_string().contains(reason), "{args:?}: {error}");
         }
     }
 

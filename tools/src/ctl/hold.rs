@@ -398,7 +398,8 @@ mod tests {
             report.failures[0].contains("d1") && report.failures[1].contains("old"),
             "{report:?}"
         );
-        assert!(report.print().is_err());
+        let error = report.print().unwrap_err();
+        assert!(error.to_string().contains("drainer d1 is not paused"), "{error}");
         let second = registry.hold().await.unwrap().unwrap();
         assert_eq!((second.end_ts, second.paused_drainers.len()), (first.end_ts, 2));
         assert!(cluster.service_safe_point_ttl(SERVICE).unwrap() > DAY_SECONDS - 60);
@@ -461,11 +462,12 @@ mod tests {
         let report = hold(&cluster.registry(), &config, &SystemClock::handle()).await.unwrap();
         assert!(report.failures.is_empty() && report.done.len() == 1, "{report:?}");
         assert!(cluster.registry().hold().await.unwrap().is_some());
+        let clock = SystemClock::handle();
         for invalid_length in ["", "0", "10ms", "soon"] {
             config.hold_length = invalid_length.to_owned();
-            assert!(hold(&cluster.registry(), &config, &SystemClock::handle()).await.is_err());
+            let error = hold(&cluster.registry(), &config, &clock).await.unwrap_err();
+            assert!(error.to_string().contains("is not a duration"), "{error}");
         }
-        let clock = SystemClock::handle();
         assert!(release(&cluster.registry(), &config, &clock).await.unwrap().failures.is_empty());
         assert_eq!(cluster.registry().hold().await.unwrap(), Some(Hold::default()));
     }

@@ -93,5 +93,6 @@ fn raw_records_need_no_schema() {
     let line: serde_json::Value = serde_json::from_slice(&out).unwrap();
     assert_eq!(line["mutations"][0]["inserted_rows"][0], "0802");
     let torn = Record { payload: vec![0x2a, 9].into(), ..record };
-    assert!(raw::write(&mut Vec::new(), &torn, true).is_err());
+    let error = raw::write(&mut Vec::new(), &torn, true).unwrap_err();
+    assert!(error.is::<prost::DecodeError>(), "{error:#}");
 }

@@ -98,6 +98,9 @@ mod tests {
             let (kind, name) = line.split_once(' ').unwrap();
             assert!(file(kind, name).unwrap().contains(name.split('-').next().unwrap()), "{line}");
         }
-        assert!(file("man", "nonsense").is_err() && file("nonsense", "pump").is_err());
+        for (kind, name) in [("man", "nonsense"), ("nonsense", "pump")] {
+            let error = file(kind, name).unwrap_err().to_string();
+            assert!(error.starts_with(&format!("there is no {kind} {name}")), "{error}");
+        }
     }
 }

@@ -154,6 +154,7 @@ mod tests {
         file(&path, &["DROP TABLE \"a.t\""]).await;
         let gone = compare(&path, &snapshot(&[])).await.unwrap();
         assert!(gone.gone() && !gone.equal(), "{gone}");
-        assert!(compare(&dir.path().join("none"), &snapshot(&[])).await.is_err());
+        let error = compare(&dir.path().join("none"), &snapshot(&[])).await.unwrap_err();
+        assert!(format!("{error:#}").contains("unable to open database file"), "{error:#}");
     }
 }

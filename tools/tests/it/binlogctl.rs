@@ -150,7 +150,8 @@ fn nodes_are_listed_paused_and_taken_offline() {
 
     // Nobody is there to ask, but the entry can be corrected.
     let gone = Instant::now();
-    assert_eq!(site.ctl(&["-cmd", "offline-pump", "-node-id", "pump-1"]).0, Some(1));
+    let (code, said) = site.ctl(&["-cmd", "offline-pump", "-node-id", "pump-1"]);
+    assert!(code == Some(1) && said.contains("/state/pump-1/close"), "{said}");
     assert!(gone.elapsed() < PATIENCE);
     let update =
         |state: &str| site.ctl(&["-cmd", "update-pump", "-node-id", "pump-1", "-state", state]);
@@ -356,7 +357,8 @@ fn the_cluster_knows_who_changed_it() {
     // Commands that only read leave no entry.
     assert_eq!(ctl(&["pumps"]).0, Some(0));
     let skip = ["-cmd", "skip", "-node-id", "nosuch", "-commit-ts", "470641433747128323"];
-    assert_eq!(ctl(&skip).0, Some(1));
+    let (code, said) = ctl(&skip);
+    assert!(code == Some(1) && said.contains("nosuch in etcd not found"), "{said}");
     let (code, shown) = ctl(&["actions", "-format=json"]);
     assert_eq!(code, Some(0), "{shown}");
     let actions: Vec<serde_json::Value> =

@@ -77,7 +77,8 @@ fn other_hosts_and_origins_are_refused_also_with_token_or_cookie() {
 fn it_listens_only_on_localhost() {
     let console = start();
     // A server that listens on all addresses has this one, too.
-    assert!(TcpStream::connect(("127.0.0.2", console.port)).is_err());
+    let error = TcpStream::connect(("127.0.0.2", console.port)).unwrap_err();
+    assert_eq!(error.kind(), std::io::ErrorKind::ConnectionRefused);
 }
 
 #[test]
