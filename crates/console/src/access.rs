@@ -36,13 +36,14 @@ pub(crate) struct Access {
     /// The host of `-addr`.
     host: String,
     address: SocketAddr,
-    /// None: the token was used.
+    /// The one-time token that starts the session. `None` after its use.
     token: Mutex<Option<String>>,
+    /// The value of the session cookie.
     session: String,
 }
 
 impl Access {
-    /// Returns the access to a console at `address`, and the token that opens it.
+    /// Generates the secrets for a console at `address`. Also returns the token, to be printed.
     pub(crate) fn new(host: &str, address: SocketAddr) -> (Self, String) {
         let [token, session] = [(); 2].map(|()| hex(&rand::random::<[u8; 16]>()));
         (
@@ -56,7 +57,7 @@ impl Access {
         )
     }
 
-    /// The port does not matter, because a tunnel may change it.
+    /// Whether a Host header names this machine. Ignores the port, because a tunnel may change it.
     fn is_own_host(&self, host: &str) -> bool {
         let Ok(authority) = host.parse::<Authority>() else { return false };
         let name = authority.host().trim_matches(['[', ']']);
@@ -70,8 +71,8 @@ impl Access {
         }
     }
 
-    /// Browsers share cookies between ports. With the port in the name, two consoles can run at
-    /// once.
+    /// The name of the session cookie. Browsers share cookies between ports, so the name includes
+    /// the port. That lets two consoles run at once.
     fn cookie_name(&self) -> String {
         format!("console-{}", self.address.port())
     }
@@ -88,8 +89,8 @@ impl Access {
         self.token.lock().take_if(|token| is_same_secret(sent, token)).is_some()
     }
 
-    /// Sets the cookie, and leads to the first page. After a redirect, a browser would hold the
-    /// cookie back if the address came from another site.
+    /// Sets the session cookie, and opens the first page with a meta refresh. An HTTP redirect
+    /// would not work for a link from another site: the browser would withhold a `SameSite` cookie.
     fn welcome(&self) -> Response {
         let cookie =
             format!("{}={}; Path=/; HttpOnly; SameSite=Strict", self.cookie_name(), self.session);
@@ -103,7 +104,8 @@ fn is_same_secret(sent: &str, secret: &str) -> bool {
     Sha256::digest(sent) == Sha256::digest(secret)
 }
 
-/// Answers the request with the token, and passes on those of the session. Refuses all others.
+/// The middleware for all requests. The token starts the session, a request with the session cookie
+/// passes, and all others are refused.
 pub(crate) async fn check(
     State(access): State<Arc<Access>>,
     request: Request,
@@ -121,8 +123,8 @@ pub(crate) async fn check(
         let is_welcome = access.use_token(token) || access.has_session(headers);
         return if is_welcome { access.welcome() } else { refuse(WRONG_TOKEN) };
     }
-    // Browsers send no Origin for links and pictures. They do send the cookie from other ports of
-    // localhost.
+    // The Origin check misses links and images, for which browsers send no Origin. Such a request
+    // even has the cookie if it comes from a page on another port of localhost.
     if headers.get("sec-fetch-site").is_some_and(|site| site != "same-origin" && site != "none") {
         return refuse(OTHER_SITE);
     }

@@ -33,8 +33,8 @@ const STEPS: [u64; 20] = [
     364 * DAY,
 ];
 const MAX_COLUMNS: u64 = 150;
-/// From this many seconds on, columns are whole minutes. The index counts those without reading
-/// binlogs.
+/// In a range of at least this length, columns are whole minutes. The index has counts per minute,
+/// so no binlog has to be read.
 const COUNTED_SPAN: u64 = 15 * 60;
 const MAX_LABELS: u64 = 9;
 
@@ -100,12 +100,12 @@ impl Axis {
         100.0 * (millis.max(start).min(end) - start) as f64 / (end - start).max(1) as f64
     }
 
-    /// The style that puts an element at a time.
+    /// The CSS that positions an element at the time `ts`.
     pub(crate) fn at(&self, ts: CommitTs) -> String {
         format!("left:{:.2}%", self.percent(ts.ts().physical()))
     }
 
-    /// The style that stretches an element over a range.
+    /// The CSS that stretches an element over `range`.
     pub(crate) fn over(&self, range: Range) -> String {
         let [left, right] = [range.after, range.through].map(|ts| self.percent(ts.ts().physical()));
         format!("left:{left:.2}%;width:{:.2}%", right - left)
@@ -130,7 +130,7 @@ impl Axis {
     }
 }
 
-/// The shortest step of at least this many seconds.
+/// The shortest of the `STEPS` that lasts at least `seconds`, or else the longest.
 fn step(seconds: u64) -> Duration {
     Duration::from_secs(STEPS.into_iter().find(|step| *step >= seconds).unwrap_or(364 * DAY))
 }

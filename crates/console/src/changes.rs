@@ -18,7 +18,7 @@ pub(crate) struct Change {
     pub(crate) start_ts: StartTs,
     /// `insert`, `update` or `delete`.
     pub(crate) kind: &'static str,
-    /// None: the table has no key, or the key is hidden.
+    /// The key of the row. `None` if the table has no key, or if the key is masked.
     pub(crate) key: Option<Key>,
     table: String,
     columns: Vec<String>,
@@ -28,9 +28,9 @@ pub(crate) struct Change {
 /// Selects one row.
 #[derive(Debug)]
 pub(crate) struct Key {
-    /// The table, and the row as a condition.
+    /// A scope that selects the row with `-table` and `-where`.
     pub(crate) condition: Scope,
-    /// The value of `-key`. None: the flag cannot express it.
+    /// The key as a value of `-key`. `None` if the flag's syntax cannot express the key.
     text: Option<String>,
 }
 
@@ -120,8 +120,8 @@ impl Key {
         })
     }
 
-    /// Selects all versions of the row. `-key` uses the index, and follows the row if its key
-    /// changes.
+    /// Selects all versions of the row. Prefers `-key` to `-where`, because `-key` uses the index
+    /// and follows the row if its key changes.
     pub(crate) fn history(&self) -> Scope {
         match &self.text {
             Some(key) => {
@@ -132,8 +132,8 @@ impl Key {
     }
 }
 
-/// Shows the changes. A new table begins wherever the name or the columns differ. `lead` makes the
-/// first cell of a line.
+/// Renders the changes, with a new HTML table wherever the table name or the columns differ from
+/// the previous change. `lead` renders the first cell of each line.
 pub(crate) fn tables(changes: &[Change], lead: impl Fn(&Change) -> Markup) -> Markup {
     html! {
         @for group in changes.chunk_by(|a, b| a.table == b.table && a.columns == b.columns) {

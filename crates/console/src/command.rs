@@ -17,13 +17,13 @@ pub(crate) struct Command<'a> {
 }
 
 impl<'a> Command<'a> {
-    /// Asks the source of the console for the changes that `scope` selects.
+    /// Builds the request for the changes that `scope` selects.
     pub(crate) fn new(console: &'a Console, scope: &Scope) -> anyhow::Result<Self> {
         Ok(Command { console, request: scope.request(console.now())? })
     }
 
-    /// Like [`Command::new`], for a command that has no `-txn` and `-where`. It ignores their
-    /// errors.
+    /// Like [`Command::new`], for a command that uses neither `-txn` nor `-where`. Invalid values
+    /// of these two flags are ignored.
     pub(crate) fn of_range(console: &'a Console, scope: &Scope) -> Self {
         Command { console, request: scope.lenient_request(console.now()) }
     }
@@ -60,7 +60,7 @@ impl<'a> Command<'a> {
         self.request.range_settings(&self.console.settings.source)
     }
 
-    /// This context never stops a task. A query stops when its future is dropped.
+    /// The context for a task. It is never cancelled: a query stops when its future is dropped.
     fn context(&self) -> Context {
         let mut context = Context::with_masks(self.console.masks.clone());
         context.undo = self.request.undo.options;

@@ -51,7 +51,7 @@ impl Console {
         !self.masks.is_empty()
     }
 
-    /// The frame of the page with this title in the navigation.
+    /// Returns the frame of a page. The navigation highlights the link named `title`.
     pub(crate) fn page(&self, title: &str) -> Page {
         let arguments = source_arguments(&self.settings.window.range);
         let sources = arguments.windows(2).filter(|words| words[0].starts_with("-from"));

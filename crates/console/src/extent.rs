@@ -14,18 +14,20 @@ use crate::parts::notice;
 use crate::scope::Scope;
 use crate::text;
 
-/// An idle pump advances only every few seconds. A page warns if it ends earlier than this before
-/// the present.
+/// A page warns if its data lags more than this behind the present. Some lag is normal, because an
+/// idle pump advances only every few seconds.
 const MAX_LAG: Duration = Duration::from_secs(30);
 
 /// Where the binlogs begin, and up to where all pumps are complete.
 ///
-/// Without a stop, reparo waits until all pumps have reached the newest one. A page that only shows
-/// changes ends at the slowest pump instead, so it answers at once, and also if a pump is stuck.
+/// Without `-stop`, reparo waits until all pumps have caught up with the fastest one. A page that
+/// only shows changes ends at the slowest pump instead. So it answers at once, even if a pump is
+/// stuck.
 #[derive(Debug)]
 pub(crate) struct Extent {
     pub(crate) range: Range,
-    /// How much of the newest time is missing.
+    /// How far the end of `range` is behind the present. Without a registry, the newest binlog
+    /// counts as the present.
     lag: Duration,
 }
 
@@ -37,7 +39,7 @@ impl Extent {
 
     pub(crate) async fn of(console: &Console, window: &Window) -> anyhow::Result<Self> {
         let ranges = || window.holdings.iter().map(|holding| holding.range);
-        // Of replicas, the fastest one is enough.
+        // The slowest pump sets the end, unless the pumps are replicas: then the fastest is enough.
         let complete = window.complete_ranges.last().map(|range| range.through);
         let through = ranges()
             .map(|range| range.through)
@@ -48,7 +50,7 @@ impl Extent {
         let mut range =
             Range { after: ranges().map(|range| range.after).min().unwrap_or_default(), through };
         if range.after == CommitTs::ZERO && !range.is_empty() {
-            // The source does not know its beginning.
+            // The source does not report where it begins, so read its first event.
             range.after = through;
             let everything = Scope { stop: through.to_string(), ..Scope::default() };
             let first = Command::new(console, &everything)?;
@@ -94,7 +96,7 @@ impl Extent {
         Ok((range, scope))
     }
 
-    /// Warns if `range` ends here, although newer changes may exist.
+    /// Renders a warning if `range` reaches the end of the extent, and the pumps lag.
     pub(crate) fn warning(&self, range: Range) -> Markup {
         html! {
             @if range.through == self.range.through && self.lag > MAX_LAG {

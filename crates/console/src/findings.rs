@@ -12,7 +12,7 @@ use crate::scope::Scope;
 use crate::{parts, text};
 
 const MAX_PEAKS: usize = 4;
-/// The list shows so many findings, and folds the others.
+/// How many findings are visible at first. Further ones are collapsed.
 const MAX_SHOWN: usize = 12;
 
 struct Finding {
@@ -23,13 +23,14 @@ struct Finding {
     links: Markup,
 }
 
-/// Lists the findings, the newest first. A small delete, and what was undone, come last.
+/// Lists the findings, the newest first. Small deletes and undone accidents come last.
 pub(crate) fn list(activity: &Activity, peaks: &[Peak<'_>], axis: &Axis, scope: &Scope) -> Markup {
     let mut findings: Vec<Finding> =
         activity.accidents.iter().map(|accident| of_accident(accident, activity, scope)).collect();
     let causes: Vec<CommitTs> =
         activity.accidents.iter().map(|accident| accident.record.commit_ts).collect();
-    // The peaks of a table with an accident are that accident, and its undo.
+    // Omit a peak if an accident in the same table has more than half as many rows. Such a peak is
+    // the accident itself, or its undo.
     let is_explained = |peak: &Peak<'_>| {
         activity
             .accidents
@@ -150,8 +151,7 @@ fn of_peak(peak: &Peak<'_>, axis: &Axis, scope: &Scope) -> Finding {
     }
 }
 
-/// Links to the rows and to the undo of a whole transaction. `scope` is that of the page that has
-/// found it.
+/// Links to the rows and to the undo of a whole transaction. `scope` is the current page's.
 pub(crate) fn transaction_links(transaction: &TransactionSummary, scope: &Scope) -> Markup {
     let rows = Scope::of_transaction(transaction.commit_ts, transaction.start_ts);
     // With a filter, the page does not know all tables of the transaction.

@@ -9,7 +9,7 @@ use crate::scope::Scope;
 use crate::text;
 
 const TABLES_PER_PAGE: usize = 20;
-/// The strength of the colour for a single row, in percent. It must differ from no row at all.
+/// The least colour strength of a cell with rows, in percent. One row must be visible.
 const WEAKEST: f64 = 22.0;
 
 /// Draws the tables from `scope.offset` on. Those with a peak come first, and then the busiest.

@@ -5,12 +5,17 @@
 //! The console reads no binlogs itself. A page turns its address into a request, runs it
 //! through `binlog_recovery`, and shows the result. It writes to no database.
 //!
-//! - [`health`]: the checks of `binlogctl doctor`, which the first page shows, too.
+//! - [`health`]: the checks of `binlogctl doctor`, which the page Now shows, too.
 //! - `routes`: all pages. Start here.
 //! - `access`: who may see them.
 //! - `console`: the state that all pages share.
 //! - `scope`, `command`: from an address to a request, and to its command for a shell.
 //! - `query`: runs a command with progress, and stops it when the browser leaves.
+//! - `now`, `when`, `transactions`, `transaction`, `row`, `undo`, `window`: one page each.
+//! - `script`: the download of an undo.
+//! - `extent`: the range that a page can read without waiting.
+//! - `axis`, `heat_map`, `peaks`, `findings`, `changes`, `parts`, `text`: pieces of the pages.
+//! - `settings`, `process`: the command line and the server process.
 
 mod access;
 mod axis;

@@ -1,4 +1,8 @@
 //! The page Now: whether one could restore, what the doctor finds, and the flow of the changes.
+//!
+//! `samples` caches the doctor's view of the cluster. `summary` renders the verdict and the
+//! findings, and `flow` a card for each node. Without a registry, `source` describes the binlogs
+//! instead.
 
 mod flow;
 mod samples;
@@ -40,7 +44,7 @@ async fn page(
         let sample =
             samples.fresh(&Doctor { cluster, token: None, timeout: DEFAULT_TIMEOUT, clock }).await;
         let silence = "The console does not answer. This is the last known state of the cluster.";
-        // The doctor takes three steps.
+        // Each of the doctor's three steps may use up the timeout. The fourth is a margin.
         let content = refreshing(&cluster_now(&sample), silence, DEFAULT_TIMEOUT * 4);
         html! {
             @if settings.source.has_stores() || !matches!(settings.source, Source::Pumps { .. }) {
@@ -65,7 +69,7 @@ async fn page(
     })
 }
 
-/// This has no links, so a refresh cannot take the focus away.
+/// Renders the part that refreshes itself. It has no links, which would lose the keyboard focus.
 fn cluster_now(sample: &Sample) -> Markup {
     let report = Report::of(&sample.state);
     html! {

@@ -31,8 +31,8 @@ pub(crate) fn gap(gap: &SourceGap) -> Markup {
     )
 }
 
-/// The gaps and the notes of a range that a page shows. Every history has a beginning, so GC is no
-/// alarm here.
+/// Renders the gaps and notes of a page's range. Binlogs that GC has purged get only a plain
+/// notice, because that is how a history normally begins.
 pub(crate) fn remarks(summary: &Summary) -> Markup {
     let (purged, gaps): (Vec<_>, Vec<_>) =
         summary.gaps.iter().partition(|gap| gap.gap.reason == GapReason::Purged);
@@ -49,7 +49,7 @@ pub(crate) fn remarks(summary: &Summary) -> Markup {
 pub(crate) fn command(command: impl Display) -> Markup {
     html! {
         div.command {
-            // So lines break between words, and not at each dash.
+            // Each word is a span, so that lines break between words and not at dashes.
             code { @for word in command.to_string().split_inclusive(' ') { span { (word) } } }
             button.copy type="button" hidden { "Copy" }
         }

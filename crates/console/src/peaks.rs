@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use binlog_recovery::{Activity, RowCounts};
 
-/// Fewer rows are no peak.
+/// A peak has at least this many rows.
 pub(crate) const MIN_ROWS: u64 = 20;
 /// A peak has at least this many times the usual rows.
 const MIN_FACTOR: u64 = 5;
@@ -42,8 +42,8 @@ pub(crate) struct Peak<'a> {
     /// The start of the interval, in milliseconds since 1970.
     pub(crate) start: u64,
     pub(crate) rows: u64,
-    /// Nine in ten intervals have at most this many rows. Intervals in which no table changed do
-    /// not count.
+    /// The 90th percentile of the rows per interval. Intervals in which no table changed do not
+    /// count.
     pub(crate) usual: u64,
 }
 

@@ -21,12 +21,12 @@ use crate::console::Console;
 use crate::parts::failure;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(400);
-/// Marks the place of the answer in the frame. No value can look like it, because values are
+/// The placeholder for the answer in the frame. User data cannot contain it, because `<` is
 /// escaped.
 const ANSWER: &str = "<!-- answer -->";
 
-/// Waits for a free place among the running queries, and runs `query`. Dropping the future stops
-/// it. The place stays taken while the caller keeps the permit.
+/// Waits for a permit of the query semaphore, and runs `query`. Dropping the future cancels the
+/// query. Returns the permit with the result, so that the caller can hold it longer.
 ///
 /// The query gets a thread of its own, because reparo computes and writes temporary files between
 /// its reads.
@@ -56,8 +56,8 @@ pub(crate) async fn run<T: Send + 'static>(
     )?
 }
 
-/// Sends the frame and `top` at once, then the progress, and at last what `query` returns. The
-/// style sheet hides each line of progress when the next part arrives.
+/// Streams a page: the frame and `top` at once, then progress lines, and finally the result of
+/// `query`. The style sheet hides each progress line when the next part arrives.
 pub(crate) fn respond(
     console: Arc<Console>,
     title: &str,
@@ -88,7 +88,7 @@ pub(crate) fn respond(
         .into_response()
 }
 
-/// `share` is not a number until the query has begun.
+/// Renders the progress. `share` goes from 0 to 1, and is NaN while the query waits for a permit.
 fn progress_line(share: f64, elapsed: Duration) -> String {
     let line = html! {
         p.progress {

@@ -48,8 +48,8 @@ pub(crate) async fn page(
     query::respond(console, TITLE, &top, async move |console| answer(console, &scope).await)
 }
 
-/// Shows the last changes. `scope.offset`, if set, says that only this many of the first changes
-/// count.
+/// Shows one page of the row's newest changes. To page back, a non-zero `scope.offset` cuts the
+/// history off after that many changes.
 async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     let extent = Extent::read(console).await?;
     let (range, limited) = extent.limit(console, scope)?;

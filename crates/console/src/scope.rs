@@ -1,4 +1,4 @@
-//! What a page is about. Its address has these values, under the names of reparo's flags.
+//! The changes that a page selects: the query parameters of its URL, named after reparo's flags.
 
 use anyhow::anyhow;
 use binlog_range::BoundsSettings;
@@ -14,7 +14,7 @@ use url::form_urlencoded::Serializer;
 
 const MAX_NAMED_TABLES: usize = 4;
 
-/// The values of an address. Empty: not set.
+/// The query parameters of a page. An empty string means that the parameter is not set.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub(crate) struct Scope {
@@ -29,11 +29,12 @@ pub(crate) struct Scope {
     pub(crate) seen_tso: String,
     pub(crate) overwrite: bool,
     pub(crate) allow_gaps: bool,
-    /// `None`: the page Take it back goes by column, and a download does not.
+    /// Whether an undo restores only the changed columns. The default is true for the page Take it
+    /// back, and false for a download.
     pub(crate) by_column: Option<bool>,
     pub(crate) with_dependents: bool,
     pub(crate) leave_conflicts: bool,
-    /// Which part of a long list to show. This is no flag.
+    /// The position in a paginated list. Reparo has no such flag.
     pub(crate) offset: usize,
 }
 
@@ -49,7 +50,8 @@ impl Scope {
             // The binlog files of the original have no start_ts.
             _ if id.start_ts == StartTs::ZERO => id.commit_ts.to_string(),
             [_] => id.start_ts.to_string(),
-            // A transaction between them may have the start_ts of one of them as its commit_ts.
+            // A single number could also match the commit_ts of another transaction in the range,
+            // so give both timestamps.
             _ => TransactionId::Both(*id).to_string(),
         };
         let txn = ids.iter().map(name).collect::<Vec<_>>().join(",");
@@ -69,13 +71,14 @@ impl Scope {
         Scope { start, before, stop: String::new(), offset: 0, ..self.clone() }
     }
 
-    /// The same selection, which ends at `through` and means the same at a later time.
+    /// Pins the range, so that it selects the same changes later: makes the start absolute, and
+    /// ends the range at `through`.
     pub(crate) fn fixed(&self, through: CommitTs, now: Ts) -> anyhow::Result<Self> {
         let start = moment(&self.start, now)?.map(exact_time).unwrap_or_default();
         Ok(Scope { start, stop: through.to_string(), before: String::new(), ..self.clone() })
     }
 
-    /// Whether it reaches back to the oldest binlog.
+    /// Whether the scope reaches back to the oldest binlog.
     pub(crate) fn is_whole_history(&self) -> bool {
         self.txn.trim().is_empty() && self.start.trim().is_empty()
     }
@@ -85,8 +88,8 @@ impl Scope {
         Scope { table: table_pattern(name), offset: 0, ..self.clone() }
     }
 
-    /// Names all tables of the selected changes, so that the index can skip the others. Names none
-    /// if they are many.
+    /// Restricts the scope to the tables `names`, so that the index can skip all others. With more
+    /// than `MAX_NAMED_TABLES` names, the table filter stays as it is.
     pub(crate) fn of_tables<'a>(&self, names: impl IntoIterator<Item = &'a String>) -> Self {
         let patterns: Vec<String> = names.into_iter().map(|name| table_pattern(name)).collect();
         let table = if patterns.len() <= MAX_NAMED_TABLES {
@@ -97,7 +100,7 @@ impl Scope {
         Scope { table, offset: 0, ..self.clone() }
     }
 
-    /// The range that the times select. Without a start it begins at 0, without an end it has none.
+    /// The range that `start`, `stop` and `before` select. A missing bound leaves that side open.
     pub(crate) fn range(&self, now: Ts) -> anyhow::Result<Range> {
         let after = moment(&self.start, now)?.unwrap_or_default().prev();
         let ends = [moment(&self.stop, now)?, moment(&self.before, now)?.map(Ts::prev)];
@@ -149,7 +152,7 @@ impl Scope {
         if query.is_empty() { path.to_owned() } else { format!("{path}?{query}") }
     }
 
-    /// Reads the values as a request.
+    /// Parses the parameters into a request.
     pub(crate) fn request(&self, now: Ts) -> anyhow::Result<Request> {
         let seen_tso = match self.seen_tso.trim() {
             "" => 0,
@@ -164,7 +167,7 @@ impl Scope {
         Ok(request)
     }
 
-    /// Like [`Scope::request`], but without `seen_tso`, and without values that cannot be read.
+    /// Like [`Scope::request`], but ignores `seen_tso`, and values that cannot be parsed.
     pub(crate) fn lenient_request(&self, now: Ts) -> Request {
         let mut options = UndoOptions::default();
         options.by_column = self.by_column == Some(true);
@@ -195,8 +198,8 @@ impl Scope {
     }
 }
 
-/// Gives a time its date and zone, so that it means the same later and elsewhere. Any other text
-/// stays, such as `latest`.
+/// Adds the date and the zone to a time, so that it means the same on another day or machine.
+/// Returns other texts, such as `latest`, unchanged.
 fn exact_bound(text: &str, now: Ts) -> String {
     match moment(text, now) {
         Ok(Some(ts)) => exact_time(ts),
@@ -204,7 +207,7 @@ fn exact_bound(text: &str, now: Ts) -> String {
     }
 }
 
-/// Reads a time as reparo does. None: the text is empty.
+/// Parses a time as reparo does. Returns `None` for an empty text.
 pub(crate) fn moment(text: &str, now: Ts) -> anyhow::Result<Option<Ts>> {
     let zone = output_zone();
     let text = text.trim();
@@ -218,8 +221,8 @@ fn exact_time(ts: Ts) -> String {
 
 /// The value of `-table` that selects only the table with this name (`db.table`).
 ///
-/// The flag gives a meaning to some characters. A name with one of them becomes a regular
-/// expression. If it has several dots, each can be the end of the database's name.
+/// A name with characters that are special in `-table` becomes a regular expression. In a name with
+/// several dots, any dot may end the database's name, so the result lists every split.
 fn table_pattern(name: &str) -> String {
     let pattern = |name: &str| {
         if !name.contains(['*', '?', ',', '.', '~']) && name.trim() == name {

@@ -24,7 +24,8 @@ use crate::scope::Scope;
 use crate::{query, text};
 
 const PART_BYTES: usize = 64 << 10;
-/// A browser that reads nothing for this long must not keep other queries waiting.
+/// A download is aborted if the browser reads nothing for this long, because it holds a query
+/// permit.
 const SEND_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Plans the undo of what `scope` selects.
@@ -32,8 +33,8 @@ pub(crate) async fn plan(console: &Console, scope: &Scope) -> anyhow::Result<Und
     Command::new(console, scope)?.plan_undo().await
 }
 
-/// Each script has its own name. A browser renames a second file with the same name, and the page's
-/// command would then apply the first one.
+/// Returns a file name that is unique to this undo. A browser would rename a second download of the
+/// same name, and the command on the page would then apply the first script.
 pub(crate) fn file_name(report: &UndoReport, scope: &Scope) -> String {
     let first = report.first_selected.unwrap_or(report.range.through);
     let time = text::formatted(first.ts().physical(), "%m%d-%H%M%S");
@@ -71,8 +72,8 @@ pub(crate) async fn download(
         );
         drop((plan, permit));
         if let Err(error) = written {
-            // This breaks the connection, so the browser does not take the beginning for the whole
-            // script.
+            // Sending an error aborts the connection, so the browser cannot mistake a truncated
+            // script for a complete one.
             let error = error_text(&error.into());
             tracing::warn!("the download of an undo is incomplete: {error}");
             let _ = browser.sender.blocking_send(Err(io::Error::other(error)));

@@ -128,7 +128,7 @@ fn source_for_pages(mut range: RangeSettings) -> RequestSource {
     RequestSource { range, time_zone: TimeZone::system(), is_for_text: true }
 }
 
-/// So the commands on the pages work in every directory.
+/// Makes all paths absolute, so that the commands on the pages work in every directory.
 fn make_paths_absolute(window: &mut WindowSettings) {
     let range = &mut window.range;
     let sources = match &mut range.source {
@@ -147,8 +147,8 @@ fn make_paths_absolute(window: &mut WindowSettings) {
     }
 }
 
-/// Leaves an empty path and a URL as they are. Also a path that would get a comma, because commas
-/// separate sources.
+/// Makes a path absolute, unless it is empty or a URL. A path also stays relative if the absolute
+/// form has a comma, because commas separate sources.
 fn absolute(path: &Path) -> PathBuf {
     let is_url = path.to_string_lossy().contains("://");
     let absolute = std::path::absolute(path)

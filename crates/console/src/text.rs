@@ -17,7 +17,8 @@ pub(crate) fn count(amount: u64, unit: &str) -> String {
     format!("{} {unit}{}", number(amount), if amount == 1 { "" } else { "s" })
 }
 
-/// A duration in its largest unit of which it has at least two, or exactly one.
+/// Formats a duration in one unit, rounded down: `1 minute`, `90 seconds`, `2 hours`. Uses the
+/// largest unit that fits exactly once, or at least twice.
 pub(crate) fn duration(duration: Duration) -> String {
     let seconds = duration.as_secs();
     let mut units = [(86_400, "day"), (3600, "hour"), (60, "minute")].into_iter();
@@ -58,7 +59,7 @@ pub(crate) fn range(range: Range) -> String {
     )
 }
 
-/// Makes a sentence of a message.
+/// Turns a message into a sentence: removes `note: `, capitalises it, and adds a full stop.
 pub(crate) fn sentence(message: &str) -> String {
     let mut characters = message.trim_start_matches("note: ").chars();
     let first: String = characters.next().into_iter().flat_map(char::to_uppercase).collect();

@@ -51,7 +51,8 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     let mut next = None;
     let command = Command::new(console, &limited)?;
     let each = |event: &Event| {
-        // The next page starts at a commit_ts, so this one ends only between two.
+        // The next page starts at a commit_ts, so entries that share one must stay on the same
+        // page.
         let is_new = entries
             .last_key_value()
             .is_none_or(|(id, _): (&RecordId, _)| id.commit_ts < event.commit_ts());
@@ -64,7 +65,7 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     };
     let summary = command.look(each).await?;
 
-    // In a long list, nobody finds the large transactions.
+    // Large transactions are hard to spot in a list of several pages, so show them at the top.
     let without_condition = Scope { condition: String::new(), ..scope.within(range) };
     let mut largest = Vec::new();
     if next.is_some() && scope.condition.trim().is_empty() && scope.offset == 0 {

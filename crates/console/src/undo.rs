@@ -107,8 +107,8 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     })
 }
 
-/// Limits an undo to the later changes that this page knows. It fails safely if a row has changed
-/// since.
+/// Sets `-seen-tso`, so that the undo considers only the later changes that this page has shown.
+/// The undo fails safely if a row has changed since.
 fn seen(report: &UndoReport, scope: &Scope) -> Scope {
     Scope { seen_tso: report.conflicts_through.to_string(), ..scope.clone() }
 }
@@ -189,7 +189,7 @@ fn effect(report: &UndoReport) -> Markup {
     }
 }
 
-/// The choice between columns and whole rows, where it matters.
+/// Renders the link that switches between undoing changed columns and whole rows, if that matters.
 fn method(report: &UndoReport, scope: &Scope) -> Markup {
     let by_column = scope.by_column == Some(true);
     let other = Scope { by_column: Some(!by_column), ..scope.clone() }.href("/undo");

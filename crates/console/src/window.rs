@@ -31,7 +31,8 @@ async fn answer(console: &Console) -> anyhow::Result<Markup> {
     Ok(html! { (report(&window, beginning)) (same_in_terminal(command)) })
 }
 
-/// `beginning` is where the binlogs begin. Not every source tells that.
+/// Renders the page. `beginning` is the start of the binlogs, which `window` lacks for some
+/// sources.
 fn report(window: &Window, beginning: CommitTs) -> Markup {
     html! {
         (notice(if window.reaches_present() { Tone::Good } else { Tone::Bad }, html! {

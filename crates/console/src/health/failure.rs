@@ -1,11 +1,11 @@
-//! Why a question got no answer.
+//! Why a request to a server failed.
 
 use std::fmt::Display;
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
 
-/// Why a question got no answer.
+/// Why a request to a server failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct Failure {
@@ -18,9 +18,9 @@ pub struct Failure {
 /// The kinds of a [`Failure`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
-    /// There is no connection.
+    /// The connection could not be opened.
     Unreachable,
-    /// The time is over.
+    /// The server did not answer before the deadline.
     Silent,
     /// The server speaks TLS, and we do not.
     NeedsTls,
@@ -46,7 +46,7 @@ impl Failure {
     }
 }
 
-/// The end of the time for some questions.
+/// A deadline that several requests share.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Deadline {
     end: Instant,

@@ -18,13 +18,14 @@ use tokio_rustls::rustls::{self, CertificateError, ClientConfig, RootCertStore};
 use crate::health::certificate;
 use crate::health::failure::{Cause, Failure};
 
-/// How long to try whether a server that failed speaks the other protocol.
+/// The timeout of a probe. After a failed request, the probe tests whether the server expects TLS
+/// instead of plain HTTP, or the reverse.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Sends each request on a new connection. The caller limits the time.
+/// Sends each request on a new connection. The caller must apply a timeout.
 #[derive(Clone, Debug, Default)]
 pub struct HttpClient {
-    /// Each request reads the files again, so that they can be renewed.
+    /// The certificate files. Each request reads them again, so that they can be renewed.
     pub tls: TlsConfig,
     /// The token in the nodes' `http-token-file`.
     pub token: Option<String>,
@@ -66,7 +67,7 @@ impl HttpClient {
     /// Sends a request without a body to `host:port`.
     ///
     /// # Errors
-    /// When there is no answer. The failure tells the mistakes with TLS apart.
+    /// If no reply arrives. The [`Cause`] distinguishes the kinds of TLS misconfiguration.
     pub async fn send(&self, method: Method, host: &str, path: &str) -> Result<Reply, Failure> {
         let mut request = Request::builder().method(method).uri(path).header(header::HOST, host);
         if let Some(token) = &self.token {
@@ -76,7 +77,7 @@ impl HttpClient {
         let tcp = connect(host).await?;
         if !self.tls.is_on() {
             let result = send_http(tcp, request).await.map(Reply::of);
-            // Servers in Go answer a request without TLS with this code.
+            // A TLS server in Go answers plain HTTP with 400 Bad Request.
             let is_doubtful =
                 result.as_ref().map_or(true, |reply| reply.status == StatusCode::BAD_REQUEST);
             if is_doubtful && probe(speaks_tls(host)).await {
@@ -153,7 +154,8 @@ async fn probe(question: impl Future<Output = Option<()>>) -> bool {
     matches!(tokio::time::timeout(PROBE_TIMEOUT, Box::pin(question)).await, Ok(Some(())))
 }
 
-/// Begins a handshake that trusts nobody. A server with TLS gets as far as its certificate.
+/// Returns `Some` if the server speaks TLS. The probe trusts no CA, so the handshake with such a
+/// server fails with a certificate error or an alert.
 async fn speaks_tls(host: &str) -> Option<()> {
     let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
     let builder = builder.with_safe_default_protocol_versions().ok()?;
@@ -166,7 +168,7 @@ async fn speaks_tls(host: &str) -> Option<()> {
     .then_some(())
 }
 
-/// Sends a request without TLS, and therefore without the token.
+/// Returns `Some` if the server answers plain HTTP. The probe is unencrypted, so it has no token.
 async fn speaks_plain_http(host: &str) -> Option<()> {
     let request = Request::get("/version").header(header::HOST, host).body(Bytes::new()).ok()?;
     send_http(connect(host).await.ok()?, request).await.ok().map(|_| ())

@@ -1,5 +1,4 @@
-//! Asks a cluster for its state, and makes findings of it. `binlogctl doctor` and the console show
-//! them.
+//! The health checks of a cluster, for `binlogctl doctor` and the console.
 //!
 //! - [`Doctor`]: asks PD, TiDB, the pumps and the drainers. It changes nothing, and never fails as
 //!   a whole.

@@ -26,7 +26,7 @@ pub struct Report {
 }
 
 impl Report {
-    /// Checks a state.
+    /// Runs all checks on `state`.
     pub fn of(state: &State) -> Self {
         let restore = Restore::of_cluster(state);
         let mut findings = checks::run(state, &restore);
@@ -35,8 +35,8 @@ impl Report {
         Report { time: state.now, restore, findings, counts }
     }
 
-    /// 0: all is well. 1: there are warnings. 2: there are problems. Monitoring plugins use the
-    /// same codes.
+    /// The exit code, as monitoring plugins use it: 0 if all is well, 1 for warnings, 2 for
+    /// problems.
     pub fn exit_code(&self) -> u8 {
         match self.findings.iter().map(|finding| finding.severity).max() {
             None | Some(Severity::Note) => 0,
@@ -63,7 +63,7 @@ impl Report {
     /// The report as one JSON object.
     pub fn to_json(&self) -> serde_json::Value {
         let Restore { verdict, text, range } = &self.restore;
-        // As texts, because many parsers round large numbers.
+        // TSOs are strings, because many JSON parsers round large numbers.
         let known = |ts: CommitTs| (ts != CommitTs::ZERO).then(|| ts.to_string());
         json!({
             "time": utc(self.time),
@@ -81,7 +81,8 @@ impl Report {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Texts come from the registry and from the network. They must not control the terminal.
+        // Remove control characters: texts from the registry or the network could hold escape
+        // codes.
         let plain = |text: &str| text.replace(char::is_control, " ");
         writeln!(f, "{} {}\n", self.restore.verdict.headline(), plain(&self.restore.text))?;
         for Finding { severity, subject, text, advice, .. } in &self.findings {

@@ -1,4 +1,4 @@
-//! Whether one could restore now, and which time.
+//! Decides whether a restore is possible now, and for which range.
 
 use std::time::Duration;
 
@@ -19,11 +19,11 @@ pub(crate) const MAX_WATERMARK_AGE: Duration = Duration::from_secs(60);
 pub enum Verdict {
     /// Yes, up to the last seconds.
     Yes,
-    /// Not every moment, or not every change.
+    /// Some moments cannot be restored, or some changes are missing.
     Partly,
     /// No.
     No,
-    /// The pumps have not said so in time.
+    /// The pumps did not answer in time.
     Unknown,
 }
 
@@ -95,7 +95,8 @@ impl Restore {
             }
             Answer::NotAsked => return Self::without_range(Verdict::No, why_not_asked(state)),
         };
-        // Reparo does not know which binlogs an original pump has. Its metrics tell.
+        // Reparo cannot see which binlogs an original pump has. Narrow the ranges to the safe point
+        // and the watermark that the doctor has read.
         let originals = state.pumps.iter().filter(|node| node.is_original());
         for pump in originals.filter_map(|node| node.server.answer.given()) {
             for range in &mut restorable.ranges {

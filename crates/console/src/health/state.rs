@@ -38,7 +38,7 @@ pub struct State {
     pub pumps: Vec<Node<Pump>>,
     /// The drainers that are not offline.
     pub drainers: Vec<Node<Drainer>>,
-    /// What reparo would find. Not asked if the other answers show that it would fail.
+    /// The ranges that reparo could restore. `NotAsked` if pumps that reparo needs did not answer.
     pub restorable: Answer<Restorable>,
 }
 
@@ -66,10 +66,10 @@ impl State {
     }
 }
 
-/// The result of a question.
+/// The result of a request to a server.
 #[derive(Clone, Debug, Default)]
 pub enum Answer<T> {
-    /// The question was not needed. For example, a paused node does not run.
+    /// No request was sent, for example because the node is paused.
     #[default]
     NotAsked,
     /// There was no answer.
@@ -96,7 +96,7 @@ impl<T> From<Result<T, Failure>> for Answer<T> {
     }
 }
 
-/// What the oracle says.
+/// The answer of the timestamp oracle.
 #[derive(Clone, Copy, Debug)]
 pub struct ClusterTime {
     /// The cluster's id.
@@ -108,7 +108,7 @@ pub struct ClusterTime {
 /// How far a clock is ahead of this machine's clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ClockOffset {
-    /// Negative: it is behind.
+    /// The estimated offset. Negative if the remote clock is behind.
     pub ahead_millis: i64,
     /// The true value differs by at most this much.
     pub error_millis: i64,
@@ -154,16 +154,16 @@ impl<T> Node<T> {
     }
 }
 
-/// What a pump says about itself. The original does not say everything.
+/// What a pump reports about itself. A pump of the original Go version fills only some fields.
 #[derive(Clone, Debug, Default)]
 pub struct Pump {
     /// The cluster that it belongs to.
     pub cluster: Option<ClusterId>,
     /// Its version.
     pub version: Option<String>,
-    /// It has all its binlogs up to here.
+    /// The pump's binlogs are complete up to this position.
     pub watermark: CommitTs,
-    /// It has no binlogs at or below this, not even in its archive.
+    /// The pump has no binlogs at or below this position, not even in its archive.
     pub safe_point: CommitTs,
     /// When it began to record. For an original pump, when its process started.
     pub began_at: Ts,
@@ -171,13 +171,13 @@ pub struct Pump {
     pub gaps: Vec<Gap>,
     /// The start_ts of its oldest unresolved prewrite.
     pub oldest_unresolved: Option<Ts>,
-    /// Why it records no changes, in its own words.
+    /// Why the pump records no changes: the error text of `/health` or `/ready`.
     pub refusal: Option<String>,
     /// Its disk.
     pub disk: Option<Disk>,
     /// How long it keeps binlogs.
     pub retention: Option<Duration>,
-    /// When it deletes binlogs even if a drainer has not read them.
+    /// The age at which GC deletes binlogs even if a drainer has not read them.
     pub retention_limit: Option<Duration>,
     /// How far its archive is behind. 0 without an archive.
     pub archive_lag: Duration,
@@ -188,7 +188,7 @@ pub struct Pump {
 }
 
 impl Pump {
-    /// The gaps in the time of which it still has binlogs.
+    /// The gaps that end above the safe point, and so lie in the retained history.
     pub fn open_gaps(&self) -> impl Iterator<Item = &Gap> {
         self.gaps.iter().filter(|gap| gap.range.through > self.safe_point)
     }
@@ -203,8 +203,8 @@ pub struct Disk {
     pub capacity: u64,
     /// The pump refuses prewrites if fewer bytes are free. 0: not known.
     pub reserve: u64,
-    /// How long the free bytes last if the store grows as it has so far. None: GC keeps its size,
-    /// or it is not known.
+    /// When the disk is full if the store keeps growing at its average rate. `None` if GC stops the
+    /// growth first, or if the rate is not known.
     pub lasts: Option<Duration>,
     /// Whether the store has binlogs older than the retention. Then it grows only if something
     /// holds GC back.
@@ -218,7 +218,7 @@ pub struct Drainer {
     pub version: Option<String>,
     /// The row changes that it has applied since its start.
     pub rows: Option<u64>,
-    /// None: it shows its status only to callers with the token.
+    /// The reply to `GET /status`. `None` if the drainer refused the request for lack of the token.
     pub status: Option<DrainerStatus>,
 }
 
@@ -295,23 +295,24 @@ impl TidbNode {
     }
 }
 
-/// With more gaps, it takes too long to find all complete ranges.
+/// With more gaps than this, only the newest complete range is computed. Finding all takes too
+/// long.
 const MAX_GAPS: usize = 500;
 
-/// What reparo finds in a source.
+/// The ranges of a source that reparo can restore.
 #[derive(Clone, Debug, Default)]
 pub struct Restorable {
     /// The ranges in which no binlog is missing, in order. A start of 0 means: not known.
     pub ranges: Vec<Range>,
     /// Whether older ranges are left out, because there are too many gaps.
     pub has_more: bool,
-    /// An offline pump, without whose store the older binlogs of the other pumps cannot be
-    /// restored.
+    /// The offline pump that limits how far back `ranges` reach. The other pumps have older
+    /// binlogs, but restoring those needs this pump's store, too.
     pub offline_pump: Option<NodeId>,
 }
 
 impl Restorable {
-    /// What reparo finds in an open source.
+    /// Finds the restorable ranges of an open source.
     pub fn of(feed: &RangeFeed) -> Self {
         let holdings = feed.holdings();
         let gap_ends =

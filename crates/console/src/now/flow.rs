@@ -14,7 +14,7 @@ use crate::health::{
     time_text,
 };
 
-/// A younger prewrite belongs to a transaction that is just committing.
+/// An unresolved prewrite is shown from this age on. A younger one is just a commit in progress.
 const OLD_PREWRITE: Duration = Duration::from_secs(3);
 
 type Facts = Vec<(&'static str, Markup)>;
@@ -45,7 +45,7 @@ pub(super) fn flow(sample: &Sample, report: &Report) -> Markup {
     }
 }
 
-/// The card of what the findings call `subject`. It is marked with the worst of them.
+/// Renders the card of a node, coloured by the worst finding about `subject`.
 fn card(report: &Report, subject: &str, status: &str, host: &str, lines: Facts) -> Markup {
     let own = report.findings.iter().filter(|finding| finding.subject == subject);
     let worst =

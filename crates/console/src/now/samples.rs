@@ -1,4 +1,4 @@
-//! The last states of the cluster. Rates come from their difference.
+//! Caches the last two states of the cluster. Rates are computed from their difference.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,9 +8,9 @@ use tokio::time::Instant;
 
 use crate::health::{Doctor, Node, State};
 
-/// All pages within this time share one state, so more tabs do not cause more questions.
+/// How long a state is cached, so that more browser tabs do not cause more requests to the nodes.
 const MAX_AGE: Duration = Duration::from_millis(1500);
-/// An older state would give an average, not the present rate.
+/// Two states that are further apart give no rate: their average says little about the present.
 const MAX_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A state, and the one before it.
@@ -45,7 +45,7 @@ impl Sample {
 pub(super) struct Samples(Mutex<Option<(Sample, Instant)>>);
 
 impl Samples {
-    /// Asks the cluster, unless another page has just done so.
+    /// Returns the cached sample, or queries the cluster if that sample has expired.
     pub(super) async fn fresh(&self, doctor: &Doctor) -> Sample {
         let mut newest = self.0.lock().await;
         if let Some((sample, _)) = newest.as_ref().filter(|(_, time)| time.elapsed() < MAX_AGE) {

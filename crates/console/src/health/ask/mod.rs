@@ -1,5 +1,8 @@
-//! Asks a cluster in three steps: the registry, then all nodes at once, then what reparo would
-//! find.
+//! Collects the [`State`] of a cluster in three steps: reads the registry, queries all nodes
+//! concurrently, and opens the pumps as reparo would.
+//!
+//! `pump`, `drainer` and `tidb` each query one kind of server. They send their requests through
+//! `server`, which applies the deadline and the connection limit.
 
 mod drainer;
 mod pump;
@@ -67,7 +70,8 @@ impl Doctor {
             );
         }
         let tls = &self.cluster.tls;
-        // One valid authority is enough, but every certificate of a chain must be valid.
+        // One valid CA is enough, so the latest expiry counts. In a certificate chain all must be
+        // valid, so the earliest counts.
         let files = [
             (&tls.ssl_ca, expiries_in_file(&tls.ssl_ca).into_iter().max()),
             (&tls.ssl_cert, expiries_in_file(&tls.ssl_cert).into_iter().min()),
@@ -170,7 +174,7 @@ impl Doctor {
             Err(error) => return Err(Failure::other(error)),
         }
         entries.tidb = registry.tidb_servers().await.map_err(Failure::other)?;
-        // A running BR has an entry, too. It serves no SQL.
+        // A running BR registers like a TiDB server, with the IP `<nil>`. It serves no SQL.
         entries.tidb.retain(|server| server.ip != "<nil>");
         entries.tidb.sort_by_key(TidbServer::address);
         Ok(entries)

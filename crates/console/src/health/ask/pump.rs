@@ -12,9 +12,9 @@ use crate::health::http::Reply;
 use crate::health::metrics::Metrics;
 use crate::health::state::{Disk, Pump, Server};
 
-/// A shorter history says too little about how fast a store grows.
+/// The shortest history from which the growth of a store can be estimated.
 const MIN_SPAN: Duration = Duration::from_secs(600);
-/// GC runs every hour. A history that exceeds the retention by more than this is held back.
+/// If the history exceeds the retention by more than this, something blocks GC, which runs hourly.
 const GC_DELAY: Duration = Duration::from_secs(7200);
 
 pub(super) async fn ask(asker: &Asker, entry: &NodeStatus) -> Server<Pump> {
@@ -38,7 +38,7 @@ fn disk(metrics: &Metrics) -> Option<Disk> {
     Some(Disk { available, capacity, ..Disk::default() })
 }
 
-/// The original tells only its metrics and its entry.
+/// Describes a pump of the original Go version, which offers only metrics and a registry entry.
 fn original_pump(entry: &NodeStatus, metrics: &Metrics) -> Pump {
     let position = |name| CommitTs::from(Ts::compose(metrics.value(name).unwrap_or(0), 0));
     let writes =
@@ -66,7 +66,7 @@ async fn our_pump(asker: &Asker, entry: &NodeStatus, metrics: &Metrics) -> Resul
         return Err(Failure::other(format!("pump {} answers at this address", hello.node_id)));
     }
     let stats = client.stats().await.map_err(Failure::other)?;
-    // A pump that stops refuses prewrites on purpose.
+    // Only an online pump has to be ready. During a shutdown, it refuses prewrites on purpose.
     let asks_readiness = hello.state == NodeState::Online.as_str();
     let mut refusal = None;
     for path in ["/health"].into_iter().chain(asks_readiness.then_some("/ready")) {
@@ -121,8 +121,8 @@ async fn our_pump(asker: &Asker, entry: &NodeStatus, metrics: &Metrics) -> Resul
     })
 }
 
-/// How long `room` lasts for a store that has grown to `stored` bytes in the time `span`. None: GC
-/// stops the growth before.
+/// Estimates when the `room` bytes are used up, for a store that grew to `stored` bytes during
+/// `span`. Returns `None` if GC stops the growth first, or if there is too little data.
 fn lasts(room: u64, stored: u64, span: Duration, retention: Duration) -> Option<Duration> {
     let lasts =
         Duration::try_from_secs_f64(span.as_secs_f64() * room as f64 / stored as f64).ok()?;

@@ -11,9 +11,9 @@ use crate::health::http::{HttpClient, Reply};
 use crate::health::metrics::Metrics;
 use crate::health::state::{Answer, ClockOffset, Server};
 
-/// What the questions of one step share.
+/// The HTTP client and the limits that the requests of one step share.
 pub(super) struct Asker {
-    /// It has no token.
+    /// A client that sends no token.
     pub(super) http: HttpClient,
     pub(super) clock: ClockHandle,
     pub(super) deadline: Deadline,
@@ -22,7 +22,8 @@ pub(super) struct Asker {
 }
 
 impl Asker {
-    /// Gets `path` from `host`. Then `ask_more` makes the answer of the reply.
+    /// Sends `GET path` to `host`. The callback `ask_more` parses the reply, and may send further
+    /// requests. The deadline covers both.
     pub(super) async fn ask<T, F: Future<Output = Result<T, Failure>>>(
         &self,
         host: &str,
@@ -52,8 +53,8 @@ pub(super) fn read_metrics(reply: &Reply) -> Result<Metrics, Failure> {
     Ok(Metrics(String::from_utf8_lossy(reply.success("/metrics")?).into_owned()))
 }
 
-/// Compares two clocks. One showed a time in `theirs` while this machine's clock showed a time in
-/// `ours`.
+/// Estimates the offset of a remote clock. Its reading lies within `theirs`, and was taken during
+/// `ours` by the local clock. Both are in milliseconds since 1970.
 pub(super) fn clock_offset(theirs: Range<i64>, ours: Range<u64>) -> ClockOffset {
     let least = theirs.start - ours.end.cast_signed();
     let most = theirs.end - ours.start.cast_signed();

@@ -23,8 +23,8 @@ pub(super) async fn ask(asker: &Asker, host: &str) -> Server<Tidb> {
 }
 
 async fn count_skipped(asker: &Asker, host: &str) -> Option<u64> {
-    // This has its own time limit, so that a slow answer does not cost the settings that TiDB has
-    // already told.
+    // Handle the timeout here. Otherwise slow metrics would fail the whole query, and discard the
+    // settings that are already read.
     let reply = asker.deadline.limit(asker.get(host, "/metrics")).await.ok()?;
     read_metrics(&reply).ok()?.value("tidb_server_critical_error_total")
 }

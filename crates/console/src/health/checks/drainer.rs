@@ -13,7 +13,7 @@ use crate::health::words::{counted, duration_text, time_text};
 
 const LAG_WARNING: Duration = Duration::from_secs(300);
 const LAG_PROBLEM: Duration = Duration::from_secs(3600);
-/// A pump may be unreachable for this many seconds, for example while it restarts.
+/// How long a drainer may fail to reach a pump without a finding, for example during a restart.
 const MAX_UNREACHABLE_SECONDS: u64 = 30;
 /// A finding names at most this many tables.
 const MAX_NAMED: usize = 10;
@@ -108,7 +108,8 @@ fn check_retention(
     findings.add(Warning, "holds-gc", text, format!("Let it catch up. {if_gone}"));
 }
 
-/// Names the tables in doubt. Those that an operator has caused are only a note.
+/// Reports the tables in doubt. The finding is only a note if operators caused all doubts, by
+/// skipping transactions or accepting gaps.
 fn check_doubts(drainer: &str, status: &DrainerStatus, findings: &mut Findings<'_>) {
     let mut doubts: Vec<_> = status.tables_in_doubt.iter().collect();
     doubts.sort_by_key(|doubt| matches!(doubt.cause, DoubtCause::Skip | DoubtCause::Gap));
@@ -135,7 +136,8 @@ fn check_doubts(drainer: &str, status: &DrainerStatus, findings: &mut Findings<'
     );
 }
 
-/// Says as of when the tables are equal. Those with a problem come first, and then the oldest.
+/// Reports the last result of each table's copy or comparison. Tables with a problem come first,
+/// and then those whose last successful comparison is the oldest.
 fn check_tables(drainer: &str, status: &DrainerStatus, findings: &mut Findings<'_>) {
     let mut tables: Vec<_> = status.tables.iter().collect();
     tables.sort_by_key(|table| (table.problem.is_none(), table.equal_as_of));

@@ -1,4 +1,7 @@
-//! Makes findings of a state. No check asks anybody, or reads a clock.
+//! Derives findings from a [`State`]. The checks do no I/O, and read no clock.
+//!
+//! `cluster` checks the cluster as a whole. `tidb`, `pump` and `drainer` each check one node. All
+//! four use `server` for connections, clocks and certificates.
 
 mod cluster;
 mod drainer;

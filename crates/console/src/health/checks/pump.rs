@@ -75,7 +75,8 @@ pub(super) fn check(state: &State, node: &Node<Pump>, findings: &mut Findings<'_
             advice,
         );
     } else if let Some(disk) = pump.disk {
-        // After a long stop, or with rare writes, a store also has old binlogs.
+        // Binlogs past the retention do not prove that GC is blocked: they also remain after a long
+        // downtime, or if writes are rare. Then the store does not grow, so drop the forecast.
         let grows = !disk.is_past_retention || is_gc_held_back(state, pump);
         check_disk(Disk { lasts: disk.lasts.filter(|_| grows), ..disk }, findings);
     }
@@ -119,7 +120,8 @@ fn check_watermark(state: &State, pump: &Pump, if_stuck: Severity, findings: &mu
     findings.add(if age > STUCK_AFTER { if_stuck } else { Warning }, "watermark", text, advice);
 }
 
-/// Reports the newest gap. It is a problem for a day: the time to take a new backup.
+/// Reports the newest gap. After a day, which is enough to take a new backup, the problem becomes a
+/// warning.
 fn check_gaps(state: &State, pump: &Pump, findings: &mut Findings<'_>) {
     let ranges = state.restorable.given().map_or(&[][..], |restorable| &restorable.ranges);
     let replica_has =

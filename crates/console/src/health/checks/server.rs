@@ -28,7 +28,7 @@ pub fn silent_for(node: &NodeStatus, now_millis: u64) -> Option<Duration> {
     (should_run && silence > SILENT_AFTER).then_some(silence)
 }
 
-/// What to do about a failure with TLS. None: it is another failure.
+/// Returns the advice for a TLS failure, or `None` for any other failure.
 pub(super) fn tls_advice(failure: &Failure) -> Option<&'static str> {
     Some(match failure.cause {
         Cause::NeedsTls => {
@@ -59,8 +59,8 @@ pub(super) fn offline_command(kind: NodeKind, entry: &NodeStatus) -> String {
     )
 }
 
-/// Checks that a pump or drainer answers, and updates its entry. `if_gone` is the advice for one
-/// that never returns.
+/// Checks that a pump or drainer answers, and that its registry entry is fresh. `if_gone` is the
+/// advice for a node that is lost for good.
 pub(super) fn check_node<T>(
     state: &State,
     node: &Node<T>,
