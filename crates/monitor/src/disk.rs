@@ -12,7 +12,7 @@ pub struct FreeSpace {
 }
 
 impl FreeSpace {
-    /// Asks the file system that has `path`.
+    /// Measures the file system that contains `path`.
     ///
     /// # Errors
     /// When the path does not exist, or the file system fails.

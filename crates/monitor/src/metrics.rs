@@ -15,7 +15,7 @@ impl Report {
     /// The metrics in Prometheus' text format.
     ///
     /// # Errors
-    /// Only by a defect in a name or a label.
+    /// If the name of a metric or label is invalid, which is a bug.
     pub fn metrics(&self) -> Result<String, prometheus::Error> {
         let gauges = Gauges { registry: Registry::new(), report: self };
         let positions = gauges.family(

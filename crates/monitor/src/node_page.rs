@@ -10,14 +10,14 @@ use maud::{Markup, html};
 use crate::page::{Link, Page, Tone, badge, facts, meter, refreshing};
 use crate::{Disk, DrainerReport, GapList, PumpReport, Report, Role};
 
-/// A node that is further behind is marked. A drainer that writes to a bucket is a minute behind by
-/// default.
+/// A lag above this gets the badge "behind". It allows for a drainer that writes to a bucket, which
+/// lags by a minute by default.
 const LATE: Duration = Duration::from_secs(120);
 /// After this time without an answer, the page says that it is out of date.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
 impl Report {
-    /// The page. It refreshes itself.
+    /// Renders the node's page, which refreshes itself.
     pub fn page(&self) -> Response {
         let link = |label, href: &str| Link { label, href: href.to_owned() };
         let page = Page {

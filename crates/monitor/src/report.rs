@@ -69,7 +69,7 @@ pub struct PumpReport {
     pub hold_end: Option<Ts>,
     /// How far the archive is behind the watermark. None: there is no archive.
     pub archive_lag: Option<Duration>,
-    /// None until the store has answered.
+    /// The figures of the store. `None` until they have been read once.
     pub store: Option<StoreReport>,
     /// The other nodes in the registry.
     pub peers: Vec<Peer>,
@@ -82,7 +82,7 @@ pub struct StoreReport {
     pub begins_after: CommitTs,
     /// The number of unresolved prewrites.
     pub unresolved: usize,
-    /// The age of the oldest of them.
+    /// The age of the oldest unresolved prewrite.
     pub oldest_unresolved: Option<Duration>,
     /// The gaps of the history, without those before its start.
     pub gaps: GapList,
@@ -134,9 +134,9 @@ pub struct Source {
     pub host: String,
     /// The drainer has received everything up to here.
     pub position: CommitTs,
-    /// What the drainer does with it, or the last error.
+    /// What the drainer is doing with this pump, or the last error.
     pub activity: String,
-    /// How long it has not been connected. None: it is connected.
+    /// How long the pump has been unreachable. `None` while it is connected.
     pub unreachable_for: Option<Duration>,
 }
 

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, timeout};
 /// The pause between two readings. A reading that takes longer than this counts as a problem.
 const INTERVAL: Duration = Duration::from_secs(3);
 
-/// The latest value. Getting it never waits for a reading.
+/// A cached value that a background task refreshes. Getting it never waits for a reading.
 #[derive(Debug)]
 pub struct Sample<T> {
     value: Mutex<Option<T>>,

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub struct TableReport {
     /// `DATABASE.TABLE`, as the source names it.
     pub table: String,
-    /// For a view, a comparison checks only that it works in the destination.
+    /// Whether the table is a view. A comparison checks only that a view works in the destination.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_view: bool,
     /// The last position at which it was found equal.
@@ -32,9 +32,9 @@ pub struct TableReport {
 }
 
 impl TableReport {
-    /// How the `problem` of a copy begins.
+    /// The prefix of `problem` after a failed copy.
     pub const NOT_COPIED: &str = "not copied";
-    /// How the `problem` of a comparison begins.
+    /// The prefix of `problem` after a failed comparison.
     pub const NOT_COMPARED: &str = "not compared";
 
     /// The newest result, such as `equal as of 2026-01-31T08:30:00Z`.

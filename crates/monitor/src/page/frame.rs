@@ -6,8 +6,8 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use maud::{DOCTYPE, Markup, html};
 
-/// Allows scripts only from files of the same server, so that a value cannot become code. Charts
-/// need `style` attributes.
+/// The Content Security Policy. It allows only script files of the same server, so that row data
+/// cannot run as code. It allows inline styles, because the charts need them.
 const CONTENT_POLICY: &str = "default-src 'none'; style-src 'self' 'unsafe-inline'; script-src \
     'self'; connect-src 'self'; img-src 'self' data:; form-action 'self'; base-uri 'none'; \
     frame-ancestors 'none'";
@@ -35,7 +35,7 @@ pub struct Page {
 }
 
 impl Page {
-    /// The headers of every page. They keep its values out of caches and out of other sites.
+    /// The response headers of every page. They keep its data out of caches and other sites.
     pub const HEADERS: [(HeaderName, &str); 5] = [
         (header::CONTENT_TYPE, "text/html; charset=utf-8"),
         (header::CONTENT_SECURITY_POLICY, CONTENT_POLICY),

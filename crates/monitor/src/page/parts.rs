@@ -27,12 +27,12 @@ impl Tone {
     }
 }
 
-/// A state in a word or two.
+/// Renders a coloured label of a word or two.
 pub fn badge(tone: Tone, text: &str) -> Markup {
     html! { span class={ "badge " (tone.class()) } { (text) } }
 }
 
-/// Names with their values.
+/// Renders names and their values as a definition list.
 pub fn facts<'a>(facts: impl IntoIterator<Item = (&'a str, Markup)>) -> Markup {
     html! { dl.facts { @for (name, value) in facts { dt { (name) } dd { (value) } } } }
 }

@@ -7,11 +7,11 @@ use maud::{Markup, html};
 /// Shows `content`, and loads it again every two seconds. A page can have one such part. It should
 /// have no links, because they would lose the focus.
 ///
-/// If the server does not answer within `timeout`, the last content stays, under the notice
-/// `silence`.
-pub fn refreshing(content: &Markup, silence: &str, timeout: Duration) -> Markup {
+/// If the server does not answer within `timeout`, the last content stays, and `timeout_notice`
+/// appears above it.
+pub fn refreshing(content: &Markup, timeout_notice: &str, timeout: Duration) -> Markup {
     html! {
-        p.notice.bad id="silent" role="alert" hidden { (silence) }
+        p.notice.bad id="silent" role="alert" hidden { (timeout_notice) }
         div id="report" data-timeout=(timeout.as_millis()) { (content) }
         script src="/refresh.js" defer {}
     }
