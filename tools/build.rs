@@ -1,5 +1,5 @@
-//! Tells a release build its commit, for `-V`. Other builds go without, so that a commit does not
-//! rebuild them.
+//! Embeds the git commit in a release build, for `-V`. Other profiles omit it, so that a new commit
+//! causes no rebuild.
 
 use std::process::Command;
 

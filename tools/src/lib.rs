@@ -8,6 +8,9 @@
 //! - [`ctl`]: `binlogctl`, which manages pumps and drainers;
 //! - [`playground`]: plays a demo with pumps, a drainer, an accident and a restore;
 //! - [`workload`]: writes random transactions to pumps.
+//!
+//! `process` has the entry points, and selects the program. For `tools`, `command` parses the flags
+//! that `flags` declares, and calls the module of the command.
 
 pub mod ctl;
 pub mod dump;

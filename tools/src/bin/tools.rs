@@ -1,4 +1,4 @@
-//! The executable that is `tools`, or any other program under whose name it is called.
+//! The multi-call executable: the name under which it is called selects the program.
 
 use std::process::ExitCode;
 
@@ -12,8 +12,9 @@ fn main() -> ExitCode {
     binlog_tools::run_as_called(std::env::args_os())
 }
 
-/// A static glibc would load the modules that `/etc/nsswitch.conf` names. Those of another version
-/// of glibc crash it. `files` and `dns` are built in since 2.34. See `nss.h` of glibc.
+/// Restricts glibc's name lookups to `files` and `dns`, which are built in since 2.34. Otherwise a
+/// static glibc loads the modules that `/etc/nsswitch.conf` names, and crashes if they belong to
+/// another version. See `nss.h` of glibc.
 #[allow(unsafe_code, reason = "no crate wraps this function")]
 fn use_built_in_name_services() {
     #[cfg(target_env = "gnu")]

@@ -16,7 +16,7 @@ use super::{Config, nodes};
 
 /// The service id under which the hold registers its service safe point at PD.
 const SERVICE: &str = "binlogctl-hold";
-/// How far back the `reparo activity` command that `hold` suggests looks for the accident.
+/// `hold` suggests a `reparo activity` command that searches this far back for the accident.
 const LIKELY_AGE_MILLIS: u64 = 3_600_000;
 
 /// What a command did and could not do, and what the operator should do next.
@@ -47,7 +47,7 @@ impl Report {
     }
 }
 
-/// Reads `-for`.
+/// Parses `-for`.
 pub(super) fn length(config: &Config) -> anyhow::Result<Duration> {
     let length = parse_retention(&config.hold_length).ok().filter(|length| length.as_secs() > 0);
     length.with_context(|| {
@@ -163,8 +163,8 @@ pub(super) async fn release(
     clock: &ClockHandle,
 ) -> anyhow::Result<Report> {
     let mut report = Report::default();
-    // The release also removes the holds that are over. If this machine's clock is wrong, those
-    // could be the holds of others.
+    // Use PD's clock if there is one. A release also removes expired holds, so a wrong local clock
+    // could end the holds of other operators.
     let now = match config.cluster_dir.is_empty() {
         true => pd_time(config).await.context("the hold stays until its end")?,
         false => Ts::compose(clock.unix_millis(), 0),

@@ -21,7 +21,7 @@ fn kind_name(kind: NodeKind) -> &'static str {
     }
 }
 
-/// Logs one line for each node, sorted by node id. Offline nodes only appear with `offline_too`.
+/// Logs one line for each node, sorted by node id. Offline nodes need `-show-offline-nodes`.
 pub(super) async fn list(
     registry: &Registry,
     kind: NodeKind,
@@ -74,7 +74,7 @@ pub(super) async fn find(
 
 /// Changes the state in the registry. The node does not learn of it.
 ///
-/// Setting a pump that captures offline also removes its service safe point.
+/// If a capturing pump is set to offline, its service safe point is removed, too.
 pub(super) async fn update(
     registry: &Registry,
     kind: NodeKind,
@@ -169,7 +169,7 @@ pub(super) async fn trust(registry: &Registry, config: &Config) -> anyhow::Resul
     Ok(())
 }
 
-/// The path of an endpoint that takes a table.
+/// Builds `/ENDPOINT/NAME`, with the name unquoted and then percent-encoded.
 pub(super) fn table_path(endpoint: &str, table: &str) -> String {
     let name = binlog_cli::split_name(table, '.').join(".");
     format!("/{endpoint}/{}", name.bytes().map(|byte| format!("%{byte:02X}")).collect::<String>())

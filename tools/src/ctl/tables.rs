@@ -1,5 +1,5 @@
-//! `copy-table` and `compare`: gives a drainer the order, and waits for the result. The drainer
-//! goes on without us.
+//! `copy-table` and `compare`: send the order to a drainer, and poll for the result. The drainer
+//! continues if binlogctl exits.
 
 use std::collections::HashMap;
 use std::io::Write as _;
@@ -17,7 +17,7 @@ use super::nodes::{find, request, table_path};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The result of a comparison that ends with the exit code 3.
+/// The error of a comparison that found differences. binlogctl then exits with code 3.
 #[derive(Debug, thiserror::Error)]
 #[error("the destination differs from the source")]
 pub(crate) struct Differs;
@@ -43,13 +43,14 @@ pub(super) async fn compare(registry: &Registry, config: &Config) -> anyhow::Res
     ensure!(!names.is_empty(), "the drainer replicates no table with all its rows");
     let mut differs = false;
     let mut failed = 0;
-    // The schedule may order the next comparison before we see the end of ours.
+    // A scheduled comparison may be queued before a poll sees the end of ours. So remember the
+    // position of each table's first order, and accept any result at or after it.
     let mut orders = HashMap::new();
-    let is_open = |table: &TableReport| {
+    let is_pending = |table: &TableReport| {
         let ordered_at = *orders.entry(table.table.clone()).or_insert(table.awaits_comparison);
         table.awaits_comparison.is_some() && table.equal_as_of.max(table.differs_as_of) < ordered_at
     };
-    for mut table in wait(config, &node, &names, is_open).await? {
+    for mut table in wait(config, &node, &names, is_pending).await? {
         table.problem.take_if(|text| text.starts_with(TableReport::NOT_COPIED));
         let result = match (&table.problem, table.differs_as_of) {
             (Some(problem), _) => problem.clone(),
@@ -71,7 +72,7 @@ pub(super) async fn compare(registry: &Registry, config: &Config) -> anyhow::Res
     Ok(())
 }
 
-/// Returns the tables for which the drainer has taken the order.
+/// Sends the order to the drainer. Returns the tables for which the drainer accepted it.
 async fn order(config: &Config, node: &NodeStatus, endpoint: &str) -> anyhow::Result<Vec<String>> {
     let paths = match config.table.as_str() {
         "" => vec![format!("/{endpoint}")],
@@ -88,12 +89,13 @@ async fn order(config: &Config, node: &NodeStatus, endpoint: &str) -> anyhow::Re
     Ok(names)
 }
 
-/// Returns the first report of each table that is no longer `is_open`.
+/// Polls the drainer until `is_pending` has been false once for each table in `names`. Returns the
+/// report that each table had at that moment.
 async fn wait(
     config: &Config,
     node: &NodeStatus,
     names: &[String],
-    mut is_open: impl FnMut(&TableReport) -> bool,
+    mut is_pending: impl FnMut(&TableReport) -> bool,
 ) -> anyhow::Result<Vec<TableReport>> {
     let mut results: Vec<Option<TableReport>> = vec![None; names.len()];
     let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_millis(500));
@@ -109,7 +111,7 @@ async fn wait(
         for (name, result) in names.iter().zip(&mut results).filter(|(_, result)| result.is_none())
         {
             *result = match by_name.get(&name.to_lowercase()) {
-                Some(table) => (!is_open(table)).then(|| TableReport::clone(table)),
+                Some(table) => (!is_pending(table)).then(|| TableReport::clone(table)),
                 None => Some(TableReport {
                     table: name.clone(),
                     problem: Some("it was dropped or renamed meanwhile".to_owned()),

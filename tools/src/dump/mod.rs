@@ -1,5 +1,8 @@
 //! `tools dump-range`: prints the records of a range, decoded or raw, from running pumps or from
 //! stores.
+//!
+//! This file reads the range, and applies the limit. `binlog_render` formats decoded events, and
+//! `raw` formats undecoded records.
 
 mod raw;
 
@@ -151,6 +154,7 @@ impl Flow {
 pub(crate) struct Printer<W> {
     out: W,
     style: Style,
+    /// How many more transactions the limit allows.
     left: Option<u64>,
     /// The last transaction, if more of its rows may follow.
     unfinished: Option<RecordId>,

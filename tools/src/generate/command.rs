@@ -3,7 +3,7 @@
 use binlog_cli::{Flag, Program};
 use clap::{Arg, ArgAction, Command, ValueHint};
 
-/// The program with the flags that it accepts. `help` gives the text of each.
+/// Builds a clap command with the flags that `program` accepts. `help` returns a flag's help text.
 pub(super) fn command(name: &str, program: &Program, help: impl Fn(&Flag) -> String) -> Command {
     let mut command = Command::new(name.to_owned()).about(first_sentence(program.about).to_owned());
     for (group, flags) in program.accepted_groups() {

@@ -1,5 +1,5 @@
-//! Writes shell scripts that complete commands and flags. Clap writes them with two dashes, and
-//! this takes one away.
+//! Writes shell scripts that complete commands and flags. Clap generates `--flag`, which this
+//! module rewrites to `-flag`.
 
 use binlog_cli::{Flag, Program};
 use clap_complete::Shell;

@@ -1,5 +1,5 @@
-//! Writes the manual page of a program. Clap writes the flags, and this adds the parts that clap
-//! does not know.
+//! Writes the manual page of a program. Clap renders the flags. This module adds the introduction,
+//! the notes, and the keys that exist only in the configuration file.
 
 use binlog_cli::{Flag, Program};
 use clap_mangen::Man;

@@ -4,6 +4,9 @@
 //! - `tools generate` lists the available files, one `KIND NAME` per line;
 //! - `tools generate KIND NAME` prints one file, for example `tools generate man reparo-undo` or
 //!   `tools generate bash pump`.
+//!
+//! `command` converts a program's flags into a clap command, from which `completions` and
+//! `manual_page` generate their files.
 
 mod command;
 mod completions;

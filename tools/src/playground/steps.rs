@@ -125,7 +125,7 @@ pub(crate) async fn run(
     say("\nDone. The restored database has exactly the rows that were written before the accident.")
 }
 
-/// Leaves a second accident to the user, in a database that still exists. Starts the console, and
+/// Causes a second accident in a new database, for the user to undo. Starts the console, and
 /// returns its address.
 pub(crate) async fn open_console(
     paths: &PlaygroundPaths,
@@ -261,13 +261,14 @@ async fn work(bank: &mut Workload, options: &PlaygroundOptions) -> anyhow::Resul
     Ok(done?)
 }
 
-/// Compares the database in `path` with `snapshot` until `enough` is true.
+/// Compares the database in `path` with `snapshot` until `is_expected` accepts the result. `what`
+/// describes that result in the timeout error.
 async fn wait(
     nodes: &mut Nodes,
     path: &Path,
     snapshot: &Snapshot,
     what: &str,
-    enough: impl Fn(&Comparison) -> bool,
+    is_expected: impl Fn(&Comparison) -> bool,
 ) -> anyhow::Result<Comparison> {
     let deadline = Instant::now() + CATCH_UP_TIMEOUT;
     loop {
@@ -279,7 +280,7 @@ async fn wait(
             Err(anyhow::anyhow!("{} does not exist", path.display()))
         };
         match seen {
-            Ok(comparison) if enough(&comparison) => return Ok(comparison),
+            Ok(comparison) if is_expected(&comparison) => return Ok(comparison),
             _ if Instant::now() < deadline => tokio::time::sleep(POLL).await,
             Ok(comparison) => {
                 bail!("waited {} s for {what}; it has:\n{comparison}", CATCH_UP_TIMEOUT.as_secs())
