@@ -159,6 +159,7 @@ mod tests {
         let table = TableContents::from_tsv(b"a\n\n\n").unwrap();
         assert_eq!(table.rows, vec![vec![Some(Vec::new())], vec![Some(Vec::new())]]);
         assert!(TableContents::from_tsv(b"a\n").unwrap().rows.is_empty());
-        assert!(TableContents::from_tsv(b"a\n1\t2\n").is_err());
+        let error = TableContents::from_tsv(b"a\n1\t2\n").unwrap_err();
+        assert!(error.to_string().contains("row 0 has 2 values"), "{error}");
     }
 }

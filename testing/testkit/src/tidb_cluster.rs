@@ -319,6 +319,7 @@ mod tests {
         let version = |text: &str| text.parse::<TidbVersion>().unwrap();
         assert_eq!(version(" v8.5.3-pre"), TidbVersion(8, 5));
         assert!(version("6.5") < version("v6.7.0-alpha") && version("9.0") < version("10.0"));
-        assert!("None".parse::<TidbVersion>().is_err());
+        let error = "None".parse::<TidbVersion>().unwrap_err();
+        assert!(error.to_string().contains("is no version of TiDB"), "{error}");
     }
 }

@@ -44,7 +44,8 @@ async fn a_database_knows_who_changed_it() {
         // Neither a dry run nor a refused command changes anything. Whether the dry run finds an
         // obstacle does not matter.
         let _ = reparo(&[&restore[..], &["-overwrite-live", "-dry-run"]].concat());
-        reparo(&["restore", "-from", &from, "-into", into]).unwrap_err();
+        let endless = reparo(&["restore", "-from", &from, "-into", into]).unwrap_err();
+        assert!(endless.contains("needs a stop"), "{endless}");
         let (shown, _) = reparo(&["actions", "-into", into, "-format=json"]).unwrap();
         let actions = json_lines(&shown);
         assert_eq!(actions.len(), 1, "{shown}");
@@ -73,8 +74,11 @@ async fn a_database_knows_who_changed_it() {
     reparo(&undo).unwrap();
     // The same undo is refused at once. With -restart, it begins, but all rows are back, so it
     // cannot insert them again.
-    reparo(&undo).unwrap_err();
-    reparo(&[&undo[..], &["-restart"]].concat()).unwrap_err();
+    let repeated = reparo(&undo).unwrap_err();
+    assert!(repeated.contains("this undo has already run"), "{repeated}");
+    let restarted = reparo(&[&undo[..], &["-restart"]].concat()).unwrap_err();
+    assert!(restarted.contains("nothing was changed"), "{restarted}");
+    assert!(!restarted.contains("this undo has already run"), "{restarted}");
     let (shown, _) = reparo(&["actions", "-into", &server_url, "-time-zone=+08:00"]).unwrap();
     let results: Vec<&str> = shown.lines().filter(|line| !line.starts_with(' ')).collect();
     assert_eq!(results.len(), 3, "{shown}");
@@ -107,8 +111,8 @@ async fn a_database_knows_who_changed_it() {
         ["restore", "-live", &server_url, "-before=latest", "-table", TABLE, "-into", &scratch_url];
     reparo(&[&copy[..], &["-dry-run"]].concat()).unwrap();
     reparo(&copy).unwrap();
-    // The copy exists already.
-    reparo(&copy).unwrap_err();
+    let repeated = reparo(&copy).unwrap_err();
+    assert!(repeated.contains("already has the table"), "{repeated}");
     let (shown, _) = reparo(&["actions", "-into", &scratch_url, "-format=json"]).unwrap();
     let actions = json_lines(&shown);
     assert_eq!(actions.len(), 2, "{shown}");

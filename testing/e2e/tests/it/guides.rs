@@ -7,6 +7,7 @@ use binlog_e2e::{Manual, installed_programs};
 
 use crate::change_feed::{LIMIT, capturing, point};
 use crate::change_feed_tables::{FIRST, look};
+use crate::support::output_of;
 
 /// The command without pipes, comments and omissions.
 fn call(line: &str) -> String {
@@ -17,7 +18,8 @@ fn call(line: &str) -> String {
 
 #[test]
 fn each_command_of_the_manual_is_understood() {
-    let (manual, programs) = (Manual::read().unwrap(), installed_programs().unwrap());
+    let manual = Manual::read().unwrap();
+    let programs = installed_programs().unwrap();
     // `-help` ends a program after it has read its flags.
     let run = |command: &str| {
         let mut shell = Command::new("/bin/sh");
@@ -28,8 +30,13 @@ fn each_command_of_the_manual_is_understood() {
             .output()
             .unwrap()
     };
-    for wrong in ["reparo undo -no-such-flag", "binlogctl no-such-command", "tools stat"] {
-        assert!(!run(wrong).status.success(), "{wrong}");
+    for (wrong, reason) in [
+        ("reparo undo -no-such-flag", "there is no flag"),
+        ("binlogctl no-such-command", "there is no command"),
+        ("tools stat", "not found"),
+    ] {
+        let error = output_of(run(wrong)).unwrap_err();
+        assert!(error.contains(reason), "{wrong}: {error}");
     }
     assert!(manual.commands.len() > 80, "{manual:?}");
     for (page, command) in &manual.commands {

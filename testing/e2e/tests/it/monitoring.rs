@@ -14,7 +14,7 @@ use binlog_testkit::{Client, Process, free_port};
 use binlog_workload::{Options, Workload};
 use serde_json::{Value, json};
 
-use crate::support::{start_drainer, start_pumps_with};
+use crate::support::{output_of, start_drainer, start_pumps_with};
 use crate::upkeep::metrics_after_a_comparison;
 
 const LIMIT: Duration = Duration::from_secs(90);
@@ -179,14 +179,16 @@ fn make_gap(pump: &str) {
             commit_ts,
             ..Binlog::default()
         };
-        client.send(&late).await.unwrap_err();
+        let refused = client.send(&late).await.unwrap_err();
+        assert!(refused.message().contains("arrived too late"), "{refused}");
     });
 }
 
 #[test]
 fn alerts_fire_when_a_cluster_breaks_and_the_dashboard_has_data() {
     let folder = tempfile::tempdir().unwrap();
-    let (folder, cluster) = (folder.path(), folder.path().join("cluster"));
+    let folder = folder.path();
+    let cluster = folder.join("cluster");
     let [pump_addr, drainer_addr] = [(); 2].map(|()| format!("127.0.0.1:{}", free_port()));
     let drill_file = folder.join("drill.prom");
     let prometheus = Prometheus::start(
@@ -246,7 +248,8 @@ fn alerts_fire_when_a_cluster_breaks_and_the_dashboard_has_data() {
     prometheus.wait_for_alert("BinlogLagGrows", "drainer drainer-sqlite");
     make_gap(&pump_addr);
     prometheus.wait_for_alert("BinlogGap", "Pump pump0 of cluster");
-    assert!(!drill().output().unwrap().status.success());
+    let failed = output_of(drill().output().unwrap()).unwrap_err();
+    assert!(failed.contains("binlogs inside the range are missing"), "{failed}");
     prometheus.wait_for_alert("BinlogDrillFailed", "has failed");
     of_alerts.into_iter().for_each(|query| prometheus.wait_for_result(query));
     pumps[0].kill9();

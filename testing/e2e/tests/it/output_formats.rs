@@ -207,7 +207,8 @@ async fn undo_reverts_the_rows_that_match_a_condition() {
 
     // The row exists already: the script must fail before its COMMIT and change nothing.
     server.sql("INSERT INTO full_backup_point_recover_1.jan_test_1 VALUES (1, 'another')").unwrap();
-    server.sql(&sql).unwrap_err();
+    let taken = server.sql(&sql).unwrap_err().to_string();
+    assert!(taken.contains("Duplicate entry"), "{taken}");
     server.sql("DELETE FROM full_backup_point_recover_1.jan_test_1 WHERE id = 1").unwrap();
     server.sql(&sql).unwrap();
     let expected = fixtures::contents("seed", "before_delete").unwrap();

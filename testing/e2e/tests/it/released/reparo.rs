@@ -186,7 +186,8 @@ async fn freeze_undo_and_parquet() {
          SET @id = (SELECT 1 UNION SELECT 2 FROM DUAL WHERE OLD.id = 5)"
     );
     server.sql(&trigger).unwrap();
-    undo(&system, &server).unwrap_err();
+    let stopped = undo(&system, &server).unwrap_err();
+    assert!(stopped.contains("the undo stopped"), "{stopped}");
     server.sql(&format!("DROP TRIGGER {DATABASE}.interrupt")).unwrap();
     let is_halfway =
         "SELECT done_changes BETWEEN 1 AND total_changes - 1 FROM tidb_binlog_reparo.undo";

@@ -146,10 +146,9 @@ fn each_command_accepts_its_flags() {
     }
     for (command, flags) in commands {
         accepts(command, &flags).unwrap();
-        assert!(
-            accepts(command, &["-no-such-flag"]).is_err(),
-            "{command} accepts anything before -help"
-        );
+        // Otherwise the command would accept anything before -help.
+        let refused = accepts(command, &["-no-such-flag"]).expect_err(command);
+        assert!(refused.contains("there is no flag"), "{command}: {refused}");
     }
 }
 

@@ -117,5 +117,6 @@ fn the_bucket_and_the_time_zone_come_from_variables() {
     assert!(window(&keys).unwrap().contains("+05:45"));
     let file = ("AWS_SHARED_CREDENTIALS_FILE", credentials);
     window(&[file]).unwrap();
-    window(&[file, ("AWS_PROFILE", "wrong")]).unwrap_err();
+    let refused = window(&[file, ("AWS_PROFILE", "wrong")]).unwrap_err();
+    assert!(refused.contains("SignatureDoesNotMatch"), "{refused}");
 }
