@@ -1,4 +1,8 @@
-//! Which tables a pump has captured, and when.
+//! Records which tables a pump has captured, and when.
+//!
+//! An operator can limit a pump to a [`TableList`], and change the list later. [`CapturedTables`]
+//! keeps each list with the period in which it applied. Readers check their filter against these
+//! periods, because a table that was not captured would look as if it had no changes.
 
 use std::fmt;
 
@@ -11,13 +15,13 @@ use crate::filter::{FilterLists, TableFilter, pattern, wildcard_pattern};
 /// The version of the stored form.
 const VERSION: u32 = 1;
 
-/// The tables that a pump captures: `DATABASE.TABLE` with wildcards, sorted and in lower case.
-/// Empty: all.
+/// The tables that a pump captures, as `DATABASE.TABLE` with wildcards, sorted and in lower case.
+/// An empty list selects all tables.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TableList(Vec<String>);
 
 impl TableList {
-    /// Reads the values of `-db` and `-table`.
+    /// Parses the values of `-db` and `-table`.
     ///
     /// # Errors
     /// When a value is not a name with wildcards.
@@ -56,13 +60,14 @@ impl TableList {
             .collect()
     }
 
-    /// The list as a filter. `None`: it selects all tables.
+    /// Converts the list to a filter. Returns `None` if the list selects all tables.
     pub fn filter(&self) -> Option<TableFilter> {
         TableFilter::new(&[], &self.patterns(), &[], &[]).ok().filter(|_| !self.0.is_empty())
     }
 
-    /// Names something that `wanted` may select, and this list does not. Two different patterns
-    /// count as different tables.
+    /// Describes the first table or pattern that `wanted` selects and this list does not cover.
+    ///
+    /// The check is conservative: a wanted pattern is covered only by the same pattern, or by `*`.
     fn lacks(&self, wanted: &FilterLists) -> Option<String> {
         let any = wildcard_pattern("*");
         let covers = |ours: &str, theirs: &str| {
@@ -96,8 +101,8 @@ impl fmt::Display for TableList {
     }
 }
 
-/// The periods in which a pump has captured only some tables. Where they overlap, it has only what
-/// all of them select.
+/// The periods in which a pump has captured only some tables. Where periods overlap, a table counts
+/// as captured only if all of them list it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CapturedTables(Vec<Period>);
 
@@ -114,9 +119,10 @@ struct Stored {
 }
 
 impl CapturedTables {
-    /// The feature in `HelloResponse` by which a pump says that it lacks tables.
+    /// The feature that a pump announces in `HelloResponse` if it has not captured all tables.
     pub const FEATURE: &str = "some-tables";
-    /// The metadata by which a reader says that it has checked this. See `tables.proto`.
+    /// The gRPC metadata key by which a reader confirms that its tables are captured. See
+    /// `tables.proto`.
     pub const CHECKED: &str = "checked-tables";
 
     /// Whether the pump has always captured all tables.
@@ -124,8 +130,8 @@ impl CapturedTables {
         self.0.is_empty()
     }
 
-    /// Notes that the records above `after` get `tables`. Until `now`, an archive may have records
-    /// with the old ones.
+    /// Starts a period for `tables` at `after`. The previous period lasts until `now`, because
+    /// archived records may still use its list.
     pub fn switch_to(&mut self, tables: &TableList, after: CommitTs, now: CommitTs) {
         match self.0.last_mut().filter(|last| last.range.through == CommitTs::MAX) {
             Some(current) if current.tables == *tables => return,
@@ -146,15 +152,16 @@ impl CapturedTables {
         })
     }
 
-    /// Says in words what is captured in `range`, if that is not everything.
+    /// Returns a message for each period that overlaps `range`. The caller prefixes the pump's
+    /// name.
     pub fn describe(&self, range: Range) -> impl Iterator<Item = String> {
         self.periods_in(range).map(Period::to_string)
     }
 
-    /// Checks that the records of `range` have all tables that a filter can select.
+    /// Checks that every table that `wanted` can select was captured throughout `range`.
     ///
     /// # Errors
-    /// The rest of a sentence that begins with the pump's name.
+    /// If a wanted table was not captured. The caller prefixes the message with the pump's name.
     pub fn check(&self, wanted: &FilterLists, range: Range) -> Result<(), String> {
         match self.periods_in(range).find_map(|period| Some((period, period.tables.lacks(wanted)?)))
         {
@@ -166,16 +173,16 @@ impl CapturedTables {
         }
     }
 
-    /// The form in which a store keeps this.
+    /// Serialises the periods for the store, as JSON with a version.
     pub fn to_bytes(&self) -> Vec<u8> {
         serde_json::to_vec(&Stored { version: VERSION, periods: self.clone() })
             .expect("it has no maps")
     }
 
-    /// Reads the result of [`CapturedTables::to_bytes`].
+    /// Parses the output of [`CapturedTables::to_bytes`].
     ///
     /// # Errors
-    /// When it is damaged, or from a later version.
+    /// When the bytes are damaged, or a later version has written them.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, String> {
         match serde_json::from_slice(bytes).map_err(|error| error.to_string())? {
             Stored { version: VERSION, periods } => Ok(periods),

@@ -40,10 +40,10 @@ fn without_trailing_spaces(text: &[u8]) -> &[u8] {
     &text[..length]
 }
 
-/// Returns bytes that are the same for all texts that are equal to `text` under `collation`. None:
-/// only the database knows which texts these are.
+/// Normalises `text`, so that all texts that are equal under `collation` give the same bytes.
+/// Returns `None` if only the database can tell which texts are equal.
 ///
-/// This folds a text also for a binary collation, because the destination may use another one.
+/// Case is folded even for a binary collation, because the destination may use another collation.
 pub fn fold_for_collation<'a>(text: &'a str, collation: &str) -> Option<Cow<'a, [u8]>> {
     let collation = collation.to_ascii_lowercase();
     let is_binary = collation.ends_with("_bin") || collation == "binary";

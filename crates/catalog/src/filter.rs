@@ -28,10 +28,10 @@ pub const SYSTEM_SCHEMAS: [&str; 8] = [
 #[derive(Clone, Debug, Default)]
 pub struct TableFilter {
     do_dbs: Vec<Regex>,
-    /// Those that are not in `plain_do_tables`.
+    /// The `do` tables that need a regular expression. The others are in `plain_do_tables`.
     do_tables: Vec<(Regex, Regex)>,
-    /// The tables with literal ASCII names, in lower case, by their databases. A list may have
-    /// thousands.
+    /// The `do` tables with literal ASCII names, in lower case and keyed by database. A list may
+    /// have thousands of them, too many to match one by one.
     plain_do_tables: BTreeMap<String, BTreeSet<String>>,
     ignore_dbs: Vec<Regex>,
     ignore_tables: Vec<(Regex, Regex)>,
@@ -80,7 +80,7 @@ pub fn wildcard_pattern(name: &str) -> String {
 pub struct NamePattern(Regex);
 
 impl NamePattern {
-    /// Reads the pattern.
+    /// Compiles the pattern.
     ///
     /// # Errors
     /// When the regular expression is invalid.
@@ -187,7 +187,7 @@ impl TableFilter {
     }
 
     fn plain_tables_of(&self, schema: &str) -> Option<&BTreeSet<String>> {
-        // Most filters have none, and should not pay for the lower case.
+        // Most filters list no plain tables. Avoid allocating the lower-case name for them.
         if self.plain_do_tables.is_empty() {
             None
         } else {

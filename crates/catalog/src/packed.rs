@@ -1,4 +1,4 @@
-//! Keeps table definitions small in memory.
+//! Keeps table definitions compressed (*packed*) in memory.
 //!
 //! A cluster can have hundreds of thousands of tables, and TiDB's JSON takes 500 bytes for each
 //! column. Most of it repeats, so it packs to about a twentieth. Packed JSON never leaves the
@@ -20,12 +20,13 @@ use crate::{Table, TableKind};
 /// How many tables a cache may keep unpacked.
 pub const MAX_CACHED_TABLES: usize = 10_000;
 
-/// Shorter JSON stays as it is.
+/// JSON shorter than this is not compressed.
 const MIN_BYTES: usize = 1024;
-/// So does longer JSON. This bounds what damaged input can unpack to.
+/// JSON longer than this is not compressed. This limits the allocation when damaged input is
+/// decompressed.
 const MAX_BYTES: usize = 64 << 20;
 
-/// The text that most definitions have in common.
+/// The zstd dictionary: the text that most definitions have in common.
 const DICTIONARY: &[u8] = br#"{"Lock":null,"ShardRowIDBits":0,"auto_id_cache":0,"auto_inc_id":0,"auto_rand_id":0,"auto_random_bits":0,"auto_random_range_bits":0,"cache_table_status":0,"charset":"utf8mb4","collate":"utf8mb4_bin","cols":[{"change_state_info":null,"comment":"","default":null,"default_bit":null,"default_is_expr":false,"dependences":null,"generated_expr_string":"","generated_stored":false,"hidden":false,"id":1,"name":{"L":"id","O":"id"},"offset":0,"origin_default":null,"origin_default_bit":null,"state":5,"type":{"Array":false,"Charset":"binary","Collate":"binary","Decimal":0,"Elems":null,"ElemsIsBinaryLit":null,"Flag":0,"Flen":20,"Tp":8},"version":2}],"comment":"","common_handle_version":0,"compression":"","constraint_info":null,"exchange_partition_info":null,"fk_info":null,"id":1,"index_info":[{"backfill_state":0,"comment":"","id":1,"idx_cols":[{"length":-1,"name":{"L":"k","O":"k"},"offset":1}],"idx_name":{"L":"k","O":"k"},"index_type":1,"is_global":false,"is_invisible":false,"is_primary":false,"is_unique":false,"mv_index":false,"state":5,"tbl_name":{"L":"","O":""}}],"is_columnar":false,"is_common_handle":false,"max_col_id":1,"max_cst_id":0,"max_fk_id":0,"max_idx_id":0,"max_shard_row_id_bits":0,"name":{"L":"t","O":"t"},"partition":null,"pk_is_handle":true,"policy_ref_info":null,"pre_split_regions":0,"sequence":null,"state":5,"stats_options":null,"temp_table_type":0,"tiflash_replica":null,"ttl_info":null,"update_timestamp":4,"version":5,"view":null}"#;
 
 thread_local! {
@@ -35,8 +36,8 @@ thread_local! {
         RefCell::new(Decompressor::with_dictionary(DICTIONARY).expect("any text is a dictionary"));
 }
 
-/// The length of packed JSON once it is unpacked. `None`: it is not packed. No JSON begins like a
-/// frame of zstd.
+/// The decompressed length of packed JSON, or `None` if the JSON is not packed. Plain JSON never
+/// begins like a zstd frame.
 fn unpacked_len(json: &[u8]) -> Option<usize> {
     let len = zstd::zstd_safe::get_frame_content_size(json).ok()??;
     usize::try_from(len).ok().filter(|len| *len <= MAX_BYTES)
@@ -49,7 +50,8 @@ fn pack_json(json: &Bytes) -> Bytes {
     let packed = (MIN_BYTES..=MAX_BYTES)
         .contains(&json.len())
         .then(|| COMPRESSOR.with_borrow_mut(|compressor| compressor.compress(json).ok()));
-    // The copy has no spare room, and does not keep a large message alive.
+    // Copy the bytes, to drop spare capacity and to release the large message that they may point
+    // into.
     Bytes::copy_from_slice(packed.flatten().as_deref().unwrap_or(json))
 }
 
@@ -71,7 +73,7 @@ pub fn pack(object: SchemaObject) -> SchemaObject {
     SchemaObject { json, ..object }
 }
 
-/// Takes [`pack`] back.
+/// Reverses [`pack`].
 pub fn unpack(object: &SchemaObject) -> SchemaObject {
     SchemaObject { json: unpack_json(&object.json), ..*object }
 }
@@ -83,7 +85,7 @@ pub fn limit_cache<K, V>(cache: &mut HashMap<K, V>) {
     }
 }
 
-/// A [`Table`] that takes its full size only while somebody uses it.
+/// A [`Table`] that is kept compressed, and is unpacked only while it is in use.
 #[derive(Debug)]
 #[allow(missing_docs, reason = "see Table")]
 pub struct PackedTable {
@@ -102,7 +104,7 @@ enum Content {
 }
 
 impl PackedTable {
-    /// Checks a table's JSON, which may be packed already.
+    /// Validates and packs a table's JSON. The JSON may already be packed.
     ///
     /// # Errors
     /// As [`parse_table`].
@@ -111,7 +113,7 @@ impl PackedTable {
         Ok(Self::new(&table, Content::Packed { json: pack_json(json), in_use: Mutex::default() }))
     }
 
-    /// Keeps a table as it is, because its JSON may not describe it.
+    /// Wraps a table without packing it. Use this for a table that may differ from its JSON.
     pub(crate) fn whole(table: Arc<Table>) -> Arc<Self> {
         Arc::new(Self::new(&table, Content::Whole(Arc::clone(&table))))
     }

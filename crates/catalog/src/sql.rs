@@ -86,7 +86,7 @@ pub(crate) fn tokens_with(sql: &str, backslash: Backslash) -> impl Iterator<Item
     Tokens::new(sql, backslash)
 }
 
-/// Like [`tokens`], without those in executable comments.
+/// Like [`tokens`], but skips the tokens in executable comments.
 pub(crate) fn tokens_outside_comments(sql: &str) -> impl Iterator<Item = Token<'_>> {
     let mut tokens = Tokens::new(sql, Backslash::Escapes);
     let with_place = std::iter::from_fn(move || Some((tokens.next()?, tokens.in_executed_comment)));

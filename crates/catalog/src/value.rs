@@ -76,7 +76,7 @@ impl Value {
                 Err(e) => e.to_string().into_bytes(),
             },
             Value::Duration { nanos, fsp } => Duration { nanos: *nanos }.text(*fsp).into_bytes(),
-            // Binlog files do not have the names.
+            // Binlog files do not have the member names of an ENUM or SET.
             Value::Enum(number) | Value::Set(number) if ty.elems.is_empty() => {
                 number.to_string().into_bytes()
             }

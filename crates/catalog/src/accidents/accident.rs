@@ -2,7 +2,7 @@
 
 use binlog_types::RecordId;
 
-/// What has happened.
+/// The kind of statement that caused an accident.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[allow(missing_docs, reason = "the names say it")]
 pub enum AccidentKind {
@@ -15,7 +15,7 @@ pub enum AccidentKind {
 }
 
 impl AccidentKind {
-    /// Its name in metrics and in JSON.
+    /// The kind's name in metrics and in JSON.
     pub fn name(self) -> &'static str {
         ["delete", "update", "drop", "truncate", "drop_column", "drop_partition"][self as usize]
     }
@@ -26,7 +26,8 @@ impl AccidentKind {
     }
 }
 
-/// How much of an accident has been taken back. For rows, a sample decides.
+/// How much of an accident has been undone. For deletes and updates, this is estimated from a
+/// sample of the rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(missing_docs, reason = "the names say it")]
 pub enum Undone {
@@ -40,23 +41,24 @@ pub enum Undone {
 pub struct Accident {
     /// The transaction or the DDL.
     pub record: RecordId,
-    /// What has happened.
+    /// The kind of statement.
     pub kind: AccidentKind,
-    /// As `db.table`, or `db.*` for a database.
+    /// The table as `db.table`, or `db.*` for a whole database.
     pub table: String,
     /// The number of deleted or updated rows. 0 for a DDL.
     pub rows: u64,
-    /// The usual number. 0: the table has too few large transactions to tell.
+    /// The usual number of rows for this table. It is 0 if the table has too few large transactions
+    /// to tell.
     pub usual_rows: u64,
     /// The text of a DDL, on one line.
     pub statement: String,
-    /// How much of it has been taken back.
+    /// How much of the accident has been undone.
     pub undone: Undone,
 }
 
 impl Accident {
-    /// The command that writes the undo, or that says how to get the data back. `source` has
-    /// reparo's flags for the binlogs.
+    /// Returns the reparo command that writes the undo script, or that helps to get the data back.
+    /// `source` has the flags that tell reparo where the binlogs are.
     pub fn command(&self, source: &str) -> String {
         let RecordId { commit_ts, start_ts } = self.record;
         let undo = format!("reparo undo {source} -start {commit_ts} -txn {commit_ts}-{start_ts}");

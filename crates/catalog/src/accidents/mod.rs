@@ -1,11 +1,13 @@
-//! Notices what may be an accident. The pump's metric, `reparo activity` and the console all use
-//! this.
+//! Detects likely accidents, for the pump's metric, `reparo activity` and the console.
 //!
 //! This module is internal: its items may change in any release.
 //!
 //! An accident is a DDL that deletes data, or a transaction that deletes or updates far more rows
-//! than is *usual* for its table. Usual is the size of the table's fifth largest such transaction,
-//! so a regular job is no accident.
+//! than is *usual* for its table. The usual size is that of the table's fifth largest delete or
+//! update, so a recurring batch job does not count.
+//!
+//! The [`Detector`] in this file ranks the transactions. `statements` recognises the DDLs, `sample`
+//! tracks whether the lost rows come back, and `accident` describes the results.
 
 mod accident;
 mod sample;
@@ -22,13 +24,13 @@ use sample::Sample;
 
 pub use accident::{Accident, AccidentKind, Undone};
 
-/// Fewer rows are no accident.
+/// An accident deletes or updates at least this many rows.
 pub const MIN_ROWS: u64 = 50;
 /// An accident has at least this many times the usual rows.
 pub const MIN_FACTOR: u64 = 5;
-/// The transaction with this rank has the usual size.
+/// The usual size for a table is that of its n-th largest transaction, with this n.
 pub const USUAL_RANK: usize = 5;
-/// The detector remembers so many DDLs.
+/// The maximum number of DDLs that the detector remembers.
 const MAX_STATEMENTS: usize = 200;
 /// Each transaction of an undo or a restore also changes a table in this database.
 const REPARO_SCHEMA: &str = "tidb_binlog_reparo";
@@ -44,9 +46,9 @@ struct Candidate {
 /// The largest deletes or updates of a table.
 #[derive(Debug, Default)]
 struct Ranking {
-    /// At most [`USUAL_RANK`], and the largest first.
+    /// Up to [`USUAL_RANK`] transactions, the largest first.
     largest: Vec<Candidate>,
-    /// What was usual before these.
+    /// The usual row count in the previous period.
     usual_before: u64,
 }
 
@@ -71,35 +73,37 @@ struct OpenTransaction {
     record: RecordId,
     candidates: HashMap<(TableId, AccidentKind), Candidate>,
     is_of_reparo: bool,
-    /// How many sampled rows of earlier accidents it brings back, minus those that it changes in
-    /// another way.
+    /// The sum of [`Detector::follow`] over the chunks. If it is positive, the transaction counts
+    /// as an undo.
     restored_rows: i64,
 }
 
-/// Finds the accidents in a stream. It needs the DDLs, and the transactions that
-/// [`Detector::needs`] names.
+/// Finds the accidents in a stream. Pass it all DDLs, and the transactions for which
+/// [`Detector::needs`] is true.
 #[derive(Debug, Default)]
 pub struct Detector {
     rankings: HashMap<(TableId, AccidentKind), Ranking>,
-    /// The DDLs, each with the tables that a RECOVER or a FLASHBACK could still bring back.
+    /// The DDLs that deleted data, each with the tables that a RECOVER or a FLASHBACK could still
+    /// bring back.
     statements: VecDeque<(Accident, Vec<TableId>)>,
     open: OpenTransaction,
 }
 
 impl Detector {
-    /// Whether a transaction that deletes or updates so many rows of a table can change the result.
+    /// Whether a transaction that deletes or updates `rows` rows is large enough to enter the
+    /// table's ranking.
     pub fn needs(&self, table: TableId, kind: AccidentKind, rows: u64) -> bool {
         rows >= MIN_ROWS / MIN_FACTOR
             && self.rankings.get(&(table, kind)).is_none_or(|ranking| rows > ranking.usual_now())
     }
 
-    /// Says what was usual before the stream began.
+    /// Sets the table's usual row count from the time before the stream began.
     pub fn set_usual(&mut self, table: TableId, kind: AccidentKind, rows: u64) {
         self.rankings.entry((table, kind)).or_default().usual_before = rows;
     }
 
-    /// Forgets the transactions before `start`. What was usual among them counts until the next
-    /// call.
+    /// Starts a new period, and forgets the transactions before `start`. Each table's current usual
+    /// row count remains as a lower bound until the next call.
     pub fn begin_period(&mut self, start: CommitTs) {
         self.rankings.retain(|_, ranking| {
             ranking.usual_before = ranking.usual_now();
@@ -227,7 +231,7 @@ impl Detector {
     pub fn end_transaction(&mut self) {
         let OpenTransaction { candidates, is_of_reparo, restored_rows, .. } =
             std::mem::take(&mut self.open);
-        // An undo is as large as its accident.
+        // An undo is as large as its accident, and must not be reported as another accident.
         if is_of_reparo || restored_rows > 0 {
             return;
         }
@@ -243,8 +247,8 @@ impl Detector {
         }
     }
 
-    /// Only looks whether a transaction brings sampled rows back. Returns how many, minus those
-    /// that it changes otherwise.
+    /// Checks whether a transaction restores sampled rows of earlier accidents, without ranking it.
+    /// Returns the number of restored rows, minus the number of sampled rows that got other values.
     pub fn follow(&mut self, txn: &Transaction) -> i64 {
         let mut restored = 0;
         for changes in txn.changes.chunk_by(|one, next| one.table.table.id == next.table.table.id) {
@@ -265,8 +269,8 @@ impl Detector {
         restored
     }
 
-    /// The sampled rows that have not come back, for each accident that has some. The rows have
-    /// their earlier values.
+    /// Lists each accident's sampled rows that are not restored yet, with their values from before
+    /// the accident. Omits accidents without such rows.
     pub fn lost_rows(&self) -> impl Iterator<Item = (CommitTs, &TableRef, Vec<&Row>)> {
         let accidents =
             self.rankings.values().flat_map(|ranking| &ranking.largest[..ranking.accident_count()]);

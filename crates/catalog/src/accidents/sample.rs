@@ -1,4 +1,4 @@
-//! Follows a few rows of an accident, to see whether somebody takes it back.
+//! Tracks a few rows of an accident, to detect whether somebody undoes it.
 
 use bytes::Bytes;
 
@@ -6,16 +6,16 @@ use super::accident::Undone;
 use crate::{ChangeKind, Row, RowChange, TableRef, Value};
 
 const MAX_ROWS: usize = 16;
-/// A sample leaves out longer values.
+/// Values longer than this are left out of a sample.
 const MAX_VALUE_BYTES: usize = 1 << 10;
 
-/// Rows at equal distances in a transaction.
+/// Evenly spaced rows of a transaction.
 #[derive(Debug)]
 pub(super) struct Sample {
     pub(super) table: TableRef,
-    /// Empty for a keyless table.
+    /// The offsets of the key columns. Empty for a keyless table.
     key: Vec<usize>,
-    /// The key and the lost values of each row, and whether it has got them back.
+    /// The key and the lost values of each row, and whether these values have been restored.
     rows: Vec<(Row, bool)>,
     distance: u64,
 }
@@ -30,7 +30,8 @@ impl Sample {
         }
     }
 
-    /// Offers the change with this number.
+    /// Samples a change if its `number` in the transaction is a multiple of `distance`. A full
+    /// sample drops every second row, and doubles the distance.
     pub(super) fn add(&mut self, number: u64, change: &ChangeKind) {
         let (before, after) = match change {
             _ if !number.is_multiple_of(self.distance) => return,
@@ -59,8 +60,8 @@ impl Sample {
         }
     }
 
-    /// Looks at later changes of the table. Returns how many rows they bring back, minus those that
-    /// they change otherwise.
+    /// Marks the sampled rows that later `changes` restore. Returns their number, minus the number
+    /// of sampled rows that got other values.
     pub(super) fn follow(&mut self, changes: &[RowChange]) -> i64 {
         let Some(first) = changes.first().filter(|_| self.undone() != Undone::Yes) else {
             return 0;
@@ -105,7 +106,8 @@ impl Sample {
     }
 }
 
-/// A value of the stream would keep the whole buffer of its transaction in memory.
+/// Copies a value, or returns `None` if it is too long. A plain clone would keep the whole buffer
+/// of its transaction in memory.
 fn short_copy(value: &Value) -> Option<Value> {
     let mut copy = value.clone();
     if let Value::Text(bytes)

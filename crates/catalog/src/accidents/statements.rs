@@ -1,5 +1,5 @@
-//! Recognises the DDLs that delete data, by their text. A pump and binlog files have no more than
-//! that.
+//! Recognises the DDLs that delete data. Only the text is used, because a pump and binlog files may
+//! have nothing else.
 
 use super::accident::AccidentKind;
 use crate::cursor::Cursor;
@@ -11,7 +11,8 @@ use crate::sql::{Token, tokens};
 const HARMLESS_DROPS: [&str; 8] =
     ["index", "key", "primary", "foreign", "check", "constraint", "default", "stats_extended"];
 
-/// Returns what a statement does, with the database and the table. `database` is the default one.
+/// Lists the data that a statement deletes, as (kind, database, table). Unqualified names belong to
+/// `database`.
 pub(super) fn losses(database: &str, query: &str) -> Vec<(AccidentKind, String, String)> {
     let statement = Statement::parse(query);
     let words: Vec<Token<'_>> = tokens(statement.text).collect();

@@ -145,7 +145,7 @@ struct Printer<'a> {
     typed: bool,
 }
 
-/// Where to print a value. `None`: only check it.
+/// Where to print a value. With `None`, the value is only validated.
 type Out<'a> = Option<Printer<'a>>;
 
 fn put(out: &mut Out<'_>, piece: &str) {

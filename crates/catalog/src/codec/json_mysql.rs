@@ -1,8 +1,8 @@
 //! Converts TiDB's binary JSON to MySQL's:
 //! <https://dev.mysql.com/doc/dev/mysql-server/latest/json__binary_8h.html>.
 //!
-//! It chooses the smallest forms, as MySQL does. A replica finds the rows of a keyless table by
-//! these bytes.
+//! The conversion chooses the smallest encodings, as MySQL does. The bytes must match exactly,
+//! because a replica compares them to find the rows of a keyless table.
 
 use super::json::{
     ARRAY, DATE, DATETIME, DURATION, INT, JsonBinary, LITERAL, OBJECT, OPAQUE, TIMESTAMP, UINT,
@@ -11,7 +11,8 @@ use super::json::{
 use super::{CodecError, Duration};
 use crate::model::tp;
 
-// MySQL's other type codes are TiDB's. That of a small container is one below that of a large one.
+// The other type codes are the same in MySQL and TiDB. MySQL also has small objects and arrays,
+// whose codes are `OBJECT - 1` and `ARRAY - 1`.
 const INT16: u8 = 0x05;
 const UINT16: u8 = 0x06;
 const INT32: u8 = 0x07;
@@ -35,7 +36,7 @@ impl JsonBinary {
 }
 
 impl Duration {
-    /// The number by which MySQL stores a TIME.
+    /// Packs the value into the integer that MySQL stores for a TIME.
     pub fn pack(self) -> i64 {
         let seconds = (self.nanos / 1_000_000_000).abs();
         let micros = (self.nanos / 1000 % 1_000_000).abs();
@@ -68,7 +69,8 @@ fn convert(type_code: u8, body: &[u8]) -> Result<(u8, Vec<u8>), CodecError> {
         DATETIME => time(tp::DATETIME, core_time(u64_of(body)?).pack()),
         TIMESTAMP => time(tp::TIMESTAMP, core_time(u64_of(body)?).pack()),
         DURATION => time(tp::DURATION, Duration { nanos: u64_of(body)? as i64 }.pack() as u64),
-        // MySQL would print these bytes as they are, even if they are no text.
+        // MySQL would print these bytes raw, even if they are not text. So store the string that
+        // TiDB prints.
         OPAQUE if body.first() == Some(&tp::VAR_STRING) => {
             let text = JsonBinary { type_code, body: body.to_vec().into() }.text()?;
             let string = JsonBinary::try_from(&serde_json::Value::from(text.trim_matches('"')))?;

@@ -1,4 +1,4 @@
-//! Finds the values inside JSON whose type the text of the JSON does not tell.
+//! Finds the scalars in a JSON value whose type is lost when the value is printed as text.
 
 use std::fmt::Write as _;
 
@@ -10,8 +10,8 @@ use super::json::{
 };
 use super::{CodecError, JsonBinary};
 
-/// A type that shares its text with another one. `1` can be three kinds of number, and the others
-/// print as strings.
+/// A type that cannot be recognised in JSON text. `1` can be three kinds of number, and dates,
+/// times and bytes all print as strings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ScalarType {
@@ -35,7 +35,7 @@ pub enum ScalarType {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct JsonScalar {
-    /// Where it is, such as `$."days"[2]`.
+    /// The JSON path of the value, such as `$."days"[2]`.
     pub path: String,
     /// Its type.
     pub ty: ScalarType,
@@ -46,8 +46,8 @@ pub struct JsonScalar {
 }
 
 impl JsonBinary {
-    /// Returns the values for whose type `is_wanted` is true. Of invalid JSON, it returns those
-    /// before the damage.
+    /// Returns the scalars for whose type `is_wanted` is true. If the JSON is damaged, returns the
+    /// scalars before the damage.
     pub fn scalars(&self, is_wanted: impl Fn(ScalarType) -> bool) -> Vec<JsonScalar> {
         let mut search = Search { is_wanted: &is_wanted, path: Vec::new(), found: Vec::new() };
         let _ = search.visit(self.type_code, &self.body);

@@ -1,5 +1,9 @@
 //! TiDB's encodings of single values: datums, decimals, times, binary JSON, and bytes in keys.
 //! Checks every length before using it.
+//!
+//! `datum` decodes one value from a [`Reader`], and calls `decimal`, `json` and `bytes_key` for
+//! their types. `time` and `float` convert values to text. The `json_*` files build binary JSON,
+//! convert it for MySQL, and search it.
 
 mod bytes_key;
 pub(crate) mod datum;

@@ -26,8 +26,8 @@ pub fn split_statements(text: &str) -> Vec<&str> {
     statements
 }
 
-/// The statements of a text, by the name of the table that each creates, in lower case. All are in
-/// one database.
+/// Splits a text into statements, keyed by the lower-case name of the table that each creates. The
+/// key needs no database, because a batch has only one.
 fn statements_by_table(text: &str) -> HashMap<String, &str> {
     let mut statements = HashMap::new();
     for statement in split_statements(text) {
@@ -40,8 +40,8 @@ fn statements_by_table(text: &str) -> HashMap<String, &str> {
     statements
 }
 
-/// Returns the DDLs of a batch, in an order in which they can run. A part whose statement is not in
-/// the batch has an empty text. `None`: the DDL is no batch.
+/// Splits a batch into DDLs, in an order in which they can run. Returns `None` if `ddl` is not a
+/// batch. If the batch's text has no statement for a table, that table's DDL has an empty text.
 pub fn split_batch(ddl: &Ddl) -> Option<Vec<Ddl>> {
     if ddl.job_type != job_type::CREATE_TABLES {
         return None;
@@ -72,7 +72,8 @@ pub fn split_batch(ddl: &Ddl) -> Option<Vec<Ddl>> {
     Some(creation_order(&tables).into_iter().map(part).collect())
 }
 
-/// Makes a batch have exactly these parts. Its text stays as it is if it has just their statements.
+/// Replaces the contents of a batch with `parts`. The batch's text is rebuilt only if the
+/// statements differ.
 pub fn join_batch(ddl: &mut Ddl, parts: Vec<Ddl>) {
     let texts: Vec<&str> =
         parts.iter().map(|part| part.query.as_str()).filter(|text| !text.is_empty()).collect();

@@ -165,7 +165,7 @@ fn has_generation_clause(definition: &[Token<'_>]) -> bool {
     false
 }
 
-/// Returns `None` for a statement that is not recognised.
+/// Parses the effects of a statement. Returns `None` if the statement is not recognised.
 fn effects_of(mut cursor: Cursor<'_>) -> Option<Vec<StatementEffect>> {
     if cursor.is_at_any(&["flashback cluster", "recover cluster"]) {
         return Some(vec![StatementEffect::FlashbackCluster]);

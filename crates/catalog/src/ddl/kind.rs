@@ -111,7 +111,8 @@ impl DdlKind {
         DdlKind { verb, object, has_modifiers: false }
     }
 
-    /// Classifies a statement. `None`: it is no DDL, or changes another kind of object.
+    /// Classifies a statement. Returns `None` if it is not a DDL, or changes another kind of
+    /// object.
     pub fn of(sql: &str) -> Option<Self> {
         let head: Vec<Token<'_>> = tokens(sql).take(1 + MAX_PREFIX_TOKENS).collect();
         Self::take(&mut Cursor::new(&head))

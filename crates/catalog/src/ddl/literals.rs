@@ -1,5 +1,5 @@
-//! Finds out what the backslashes in the strings of a DDL mean, by the definitions that the DDL has
-//! made.
+//! Decides whether the backslashes in a DDL's strings are escapes, by comparing the strings with
+//! the resulting table definitions.
 //!
 //! The text alone does not tell. The user's session may have had `NO_BACKSLASH_ESCAPES`. And when
 //! TiDB writes a statement itself, for a binlog or for SHOW CREATE TABLE, it escapes some strings
@@ -31,7 +31,7 @@ pub fn string_value(token: &Token<'_>) -> String {
     unquoted_text(&format!("{text}{quote}"))
 }
 
-/// See <https://dev.mysql.com/doc/refman/8.4/en/string-literals.html>.
+/// Unquotes and unescapes a string: <https://dev.mysql.com/doc/refman/8.4/en/string-literals.html>.
 fn value_of(quoted: &str, backslash: Backslash) -> String {
     let quote = if quoted.starts_with('"') { '"' } else { '\'' };
     let inner =
@@ -62,8 +62,8 @@ pub fn strings_in(sql: &str) -> impl Iterator<Item = String> {
     tokens(sql).filter(|token| token.kind == TokenKind::Text).map(|token| unquoted_text(token.text))
 }
 
-/// Rewrites the strings of a DDL, so that a session with the default SQL mode gets the values that
-/// `changes` have. Returns the text as it is if such a session gets them already.
+/// Rewrites the strings of a DDL, so that the default SQL mode parses them to the values in
+/// `changes`. Strings that are already right stay unchanged.
 pub fn with_exact_strings(text: &str, changes: &[SchemaChange]) -> String {
     if !text.contains('\\') {
         return text.to_owned();
@@ -86,13 +86,14 @@ pub fn with_exact_strings(text: &str, changes: &[SchemaChange]) -> String {
     exact
 }
 
-/// One way to split a text into tokens.
+/// The strings of a DDL, tokenised under one meaning of the backslash.
 struct Reading<'a> {
     /// The strings that have a backslash, each with its value.
     strings: Vec<(Token<'a>, String)>,
-    /// Whether each string ends before the text does.
+    /// Whether every string has its closing quote.
     is_complete: bool,
-    /// How many of the strings are in the definitions: in any meaning, and in that of this reading.
+    /// How many of the strings occur in the table definitions, under either meaning of the
+    /// backslash.
     known: usize,
     known_as_read: usize,
 }
@@ -125,14 +126,14 @@ impl<'a> Reading<'a> {
     }
 }
 
-/// Whether a string ends exactly with its last character.
+/// Whether the last character of a string token is its closing quote.
 fn is_closed(token: &Token<'_>, backslash: Backslash) -> bool {
     let followed = format!("{} x", token.text);
     tokens_with(&followed, backslash).next().is_some_and(|first| first.text == token.text)
 }
 
-/// Adds each text of a definition, and the strings inside those texts that are SQL, such as
-/// expressions and the bounds of partitions.
+/// Adds all texts in a table's definition to `values`. Some texts are SQL, such as expressions and
+/// partition bounds, so the string literals inside each text are added, too.
 fn add_values(table: &Table, values: &mut HashSet<String>) {
     let mut texts: Vec<String> = vec![table.comment.clone()];
     for column in &table.columns {

@@ -9,6 +9,10 @@
 //! - [`rename_databases`] and [`rename_tables`] change the names in it.
 //! - [`with_exact_strings`] makes its strings independent of the SQL mode.
 //! - [`split_batch`] makes one DDL for each table of a job that creates several.
+//!
+//! `kind` classifies a statement by its first words, and `subject` and `effect` parse on from
+//! there. `text_schema` passes table clauses to `text_table`, and column definitions to
+//! `text_column`. `table_names` and `views` use `query_names` for the query of a view.
 
 mod batch;
 mod databases;

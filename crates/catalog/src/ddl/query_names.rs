@@ -1,11 +1,11 @@
-//! Finds the names in the query of a view, and what each of them stands for.
+//! Finds the tables, aliases and column qualifiers in the query of a view, and rewrites them.
 //!
 //! TiDB ignores the case of tables and aliases, and accepts a database in front of an alias. MySQL
-//! does neither. And a route changes the name of a table, but not that of an alias with the same
-//! name.
+//! does neither. Also, a route must rename a table, but not an alias with the same name.
 //!
-//! So no column is made to follow its table to a new name. A renamed table gets its old name as an
-//! alias instead, and each name keeps its meaning in every subquery.
+//! So column qualifiers keep the old name, and a renamed table gets that name as an alias:
+//! `SELECT t.a FROM t` becomes `SELECT t.a FROM u AS t`. Each name then keeps its meaning in every
+//! subquery.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -27,7 +27,7 @@ const AFTER_FROM: [&str; 11] = [
     "select",
     "with",
 ];
-/// The further words that can follow a table, and are no alias.
+/// Other keywords that can follow a table, and must not be taken for its alias.
 const AFTER_TABLE: [&str; 17] = [
     "on",
     "using",
@@ -53,7 +53,7 @@ const AFTER_TABLE: [&str; 17] = [
 pub(super) struct Edit {
     pub(super) bytes: Range<usize>,
     pub(super) text: String,
-    /// False: the text means the same without it, in every server.
+    /// Whether the edit is required. If not, all servers read the text the same way without it.
     pub(super) is_needed: bool,
 }
 
@@ -63,7 +63,7 @@ pub(super) struct Source {
     bytes: Range<usize>,
     pub(super) database: Option<String>,
     pub(super) table: String,
-    /// Where an alias would begin. `None`: it has one.
+    /// The byte offset at which an alias can be inserted. `None` if the table already has an alias.
     alias_place: Option<usize>,
 }
 
@@ -85,14 +85,14 @@ struct Qualifier {
 /// A common table expression.
 struct CommonTable {
     name: LocalName,
-    /// The positions of the tokens in which its name hides a table.
+    /// The range of tokens in which the expression shadows a table of the same name.
     scope: Range<usize>,
 }
 
-/// Where a pair of brackets is in its query.
+/// The clause that the parser is in, at one level of brackets.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Clause {
-    /// The brackets have no query. FROM names no table in `EXTRACT(DAY FROM d)`.
+    /// An expression, not a query. Here FROM names no table, as in `EXTRACT(DAY FROM d)`.
     Expression,
     From,
     Other,
@@ -101,7 +101,7 @@ enum Clause {
 /// An open bracket.
 struct Bracket {
     outer: Clause,
-    /// Whether it stands in the place of a table, so that an alias may follow it.
+    /// Whether the bracket stands in place of a table, so that an alias may follow it.
     is_table: bool,
 }
 
@@ -187,7 +187,7 @@ impl QueryNames {
         }
     }
 
-    /// Returns whether there is an alias.
+    /// Reads `[AS] alias`, and returns whether there was an alias.
     fn take_alias(&mut self, cursor: &mut Cursor<'_>) -> bool {
         cursor.take("as");
         let next =
@@ -219,14 +219,15 @@ impl QueryNames {
         true
     }
 
-    /// Returns the edits that give the tables their new names. Those without a database belong to
+    /// Returns the edits that give the tables their new names. Unqualified tables belong to
     /// `database`.
     pub(super) fn edits(
         &self,
         database: &str,
         new_name: impl Fn(&str, &str) -> (String, String),
     ) -> Vec<Edit> {
-        // The one spelling of each name that can stand in front of a column.
+        // MySQL compares aliases case-sensitively, so choose one spelling for each name that can
+        // qualify a column.
         let mut spellings: HashMap<String, &str> = HashMap::new();
         let unaliased = || self.sources.iter().filter(|source| source.alias_place.is_some());
         for name in self
@@ -244,8 +245,8 @@ impl QueryNames {
         let tables_named = |name: &str| {
             unaliased().filter(|source| is_same(&source.table, name)).collect::<Vec<_>>()
         };
-        // Only their databases tell two tables of one name apart. They cannot both get that name as
-        // an alias.
+        // Tables with the same name in different databases cannot share an alias. Their columns
+        // must stay qualified with the database.
         let needs_database = |name: &str| {
             let tables = tables_named(name);
             tables.windows(2).any(|pair| !is_same(&database_of(pair[0]), &database_of(pair[1])))

@@ -24,7 +24,7 @@ struct Alter<'a> {
 }
 
 impl<'a> Alter<'a> {
-    /// Returns `None` for other statements.
+    /// Parses an ALTER TABLE up to its clauses. Returns `None` for other statements.
     fn parse(words: &'a [Token<'a>]) -> Option<Self> {
         let mut cursor = Cursor::new(words);
         let kind = DdlKind::take(&mut cursor)?;
@@ -59,7 +59,7 @@ impl Statement<'_> {
         names.map(|name| format!("{head} {}", backtick(&name))).collect()
     }
 
-    /// The primary key that the statement adds to a table; `None`: it adds none.
+    /// The primary key that the statement adds to a table, if any.
     pub fn added_primary_key(&self) -> Option<AddedPrimaryKey> {
         let words: Vec<Token<'_>> = tokens(self.text).collect();
         let Alter { table: (database, table), mut clauses } = Alter::parse(&words)?;
@@ -84,8 +84,8 @@ impl Statement<'_> {
         Some(format!("{head} {clause},{rest}"))
     }
 
-    /// Removes from a CREATE TABLE or ALTER TABLE what MariaDB lacks and no row depends on: indexes
-    /// over expressions, and the word ENFORCED. `None`: there is nothing to remove.
+    /// Removes expression indexes and the word ENFORCED from a CREATE TABLE or ALTER TABLE. MariaDB
+    /// lacks both, and no row depends on them. Returns `None` if there is nothing to remove.
     pub fn without_mysql_8_parts(&self) -> Option<String> {
         let words: Vec<Token<'_>> = tokens(self.text).collect();
         let list = match Alter::parse(&words) {
@@ -112,8 +112,8 @@ impl Statement<'_> {
         if kept == parts {
             return None;
         }
-        // The text between two parts may end a comment, so only the tokens of a removed part and
-        // one comma go.
+        // Remove only the tokens of a dropped part, and one comma. The text between the parts
+        // stays, because it may close a comment.
         let is_kept = |word: &Token<'_>| kept.iter().any(|part| part.contains(word));
         let mut text = String::new();
         let mut from = 0;

@@ -20,7 +20,8 @@ pub enum Subject {
     Other,
 }
 
-/// Reads the subject from the start of a statement. `None`: it names no database and no table.
+/// Parses the subject at the start of a statement. Returns `None` if the statement names no
+/// database and no table.
 pub(super) fn take_subject(cursor: &mut Cursor<'_>) -> Option<Subject> {
     let DdlKind { verb, object, .. } = DdlKind::take(cursor)?;
     let tables = match (verb, object) {

@@ -20,10 +20,10 @@ enum Role {
     BareTable,
 }
 
-/// Replaces the names of tables. Those without a database belong to `database`. `new_name` gets
-/// each database and table. If it changes any, all names get their database.
+/// Replaces each table name with `new_name(database, table)`. Unqualified names belong to
+/// `database`. If any name changes, all names are written with their database.
 ///
-/// The query of a view also changes if only TiDB would find its columns.
+/// Also corrects the column qualifiers in a view's query that only TiDB would resolve.
 pub fn rename_tables(
     text: &str,
     database: &str,
@@ -60,8 +60,8 @@ pub fn rename_tables(
     renamed + text.get(copied..).unwrap_or_default()
 }
 
-/// Finds the tables in one statement, in order. If it creates a view, also returns the words of its
-/// query, whose tables are not in the list.
+/// Finds the tables in one statement, in order. The query of a view is not searched: its tokens are
+/// returned as the second value.
 fn mentions<'a>(words: &'a [Token<'a>]) -> (Vec<Mention>, &'a [Token<'a>]) {
     let mut cursor = Cursor::new(words);
     let verb = Verb::take(&mut cursor);

@@ -7,8 +7,8 @@ use crate::{Column, ColumnType, flag, tp};
 /// A column, and what its definition says about the table.
 #[derive(Debug, Default)]
 pub(crate) struct ColumnDefinition {
-    /// It has no id and no offset yet. A default whose value the text does not tell counts as an
-    /// expression.
+    /// The column, still without an id and an offset. A default is marked as an expression if its
+    /// exact value cannot be derived from the text.
     pub(crate) column: Column,
     pub(crate) is_primary: bool,
     pub(crate) is_unique: bool,
@@ -16,7 +16,8 @@ pub(crate) struct ColumnDefinition {
     pub(crate) after: Option<String>,
 }
 
-/// Parses the rest of the words. They come from the statement `sql`. `charset` is the table's.
+/// Parses all remaining tokens as a column definition. `sql` is the statement that the tokens point
+/// into. `charset` is the table's character set.
 pub(crate) fn parse_column(
     cursor: &mut Cursor<'_>,
     sql: &str,
@@ -84,7 +85,8 @@ fn parse_type(cursor: &mut Cursor<'_>, charset: &str) -> Result<ColumnType, Stri
     Ok(ty)
 }
 
-/// Rows in the files have the exact bytes of their keys, so the real collation does not matter.
+/// Marks a type as binary or as utf8mb4. The real collation does not matter, because rows in binlog
+/// files have the exact bytes of their keys.
 fn set_charset(ty: &mut ColumnType, charset: &str) {
     let (charset, collate) = if charset.eq_ignore_ascii_case("binary") {
         ("binary", "binary")
@@ -95,7 +97,7 @@ fn set_charset(ty: &mut ColumnType, charset: &str) {
     ty.collate = collate.to_owned();
 }
 
-/// `None`: the option is not known.
+/// Parses one column option into `definition`. Returns `None` if the option is unknown.
 fn parse_option(
     cursor: &mut Cursor<'_>,
     sql: &str,
@@ -145,7 +147,7 @@ fn parse_option(
     Some(())
 }
 
-/// These change no value of a row.
+/// Column options that affect no value of a row.
 const OPTIONS_WITHOUT_EFFECT: [&str; 13] = [
     "null",
     "signed",
@@ -198,7 +200,7 @@ fn literal(words: &[Token<'_>], text: &str, ty: &ColumnType) -> Option<Vec<u8>> 
     };
     let is_numeric = ty.is_integer() || matches!(ty.tp, tp::FLOAT | tp::DOUBLE | tp::NEW_DECIMAL);
     let value = match (words, number) {
-        // The literal is in the time zone of a session, which the files do not tell.
+        // A TIMESTAMP literal is in the session's time zone, which binlog files do not record.
         _ if ty.tp == tp::TIMESTAMP => return None,
         ([prefix, digits], _) if ty.tp == tp::BIT && prefix.is_word("b") => {
             return Some(u64::from_str_radix(&string(digits)?, 2).ok()?.to_be_bytes().into());

@@ -21,7 +21,7 @@ const FIRST_ID: i64 = 1 << 48;
 /// from the start, in order.
 #[derive(Debug)]
 pub struct TextSchema {
-    /// An error says why the definition is not known.
+    /// The definition of each table, or the reason why it is unknown.
     tables: HashMap<Key, Result<Known, String>>,
     last_id: i64,
 }
@@ -32,8 +32,9 @@ type Key = (String, String);
 #[derive(Clone, Debug)]
 struct Known {
     declared: Arc<Table>,
-    /// The definition for events. Only the index that identifies rows is unique. TiDB stops
-    /// enforcing an index before its DDL arrives, and the files do not tell when.
+    /// The definition to use in events. Unlike in `declared`, only the index that identifies rows
+    /// is marked unique. TiDB stops enforcing an index before the DROP INDEX arrives, and binlog
+    /// files do not record when.
     table: TableRef,
 }
 
@@ -44,10 +45,11 @@ impl Default for TextSchema {
 }
 
 impl TextSchema {
-    /// Applies a DDL, and adds its schema changes if it has only its text.
+    /// Applies a DDL to the schema. If `ddl.changes` is empty, fills it from the DDL's text.
     ///
     /// # Errors
-    /// Why the text does not tell what the DDL does. Other tables are still known afterwards.
+    /// When the effect of the DDL cannot be derived from its text. The definitions of other tables
+    /// stay valid.
     pub fn complete_ddl(&mut self, ddl: &mut Ddl) -> Result<(), String> {
         if !ddl.changes.is_empty() {
             self.follow(&ddl.changes);
@@ -84,15 +86,16 @@ impl TextSchema {
         Some(&self.known(&(Some(database.to_owned()), table.to_owned())).ok()?.table)
     }
 
-    /// Like [`TextSchema::table`].
+    /// Like [`TextSchema::table`], but says why a definition is missing.
     ///
     /// # Errors
-    /// Why the definition is not known.
+    /// When the definition is not known.
     pub fn definition(&self, database: &str, table: &str) -> Result<&TableRef, String> {
         Ok(&self.known(&(Some(database.to_owned()), table.to_owned()))?.table)
     }
 
-    /// Learns from a DDL of our drainer, because the Go version may continue the files.
+    /// Applies the schema changes that our drainer stored with a DDL. The Go drainer may continue
+    /// the same files, and its text-only DDLs then need these definitions.
     fn follow(&mut self, changes: &[SchemaChange]) {
         use SchemaChange::*;
         let mut new_tables = Vec::new();
@@ -168,7 +171,7 @@ impl TextSchema {
         })
     }
 
-    /// CREATE TABLE, ALTER TABLE, CREATE INDEX and DROP INDEX.
+    /// Applies a CREATE TABLE, ALTER TABLE, CREATE INDEX or DROP INDEX.
     fn edit(
         &mut self,
         statement: &Statement<'_>,
@@ -221,7 +224,7 @@ impl TextSchema {
 
     fn drop(&mut self, effect: &StatementEffect) -> Option<SchemaChange> {
         let StatementEffect::Drop(name) = effect else { return None };
-        // The destination may have the table from elsewhere.
+        // Drop an unknown table, too: the destination may have it from elsewhere.
         if self.known(name).is_err() {
             self.create(name, Table::default());
         }
@@ -254,9 +257,11 @@ impl TextSchema {
             .collect())
     }
 
-    /// Finds the old table of a RENAME or LIKE. The USE in the files names the database of the new
-    /// table. If the user has written that one (`moves`), the session's database may have been
-    /// another.
+    /// Finds the source table of a RENAME or LIKE.
+    ///
+    /// The USE in binlog files names the database of the target table. If the user qualified the
+    /// target, the session may have been in any database. An unqualified source is then searched in
+    /// all databases, and must be unique.
     fn find(
         &self,
         (database, table): Name,

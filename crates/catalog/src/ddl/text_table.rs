@@ -16,7 +16,7 @@ pub(crate) struct TableEditor<'a> {
     pub(crate) table: Table,
     /// The statement.
     pub(crate) sql: &'a str,
-    /// The last id that a column or an index has got.
+    /// The last id that was assigned to a column or an index.
     pub(crate) last_id: &'a mut i64,
 }
 
@@ -222,8 +222,9 @@ impl TableEditor<'_> {
         Ok(())
     }
 
-    /// TiDB also makes indexes that no text names, for foreign keys. But an unknown name must not
-    /// hide a unique index.
+    /// Finds an index by name. An unknown name is tolerated, because TiDB creates indexes for
+    /// foreign keys that no DDL names. But if the table has a secondary unique index, the name
+    /// might refer to that index, so this is an error.
     fn index_position(&self, name: &str) -> Result<Option<usize>, String> {
         let indexes = &self.table.indexes;
         match indexes.iter().position(|index| index.name.eq_ignore_ascii_case(name)) {
@@ -276,7 +277,7 @@ impl TableEditor<'_> {
         Ok(())
     }
 
-    /// Returns the column's offset.
+    /// Renames a column, also in the indexes. Returns the column's offset.
     fn rename_column(&mut self, old: &str, new: &str) -> Result<usize, String> {
         let offset = position(&self.table.columns, old)?;
         new.clone_into(&mut self.table.columns[offset].name);
@@ -308,7 +309,8 @@ impl TableEditor<'_> {
     }
 }
 
-/// Existing rows get the default of an added column.
+/// Records the default of an added column as its value in existing rows. Fails if the exact value
+/// is unknown.
 fn set_value_of_old_rows(column: &mut Column) -> Result<(), String> {
     column.origin_default.clone_from(&column.default);
     match column.origin_value() {

@@ -19,7 +19,7 @@ fn key(database: &str, table: &str) -> (String, String) {
     (database.to_lowercase(), table.to_lowercase())
 }
 
-/// The tables and views that a query reads, in lower case, as often as it names them.
+/// Lists each reference of a query to a table or view, in lower case. Duplicates are kept.
 fn sources_in(words: &[Token<'_>], default_database: &str) -> Vec<(String, String)> {
     let sources = QueryNames::of(words).sources;
     sources
@@ -33,8 +33,8 @@ fn sources_of(view: &TableRef) -> Vec<(String, String)> {
     sources_in(&tokens(&query).collect::<Vec<_>>(), &view.schema)
 }
 
-/// Whether the CREATE VIEW in `words` has a table without a database that is not in the view's own
-/// database.
+/// Whether an unqualified table in the CREATE VIEW `words` lies outside the view's database. TiDB
+/// then resolved the name in the session's database.
 pub(crate) fn takes_database_from_session(words: &[Token<'_>], view: &TableRef) -> bool {
     let written = sources_in(words, &view.schema);
     let stored = sources_of(view);
@@ -49,7 +49,8 @@ pub(crate) fn takes_database_from_session(words: &[Token<'_>], view: &TableRef) 
     written.iter().any(|name| count(&stored, name) < count(&written, name) && is_elsewhere(name))
 }
 
-/// Returns the sequences, then the tables, and then each view after those that it reads.
+/// Sorts objects for creation: sequences, then tables, then views. Each view comes after the views
+/// that it reads.
 pub fn creation_order<'a>(objects: &[&'a TableRef]) -> Vec<&'a TableRef> {
     let of_kind =
         |kind: TableKind| objects.iter().copied().filter(move |object| object.table.kind == kind);
@@ -59,8 +60,8 @@ pub fn creation_order<'a>(objects: &[&'a TableRef]) -> Vec<&'a TableRef> {
     let mut waiting: HashMap<_, &TableRef> =
         of_kind(TableKind::View).map(|view| (key_of(view), view)).collect();
     for first in of_kind(TableKind::View) {
-        // The views that wait for those after them, each with the sources that are not looked at
-        // yet.
+        // The stack of a depth-first search. Each entry is a view, with its sources that are not
+        // visited yet.
         let mut path =
             Vec::from_iter(waiting.remove(&key_of(first)).map(|view| (view, sources_of(view))));
         while let Some((view, sources)) = path.last_mut() {

@@ -72,7 +72,7 @@ pub fn precedes_start(object: &SchemaObject, version: SchemaVersion, ts: CommitT
 }
 
 /// Whether a stored copy of this table may name a wrong database. The job of an EXCHANGE PARTITION
-/// has the partitioned table, but the database of the other one.
+/// describes the partitioned table, but names the database of the plain table.
 pub(super) fn may_name_another_database(table: &PackedTable) -> bool {
     table.partitioned && table.version > SchemaVersion(0)
 }

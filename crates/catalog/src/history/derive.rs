@@ -83,8 +83,8 @@ impl SchemaHistory {
             Some((id, (parent_id, plain))) => {
                 vec![self.put_derived(id, job, parent_id, Some((*plain).clone()))]
             }
-            // The history lacks one of the tables before the exchange. Fall back to the plain table
-            // as it was read from TiKV at this version, if it was.
+            // The history lacks one of the tables before the exchange. Use the plain table's
+            // definition from TiKV instead, if a pump read it at this version.
             None => {
                 let read = |versions: &Versions<PackedTable>| {
                     versions.get(&job.version).is_some_and(|version| version.value.is_some())

@@ -1,4 +1,4 @@
-//! The versions at which DDL jobs have taken effect, if that was before their end.
+//! Tracks *early jobs*: DDL jobs whose result became visible before their last step.
 
 use std::sync::Arc;
 
@@ -12,7 +12,8 @@ use crate::row::PartitionLoss;
 use crate::{Error, Table};
 
 impl SchemaHistory {
-    /// Adds the job that a list of enforced indexes is marked with, if any.
+    /// Adds the early job that is embedded in a list of enforced indexes, if any. Keeps only the
+    /// lowest version of each job.
     pub(super) fn insert_early_job(&mut self, object: &SchemaObject) -> Result<(), Error> {
         let Some(json) = job_in_effect(&object.json) else { return Ok(()) };
         let (job, objects) = Job::parse_with_objects(&json)?;
@@ -49,12 +50,13 @@ impl SchemaHistory {
 
     /// Whether statements have seen the result of a job before its last step.
     pub(crate) fn took_effect_early(&self, job: &Job, table: TableId) -> bool {
-        // Pumps of earlier versions store no marks.
+        // DROP PARTITION always takes effect early, even if an older pump stored no mark for it.
         job.job_type == job_type::DROP_TABLE_PARTITION
             || self.early_job(table, job.version).is_some_and(|early| early.job.id == job.id)
     }
 
-    /// The partitions that a table has lost by the job that has made this version of it.
+    /// The partitions that were dropped, truncated or exchanged by the job that created this
+    /// version of the table.
     pub(crate) fn partition_loss(&self, table: &Table) -> Option<PartitionLoss> {
         use job_type::{DROP_TABLE_PARTITION, EXCHANGE_TABLE_PARTITION, TRUNCATE_TABLE_PARTITION};
         let early = self.early_jobs.get(&table.id).into_iter().flatten().map(|early| &early.job);

@@ -1,4 +1,8 @@
 //! Holds all known versions of databases, tables and DDL jobs.
+//!
+//! This file stores the versions, and looks them up. `compare` checks that the copies from
+//! different pumps agree. `derive` fills in the tables that a job changed but does not describe.
+//! `early_jobs` and `enforced_indexes` track the steps of a DDL before its end.
 
 mod compare;
 mod derive;
@@ -122,8 +126,8 @@ impl SchemaHistory {
         };
         let known = self.jobs.get(&JobId(job.id));
         if let Some(known) = known {
-            // Replicas of different versions describe such a job at different steps. The first
-            // description stays.
+            // Pumps of different releases capture some jobs at different steps. That is no
+            // conflict: keep the first copy.
             let is_other_step = job_type::has_two_positions(job.job_type)
                 && (known.job_type, &known.query) == (job.job_type, &job.query)
                 && known.version != job.version;
@@ -295,7 +299,7 @@ impl SchemaHistory {
         self.enforced.unenforced(table, applies)
     }
 
-    /// Whether any known version of a table has this id, or a partition with it.
+    /// Whether any known table or partition has ever had this id.
     pub(crate) fn had_rows_under(&self, id: i64) -> bool {
         let mut tables =
             self.tables.values().flat_map(BTreeMap::values).filter_map(|v| v.value.as_ref());
@@ -470,7 +474,7 @@ fn needs_history(job: &Job) -> bool {
 /// A job as it was when statements first saw its result.
 #[derive(Clone, Debug)]
 pub(crate) struct EarlyJob {
-    /// Its version is the first one that has the result.
+    /// The job, with the first schema version in which its result was visible.
     pub(crate) job: Arc<Job>,
     pub(crate) table: Arc<Table>,
 }

@@ -1,11 +1,11 @@
-//! Decodes the rows of coming records on several cores.
+//! Decodes the rows of upcoming records on worker threads.
 //!
-//! Only the interpreter knows which plan is right for a record, once it gets there. So the threads
-//! guess the newest plan of each table. If a DDL makes the guess wrong, or a row is invalid, the
+//! The right plan for a record is known only when the interpreter reaches it. So the workers guess,
+//! and use the newest plan of each table. If a DDL makes the guess wrong, or a row is invalid, the
 //! interpreter decodes those rows again.
 //!
-//! The interpreter works while the threads do. Instead of waiting for a record, it decodes a later
-//! one.
+//! If a worker is still busy with the next record, the interpreter decodes a later record instead
+//! of waiting.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -22,14 +22,15 @@ use rayon_core::{ThreadPool, ThreadPoolBuilder};
 use super::mutation::{DecodedRows, decode_rows};
 use super::plans::{Plans, PlansByTable};
 
-/// For less than this, waking the threads costs more than they save.
+/// The minimum total size of the records. Below it, waking the workers costs more than they save.
 const MIN_BYTES: usize = 256 << 10;
-/// The same for one record.
+/// Records smaller than this are not worth handing to a worker.
 const MIN_RECORD_BYTES: usize = 1 << 10;
-/// The interpreter's own thread still handles each row, so more threads would only wait for it.
+/// The maximum number of workers. The interpreter's thread still handles each row, so more workers
+/// would only wait for it.
 const MAX_THREADS: usize = 3;
 
-/// `None` with one core.
+/// The pool of workers. `None` on a machine with one core.
 static THREADS: LazyLock<Option<ThreadPool>> = LazyLock::new(|| {
     let cores =
         std::thread::available_parallelism().ok().map(usize::from).filter(|cores| *cores > 1)?;
@@ -40,7 +41,8 @@ static THREADS: LazyLock<Option<ThreadPool>> = LazyLock::new(|| {
         .ok()
 });
 
-/// A transaction, and the rows of each of its mutations that had a plan.
+/// A transaction, and the decoded rows of each mutation. An entry is `None` if the table had no
+/// plan, or decoding failed.
 type Guess = (PrewriteValue, Vec<Option<DecodedRows>>);
 
 /// The records of one message, which the threads and the interpreter decode together.
@@ -48,19 +50,20 @@ type Guess = (PrewriteValue, Vec<Option<DecodedRows>>);
 struct Work {
     plans: Arc<PlansByTable>,
     records: Vec<Record>,
-    /// The first record that nobody has begun.
+    /// The index of the first record that no thread has claimed.
     next: AtomicUsize,
 }
 
 #[derive(Debug)]
 struct Record {
-    /// While these bytes are kept, no others can take their place in memory.
+    /// The encoded `PrewriteValue`. Its address identifies the record, and holding the bytes keeps
+    /// that address from being reused.
     value: Bytes,
     guess: OnceLock<Mutex<Option<Guess>>>,
 }
 
 impl Work {
-    /// Returns false if no record is left.
+    /// Claims the next record, and decodes it. Returns false if no record is left.
     fn decode_next(&self) -> bool {
         let next = self.records.get(self.next.fetch_add(1, Ordering::Relaxed));
         next.map(|record| self.decode(record)).is_some()
@@ -75,7 +78,7 @@ impl Work {
 #[derive(Debug, Default)]
 pub(super) struct DecodedAhead {
     work: Arc<Work>,
-    /// The index of each record, by the place of its encoded bytes.
+    /// The index of each record in `work`, keyed by the address and length of its bytes.
     indexes: HashMap<(usize, usize), usize>,
 }
 
@@ -111,7 +114,8 @@ impl DecodedAhead {
         self
     }
 
-    /// Takes the guess for a `prewrite_value`. Without one, it decodes only the message.
+    /// Takes the workers' result for a `prewrite_value`. If there is none, decodes the protobuf
+    /// message, but not its rows.
     pub(super) fn take(&mut self, value: &Bytes) -> Result<Guess, prost::DecodeError> {
         match self.take_guess(value) {
             Some(guess) => Ok(guess),
@@ -136,8 +140,8 @@ fn place(bytes: &Bytes) -> (usize, usize) {
 }
 
 fn guess(plans: &PlansByTable, value: &[u8]) -> Option<Guess> {
-    // The records of a message share one reference count, for which the threads would fight at each
-    // text.
+    // Copy the bytes first. All records of a message share one reference count, and the threads
+    // would contend on it for each text value.
     let value = PrewriteValue::decode(Bytes::copy_from_slice(value)).ok()?;
     let decode = |mutation: &TableMutation| {
         let plan = plans.newest(TableId(mutation.table_id))?;

@@ -256,8 +256,8 @@ fn table_change(job: &Job, effect: Effect) -> Option<SchemaChange> {
             _ if before.schema != after.schema || before.table.name != after.table.name => {
                 SchemaChange::RenameTable { before, after }
             }
-            // An early index drop may have made the whole change. Readers of DDL texts still need
-            // this one.
+            // An early index drop may already have made the whole change. Report the change anyway,
+            // because readers that use the DDL's text still need it.
             DROP_INDEX | DROP_INDEXES | DROP_PRIMARY_KEY | MULTI_SCHEMA_CHANGE => {
                 SchemaChange::AlterTable { before, after }
             }

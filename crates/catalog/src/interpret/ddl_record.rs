@@ -16,8 +16,8 @@ pub(super) const DELETE_ONLY: i32 = 1;
 /// How many schema versions to keep behind the current one. A row's schema version may lag by up to
 /// this many.
 pub(super) const HISTORY_BEHIND: i64 = 1024;
-/// Delete old schema versions after this many DDLs. That visits all tables, so it happens less
-/// often if there are many.
+/// The minimum number of DDLs between two clean-ups of old schema versions. A clean-up visits all
+/// tables, so the interval grows with their number.
 pub(super) const FORGET_EVERY: usize = 256;
 
 impl Interpreter {
@@ -77,8 +77,8 @@ impl Interpreter {
         if self.history.complete_version() < job.version {
             return Ok(Interpreted::NeedVersion(job.version));
         }
-        // The last step of an ALTER with several parts makes no version, so a later version can
-        // come before its record.
+        // The last step of a multi-part ALTER creates no schema version. So the stream may have
+        // passed the job's version before the job's record arrives.
         let may_be_overtaken =
             job.job_type == job_type::MULTI_SCHEMA_CHANGE && commit_ts.raw() <= job.finished_ts;
         if let Start::Version(version) = self.start

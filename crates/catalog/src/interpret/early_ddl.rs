@@ -1,5 +1,5 @@
-//! Puts a DDL before the first row that was written after it took effect, although its binlog comes
-//! later.
+//! Moves a DDL forward in the stream, to just before the first row that was written after the DDL
+//! took effect.
 //!
 //! DROP PARTITION and an ALTER with several parts take effect some steps before their job ends.
 //! Rows in between have the new shape, or lie in the range of the dropped partition. The
@@ -18,21 +18,23 @@ use crate::meta::{Job, job_type};
 use crate::{Ddl, Error, SchemaChange, TableRef, comment_tidb_clauses};
 
 impl Interpreter {
-    /// Lets DDLs move to where they took effect, in a stream that begins after `after`. Such a DDL
-    /// arrives as [`Interpreted::EarlyIndexDrop`](super::Interpreted::EarlyIndexDrop), with its
-    /// job's id, and with [`Ddl::early_index_drop`] false. Save no position while
-    /// [`Interpreter::is_inside_ddl`]: a new interpreter would return the DDL again.
+    /// Enables moving DDLs to the position at which they took effect. The stream begins after
+    /// `after`.
+    ///
+    /// A moved DDL arrives as [`Interpreted::EarlyIndexDrop`](super::Interpreted::EarlyIndexDrop),
+    /// with its job's id, and with [`Ddl::early_index_drop`] false. Do not save a checkpoint while
+    /// [`Interpreter::is_inside_ddl`] is true: after a restart, the DDL would be returned again.
     pub fn move_ddls_early(&mut self, after: CommitTs) {
         self.early.after = Some(after);
     }
 
-    /// Sets the next commit_ts at which the reader ends or skips a record. A DDL whose record may
-    /// lie there does not move, because the user may want to leave it out.
+    /// Sets the next commit_ts at which the reader stops or skips a record. No DDL moves across
+    /// this point, because the user may want to leave that DDL out.
     pub fn set_next_stop(&mut self, stop: Option<CommitTs>) {
         self.early.next_stop = stop;
     }
 
-    /// Whether a DDL has moved, and its record comes after `position`.
+    /// Whether a DDL was returned early, and its own record comes after `position`.
     pub fn is_inside_ddl(&self, position: CommitTs) -> bool {
         let has_ended =
             |id: &JobId| self.ended_job(*id).is_some_and(|job| job.finished_ts <= position.raw());
@@ -68,13 +70,15 @@ impl Interpreter {
         self.index_drop_before_rows(start_ts, commit_ts, version, tables)
     }
 
-    /// Decides whether a job moves before a row at `commit_ts`. If it should but cannot, the table
-    /// is in doubt once the job is applied.
+    /// Decides whether to return a job before the row at `commit_ts`. A job cannot move if its
+    /// record may lie before the stream's start or beyond the next stop. The table is then in doubt
+    /// once the job is applied.
     fn decide(&mut self, job: &Job, table: &TableRef, commit_ts: CommitTs) -> bool {
         let id = JobId(job.id);
         let after = self.early.after.unwrap_or_default().raw();
         self.early.decided.insert(id);
-        // The job's record lies between its last change of the table and its end.
+        // The exact commit_ts of the job's record is unknown. It lies between the job's last change
+        // of the table and the job's end.
         let (changed, ended) = match self.ended_job(id) {
             Some(ended) => (ended.last_change_ts, ended.finished_ts),
             None => (u64::MAX, u64::MAX),
@@ -136,7 +140,8 @@ impl Interpreter {
         }
     }
 
-    /// Notes that the record of a job has come. Returns whether the job was returned before.
+    /// Notes that a job's own record has arrived. Returns whether the DDL was already returned
+    /// early.
     pub(super) fn has_moved(&mut self, job: &Job) -> bool {
         let is_early = |id| {
             self.history.early_job(id, job.version).is_some_and(|early| early.job.id == job.id)

@@ -5,6 +5,16 @@
 //!
 //! The interpreter does no I/O. If it lacks a schema object, it says so, and the caller fetches the
 //! object.
+//!
+//! Each record takes one of two paths:
+//!
+//! - Transactions go to `rows`, which calls `mutation` with a plan from `plans`. `ahead` does the
+//!   same work on other threads. `large` and `payload` decode a transaction from a file.
+//! - DDLs go to `ddl_record`. `ddl` applies the job to the schema in `state`, and `session_names`
+//!   corrects the DDL's text.
+//!
+//! `early_ddl`, `early_index_drop` and `partition_writes` handle rows that are written while a DDL
+//! runs. `notices` collects the [`Remarks`].
 
 mod ahead;
 mod ddl;
@@ -123,7 +133,8 @@ pub struct Interpreter {
     /// Whether a DDL from the stream has been applied to `state`. If so, `state` cannot be rebuilt
     /// from the history.
     ddl_applied: bool,
-    /// The applied jobs that a replica of another version may deliver again.
+    /// The applied jobs that may arrive again, because pumps of different releases capture them at
+    /// different steps.
     repeatable_jobs: HashSet<JobId>,
     /// A lower bound for the schema version at the stream's start, inferred from the records up to
     /// the first DDL.
@@ -136,7 +147,7 @@ pub struct Interpreter {
     early: EarlyDdls,
     partition_writes: PartitionWrites,
     remarks: Remarks,
-    /// How many of its doubts came before the last DDL.
+    /// How many entries of `remarks.doubts` were added before the last DDL.
     doubts_before_ddl: usize,
     omitted: Omitted,
 }
@@ -178,8 +189,8 @@ impl Interpreter {
         self.unknown_ddl = policy;
     }
 
-    /// Sets whether deleted rows have the values of their virtual columns. TiDB writes these for no
-    /// other change. Call this before the first record.
+    /// Sets whether deleted rows include the values of virtual columns. TiDB writes these values
+    /// only for deletes. Call this before the first record.
     pub fn set_virtual_values(&mut self, is_wanted: bool) {
         self.plans.has_virtual_values = is_wanted;
     }
@@ -308,13 +319,13 @@ impl Interpreter {
 /// What the interpreter knows of the jobs that take effect early.
 #[derive(Debug, Default)]
 struct EarlyDdls {
-    /// The stream begins after this commit_ts. `None`: every DDL stays at its record.
+    /// The stream begins after this commit_ts. `None` if moving DDLs is disabled.
     pub(super) after: Option<CommitTs>,
-    /// The next commit_ts at which the reader ends or skips a record.
+    /// The next commit_ts at which the reader stops or skips a record.
     next_stop: Option<CommitTs>,
-    /// The jobs that need no further decision.
+    /// The jobs for which it is already decided whether they move.
     decided: HashSet<JobId>,
-    /// The jobs that were returned, and whose records are still to come.
+    /// The jobs that were returned early, and whose own records are still to come.
     pub(super) moved: HashSet<JobId>,
 }
 

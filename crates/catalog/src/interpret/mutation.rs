@@ -7,7 +7,7 @@ use binlog_proto::binlog::{MutationType, TableMutation};
 use crate::row::Plan;
 use crate::{ChangeKind, Error};
 
-/// The rows of a mutation, as one plan has decoded them.
+/// The decoded rows of a mutation, and the plan that was used.
 #[derive(Debug)]
 pub(super) struct DecodedRows {
     pub(super) plan: Arc<Plan>,

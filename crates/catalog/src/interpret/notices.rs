@@ -1,4 +1,4 @@
-//! Finds what the stream says beside its events: doubts about tables, and the values of sequences.
+//! Collects [`Remarks`] from notices and DDLs: doubts about tables, and the values of sequences.
 
 use binlog_types::{CommitTs, Doubt, DoubtCause, TableId};
 
@@ -21,7 +21,8 @@ impl Interpreter {
         self.selection.includes(table)
     }
 
-    /// Adds a doubt, unless a recent one says the same. A caller may never take them.
+    /// Adds a doubt, unless it repeats a recent one. Duplicates would pile up if the caller never
+    /// takes the remarks.
     pub(super) fn doubt(&mut self, doubt: Doubt) {
         const RECENT: usize = 8;
         let is_same = |known: &Doubt| {
@@ -29,7 +30,8 @@ impl Interpreter {
                 && known.after_job == doubt.after_job
                 && (&known.database, &known.table) == (&doubt.database, &doubt.table)
         };
-        // Before the last DDL, the name may have meant another table.
+        // Compare only with doubts since the last DDL, which may have given the name to another
+        // table.
         let since_ddl = self.remarks.doubts.get(self.doubts_before_ddl..).unwrap_or_default();
         if !since_ddl.iter().rev().take(RECENT).any(is_same) {
             self.remarks.doubts.push(doubt);
@@ -45,7 +47,8 @@ impl Interpreter {
             let Some(table) = self.selected_table(id) else { continue };
             self.doubt(doubt_about(&table, commit_ts, DoubtCause::Import, IMPORTED));
         }
-        // Transactions may still commit after their table or partition was dropped.
+        // Ignore ids that once existed: a transaction may still commit after its table or partition
+        // was dropped.
         for id in notice
             .unknown_tables
             .into_iter()
@@ -80,7 +83,7 @@ impl Interpreter {
         self.remarks.sequences.push(new);
     }
 
-    /// Doubts the selected tables that a job has left.
+    /// Adds a doubt for each selected table that the job describes and has not dropped.
     pub(super) fn doubt_tables_of(
         &mut self,
         job: &Job,
@@ -98,8 +101,8 @@ impl Interpreter {
         }
     }
 
-    /// Doubts the tables that a job prepares for rows from files. BR begins its statements with a
-    /// comment, see `brComment` in
+    /// Adds doubts for the tables that a job prepares for an import, whose rows bypass the binlog.
+    /// BR's statements are recognised by a leading comment: see `brComment` in
     /// <https://github.com/pingcap/tidb/blob/v6.5.0/br/pkg/gluetidb/glue.go>.
     pub(super) fn doubt_imports(&mut self, job: &Job, query: &str, commit_ts: CommitTs) {
         let is_by_br =
@@ -116,7 +119,8 @@ impl Interpreter {
         self.doubt_tables_of(job, commit_ts, DoubtCause::Import, reason);
     }
 
-    /// Reads a job by which BR announces a table that it has written into TiKV without a DDL.
+    /// Adds a doubt for the table of a `REFRESH_META` job. BR runs such a job after it has written
+    /// a table into TiKV without a DDL.
     pub(super) fn read_refresh(&mut self, job: &Job, commit_ts: CommitTs) {
         let own = (job.schema_name.clone(), job.table_name.clone());
         let (database, table) = job.involved_names.first().cloned().unwrap_or(own);

@@ -1,4 +1,4 @@
-//! What a schema history lacks on purpose.
+//! Lists the objects that were deliberately left out of a schema history.
 
 /// The tables and jobs that a pump has left out of the schema history, because the reader does not
 /// select them.
@@ -10,7 +10,7 @@ pub struct Omitted {
 }
 
 impl Omitted {
-    /// Takes the ids in any order.
+    /// Creates the lists from table ids and job ids, in any order.
     pub fn new(mut tables: Vec<i64>, mut jobs: Vec<i64>) -> Self {
         tables.sort_unstable();
         jobs.sort_unstable();

@@ -5,14 +5,15 @@
 //! schema version in a binlog does not tell which. See `GetPrewriteValue` in
 //! <https://github.com/pingcap/tidb/blob/v6.5.0/sessionctx/binloginfo/binloginfo.go>:
 //!
-//! - A transaction states the version of its start. But it takes the newest definition of each
-//!   table when it first touches that table: <https://docs.pingcap.com/tidb/v7.5/metadata-lock>.
-//! - A statement outside of a transaction states the version that its TiDB has at its first change.
-//!   It may have been planned with the version before.
+//! - A transaction's binlog has the schema version of its start. But the transaction uses the
+//!   newest definition of each table when it first touches that table:
+//!   <https://docs.pingcap.com/tidb/v7.5/metadata-lock>.
+//! - An autocommit statement's binlog has the version at its first change. But the statement may
+//!   have been planned with the previous version.
 //!
-//! So a row whose values belong into a lost partition puts its table in doubt, if it commits during
-//! the job. The job ends only after all transactions that see the old partitions, so every later
-//! row is in the new ones.
+//! A partition is *lost* if the job drops, truncates or exchanges it. A row that maps to a lost
+//! partition and commits during the job puts its table in doubt. Later rows are safe, because the
+//! job waits for all transactions that see the old partitions.
 
 use binlog_types::{CommitTs, DoubtCause, JobId, TableId};
 
@@ -40,7 +41,8 @@ fn old_image(change: &ChangeKind) -> Option<&Row> {
 }
 
 impl Interpreter {
-    /// Returns what is left of a decoded change. `None`: its row went with its partition.
+    /// Removes the images of a change that were deleted with their partition. Returns `None` if no
+    /// image is left. Also records the write, and adds a doubt if the row's partition is uncertain.
     pub(super) fn without_lost_rows(
         &mut self,
         table: &TableRef,
@@ -71,7 +73,7 @@ impl Interpreter {
         self.change_during_loss(table, plan, loss, commit_ts, change)
     }
 
-    /// Whether a job that has taken effect had not ended at `commit_ts`.
+    /// Whether a job, which has already taken effect, was still running at `commit_ts`.
     fn is_running(&self, job: &Job, commit_ts: CommitTs) -> bool {
         match self.history.job(JobId(job.id)) {
             Some(Ok(ended)) => commit_ts.raw() <= ended.finished_ts,
@@ -79,7 +81,8 @@ impl Interpreter {
         }
     }
 
-    /// Decides about a change that commits while partitions are dropped or truncated.
+    /// Removes the lost images from a change that commits during a DROP or TRUNCATE PARTITION. An
+    /// update that loses one image becomes an insert or a delete.
     fn change_during_loss(
         &mut self,
         table: &TableRef,
@@ -90,8 +93,8 @@ impl Interpreter {
     ) -> Option<ChangeKind> {
         let value_of = |row: &Row| loss.before.as_ref().and_then(|before| before.value_of(row));
         let new_rows = &mut self.partition_writes.0.entry(table.table.id).or_default().new_rows;
-        // Only a writer that sees the old partitions can change a row that nobody has written
-        // since.
+        // If the old image was not written since the job took effect, it exists only in a lost
+        // partition. So the writer saw the old partitions.
         let changes_lost_row = old_image(&change)
             .is_some_and(|row| loss.covers(row) && !new_rows.contains(&value_of(row)));
         let mut writes_lost_row = false;
@@ -100,7 +103,8 @@ impl Interpreter {
                 plan.partitioning.as_ref().is_some_and(|now| now.partition_of(row).is_some());
             writes_lost_row = changes_lost_row || !has_new_partition;
             if !writes_lost_row {
-                // The version is right for most writers, so it is the best guess.
+                // The row may be in an old or a new partition. Guess by the binlog's schema
+                // version, which is right for most writers.
                 writes_lost_row = plan.precedes_loss;
                 new_rows.extend((!writes_lost_row).then(|| value_of(row)));
                 self.doubt_partitions(table, &loss.job, commit_ts);
@@ -114,8 +118,8 @@ impl Interpreter {
         }
     }
 
-    /// Doubts a partitioned table, and the table with which `job` has exchanged one of its
-    /// partitions.
+    /// Adds a doubt for a partitioned table. If `job` is an exchange, also adds one for the other
+    /// table.
     fn doubt_partitions(&mut self, table: &TableRef, job: &Job, commit_ts: CommitTs) {
         let others = self.history.derived(JobId(job.id)).iter();
         let others: Vec<TableRef> =
@@ -132,10 +136,11 @@ impl Interpreter {
         }
     }
 
-    /// Call this for each DDL that the interpreter returns. Doubts the tables whose rows were
-    /// written during its job.
+    /// Adds doubts for the tables that concurrent writes may have made inconsistent during `job`.
+    /// Call this for each DDL that the interpreter returns.
     pub(super) fn check_writes_during(&mut self, job: &Job, ddl: &Ddl) {
-        // A capture ends the job with its record. A job that has moved may not have ended yet.
+        // Tell TiDB's binlogs from captured records. A captured job ends exactly at its record,
+        // while a binlog comes before the job's end. A moved job may have no end yet.
         let is_binlog =
             ddl.commit_ts.raw() < job.finished_ts || self.early.moved.contains(&JobId(job.id));
         self.doubt_doubled_rows(job, ddl, is_binlog);
@@ -159,8 +164,8 @@ impl Interpreter {
         }
     }
 
-    /// Whether a row before the DDL in the stream may have been written after the job took effect.
-    /// The DDL would then delete it in a destination, although the source has it.
+    /// Whether a row that precedes the DDL in the stream may have gone into the new partitions. The
+    /// DDL would then delete the row in the destination, although the source still has it.
     fn may_have_written_new_partitions(
         &self,
         job: &Job,
@@ -190,9 +195,12 @@ impl Interpreter {
         })
     }
 
-    /// Doubts a keyless table that may have got rows while `job` reorganised its partitions. TiDB
-    /// then writes each row twice, and its binlog has both. Only a key hides that. TiDB 6.7 even
-    /// doubles some of these rows in its own table, by copies that a capture leaves out.
+    /// Adds a doubt for a keyless table that may have been written while `job` reorganised its
+    /// partitions.
+    ///
+    /// During such a job, TiDB writes each row twice, and the binlog has both copies. Without a
+    /// key, the destination keeps both. TiDB 6.7 even duplicates some of these rows in its own
+    /// table, and a capture leaves those copies out.
     fn doubt_doubled_rows(&mut self, job: &Job, ddl: &Ddl, is_binlog: bool) {
         use job_type::{ALTER_TABLE_PARTITIONING, REMOVE_PARTITIONING, REORGANIZE_PARTITION};
         let changes_method = matches!(job.job_type, ALTER_TABLE_PARTITIONING | REMOVE_PARTITIONING);

@@ -1,4 +1,4 @@
-//! Keeps the plans by which the rows of each table are decoded.
+//! Caches the plans for decoding the rows of each table.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ pub(super) struct Plans {
     pub(super) has_virtual_values: bool,
 }
 
-/// The threads that decode ahead share this with the interpreter.
+/// The cached plans, shared between the interpreter and the threads that decode ahead.
 #[derive(Debug, Default)]
 pub(super) struct PlansByTable(Mutex<HashMap<TableId, Vec<Arc<Plan>>>>);
 

@@ -1,4 +1,4 @@
-//! Remembers when each partitioned table got rows. [`super::partition_writes`] decides by this.
+//! Records when tables and their partitions were last written, for [`super::partition_writes`].
 
 use std::collections::{HashMap, HashSet};
 
@@ -13,8 +13,8 @@ pub(super) struct TableWrites {
     pub(super) last: CommitTs,
     /// When each partition last got a new or changed row, by its id.
     pub(super) last_by_partition: HashMap<i64, CommitTs>,
-    /// The partitioning values of the rows that were written in place of lost ones, during the last
-    /// job.
+    /// The partitioning values of the rows that went into the replacements of lost partitions
+    /// during the last job.
     pub(super) new_rows: HashSet<Option<i128>>,
 }
 

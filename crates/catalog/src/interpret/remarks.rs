@@ -1,11 +1,10 @@
-//! What records say besides their events: which tables are in doubt, and how far sequences have
-//! counted.
+//! Remarks: information from the stream that is not an event.
 
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 
 use crate::TableRef;
 
-/// What the records said besides their events.
+/// The doubts and sequence values that the interpreter has collected.
 #[derive(Clone, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub struct Remarks {

@@ -15,9 +15,9 @@ use crate::row::Plan;
 use crate::{Error, RowChange, TableRef};
 
 impl Interpreter {
-    /// Decodes the rows of the next records on several cores. This makes [`Interpreter::interpret`]
-    /// faster for them, and never changes its results. The rows stay in memory until then, or until
-    /// the next call.
+    /// Starts decoding the rows of the next records on worker threads. This speeds up
+    /// [`Interpreter::interpret`], and never changes its results. The rows stay in memory until
+    /// their record is interpreted, or until the next call.
     pub fn decode_ahead<'a>(&mut self, payloads: impl IntoIterator<Item = &'a Bytes>) {
         self.ahead =
             DecodedAhead::if_worthwhile(&self.plans, payloads.into_iter()).unwrap_or_default();

@@ -1,8 +1,9 @@
-//! Adds to a DDL's text what it took from its session: databases, and the meaning of backslashes.
-//! Gives the names in a view the spelling of their tables.
+//! Makes the text of a DDL independent of the session that ran it. This qualifies table names,
+//! corrects backslashes, and corrects the letter case of table names in views.
 //!
-//! A job names only the database of the object that it changes, and readers run the text there. If
-//! the session was in another database, a name without a database would mean another table.
+//! A job names only the database of the object that it changes, and readers run the text in that
+//! database. If the session used another database, an unqualified name would refer to the wrong
+//! table.
 
 use std::collections::HashSet;
 
@@ -50,8 +51,9 @@ fn resolve_names(ddl: &mut Ddl, state: &State) {
     }
 }
 
-/// Takes the user's text if that of the binlog has other strings. TiDB makes the binlog's text with
-/// the default SQL mode, and does not escape all strings: see `FormatAndAddTiDBSpecificComment` in
+/// Replaces the binlog's text with the user's text if their string values differ. TiDB generates
+/// the binlog's text with the default SQL mode, and does not escape all strings: see
+/// `FormatAndAddTiDBSpecificComment` in
 /// <https://github.com/pingcap/tidb/blob/v6.5.0/sessionctx/binloginfo/binloginfo.go>.
 fn restore_backslashes(ddl: &mut Ddl) {
     if !ddl.user_query.contains('\\') {
@@ -64,8 +66,8 @@ fn restore_backslashes(ddl: &mut Ddl) {
     }
 }
 
-/// Returns the DDL's text with these names qualified. `None`: the text is right in the DDL's own
-/// database.
+/// Qualifies the table names that refer to another database than the DDL's own. Returns `None` if
+/// the text needs no change.
 fn qualified_text(ddl: &Ddl, state: &State) -> Option<String> {
     let words: Vec<Token<'_>> = tokens(&ddl.query).collect();
     let mut cursor = Cursor::new(&words);
@@ -80,8 +82,8 @@ fn qualified_text(ddl: &Ddl, state: &State) -> Option<String> {
         {
             return view_text(ddl, &words, view);
         }
-        // Only a statement that names the new table's database can come from a session in another
-        // one.
+        // CREATE TABLE … LIKE. The session can have been in another database only if the new
+        // table's name is qualified.
         [SchemaChange::CreateTable(table)]
             if words.iter().take(7).any(|word| word.is_symbol('.')) =>
         {

@@ -26,7 +26,7 @@ pub(super) struct State {
     pub(super) version: SchemaVersion,
     databases: HashMap<i64, (Arc<Database>, Arc<str>)>,
     tables: HashMap<TableId, (i64, Arc<PackedTable>)>,
-    /// The tables by their database, and by [`name_hash`].
+    /// An index of the tables by the id of their database.
     by_database: BTreeSet<(i64, TableId)>,
     by_name: BTreeSet<(i64, TableId)>,
     removed: HashMap<TableId, RemovedTable>,
@@ -144,7 +144,7 @@ impl State {
             .filter_map(|(_, id)| self.table(*id))
     }
 
-    /// Gives a table that the state has a new definition.
+    /// Replaces the definition of a table. Does nothing if the table is unknown.
     pub(super) fn replace_table(&mut self, table: Arc<Table>) {
         if let Some((parent_id, _)) = self.tables.get(&table.id) {
             self.put_table(*parent_id, PackedTable::whole(table));

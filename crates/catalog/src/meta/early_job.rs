@@ -1,4 +1,4 @@
-//! DDL jobs whose result statements see before the job ends.
+//! Marks DDL jobs whose result becomes visible before the job ends.
 //!
 //! TiDB sends the binlog of a DDL with its last step. So a pump that follows the schema marks the
 //! earlier versions at which the job was in effect. The mark is an extra field in the version's
@@ -14,11 +14,12 @@ use super::parse::{canonical_json, table_object_of};
 use super::{JobStep, SchemaDiff, enforced_indexes_object};
 use crate::Error;
 
-/// The field that has the job.
+/// The JSON field of the mark. Its value is the job.
 const JOB: &str = "job_in_effect";
 
-/// Whether a version with this action may belong to a job that is in effect before its end. The
-/// parts of an ALTER write their own types into the diffs.
+/// Whether a schema diff with this action may belong to a job that takes effect before its end. The
+/// list includes the possible parts of a multi-part ALTER, because each part writes its own action
+/// into the diff.
 pub fn may_be_in_effect(action: u8) -> bool {
     matches!(action, DROP_TABLE_PARTITION | TRUNCATE_TABLE_PARTITION | MULTI_SCHEMA_CHANGE)
         || is_column_change(action)
@@ -39,20 +40,21 @@ fn is_drop(job_type: u8) -> bool {
 }
 
 impl JobStep {
-    /// Whether this job had taken effect at the version of `diff`, which is one of its steps.
-    /// Counts only the jobs that change what later rows mean. See `onDropTablePartition` and
+    /// Whether this job had taken effect at `diff`, which must be one of its steps. Always false
+    /// for jobs that do not change how later rows are applied. See `onDropTablePartition` and
     /// `onMultiSchemaChange` in <https://github.com/pingcap/tidb/tree/v8.1.0/pkg/ddl>.
     pub fn was_in_effect_at(&self, diff: &SchemaDiff) -> bool {
         if !(self.is_done() || self.is_cleaning_up() || self.has_truncated_partitions()) {
             return false;
         }
         match self.job_type {
-            // Their first step removes the partitions. With the last one comes the binlog.
+            // The first step already removes the partitions. The last step needs no mark, because
+            // it sends the binlog.
             DROP_TABLE_PARTITION | TRUNCATE_TABLE_PARTITION => {
                 diff.action == self.job_type && self.last_version() != Some(diff.version)
             }
-            // One step gives all parts their effect. Before it no part ends, and the drops make no
-            // versions.
+            // All parts take effect in one step. Before that step, no part ends and no drop creates
+            // a version. So either event proves that the step has happened.
             MULTI_SCHEMA_CHANGE => {
                 let parts =
                     self.multi_schema_info.iter().flat_map(|info| info.sub_jobs.iter().flatten());
@@ -81,8 +83,8 @@ impl JobStep {
         field(field(job.as_object()?, "binlog")?.as_object()?, name).cloned()
     }
 
-    /// Returns the mark that this job was in effect at `version`. `table` is the table's JSON at
-    /// this or a later step.
+    /// Builds the schema object that marks this job as in effect at `version`. `table` is the
+    /// table's JSON at this or a later step.
     ///
     /// # Errors
     /// When `table` is not a TableInfo.
@@ -101,8 +103,8 @@ impl JobStep {
     }
 }
 
-/// Returns the JSON of the job that a list of enforced indexes is marked with, as if the job had
-/// ended at that version.
+/// Extracts the JSON of the job that [`JobStep::mark_in_effect`] has embedded in a list of enforced
+/// indexes. The job looks as if it had ended at the marked version.
 pub(crate) fn job_in_effect(enforced_indexes: &[u8]) -> Option<bytes::Bytes> {
     serde_json::from_slice::<Value>(enforced_indexes).ok()?.get(JOB).map(canonical_json)
 }

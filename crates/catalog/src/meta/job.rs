@@ -46,13 +46,13 @@ pub struct Job {
     pub(crate) involved_names: Vec<(String, String)>,
     /// The name of the job's table; empty if unknown.
     pub(crate) table_name: String,
-    /// Two timestamps between which the job's record has its commit_ts: the start of the last
-    /// transaction that is known to have changed its table, and the job's end.
+    /// The start_ts of the job's last known change of its table. The commit_ts of the job's record
+    /// lies between this and `finished_ts`.
     pub(crate) last_change_ts: u64,
     pub(crate) finished_ts: u64,
-    /// When the user gave the statement.
+    /// When the user submitted the statement.
     pub(crate) start_ts: u64,
-    /// When TiDB began to run the job. It may have waited behind others.
+    /// When TiDB began to run the job. This is later than `start_ts` if the job was queued.
     pub(crate) began_ts: u64,
 }
 
@@ -65,8 +65,8 @@ pub(crate) struct ChangedObject {
 }
 
 impl Job {
-    /// A timestamp at which TiKV has the results of all earlier jobs on its tables, and nothing of
-    /// this one. `None`: the job does not tell when it began to run.
+    /// The timestamp at which the job began to run, if known. A snapshot at this timestamp includes
+    /// all earlier jobs on the same tables, and nothing of this job.
     pub fn ran_after(&self) -> Option<u64> {
         (self.began_ts > self.start_ts).then_some(self.began_ts)
     }

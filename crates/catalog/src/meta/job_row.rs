@@ -11,7 +11,7 @@ use super::parse::canonical_json;
 use crate::row::stored_bytes;
 use crate::{Error, TableFilter};
 
-/// The id of its column `job_meta`.
+/// The id of the column `job_meta` in `mysql.tidb_ddl_job`.
 const JOB_COLUMN_ID: i64 = 5;
 /// Values of [`JobStep::schema_state`].
 const DELETE_ONLY: i32 = 1;
@@ -35,8 +35,8 @@ pub struct JobStep {
     /// The statement as the user wrote it.
     #[serde(default)]
     pub query: String,
-    /// Whether the job never had a row. TiDB 8.0 to 8.2 write a fast CREATE TABLE only into the
-    /// history.
+    /// Whether the job bypassed the job table. TiDB 8.0 to 8.2 write a fast CREATE TABLE only into
+    /// the job history.
     #[serde(default)]
     pub local_mode: bool,
     #[serde(default, rename = "type")]
@@ -72,7 +72,8 @@ pub(super) struct SubJob {
     #[serde(rename = "type")]
     pub(super) job_type: u8,
     state: u8,
-    /// The version of its last step so far. 0 if it shared that version with an earlier part.
+    /// The schema version of the part's latest step. It is 0 if an earlier part shares that
+    /// version.
     pub(super) schema_version: i64,
 }
 
@@ -123,9 +124,9 @@ impl JobStep {
             && matches!(self.schema_state, DELETE_ONLY | DELETE_REORGANIZATION)
     }
 
-    /// Whether this is a DROP PARTITION, a MODIFY COLUMN or an ALTER with several parts that still
-    /// runs, although statements see its result already. It only removes what nobody can see, and
-    /// can no longer be rolled back. See `onDropTablePartition` and `onMultiSchemaChange` in
+    /// Whether a DROP PARTITION, MODIFY COLUMN or multi-part ALTER is still running, although its
+    /// result is already visible. The remaining steps only remove invisible data, and cannot be
+    /// rolled back. See `onDropTablePartition` and `onMultiSchemaChange` in
     /// <https://github.com/pingcap/tidb/tree/v8.5.0/pkg/ddl>.
     pub fn is_cleaning_up(&self) -> bool {
         let has_taken_effect = match self.job_type {
@@ -135,8 +136,8 @@ impl JobStep {
             job_type::MULTI_SCHEMA_CHANGE => {
                 self.multi_schema_info.as_ref().is_some_and(|info| !info.revertible)
             }
-            // Since <https://github.com/pingcap/tidb/pull/62549>, the old column goes two steps
-            // after the new one came.
+            // Since <https://github.com/pingcap/tidb/pull/62549>, the old column is removed two
+            // steps after the new column becomes public.
             job_type::MODIFY_COLUMN => {
                 i64::from(self.schema_state) == PUBLIC && self.state == RUNNING
             }
@@ -145,8 +146,8 @@ impl JobStep {
         has_taken_effect && !matches!(self.state, 2..=6)
     }
 
-    /// Whether the job still runs, but has already taken rows or columns of a selected table from
-    /// the view of statements.
+    /// Whether the job is still running, but has already made rows or columns of a selected table
+    /// invisible.
     pub fn hides_data_of(&self, selected: &TableFilter) -> bool {
         use job_type::{DROP_COLUMN, DROP_COLUMNS, DROP_SCHEMA, DROP_TABLE};
         let is_dropping =
@@ -169,7 +170,7 @@ impl JobStep {
                 || self.has_truncated_partitions())
     }
 
-    /// Whether statements may already see what the job does to the name, the columns or the rows of
+    /// Whether the job may already have visibly changed the name, the columns or the rows of
     /// `table`.
     pub fn may_have_changed(&self, table: &crate::TableRef) -> bool {
         const NOT_STARTED: [u8; 2] = [0, 8];
@@ -177,20 +178,20 @@ impl JobStep {
         match self.job_type {
             _ if NOT_STARTED.contains(&self.state) => false,
             job_type::ADD_INDEX => false,
-            // These name only one of their tables.
+            // These jobs name only one of their tables, so any table may be affected.
             job_type::RENAME_TABLES | job_type::EXCHANGE_TABLE_PARTITION => true,
             _ if self.table_id == 0 => is_same(&self.schema_name, &table.schema),
             _ => self.table_id == table.table.id.0 || is_same(&self.table_name, &table.table.name),
         }
     }
 
-    /// When the user gave the statement.
+    /// When the user submitted the statement.
     pub fn start_ts(&self) -> Ts {
         Ts::new(self.start_ts)
     }
 
-    /// Returns the job as if this step had completed it, and had made `version` with the JSON
-    /// `table`.
+    /// Returns a copy of the job that is marked as done, with `version` and the JSON `table` as its
+    /// result.
     ///
     /// # Errors
     /// When `table` is not JSON.
@@ -208,7 +209,8 @@ impl JobStep {
     }
 }
 
-/// Removes the columns and indexes that statements cannot see from a table's JSON.
+/// Removes the non-public columns and indexes from a table's JSON, and renumbers the column
+/// offsets.
 fn keep_public_parts(table: &mut Value) {
     let mut keep_public = |list: &str| {
         let parts = table.get_mut(list)?.as_array_mut()?;

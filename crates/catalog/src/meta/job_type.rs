@@ -92,8 +92,8 @@ pub fn creates(kind: u8) -> bool {
     matches!(kind, CREATE_SCHEMA | CREATE_TABLE | CREATE_TABLES | CREATE_VIEW | CREATE_SEQUENCE)
 }
 
-/// Whether a capture may record jobs of this kind at either of two steps: earlier versions wait for
-/// the last one.
+/// Whether jobs of this kind may be captured at either of two steps. Older pumps wait for the last
+/// step, while newer ones record the job when it takes effect.
 pub(crate) fn has_two_positions(kind: u8) -> bool {
     matches!(kind, DROP_TABLE_PARTITION | MULTI_SCHEMA_CHANGE | MODIFY_COLUMN)
 }

@@ -57,8 +57,8 @@ pub fn running_jobs_range() -> (Bytes, Bytes) {
     (key(b"_r"), key(b"_s"))
 }
 
-/// The id of the sequence whose last reserved value has this key, as decimal text. `None` for other
-/// keys.
+/// Returns the id of the sequence that owns this key, or `None` for other keys. The key stores the
+/// sequence's last reserved value, as decimal text.
 pub fn sequence_of_key(key: &[u8]) -> Option<i64> {
     let mut reader = Reader::new(Bytes::copy_from_slice(key.strip_prefix(b"m")?));
     decode_bytes_key(&mut reader).ok().filter(|name| name.starts_with(DATABASE_FIELD))?;

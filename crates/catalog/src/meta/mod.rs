@@ -1,4 +1,9 @@
 //! TiDB's schema objects as they are stored in TiKV: their keys, and their JSON.
+//!
+//! `keys` locates the objects in TiKV. `parse`, `job` and `diff` parse their JSON with the help of
+//! `json_keys` and `json_types`, and `write` generates such JSON. `job_row` and `running_ddl`
+//! inspect unfinished DDLs. `enforced_indexes`, `early_job` and `notice` define what pumps add for
+//! their readers.
 
 mod diff;
 mod early_job;

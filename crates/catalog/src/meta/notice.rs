@@ -1,4 +1,4 @@
-//! Notices: records without rows, by which a capture tells readers of changes that no row carries.
+//! Notices: records by which a capture reports changes that have no rows, such as imports.
 //!
 //! A notice is a `PrewriteValue` without mutations and with extra fields. Older readers take it for
 //! an empty transaction.
@@ -18,10 +18,10 @@ pub struct Notice {
     schema_version: i64,
     #[prost(uint32, tag = "1000")]
     version: u32,
-    /// The tables that get rows as files.
+    /// The ids of the tables into which files are imported.
     #[prost(int64, repeated, tag = "1001")]
     pub imported_tables: Vec<i64>,
-    /// The ids of tables or partitions that have got rows, although the schema does not have them.
+    /// The ids of tables or partitions that received rows, but are missing in the schema.
     #[prost(int64, repeated, tag = "1002")]
     pub unknown_tables: Vec<i64>,
     /// For each sequence by its id, the last value that TiDB has reserved.
@@ -49,7 +49,7 @@ impl Notice {
             .encode_to_vec()
     }
 
-    /// Reads the notice in a record without rows. `None`: it is an ordinary record.
+    /// Decodes the notice in a record without rows. Returns `None` for an ordinary record.
     pub(crate) fn of(body: &PrewriteBody) -> Option<Self> {
         Notice::decode(body.prewrite_value.clone()?).ok().filter(|notice| notice.version >= VERSION)
     }

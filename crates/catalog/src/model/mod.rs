@@ -1,4 +1,7 @@
 //! Schema objects, and the events that change them and their rows.
+//!
+//! `table` and `column` define the schema objects. The events in `event` refer to them. `build`
+//! creates definitions for tests and simulations.
 
 mod build;
 mod column;

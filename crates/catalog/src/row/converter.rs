@@ -28,9 +28,9 @@ pub struct RowConverter {
 #[derive(Debug)]
 struct StoredColumn {
     column: Column,
-    /// The value in rows that lack the column. `None`: not known.
+    /// The value in rows that lack the column, if known.
     absent: Option<Datum>,
-    /// The position of the column that a running MODIFY COLUMN has put in this one's place.
+    /// The position of the new column, if a running MODIFY COLUMN has replaced this column.
     replacement: Option<usize>,
     /// Whether a change of the value can change an entry of a unique index.
     is_unique: bool,
@@ -45,7 +45,7 @@ pub struct ConvertedRow {
     pub split: Option<[Mutation; 2]>,
 }
 
-/// The values of [`RowConverter::columns`].
+/// A decoded row, with one value for each of [`RowConverter::columns`].
 type Image = Vec<Option<Datum>>;
 
 impl RowConverter {
@@ -138,7 +138,8 @@ impl RowConverter {
         Ok(Some(ConvertedRow { mutation, split }))
     }
 
-    /// Reads one signed integer column from a stored row. `None`: the row has no such value.
+    /// Reads one signed integer column from a stored row. Returns `None` if the row has no such
+    /// value.
     pub fn integer(&self, handle: &[u8], row: Bytes, column_id: i64) -> Option<i64> {
         let image = self.decode_row(&self.decode_handle(handle).ok()?, row).ok()?;
         match image.get(self.columns.iter().position(|stored| stored.column.id == column_id)?)? {
@@ -187,7 +188,8 @@ impl RowConverter {
                 }
             }
         }
-        // If the row has the value of a key column, too, the key has only its sort key.
+        // Fill the key columns from the handle. A value in the row takes precedence, because the
+        // handle then holds only a sort key.
         for (at, datum) in
             self.key_columns.iter().zip(handle).filter_map(|(at, datum)| Some(((*at)?, datum)))
         {
@@ -255,8 +257,8 @@ impl RowConverter {
     }
 }
 
-/// About how many bytes an encoded image has. A buffer that has to grow costs more than the
-/// encoding.
+/// Estimates the encoded size of an image, to preallocate its buffer. Growing the buffer would cost
+/// more than the encoding.
 fn room_for(image: &Image) -> usize {
     let len = |datum: &Option<Datum>| match datum {
         Some(Datum::Bytes(bytes)) => bytes.len(),
@@ -277,7 +279,8 @@ fn absent_datum(column: &Column) -> Option<Datum> {
     datum_of(&value, &column.ty).ok()
 }
 
-/// Reads the text or bytes of one column from a stored row. `None`: the row has no such value.
+/// Reads the text or bytes of one column from a stored row. Returns `None` if the row has no such
+/// value.
 pub(crate) fn stored_bytes(row: &Bytes, column_id: i64) -> Result<Option<Bytes>, Error> {
     let mut found = None;
     if row.first() == Some(&format2::FORMAT_BYTE) {

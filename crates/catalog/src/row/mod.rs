@@ -3,6 +3,13 @@
 //! TiDB writes rows in its old format, as `(column id, value)` pairs. An insert starts with the
 //! row's handle. An update has the old row and then the new one. A delete has the old row. Inserts
 //! and deletes in row format 2 (first byte 0x80) are supported, too.
+//!
+//! `plan` maps the column ids of one table version to the columns of another, and `decode` applies
+//! this plan to each row. Values take the fast path in `usual_form`, or else go through `convert`
+//! and `format2`. `partitioning` and `partition_loss` find the partition of a decoded row.
+//!
+//! `converter` turns TiKV's stored rows into binlog rows. `project` converts decoded rows to a
+//! later table version, with `cast` for changed types and `text` for defaults.
 
 mod cast;
 mod convert;

@@ -10,14 +10,15 @@ use crate::{Row, Table};
 #[derive(Debug)]
 pub(crate) struct PartitionLoss {
     pub(crate) job: Arc<Job>,
-    /// The partitions before the job. `None`: the partition of a row cannot be computed.
+    /// The partitions before the job. `None` if the partition of a row cannot be computed.
     pub(crate) before: Option<Partitioning>,
     /// The ids of the partitions that the table no longer has.
     lost: HashSet<i64>,
 }
 
 impl PartitionLoss {
-    /// `before` is the table before the job, if that is known. Rows have the columns of `after`.
+    /// Compares the table `before` the job, if known, with the table `after` it. Rows must have the
+    /// columns of `after`.
     pub(crate) fn new(job: Arc<Job>, before: Option<&Table>, after: &Table) -> Self {
         let before = before.and_then(|before| Partitioning::new(before, after));
         let kept: HashSet<i64> = partition_ids(&after.json).into_iter().collect();
@@ -32,7 +33,7 @@ impl PartitionLoss {
             && partition_ids(&table.json).iter().any(|id| self.lost.contains(id))
     }
 
-    /// Whether the row's values belonged into one of the lost partitions.
+    /// Whether the row maps to one of the lost partitions.
     pub(crate) fn covers(&self, row: &Row) -> bool {
         let partition = self.before.as_ref().and_then(|before| before.partition_of(row));
         partition.is_some_and(|id| self.lost.contains(&id))

@@ -41,8 +41,8 @@ enum Method {
 }
 
 impl Partitioning {
-    /// Reads the partitions of `source`, for rows with the columns of `target`. `None`: this module
-    /// cannot compute them.
+    /// Parses the partitions of `source`, for rows with the columns of `target`. Returns `None` if
+    /// the partitioning method or expression is not supported.
     pub(crate) fn new(source: &Table, target: &Table) -> Option<Self> {
         let json: Json = serde_json::from_slice(&source.json).ok()?;
         let partition = json.get("partition")?;
@@ -103,8 +103,8 @@ impl Partitioning {
         &self.ids
     }
 
-    /// Whether a partition with one of the ids `kept` gets the values of the partition `id` when
-    /// that is dropped.
+    /// Whether one of the `kept` partitions takes over the value range of the dropped partition
+    /// `id`.
     pub(crate) fn has_heir(&self, id: i64, kept: &[i64]) -> bool {
         let mut later = self.ids.iter().skip_while(|other| **other != id);
         matches!(self.method, Method::Range(_)) && later.any(|other| kept.contains(other))
@@ -115,7 +115,7 @@ impl Partitioning {
         row.get(self.offset).and_then(Option::as_ref).and_then(|value| self.number(value))
     }
 
-    /// The id of the row's partition. `None`: no partition takes such a row.
+    /// The id of the row's partition, or `None` if no partition accepts the row.
     pub(crate) fn partition_of(&self, row: &Row) -> Option<i64> {
         let number = self.value_of(row);
         let position = match &self.method {
@@ -130,7 +130,7 @@ impl Partitioning {
         self.ids.get(position).copied()
     }
 
-    /// `None` is NULL.
+    /// Applies the partitioning function to a value. Returns `None` for NULL.
     fn number(&self, value: &Value) -> Option<i128> {
         match value {
             Value::Int(number) => Some((*number).into()),

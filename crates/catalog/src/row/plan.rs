@@ -44,15 +44,15 @@ pub(crate) struct Plan {
     pub(crate) target: Arc<Table>,
     /// For each column that rows may have: its id and its offset in the target. Sorted by id.
     slots: Vec<(i64, usize)>,
-    /// For each column of the target.
+    /// The expected encoding of each column of the target.
     pub(super) forms: Vec<UsualForm>,
     pub(crate) handle: Handle,
     pub(crate) absent: Vec<Absent>,
-    /// The partitions of `target`. `None`: it has none, or they cannot be computed.
+    /// The partitions of `target`, if it has any and they can be computed.
     pub(crate) partitioning: Option<Partitioning>,
-    /// Set if the job that has made `target` took partitions from the table.
+    /// The partitions that were removed by the job that created `target`, if any.
     pub(crate) loss: Option<PartitionLoss>,
-    /// Whether `source` still has those partitions.
+    /// Whether `source` still has the partitions in `loss`.
     pub(crate) precedes_loss: bool,
 }
 

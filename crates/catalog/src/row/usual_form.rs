@@ -1,8 +1,8 @@
-//! Decodes a value that has the usual encoding for its column, without a
-//! [`Datum`](crate::codec::Datum) in between.
+//! The fast path of row decoding: reads a value in its column's usual encoding, without building a
+//! [`Datum`](crate::codec::Datum).
 //!
-//! Every row passes here, and moving datums and results costs more than reading them. Other
-//! encodings and all errors are left to [`value_of`](super::value_of).
+//! This runs for every row, and moving a `Datum` and its `Result` costs more than the decoding
+//! itself. Other encodings and all errors are left to [`value_of`](super::value_of).
 
 use crate::codec::datum::{
     BYTES, DECIMAL, FLOAT, JSON, NIL, UVARINT, VARINT, decode_sortable_float,
@@ -11,7 +11,7 @@ use crate::codec::decimal::binary_size;
 use crate::codec::{JsonBinary, PackedTime, Reader, TimeKind, decode_decimal};
 use crate::{ColumnType, Value, tp};
 
-/// What a column's type says about its values.
+/// The encoding that TiDB normally uses for a column's type.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum UsualForm {
     Int,
@@ -48,8 +48,8 @@ impl UsualForm {
         }
     }
 
-    /// Reads the next datum into `out`. `None`: it has another form, and the reader's position
-    /// means nothing.
+    /// Reads the next datum into `out`. Returns `None` if the datum has another encoding or is
+    /// invalid. The caller must then rewind the reader.
     #[inline(always)]
     pub(super) fn read(self, reader: &mut Reader, out: &mut Option<Value>) -> Option<()> {
         match (self, reader.byte().ok()?) {
