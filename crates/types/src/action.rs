@@ -56,7 +56,7 @@ pub struct ActionEntry {
     pub rows: Option<u64>,
     /// How it ended.
     pub result: ActionResult,
-    /// The error, or what else is worth knowing.
+    /// The error message, or other details of the result.
     pub detail: String,
 }
 

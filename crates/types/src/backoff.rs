@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-/// Pauses that double up to a maximum, without an end. The caller waits, and decides when to give
-/// up.
+/// Exponential backoff: each pause is twice the previous one, up to a maximum. The caller sleeps,
+/// and decides when to give up.
 ///
 /// ```
 /// use std::time::Duration;

@@ -52,7 +52,7 @@ pub struct Doubt {
     pub table: String,
     /// The table may differ from this commit_ts on.
     pub since: CommitTs,
-    /// The kind of the reason.
+    /// The category of `reason`.
     pub cause: DoubtCause,
     /// What happened, for people.
     pub reason: String,

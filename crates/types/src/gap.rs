@@ -84,7 +84,7 @@ impl fmt::Display for Gap {
     }
 }
 
-/// A gap, and the source that has it.
+/// A gap, and the pump, store or files in which it was found.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SourceGap {
     /// The pump, the store or the files that lack the binlogs.

@@ -2,6 +2,10 @@
 //! clocks and TLS settings. This crate does no I/O.
 //!
 //! The glossary in CONTRIBUTING.md explains the terms.
+//!
+//! `ts` defines positions and ranges in the stream, and most other files build on it. `time`
+//! converts timestamps from and to the text that users see. `gap` and `doubt` describe data that
+//! may be missing or wrong.
 
 mod action;
 mod backoff;

@@ -154,7 +154,7 @@ pub fn local_time(ts: Ts) -> String {
     time_in_zone(ts, OUTPUT_ZONE.get().unwrap_or(&TimeZone::UTC))
 }
 
-/// A timestamp as a time in `zone`, with its offset from UTC. [`parse_ts`] reads it.
+/// Formats a timestamp as a time in `zone`, with its UTC offset. [`parse_ts`] accepts the result.
 pub fn time_in_zone(ts: Ts, zone: &TimeZone) -> String {
     let time = i64::try_from(ts.physical())
         .ok()
@@ -222,8 +222,8 @@ fn with_iso_date(text: &str) -> Result<String, String> {
     Ok(format!("{date} {time}").trim_end().to_owned())
 }
 
-/// Returns the time in `zone`, if that zone calls itself `abbreviation` then, such as `CEST`.
-/// Abbreviations are not unique in the world, so those of other zones are not accepted.
+/// Interprets `datetime` in `zone`, if `abbreviation` (such as `CEST`) is the zone's abbreviation
+/// at that time. Abbreviations of other zones are refused, because they are not unique worldwide.
 fn with_abbreviation(datetime: DateTime, zone: &TimeZone, abbreviation: &str) -> Option<Zoned> {
     let readings =
         [zone.to_ambiguous_zoned(datetime).earlier(), zone.to_ambiguous_zoned(datetime).later()];

@@ -1,11 +1,12 @@
-//! Numbers of seven bits a byte, with the lowest bits first.
+//! Varints: integers encoded with seven bits per byte, lowest bits first.
 //! [Protobuf](https://protobuf.dev/programming-guides/encoding/#varints), Go's
-//! [`binary.Uvarint`](https://pkg.go.dev/encoding/binary#Uvarint), RocksDB and the store all write
-//! them alike.
+//! [`binary.Uvarint`](https://pkg.go.dev/encoding/binary#Uvarint), RocksDB and the store all use
+//! this encoding.
 
 use bytes::BufMut;
 
-/// Reads a number, and takes each of its bytes from `next_byte`. None: it has more than 64 bits.
+/// Decodes a varint, and calls `next_byte` for each of its bytes. Returns `None` if the number
+/// overflows 64 bits.
 ///
 /// ```
 /// let mut bytes = [0xac, 0x02].into_iter();
@@ -27,7 +28,7 @@ pub fn read<E>(mut next_byte: impl FnMut() -> Result<u8, E>) -> Result<Option<u6
     Ok(None)
 }
 
-/// Appends a number.
+/// Appends a number as a varint.
 #[inline]
 pub fn put(out: &mut impl BufMut, mut number: u64) {
     while number >= 0x80 {

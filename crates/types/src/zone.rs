@@ -45,8 +45,8 @@ impl Zone {
         Some(self.rules.as_ref()?.to_offset(time).seconds().into())
     }
 
-    /// Like [`Zone::offset_at_utc`], for a local time: `local_seconds` is the time that a clock in
-    /// the zone shows, in seconds since the clock showed 1970-01-01 00:00.
+    /// Like [`Zone::offset_at_utc`], for a local time. `local_seconds` is the wall-clock time,
+    /// converted to Unix seconds as if it were UTC.
     ///
     /// A local time can occur twice, or never. This chooses the offset that TiDB does, which uses
     /// Go's [`time.Date`](https://github.com/golang/go/blob/go1.21.0/src/time/time.go#L1505).
