@@ -15,8 +15,8 @@ pub(crate) fn write(out: &mut dyn Write, event: &Event) -> io::Result<()> {
     write_with(out, event, field)
 }
 
-/// Writes an event as CSV in which a spreadsheet takes no text for a formula: a text that could be
-/// one begins with `'`. See <https://owasp.org/www-community/attacks/CSV_Injection>.
+/// Writes an event as CSV that is safe to open in a spreadsheet: a text that looks like a formula
+/// is prefixed with `'`. See <https://owasp.org/www-community/attacks/CSV_Injection>.
 ///
 /// # Errors
 /// When `out` fails.
@@ -25,7 +25,7 @@ pub fn write_for_spreadsheets(out: &mut dyn Write, event: &Event) -> io::Result<
         let is_formula =
             text.trim_start().starts_with(['=', '+', '-', '@']) || text.starts_with(['\t', '\r']);
         let text = if is_formula { format!("'{text}") } else { text.to_owned() };
-        // In some countries, spreadsheets split at these.
+        // In some locales, spreadsheets treat these characters as field separators.
         if text.contains([';', '\t']) {
             format!("\"{}\"", text.replace('"', "\"\""))
         } else {
@@ -78,7 +78,7 @@ fn head(commit_ts: CommitTs, start_ts: StartTs) -> String {
 fn of(value: &Value, column: &Column, field: fn(&str) -> String) -> String {
     match value {
         Value::Null => "\\N".to_owned(),
-        // A minus makes no formula of a number.
+        // Numbers need no escaping: a leading minus does not make them formulas.
         Value::Int(_) | Value::Float(_) | Value::Double(_) | Value::Decimal(_) => {
             shown(value, column)
         }

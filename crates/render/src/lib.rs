@@ -4,6 +4,8 @@
 //! - [`csv_field`], [`hex`], [`shown`], [`images`]: parts of these formats, for programs that write
 //!   others.
 //!
+//! Each format has its own file, which [`Format::write`] calls. `value` has their shared helpers.
+//!
 //! ```
 //! use std::sync::Arc;
 //!

@@ -1,4 +1,4 @@
-//! A *cell*: one value, converted to its Parquet type, as it waits to be written.
+//! Encodes *cells*. A cell is one buffered value, already converted to its Parquet type.
 //!
 //! A cell is a varint and some bytes. The varint is 0 for NULL, and otherwise the number of bytes
 //! plus one. Numbers are big-endian, as Parquet's decimals are.
@@ -20,7 +20,7 @@ pub(crate) fn push_null(out: &mut Vec<u8>) {
     out.push(0);
 }
 
-/// Reads the next cell. None: NULL.
+/// Reads the next cell. Returns `None` for NULL.
 pub(crate) fn read(cells: &mut Reader) -> Result<Option<Bytes>, CodecError> {
     let len = cells.uvarint()?.checked_sub(1);
     len.map(|len| cells.take(usize::try_from(len).unwrap_or(usize::MAX))).transpose()
@@ -42,7 +42,7 @@ pub(crate) fn push_value(
         }
         (Kind::Decimal(0), _) => push(out, &integer(value)?.to_be_bytes()),
         (Kind::Float, Value::Float(number)) => push(out, &number.to_be_bytes()),
-        // Binlog files have a FLOAT as a DOUBLE.
+        // Binlog files store a FLOAT as a DOUBLE.
         (Kind::Float, Value::Double(number)) if f64::from(*number as f32) == *number => {
             push(out, &(*number as f32).to_be_bytes());
         }
@@ -76,8 +76,8 @@ fn integer(value: &Value) -> Option<i128> {
     }
 }
 
-/// Returns a decimal, multiplied by 10 to the power of `scale`. None: this would round, or need too
-/// many digits.
+/// Returns a decimal, multiplied by 10 to the power of `scale`. Returns `None` if the result would
+/// need rounding, or has too many digits.
 fn unscaled(text: &str, scale: u8) -> Option<i128> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let fraction = fraction.trim_end_matches('0');
@@ -89,8 +89,8 @@ fn unscaled(text: &str, scale: u8) -> Option<i128> {
     (number.unsigned_abs() < 10u128.pow(DECIMAL_DIGITS.into())).then_some(number)
 }
 
-/// Returns the microseconds since 1970. None: the calendar has no such day, as with 0000-00-00 or
-/// 2026-02-30.
+/// Converts a time to microseconds since 1970. Returns `None` for an invalid date, such as
+/// 0000-00-00 or 2026-02-30.
 fn micros(value: &Value) -> Option<i64> {
     let time = match value {
         Value::Time { packed, .. } => PackedTime::unpack(*packed).ok()?,

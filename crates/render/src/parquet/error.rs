@@ -1,4 +1,4 @@
-//! The errors of this crate.
+//! The errors of the Parquet writer.
 
 use std::io;
 use std::path::PathBuf;

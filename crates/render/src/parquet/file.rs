@@ -20,7 +20,8 @@ use crate::parquet::layout::Layout;
 /// How many values of a column are decoded at once.
 const BATCH_ROWS: usize = 1024;
 
-/// Writes a file. A row group ends with the first of `parts` that gives it at least `group_bytes`.
+/// Writes the rows in `parts` as one file. Parts are added to a row group until it has at least
+/// `group_bytes`.
 pub(crate) fn write(
     out: &mut (dyn Write + Send),
     layout: &Layout,

@@ -1,7 +1,7 @@
 //! The types of Parquet columns.
 //!
-//! There are few of them, so that most changes of a column's type change nothing in the files.
-//! DuckDB, Spark and Trino know all of them. This excludes Parquet's unsigned integers and its
+//! We use only a few types, so that most type changes of a table's column keep its Parquet type.
+//! DuckDB, Spark and Trino must all read them, which rules out Parquet's unsigned integers and
 //! TIME.
 
 use std::fmt;
@@ -12,14 +12,15 @@ use parquet::errors::ParquetError;
 use parquet::schema::types::Type;
 use serde::{Deserialize, Serialize};
 
-/// The most digits of a decimal that query engines read exactly. Such a number fits into an `i128`.
+/// The highest decimal precision that query engines read exactly. Such a number fits into an
+/// `i128`.
 pub(crate) const DECIMAL_DIGITS: u8 = 38;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Kind {
     Integer,
-    /// With its scale.
+    /// A decimal with this scale.
     Decimal(u8),
     Float,
     Double,
@@ -57,7 +58,7 @@ impl Kind {
         }
     }
 
-    /// Returns the definition of a Parquet column of this type. It may be NULL.
+    /// Returns the definition of a nullable Parquet column of this type.
     pub(crate) fn column(self, name: &str) -> Result<Type, ParquetError> {
         let column = |physical, logical| {
             Type::primitive_type_builder(name, physical)

@@ -1,4 +1,4 @@
-//! The columns of a file, and a row change as their cells.
+//! Defines the columns of a Parquet file, and encodes a row change as one cell per column.
 
 use std::collections::BTreeMap;
 
@@ -17,11 +17,11 @@ const HEAD: [(&str, Kind); 5] = [
     ("start_ts", Kind::Integer),
     ("sequence", Kind::Integer),
 ];
-/// The last column. It has the values that their own columns cannot hold, as a JSON object.
+/// The last column of each file: a JSON object with the values that do not fit their Parquet types.
 pub(crate) const OTHER_VALUES: &str = "other_values";
 const PREFIXES: [&str; 2] = ["old_", "new_"];
 
-/// The columns of a table that a file has.
+/// The table columns that one file stores.
 #[derive(Debug)]
 pub(crate) struct Layout(Vec<LayoutColumn>);
 

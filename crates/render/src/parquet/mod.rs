@@ -5,9 +5,13 @@
 //!
 //! - [`Writer`]: one run, which adds the changes of a range to a directory or a bucket. Start here.
 //!
-//! Rows wait in memory and in one temporary file. The writer then writes one Parquet file after the
-//! other, so the number of tables does not decide how much memory it needs for rows, or how many
-//! files are open.
+//! `writer` groups the rows by their output file. `layout` encodes each row, with the help of
+//! `kind`, `names` and `cell`. `spool` buffers the encoded rows, and `file` writes them as Parquet.
+//! `run` records which ranges are complete. `place` is the output directory or bucket.
+//!
+//! Rows are buffered in memory and in one temporary file, and the Parquet files are written one at
+//! a time. So neither the memory for rows nor the number of open files grows with the number of
+//! tables.
 
 mod cell;
 mod error;

@@ -1,4 +1,4 @@
-//! The directory or the bucket that gets the files. Only one process writes there at a time.
+//! A *place* is the output directory or bucket. Only one process writes there at a time.
 
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write};
@@ -12,11 +12,11 @@ use crate::parquet::error::Error;
 /// The folder for reparo's own files. Query engines skip names that begin with `_`.
 pub(crate) const OWN_FOLDER: &str = "_reparo";
 
-/// Names of files are relative to the place, with `/` between folders.
+/// An output directory or bucket. File names are relative to it, with `/` between folders.
 #[derive(Debug)]
 pub(crate) struct Place(Location);
 
-/// The right to write. It ends when it is dropped.
+/// The exclusive write lock on a place. It is released on drop.
 #[derive(Debug)]
 pub(crate) enum Lock {
     File { _lock: FileLock },
@@ -92,7 +92,7 @@ impl Place {
         Ok(bytes)
     }
 
-    /// Creates a file, which is complete and durable when it appears. Never replaces one.
+    /// Creates a file atomically and durably. Never replaces an existing file.
     pub(crate) fn create(
         &self,
         lock: &Lock,
@@ -141,7 +141,7 @@ fn create_file(
 ) -> io::Result<()> {
     let incomplete = root.join(OWN_FOLDER).join("incomplete");
     let path = root.join(name);
-    // The lock keeps other writers from creating it after this check.
+    // The lock keeps other writers from creating the file after this check.
     if path.try_exists()? {
         return Err(io::ErrorKind::AlreadyExists.into());
     }

@@ -23,7 +23,7 @@ use crate::parquet::place::{Lock, OWN_FOLDER, Place};
 /// The version of [`State`] and of the files.
 const FORMAT: u32 = 1;
 
-/// What the rows mean. One place has only one kind.
+/// What the rows in the files represent. All runs into one directory or bucket must agree on this.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Content {
@@ -39,7 +39,7 @@ struct State {
     content: Content,
     /// The ranges of the finished runs, sorted and joined.
     ranges: Vec<Range>,
-    /// By the folder of the table.
+    /// The Parquet columns of each table, keyed by the table's folder.
     columns: BTreeMap<String, ColumnNames>,
 }
 
@@ -49,14 +49,14 @@ pub(crate) struct Run {
     lock: Lock,
     range: Range,
     state: State,
-    /// The numbers of the states in the place, sorted. A crash can leave more than one.
+    /// The N of each existing `state-N.json`, sorted. A crash can leave more than one.
     state_numbers: Vec<u64>,
     files: u64,
 }
 
 impl Run {
-    /// Locks the place, checks that it can take the range, and deletes the files of unfinished
-    /// runs.
+    /// Locks the place, checks that the run does not conflict with earlier ones, and deletes the
+    /// files of unfinished runs.
     pub(crate) fn start(
         place: Place,
         owner: &str,
@@ -126,7 +126,8 @@ impl Run {
         )
     }
 
-    /// Saves that the run is finished. Returns the number of its files, and the name of the place.
+    /// Records that the run is finished. Returns the number of its files, and the name of the
+    /// place.
     pub(crate) fn finish(self) -> Result<(u64, String), Error> {
         let Run { place, lock, range, mut state, state_numbers, files } = self;
         state.ranges.push(range);
@@ -199,7 +200,8 @@ fn own_files(place: &Place) -> Result<(Vec<u64>, Vec<u64>), Error> {
     Ok((numbers("state-", ".json"), numbers("started-", "")))
 }
 
-/// Refuses a place that has folders, but has had no run. Nobody knows which rows are there.
+/// Refuses a place that has folders, but no record of any run. The rows in such folders are
+/// unknown, so a run might duplicate them.
 fn check_has_no_foreign_folders(place: &Place) -> Result<(), Error> {
     let (own, mut others): (Vec<_>, Vec<_>) =
         place.folders()?.into_iter().partition(|name| name == OWN_FOLDER);

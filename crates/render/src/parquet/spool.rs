@@ -1,4 +1,5 @@
-//! Rows that wait for their files: in memory, and in one spool for all tables.
+//! Buffers rows until their Parquet files are written: first in memory, then in one spool for all
+//! tables.
 
 use std::io;
 use std::path::Path;
@@ -8,11 +9,12 @@ use bytes::Bytes;
 
 use super::error::Error;
 
-/// The rows of one future file, in order. Each row is a cell that contains its cells.
+/// The buffered rows of one Parquet file, in order. The cells of each row are wrapped in one outer
+/// cell, which gives the row's length.
 #[derive(Debug, Default)]
 pub(crate) struct Rows {
     spooled: Vec<Span>,
-    /// The rows after those.
+    /// The newest rows, which follow the spooled ones.
     pub(crate) in_memory: Vec<u8>,
 }
 
@@ -27,7 +29,7 @@ impl Rows {
         Ok(())
     }
 
-    /// Returns all rows, in parts of whole rows.
+    /// Reads all rows back in blocks. No row spans two blocks.
     pub(crate) fn read(self, spool: &Spool) -> impl Iterator<Item = Result<Bytes, Error>> {
         let read = |span: Span| {
             let mut bytes = vec![0; span.len() as usize];

@@ -29,24 +29,23 @@ pub struct Settings {
     pub range: Range,
     /// What the rows mean.
     pub content: Content,
-    /// Names this process to others that want to write to the same place. No other process may have
-    /// this name.
+    /// A unique name of this process. Other processes see it when they find the place locked.
     pub owner: String,
     /// The directory for the temporary file.
     pub temp_dir: PathBuf,
-    /// How much may wait.
+    /// The limits for buffered rows.
     pub limits: Limits,
 }
 
-/// How many rows may wait. Sizes are those before compression.
+/// The limits for buffered rows. Sizes are measured before compression.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// At this size, the rows in memory go to the temporary file. A row group has up to twice this
-    /// size.
+    /// When the rows in memory reach this size, they spill to the temporary file. A row group has
+    /// up to twice this size.
     pub memory_bytes: usize,
-    /// At this size of the temporary file, all rows go to their Parquet files.
+    /// When the temporary file reaches this size, all rows are written to their Parquet files.
     pub spool_bytes: u64,
-    /// They also do when they wait for this many files.
+    /// When the buffered rows belong to this many Parquet files, all of these files are written.
     pub files: usize,
 }
 
@@ -67,22 +66,23 @@ pub struct Written {
     pub rows: u64,
 }
 
-/// Writes the changes of one range. All calls block, also the drop.
+/// Writes the changes of one range. All methods block, and so does dropping the writer.
 ///
-/// If a writer is dropped before [`Writer::finish`], the next one in this place deletes its files.
+/// If a writer is dropped before [`Writer::finish`], the next run in the same place deletes the
+/// files that were left behind.
 #[derive(Debug)]
 pub struct Writer {
     run: Run,
     limits: Limits,
     spool: Spool,
-    /// By the folder of the table.
+    /// The files that are not written yet, keyed by the table's folder.
     waiting: BTreeMap<String, Vec<WaitingFile>>,
     waiting_files: usize,
     memory_bytes: usize,
     rows: u64,
-    /// The number of values that their columns cannot hold, by the folder of the table.
+    /// How many values did not fit their Parquet type, keyed by the table's folder.
     other_values: BTreeMap<String, u64>,
-    /// The cells of the present row. Kept to reuse its memory.
+    /// A buffer for the cells of the current row, kept to reuse its allocation.
     cells: Vec<u8>,
 }
 
@@ -144,7 +144,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Writes the rows that still wait, and saves that the run is finished.
+    /// Writes the buffered rows, and records that the run is finished.
     ///
     /// # Errors
     /// If a file cannot be written.
