@@ -6,6 +6,10 @@
 //! - [`pb_binlog`]: the records in the binlog files of the original drainer.
 //! - [`pdpb`], [`metapb`], [`errorpb`], [`kvrpcpb`], [`tikvpb`]: the parts of PD and TiKV that we
 //!   use.
+//!
+//! These modules are generated from the `.proto` files. The other files support them: `codec` sizes
+//! gRPC's buffers, `detail` adds typed errors to a status, `conversions` maps our types to
+//! messages, and `wire` rebuilds the original's responses from stored records.
 
 mod codec;
 mod conversions;

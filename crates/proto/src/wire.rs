@@ -132,7 +132,7 @@ pub fn decode_extra(extra: &[u8]) -> Result<Option<&[u8]>, UnknownExtra> {
     }
 }
 
-/// The first byte of the extra bytes, if they have a key.
+/// The first byte of a record's `extra` field, if the field holds a key.
 const KEY_FOLLOWS: u8 = 1;
 
 /// A newer version has written the extra bytes of a record. Contains their first byte.
