@@ -1,8 +1,8 @@
-//! Adds a line with a checksum to a small text file, and checks it. Without it, a flipped bit turns
-//! a number into another valid number.
+//! Adds a checksum line to a small text file, and verifies it. Without a checksum, a flipped bit
+//! would turn a number into another valid number.
 //!
-//! The checksum covers all other lines. A file without this line is accepted: the original and
-//! earlier versions write none, and an operator deletes it to edit the file.
+//! The checksum covers all other lines. A file without a checksum is accepted: the Go version and
+//! our earlier versions write none, and an operator deletes the line to edit the file.
 
 const JSON_START: &str = "  \"checksum\": \"crc32c ";
 const TOML_START: &str = "# checksum: crc32c ";

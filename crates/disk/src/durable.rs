@@ -1,6 +1,6 @@
 //! Changes files and directories so that the change survives a power failure.
 //!
-//! The name of a file is in its directory, and `fsync` of the file does not cover it:
+//! `fsync` of a file does not cover its directory entry:
 //! <https://man7.org/linux/man-pages/man2/fsync.2.html>. So each function here also syncs the
 //! directory.
 
@@ -9,7 +9,7 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::Path;
 
-/// Makes the names in a directory durable. An empty path is the current directory.
+/// Syncs a directory, so that its entries are durable. An empty path is the current directory.
 pub fn sync_dir(dir: &Path) -> io::Result<()> {
     File::open(if dir.as_os_str().is_empty() { Path::new(".") } else { dir })?.sync_all()
 }
@@ -22,7 +22,7 @@ pub fn create_dir(dir: &Path) -> io::Result<()> {
     missing.into_iter().try_for_each(|dir| sync_dir(&dir.join("..")))
 }
 
-/// Renames a file or a directory. The caller has synced its content.
+/// Renames a file or a directory durably. The caller must sync the content first.
 pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
     fs::rename(from, to)?;
     sync_dir(to.parent().unwrap_or(to))

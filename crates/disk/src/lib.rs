@@ -1,4 +1,4 @@
-//! What the programs do with local files, each thing in one way.
+//! Temporary files, durable writes and file locks, shared by all programs.
 //!
 //! This crate is internal: its items may change in any release.
 //!

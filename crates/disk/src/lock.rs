@@ -5,26 +5,27 @@ use std::fs::{File, OpenOptions, TryLockError};
 use std::io;
 use std::path::Path;
 
-/// A lock on a file or a directory. It ends when this value is dropped, or when the process ends.
+/// A lock on a file or a directory. It is released on drop, or when the process exits.
 ///
-/// No function here waits. Each returns `None` if somebody else has the lock.
+/// The constructors do not block. They return `None` if somebody else holds the lock.
 #[derive(Debug)]
 pub struct FileLock(File);
 
 impl FileLock {
-    /// Locks the file at `path`, which it creates if needed. The content of the file stays.
+    /// Locks the file at `path` exclusively. Creates a missing file, and never truncates an
+    /// existing one.
     pub fn take(path: &Path) -> io::Result<Option<Self>> {
         Self::exclusive(
             OpenOptions::new().create(true).truncate(false).read(true).write(true).open(path)?,
         )
     }
 
-    /// Locks an open file or directory.
+    /// Takes an exclusive lock on an open file or directory.
     pub fn exclusive(file: File) -> io::Result<Option<Self>> {
         Self::of_attempt(file.try_lock(), file)
     }
 
-    /// Takes a lock that other shared locks may have at the same time.
+    /// Takes a shared lock on an open file or directory.
     pub fn shared(file: File) -> io::Result<Option<Self>> {
         Self::of_attempt(file.try_lock_shared(), file)
     }

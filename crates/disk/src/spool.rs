@@ -1,4 +1,4 @@
-//! Keeps bytes that do not fit into memory on the disk, where no other user can read them.
+//! Spills data that does not fit into memory to temporary files, which no other user can read.
 
 use std::fs::{File, Permissions};
 use std::io::{self, Read, Write};
@@ -35,8 +35,8 @@ pub struct Spool {
     bytes: Span,
 }
 
-/// Some bytes of a [`Spool`]. A clone reads the same bytes. The file lasts until its last span is
-/// read or dropped.
+/// A byte range of a [`Spool`]. A clone reads the same bytes. The file exists until its last span
+/// is read or dropped.
 #[derive(Clone, Debug, Default)]
 pub struct Span {
     file: Option<Arc<File>>,
@@ -45,7 +45,7 @@ pub struct Span {
 }
 
 impl Spool {
-    /// An empty spool, which creates its file in `directory` when it gets bytes.
+    /// Creates an empty spool. Its file is created in `directory` on the first write.
     pub fn new(directory: &Path) -> Self {
         Spool { directory: directory.to_owned(), bytes: Span::default() }
     }
@@ -58,12 +58,13 @@ impl Spool {
         Ok(spool)
     }
 
-    /// Where the file is. Name it in errors, so that the operator knows where to free space.
+    /// The directory of the file. Name it in errors, so that the operator knows where to free
+    /// space.
     pub fn directory(&self) -> &Path {
         &self.directory
     }
 
-    /// Adds bytes at the end, and returns their place.
+    /// Appends bytes, and returns a span that reads them back.
     pub fn append(&mut self, bytes: &[u8]) -> io::Result<Span> {
         let file = match &mut self.bytes.file {
             Some(file) => file,
@@ -133,8 +134,8 @@ impl Span {
     /// Fills `out` with the bytes from `offset` on.
     ///
     /// # Errors
-    /// If the span ends before. The kind is never `UnexpectedEof`, which a caller could take for
-    /// the end of its own input.
+    /// If the read goes past the end of the span. The error's kind is never `UnexpectedEof`, which
+    /// a caller could mistake for the end of its own input.
     pub fn read_at(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         match &self.file {
             _ if offset.saturating_add(out.len() as u64) > self.len() => {
