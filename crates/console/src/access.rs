@@ -45,16 +45,15 @@ pub(crate) struct Access {
 impl Access {
     /// Generates the secrets for a console at `address`. Also returns the token, to be printed.
     pub(crate) fn new(host: &str, address: SocketAddr) -> (Self, String) {
-        let [token, session] = [(); 2].map(|()| hex(&rand::random::<[u8; 16]>()));
-        (
-            Access {
-                host: host.to_owned(),
-                address,
-                token: Mutex::new(Some(token.clone())),
-                session,
-            },
-            token,
-        )
+        let new_secret = || hex(&rand::random::<[u8; 16]>());
+        let token = new_secret();
+        let access = Access {
+            host: host.to_owned(),
+            address,
+            token: Mutex::new(Some(token.clone())),
+            session: new_secret(),
+        };
+        (access, token)
     }
 
     /// Whether a Host header names this machine. Ignores the port, because a tunnel may change it.
@@ -91,10 +90,14 @@ impl Access {
 
     /// Sets the session cookie, and opens the first page with a meta refresh. An HTTP redirect
     /// would not work for a link from another site: the browser would withhold a `SameSite` cookie.
-    fn welcome(&self) -> Response {
+    fn start_session(&self) -> Response {
         let cookie =
             format!("{}={}; Path=/; HttpOnly; SameSite=Strict", self.cookie_name(), self.session);
-        let page = html! { (DOCTYPE) meta http-equiv="refresh" content="0; url=/"; a href="/" { "Open the console" } };
+        let page = html! {
+            (DOCTYPE)
+            meta http-equiv="refresh" content="0; url=/";
+            a href="/" { "Open the console" }
+        };
         (Page::HEADERS, [(header::SET_COOKIE, cookie)], page.into_string()).into_response()
     }
 }
@@ -120,8 +123,8 @@ pub(crate) async fn check(
         return refuse(OTHER_SITE);
     }
     if let Some(token) = request.uri().query().and_then(|query| query.strip_prefix("token=")) {
-        let is_welcome = access.use_token(token) || access.has_session(headers);
-        return if is_welcome { access.welcome() } else { refuse(WRONG_TOKEN) };
+        let is_authorized = access.use_token(token) || access.has_session(headers);
+        return if is_authorized { access.start_session() } else { refuse(WRONG_TOKEN) };
     }
     // The Origin check misses links and images, for which browsers send no Origin. Such a request
     // even has the cookie if it comes from a page on another port of localhost.

@@ -8,7 +8,7 @@ use maud::{Markup, html};
 
 use crate::text;
 
-const DAY: u64 = 86_400;
+const DAY_SECONDS: u64 = 86_400;
 /// The possible lengths of a column, in seconds.
 const STEPS: [u64; 20] = [
     1,
@@ -27,15 +27,15 @@ const STEPS: [u64; 20] = [
     10_800,
     21_600,
     43_200,
-    DAY,
-    7 * DAY,
-    28 * DAY,
-    364 * DAY,
+    DAY_SECONDS,
+    7 * DAY_SECONDS,
+    28 * DAY_SECONDS,
+    364 * DAY_SECONDS,
 ];
 const MAX_COLUMNS: u64 = 150;
 /// In a range of at least this length, columns are whole minutes. The index has counts per minute,
 /// so no binlog has to be read.
-const COUNTED_SPAN: u64 = 15 * 60;
+const MINUTE_COLUMNS_FROM: Duration = Duration::from_secs(15 * 60);
 const MAX_LABELS: u64 = 9;
 
 /// Divides a range into columns of equal length.
@@ -52,17 +52,16 @@ impl Axis {
     pub(crate) fn new(range: Range) -> Self {
         let first = range.after.ts().next().physical();
         let last = range.through.ts().physical();
-        let span = last.saturating_sub(first) / 1000;
-        let interval =
-            step(span.div_ceil(MAX_COLUMNS).max(if span >= COUNTED_SPAN { 60 } else { 1 }));
+        let span = Duration::from_millis(last.saturating_sub(first));
+        let min_seconds = if span >= MINUTE_COLUMNS_FROM { 60 } else { 1 };
+        let interval = round_up_to_step(span.as_secs().div_ceil(MAX_COLUMNS).max(min_seconds));
         let mut end = start_of_interval(first, interval);
         let mut borders = vec![end];
         while end <= last {
             // After a clock change, the next column begins earlier or later.
             let next = end_of_interval(end, interval);
-            end = Some(start_of_interval(next, interval))
-                .filter(|start| *start > end)
-                .unwrap_or(next);
+            let aligned = start_of_interval(next, interval);
+            end = if aligned > end { aligned } else { next };
             borders.push(end);
         }
         Axis { range, interval, borders }
@@ -101,12 +100,12 @@ impl Axis {
     }
 
     /// The CSS that positions an element at the time `ts`.
-    pub(crate) fn at(&self, ts: CommitTs) -> String {
+    pub(crate) fn style_at(&self, ts: CommitTs) -> String {
         format!("left:{:.2}%", self.percent(ts.ts().physical()))
     }
 
     /// The CSS that stretches an element over `range`.
-    pub(crate) fn over(&self, range: Range) -> String {
+    pub(crate) fn style_over(&self, range: Range) -> String {
         let [left, right] = [range.after, range.through].map(|ts| self.percent(ts.ts().physical()));
         format!("left:{left:.2}%;width:{:.2}%", right - left)
     }
@@ -114,25 +113,35 @@ impl Axis {
     /// Labels some borders of columns with their times.
     pub(crate) fn labels(&self) -> Markup {
         let (start, end) = self.ends();
-        let length = step(((end - start) / 1000).div_ceil(MAX_LABELS).max(self.interval.as_secs()));
+        let length = round_up_to_step(
+            ((end - start) / 1000).div_ceil(MAX_LABELS).max(self.interval.as_secs()),
+        );
         let label = |millis: u64| match length.as_secs() {
-            ..60 => text::formatted(millis, "%T"),
-            ..DAY if text::formatted(millis, "%R") != "00:00" => text::formatted(millis, "%R"),
-            _ => text::formatted(millis, "%F"),
+            ..60 => text::format_millis(millis, "%T"),
+            ..DAY_SECONDS if text::format_millis(millis, "%R") != "00:00" => {
+                text::format_millis(millis, "%R")
+            }
+            _ => text::format_millis(millis, "%F"),
         };
         let labelled =
             self.borders.iter().filter(|millis| start_of_interval(**millis, length) == **millis);
         html! {
             div.labels {
-                @for millis in labelled { span style={ "left:" (format!("{:.2}", self.percent(*millis))) "%" } { (label(*millis)) } }
+                @for millis in labelled {
+                    span style={ "left:" (format!("{:.2}", self.percent(*millis))) "%" } {
+                        (label(*millis))
+                    }
+                }
             }
         }
     }
 }
 
 /// The shortest of the `STEPS` that lasts at least `seconds`, or else the longest.
-fn step(seconds: u64) -> Duration {
-    Duration::from_secs(STEPS.into_iter().find(|step| *step >= seconds).unwrap_or(364 * DAY))
+fn round_up_to_step(seconds: u64) -> Duration {
+    Duration::from_secs(
+        STEPS.into_iter().find(|step| *step >= seconds).unwrap_or(364 * DAY_SECONDS),
+    )
 }
 
 #[cfg(test)]
@@ -142,7 +151,7 @@ mod tests {
     #[test]
     fn the_columns_cover_the_range_from_a_second_to_weeks() {
         for (seconds, interval) in
-            [(0, 1), (100, 1), (600, 5), (1000, 60), (DAY, 600), (21 * DAY, 21_600)]
+            [(0, 1), (100, 1), (600, 5), (1000, 60), (DAY_SECONDS, 600), (21 * DAY_SECONDS, 21_600)]
         {
             let after = Ts::compose(1_795_000_000_123, 5);
             let through = Ts::compose(after.physical() + seconds * 1000, 9);

@@ -45,11 +45,16 @@ impl Change {
         let (kind, old, new) = images(change);
         let cells = html! {
             @for (index, column) in columns.iter().enumerate() {
-                @let [old, new] = [old, new].map(|row| row.and_then(|row| row.get(index)?.as_ref()));
+                @let old = old.and_then(|row| row.get(index)?.as_ref());
+                @let new = new.and_then(|row| row.get(index)?.as_ref());
                 @if kind == "update" && old != new {
-                    td.changed { del { (value(old, column)) } " → " ins { (value(new, column)) } }
+                    td.changed {
+                        del { (render_value(old, column)) }
+                        " → "
+                        ins { (render_value(new, column)) }
+                    }
                 } @else {
-                    td { (value(new.or(old), column)) }
+                    td { (render_value(new.or(old), column)) }
                 }
             }
         };
@@ -65,7 +70,7 @@ impl Change {
     }
 }
 
-fn value(value: Option<&Value>, column: &Column) -> Markup {
+fn render_value(value: Option<&Value>, column: &Column) -> Markup {
     let (text, bytes) = match value {
         None => return html! { i.dim { "absent" } },
         Some(Value::Null) => return html! { i.dim { "NULL" } },
@@ -78,12 +83,14 @@ fn value(value: Option<&Value>, column: &Column) -> Markup {
             (text, bytes)
         }
     };
-    let visible =
+    let escape_control =
         |c: char| if c.is_control() { c.escape_default().to_string() } else { c.to_string() };
     html! {
         // Text from right to left must not reorder its neighbours.
-        bdi { (text.chars().take(MAX_VALUE_CHARS).map(visible).collect::<String>()) }
-        @if text.chars().nth(MAX_VALUE_CHARS).is_some() { i.dim { "… " (ByteSize(bytes as u64)) " in all" } }
+        bdi { (text.chars().take(MAX_VALUE_CHARS).map(escape_control).collect::<String>()) }
+        @if text.chars().nth(MAX_VALUE_CHARS).is_some() {
+            i.dim { "… " (ByteSize(bytes as u64)) " in all" }
+        }
     }
 }
 
@@ -97,8 +104,10 @@ impl Key {
             let value = row.get(index)?.as_ref()?;
             let name = &column.name;
             let text = shown(value, column);
+            if text == HIDDEN_VALUE {
+                return None;
+            }
             let literal = match value {
-                _ if text == HIDDEN_VALUE => return None,
                 Value::Int(_) | Value::UInt(_) | Value::Decimal(_) | Value::Bit(_) => text.clone(),
                 Value::Bytes(bytes) => format!("x'{}'", hex(bytes)),
                 _ => format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''")),
@@ -112,7 +121,7 @@ impl Key {
         }
         let condition = Scope {
             condition: conditions.join(" AND "),
-            ..Scope::default().of_table(&table_name(change))
+            ..Scope::default().with_table(&table_name(change))
         };
         Some(Key {
             condition,
@@ -142,7 +151,11 @@ pub(crate) fn tables(changes: &[Change], lead: impl Fn(&Change) -> Markup) -> Ma
                 table.rows {
                     tr { th {} th {} @for column in &group[0].columns { th { (column) } } }
                     @for change in group {
-                        tr { td.lead { (lead(change)) } td.lead { span class={ "kind " (change.kind) } { (change.kind) } } (change.cells) }
+                        tr {
+                            td.lead { (lead(change)) }
+                            td.lead { span class={ "kind " (change.kind) } { (change.kind) } }
+                            (change.cells)
+                        }
                     }
                 }
             }
@@ -187,7 +200,11 @@ mod tests {
     #[test]
     fn names_and_values_are_escaped_and_cut() {
         let (_, change) = update(HOSTILE, HOSTILE, &"long ".repeat(10_000));
-        let link = |change: &Change| html! { a href=(change.key.as_ref().unwrap().history().href("/row")) {} };
+        let link = |change: &Change| {
+            html! {
+                a href=(change.key.as_ref().unwrap().history().href("/row")) {}
+            }
+        };
         let page = tables(&[change], link).into_string();
         assert!(!page.contains("<script") && page.matches("&lt;script&gt;").count() == 4, "{page}");
         assert!(page.len() < 3000 && page.contains("in all"), "{page}");

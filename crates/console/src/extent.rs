@@ -41,20 +41,16 @@ impl Extent {
         let ranges = || window.holdings.iter().map(|holding| holding.range);
         // The slowest pump sets the end, unless the pumps are replicas: then the fastest is enough.
         let complete = window.complete_ranges.last().map(|range| range.through);
-        let through = ranges()
-            .map(|range| range.through)
-            .min()
-            .max(complete)
-            .unwrap_or_default()
-            .min(window.newest);
+        let slowest = ranges().map(|range| range.through).min();
+        let through = slowest.max(complete).unwrap_or_default().min(window.newest);
         let mut range =
             Range { after: ranges().map(|range| range.after).min().unwrap_or_default(), through };
         if range.after == CommitTs::ZERO && !range.is_empty() {
             // The source does not report where it begins, so read its first event.
             range.after = through;
             let everything = Scope { stop: through.to_string(), ..Scope::default() };
-            let first = Command::new(console, &everything)?;
-            first
+            let command = Command::new(console, &everything)?;
+            command
                 .look(|event| {
                     range.after = event.commit_ts().ts().prev().into();
                     false
@@ -101,7 +97,8 @@ impl Extent {
         html! {
             @if range.through == self.range.through && self.lag > MAX_LAG {
                 (notice(Tone::Warning, html! {
-                    "The pumps are complete only up to " (text::time(range.through.ts())) ". This page lacks the last "
+                    "The pumps are complete only up to " (text::time(range.through.ts()))
+                    ". This page lacks the last "
                     (text::duration(self.lag)) ". " a href="/now" { "See what they wait for." }
                 }))
             }

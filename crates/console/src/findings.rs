@@ -27,7 +27,7 @@ struct Finding {
 pub(crate) fn list(activity: &Activity, peaks: &[Peak<'_>], axis: &Axis, scope: &Scope) -> Markup {
     let mut findings: Vec<Finding> =
         activity.accidents.iter().map(|accident| of_accident(accident, activity, scope)).collect();
-    let causes: Vec<CommitTs> =
+    let accident_commits: Vec<CommitTs> =
         activity.accidents.iter().map(|accident| accident.record.commit_ts).collect();
     // Omit a peak if an accident in the same table has more than half as many rows. Such a peak is
     // the accident itself, or its undo.
@@ -44,8 +44,10 @@ pub(crate) fn list(activity: &Activity, peaks: &[Peak<'_>], axis: &Axis, scope: 
             .take(MAX_PEAKS)
             .map(|peak| of_peak(peak, axis, scope)),
     );
-    if let Some(delete) =
-        activity.largest_delete.as_ref().filter(|delete| !causes.contains(&delete.commit_ts))
+    if let Some(delete) = activity
+        .largest_delete
+        .as_ref()
+        .filter(|delete| !accident_commits.contains(&delete.commit_ts))
     {
         findings.push(Finding {
             tone: if delete.rows >= MIN_ROWS { Tone::Warning } else { Tone::Plain },
@@ -67,7 +69,11 @@ pub(crate) fn list(activity: &Activity, peaks: &[Peak<'_>], axis: &Axis, scope: 
                      peak." }
         }
         (items(shown))
-        @if !folded.is_empty() { details { summary { (text::count(folded.len() as u64, "more finding")) } (items(folded)) } }
+        @if !folded.is_empty() {
+            details {
+                summary { (text::count(folded.len() as u64, "more finding")) } (items(folded))
+            }
+        }
     }
 }
 
@@ -86,9 +92,10 @@ fn items(findings: &[Finding]) -> Markup {
 
 fn of_accident(accident: &Accident, activity: &Activity, scope: &Scope) -> Finding {
     let Accident { record, kind, table, rows, usual_rows, statement, undone } = accident;
-    let what = match kind.can_be_undone() {
-        true => html! { (text::count(*rows, kind.name())) " in " code { (table) } },
-        false => html! { code { (statement.chars().take(160).collect::<String>()) } },
+    let what = if kind.can_be_undone() {
+        html! { (text::count(*rows, kind.name())) " in " code { (table) } }
+    } else {
+        html! { code { (statement.chars().take(160).collect::<String>()) } }
     };
     let detail = match (undone, kind, usual_rows) {
         (Undone::Yes, ..) => "This was undone.".to_owned(),
@@ -100,28 +107,14 @@ fn of_accident(accident: &Accident, activity: &Activity, scope: &Scope) -> Findi
         }
         _ => format!("One transaction did this. Usual are up to {}.", text::number(*usual_rows)),
     };
-    let links = match kind {
-        _ if *undone == Undone::Yes => html! {},
-        AccidentKind::Delete | AccidentKind::Update => {
-            let commit_ts = record.commit_ts;
-            let start_ts = record.start_ts;
-            let mut known = activity.largest_transactions.iter().chain(&activity.largest_delete);
-            let known =
-                known.find(|other| (other.commit_ts, other.start_ts) == (commit_ts, start_ts));
-            transaction_links(
-                known.unwrap_or(&TransactionSummary { commit_ts, start_ts, ..Default::default() }),
-                scope,
-            )
-        }
-        AccidentKind::DropColumn => html! {
-            @if let Some(command) = activity.command_for(accident) { details { summary { "How to restore" } (parts::command(command)) } }
-        },
-        _ => {
-            html! { a.button href=(Scope::at(record.commit_ts).href("/undo")) { "How to restore" } }
-        }
+    let is_undone = *undone == Undone::Yes;
+    let links = if is_undone {
+        html! {}
+    } else {
+        accident_links(accident, activity, scope)
     };
     Finding {
-        tone: if *undone == Undone::Yes { Tone::Plain } else { Tone::Bad },
+        tone: if is_undone { Tone::Plain } else { Tone::Bad },
         at: record.commit_ts,
         what,
         detail,
@@ -129,9 +122,30 @@ fn of_accident(accident: &Accident, activity: &Activity, scope: &Scope) -> Findi
     }
 }
 
+/// Links to the undo of an accident, or explains the restore if no undo is possible.
+fn accident_links(accident: &Accident, activity: &Activity, scope: &Scope) -> Markup {
+    let commit_ts = accident.record.commit_ts;
+    let start_ts = accident.record.start_ts;
+    match accident.kind {
+        AccidentKind::Delete | AccidentKind::Update => {
+            let mut largest = activity.largest_transactions.iter().chain(&activity.largest_delete);
+            let known =
+                largest.find(|other| other.commit_ts == commit_ts && other.start_ts == start_ts);
+            let without_tables = TransactionSummary { commit_ts, start_ts, ..Default::default() };
+            transaction_links(known.unwrap_or(&without_tables), scope)
+        }
+        AccidentKind::DropColumn => html! {
+            @if let Some(command) = activity.command_for(accident) {
+                details { summary { "How to restore" } (parts::command(command)) }
+            }
+        },
+        _ => html! { a.button href=(Scope::at(commit_ts).href("/undo")) { "How to restore" } },
+    }
+}
+
 fn of_peak(peak: &Peak<'_>, axis: &Axis, scope: &Scope) -> Finding {
     let range = axis.range_of(axis.column(peak.start));
-    let cell = scope.within(range).of_table(peak.table);
+    let cell = scope.within(range).with_table(peak.table);
     Finding {
         tone: if peak.kind == Kind::Delete { Tone::Bad } else { Tone::Warning },
         at: range.after.ts().next().into(),
@@ -156,7 +170,7 @@ pub(crate) fn transaction_links(transaction: &TransactionSummary, scope: &Scope)
     let rows = Scope::of_transaction(transaction.commit_ts, transaction.start_ts);
     // With a filter, the page does not know all tables of the transaction.
     let undo = if scope.table.trim().is_empty() {
-        rows.of_tables(&transaction.tables)
+        rows.with_tables(&transaction.tables)
     } else {
         rows.clone()
     };

@@ -10,7 +10,7 @@ use crate::text;
 
 const TABLES_PER_PAGE: usize = 20;
 /// The least colour strength of a cell with rows, in percent. One row must be visible.
-const WEAKEST: f64 = 22.0;
+const MIN_STRENGTH: f64 = 22.0;
 
 /// Draws the tables from `scope.offset` on. Those with a peak come first, and then the busiest.
 pub(crate) fn draw(activity: &Activity, peaks: &[Peak<'_>], axis: &Axis, scope: &Scope) -> Markup {
@@ -19,39 +19,56 @@ pub(crate) fn draw(activity: &Activity, peaks: &[Peak<'_>], axis: &Axis, scope: 
         peaks.iter().take(TABLES_PER_PAGE).all(|peak| peak.table != name.as_str())
     });
     let cells = activity.tables.values().flat_map(|intervals| intervals.values());
-    let most =
+    let max_rows =
         cells.map(|rows| rows.inserted.max(rows.updated).max(rows.deleted)).max().unwrap_or(1);
     let strength = |rows: u64| match rows {
         0 => 0.0,
-        _ => (WEAKEST + (100.0 - WEAKEST) * (rows as f64 / most as f64).sqrt()).round(),
+        _ => {
+            (MIN_STRENGTH + (100.0 - MIN_STRENGTH) * (rows as f64 / max_rows as f64).sqrt()).round()
+        }
     };
     let (start, end) = axis.ends();
     let gaps = || activity.summary.gaps.iter().filter(|gap| gap.gap.range.overlaps(axis.range));
     let next = scope.offset.saturating_add(TABLES_PER_PAGE);
     html! {
-        div.chart.map data-start=(start) data-end=(end) data-columns=(axis.columns()) style={ "--columns:" (axis.columns()) } {
+        div.chart.map data-start=(start) data-end=(end) data-columns=(axis.columns())
+            style={ "--columns:" (axis.columns()) } {
             div.line { span {} (axis.labels()) span.total { "rows" } }
             (ddl_line(activity, axis))
             @if gaps().next().is_some() {
                 div.line {
                     span.name { "Gaps" }
-                    div.track { @for gap in gaps() { span.gap style=(axis.over(gap.gap.range)) title=(gap.gap.reason) {} } }
+                    div.track {
+                        @for gap in gaps() {
+                            span.gap style=(axis.style_over(gap.gap.range))
+                                title=(gap.gap.reason) {}
+                        }
+                    }
                 }
             }
             @for (name, intervals) in tables.iter().skip(scope.offset).take(TABLES_PER_PAGE) {
-                @let of_table = scope.of_table(name);
+                @let table_scope = scope.with_table(name);
                 div.line {
-                    a.name href=(of_table.href("/")) title={ "Only " (name) } { (name) }
+                    a.name href=(table_scope.href("/")) title={ "Only " (name) } { (name) }
                     div.track.cells {
                         @for (start, rows) in intervals.iter() {
                             @let column = axis.column(*start);
                             @let RowCounts { inserted, updated, deleted } = *rows;
-                            @let is_peak = peaks.iter().any(|peak| peak.start == *start && peak.table == name.as_str());
-                            a.cell.peak[is_peak] href=(of_table.within(axis.range_of(column)).href("/transactions"))
-                                style={ "grid-column:" (column + 1) ";--i:" (strength(inserted)) "%;--u:" (strength(updated)) "%;--d:" (strength(deleted)) "%" }
+                            @let is_peak = peaks.iter().any(|peak| {
+                                peak.start == *start && peak.table == name.as_str()
+                            });
+                            @let cell_scope = table_scope.within(axis.range_of(column));
+                            a.cell.peak[is_peak]
+                                href=(cell_scope.href("/transactions"))
+                                style={
+                                    "grid-column:" (column + 1) ";--i:" (strength(inserted))
+                                    "%;--u:" (strength(updated)) "%;--d:" (strength(deleted)) "%"
+                                }
                                 title={
-                                    (name) ", " (text::formatted(*start, "%F %T")) ": " (text::number(inserted)) " inserted, "
-                                    (text::number(updated)) " updated, " (text::number(deleted)) " deleted"
+                                    (name) ", " (text::format_millis(*start, "%F %T")) ": "
+                                    (text::number(inserted)) " inserted, "
+                                    (text::number(updated)) " updated, "
+                                    (text::number(deleted)) " deleted"
                                     @if is_peak { " (unusual)" }
                                 } {}
                         }
@@ -64,14 +81,25 @@ pub(crate) fn draw(activity: &Activity, peaks: &[Peak<'_>], axis: &Axis, scope: 
         }
         p.legend.dim {
             span { "A cell is " (text::duration(axis.interval)) ". From top to bottom:" }
-            span.kind.insert { "inserted" } span.kind.update { "updated" } span.kind.delete { "deleted" }
-            span { "Full colour: " (text::count(most, "row")) "." }
-            span { span.cell.peak {} " unusual" } span { span.ddl {} " DDL" } span { span.ddl.drop {} " DROP, TRUNCATE" }
+            span.kind.insert { "inserted" }
+            span.kind.update { "updated" }
+            span.kind.delete { "deleted" }
+            span { "Full colour: " (text::count(max_rows, "row")) "." }
+            span { span.cell.peak {} " unusual" }
+            span { span.ddl {} " DDL" }
+            span { span.ddl.drop {} " DROP, TRUNCATE" }
         }
         @if tables.len() > TABLES_PER_PAGE {
             p.actions {
-                span.dim { "Tables " (scope.offset.saturating_add(1)) " to " (next.min(tables.len())) " of " (tables.len()) }
-                @if next < tables.len() { a.button href=(Scope { offset: next, ..scope.clone() }.href("/")) { "Next tables" } }
+                span.dim {
+                    "Tables " (scope.offset.saturating_add(1)) " to " (next.min(tables.len()))
+                    " of " (tables.len())
+                }
+                @if next < tables.len() {
+                    a.button href=(Scope { offset: next, ..scope.clone() }.href("/")) {
+                        "Next tables"
+                    }
+                }
             }
         }
     }
@@ -81,18 +109,25 @@ fn ddl_line(activity: &Activity, axis: &Axis) -> Markup {
     let others = activity.other_ddls.iter().map(|ddl| (ddl, false));
     let ddls: Vec<_> =
         others.chain(activity.destructive_ddls.iter().map(|ddl| (ddl, true))).collect();
-    let all = activity.summary.counts.ddls;
+    let total = activity.summary.counts.ddls;
     html! {
-        @if all > 0 {
+        @if total > 0 {
             div.line {
-                span.name { "DDL" @if all > ddls.len() as u64 { ", only the first " (ddls.len()) } }
+                span.name {
+                    "DDL" @if total > ddls.len() as u64 { ", only the first " (ddls.len()) }
+                }
                 div.track.marks {
                     @for (ddl, is_destructive) in &ddls {
-                        a.ddl.drop[*is_destructive] href=(Scope::at(ddl.commit_ts).href("/transactions")) style=(axis.at(ddl.commit_ts))
-                            title={ (text::time(ddl.commit_ts.ts())) ": " (ddl.statement.chars().take(160).collect::<String>()) } {}
+                        a.ddl.drop[*is_destructive]
+                            href=(Scope::at(ddl.commit_ts).href("/transactions"))
+                            style=(axis.style_at(ddl.commit_ts))
+                            title={
+                                (text::time(ddl.commit_ts.ts())) ": "
+                                (ddl.statement.chars().take(160).collect::<String>())
+                            } {}
                     }
                 }
-                span.total { (text::number(all)) }
+                span.total { (text::number(total)) }
             }
         }
     }

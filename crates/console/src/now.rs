@@ -41,14 +41,19 @@ async fn page(
     let content = if settings.cluster.has_registry() {
         let cluster = settings.cluster.clone();
         let clock = console.clock.clone();
-        let sample =
-            samples.fresh(&Doctor { cluster, token: None, timeout: DEFAULT_TIMEOUT, clock }).await;
-        let silence = "The console does not answer. This is the last known state of the cluster.";
+        let sample = samples
+            .get_or_refresh(&Doctor { cluster, token: None, timeout: DEFAULT_TIMEOUT, clock })
+            .await;
+        let timeout_notice =
+            "The console does not answer. This is the last known state of the cluster.";
         // Each of the doctor's three steps may use up the timeout. The fourth is a margin.
-        let content = refreshing(&cluster_now(&sample), silence, DEFAULT_TIMEOUT * 4);
+        let content = refreshing(&cluster_now(&sample), timeout_notice, DEFAULT_TIMEOUT * 4);
         html! {
             @if settings.source.has_stores() || !matches!(settings.source, Source::Pumps { .. }) {
-                div.notice.plain { "This page counts only the running pumps. The other pages read all sources of " code { "-from" } "." }
+                div.notice.plain {
+                    "This page counts only the running pumps. The other pages read all sources of "
+                    code { "-from" } "."
+                }
             }
             (content)
         }
@@ -62,8 +67,12 @@ async fn page(
             h1 { "Now" }
             (content)
             p.dim {
-                "A restore also needs a full backup: " a href="/window" { "How far back" } " shows backups and binlogs together."
-                @if settings.cluster.has_registry() { " " code { "binlogctl doctor" } " makes the same checks in a terminal." }
+                "A restore also needs a full backup: "
+                a href="/window" { "How far back" }
+                " shows backups and binlogs together."
+                @if settings.cluster.has_registry() {
+                    " " code { "binlogctl doctor" } " makes the same checks in a terminal."
+                }
             }
         }
     })

@@ -9,7 +9,7 @@ use binlog_recovery::{RowCounts, Summary};
 use binlog_types::{GapReason, SourceGap, Ts};
 use maud::{Markup, Render, html};
 
-use crate::scope::{Scope, moment};
+use crate::scope::{Scope, parse_time};
 use crate::text;
 
 pub(crate) fn notice(tone: Tone, content: impl Render) -> Markup {
@@ -26,7 +26,9 @@ pub(crate) fn gap(gap: &SourceGap) -> Markup {
     notice(
         Tone::Bad,
         html! {
-            strong { "Gap. " } "Changes from " (text::range(gap.range)) " may be missing: " (gap.reason) " (" (holder) ")."
+            strong { "Gap. " }
+            "Changes from " (text::range(gap.range)) " may be missing: " (gap.reason)
+            " (" (holder) ")."
         },
     )
 }
@@ -39,7 +41,8 @@ pub(crate) fn remarks(summary: &Summary) -> Markup {
     html! {
         @for missing in gaps { (gap(missing)) }
         @if let Some(through) = purged.iter().map(|gap| gap.gap.range.through).max() {
-            (notice(Tone::Plain, format!("GC has deleted the binlogs up to {}.", text::time(through.ts()))))
+            @let time = text::time(through.ts());
+            (notice(Tone::Plain, format!("GC has deleted the binlogs up to {time}.")))
         }
         @for note in &summary.notes { (notice(Tone::Warning, text::sentence(note))) }
     }
@@ -75,7 +78,9 @@ pub(crate) fn row_counts(tables: &BTreeMap<String, RowCounts>) -> Markup {
             span.counts {
                 code { (name) }
                 @for (class, word, rows) in kinds(rows) {
-                    @if rows > 0 { " " span class={ "kind " (class) } { (text::number(rows)) " " (word) } }
+                    @if rows > 0 {
+                        " " span class={ "kind " (class) } { (text::number(rows)) " " (word) }
+                    }
                 }
             }
         }
@@ -83,16 +88,22 @@ pub(crate) fn row_counts(tables: &BTreeMap<String, RowCounts>) -> Markup {
 }
 
 pub(crate) fn field(label: &str, name: &str, value: &str, example: &str) -> Markup {
-    html! { label { (label) input name=(name) value=(value) placeholder=(example) autocomplete="off" spellcheck="false"; } }
+    html! {
+        label {
+            (label)
+            input name=(name) value=(value) placeholder=(example) autocomplete="off"
+                spellcheck="false";
+        }
+    }
 }
 
 /// The fields for the start and the end of the range.
 pub(crate) fn range_fields(scope: &Scope, now: Ts) -> Markup {
     // A shorter form is easier to edit. Use it only if it means the same TSO.
     let shown = |value: &str| {
-        let Ok(Some(ts)) = moment(value, now) else { return value.to_owned() };
-        let short = text::formatted(ts.physical(), "%F %T%.f");
-        if moment(&short, now).is_ok_and(|read| read == Some(ts)) {
+        let Ok(Some(ts)) = parse_time(value, now) else { return value.to_owned() };
+        let short = text::format_millis(ts.physical(), "%F %T%.f");
+        if parse_time(&short, now).is_ok_and(|read| read == Some(ts)) {
             short
         } else {
             value.to_owned()
@@ -100,7 +111,9 @@ pub(crate) fn range_fields(scope: &Scope, now: Ts) -> Markup {
     };
     html! {
         (field("From", "start", &shown(&scope.start), "the beginning, or 12:30"))
-        @if scope.stop.is_empty() { (field("Before", "before", &shown(&scope.before), "now, or 12:35:20")) }
+        @if scope.stop.is_empty() {
+            (field("Before", "before", &shown(&scope.before), "now, or 12:35:20"))
+        }
         @else { (field("Through", "stop", &shown(&scope.stop), "")) }
     }
 }

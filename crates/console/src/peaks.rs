@@ -26,7 +26,7 @@ impl Kind {
         }
     }
 
-    pub(crate) fn of(self, rows: &RowCounts) -> u64 {
+    pub(crate) fn count_in(self, rows: &RowCounts) -> u64 {
         match self {
             Kind::Delete => rows.deleted,
             Kind::Update => rows.updated,
@@ -55,7 +55,7 @@ pub(crate) fn find(activity: &Activity) -> Vec<Peak<'_>> {
     let mut peaks = Vec::new();
     for (table, intervals) in &activity.tables {
         for kind in [Kind::Delete, Kind::Update, Kind::Insert] {
-            let mut counts: Vec<u64> = intervals.values().map(|rows| kind.of(rows)).collect();
+            let mut counts: Vec<u64> = intervals.values().map(|rows| kind.count_in(rows)).collect();
             counts.resize(active.len(), 0);
             counts.sort_unstable();
             let usual = counts.get(counts.len().saturating_sub(1) * 9 / 10).copied().unwrap_or(0);
@@ -63,7 +63,7 @@ pub(crate) fn find(activity: &Activity) -> Vec<Peak<'_>> {
                 table,
                 kind,
                 start: *start,
-                rows: kind.of(rows),
+                rows: kind.count_in(rows),
                 usual,
             });
             peaks.extend(

@@ -61,9 +61,10 @@ async fn serve(settings: Settings, clock: ClockHandle) -> anyhow::Result<()> {
         );
     }
     let (access, token) = Access::new(&host, address);
-    let shown = match address.ip().is_unspecified() {
-        true => SocketAddr::new(Ipv4Addr::LOCALHOST.into(), address.port()),
-        false => address,
+    let shown = if address.ip().is_unspecified() {
+        SocketAddr::new(Ipv4Addr::LOCALHOST.into(), address.port())
+    } else {
+        address
     };
     writeln!(
         std::io::stdout(),
@@ -71,8 +72,10 @@ async fn serve(settings: Settings, clock: ClockHandle) -> anyhow::Result<()> {
     )?;
     let masks = Masks::parse(&settings.log.mask, &settings.log.rename)?;
     let router = router(Console::new(settings, masks, clock), access);
+    let server =
+        binlog_cli::serve_http(listener, Handshake::default(), router, CancellationToken::new());
     tokio::select! {
-        () = binlog_cli::serve_http(listener, Handshake::default(), router, CancellationToken::new()) => {}
+        () = server => {}
         _ = signal => {}
     }
     Ok(())

@@ -75,13 +75,23 @@ pub(crate) fn respond(
         let mut ticks = interval_at(started + PROGRESS_INTERVAL, PROGRESS_INTERVAL);
         let answer = loop {
             tokio::select! {
-                answer = &mut answer => break answer.map_or_else(|error| failure(&error), |(answer, _)| answer),
+                answer = &mut answer => match answer {
+                    Ok((markup, _permit)) => break markup,
+                    Err(error) => break failure(&error),
+                },
                 () = out.closed() => return,
-                _ = ticks.tick() => drop(out.try_send(progress_line(*progress.borrow(), started.elapsed()))),
+                _ = ticks.tick() => {
+                    let line = progress_line(*progress.borrow(), started.elapsed());
+                    // Skip the line if the browser reads too slowly.
+                    let _ = out.try_send(line);
+                }
             }
         };
         let seconds = format!("{:.2}", started.elapsed().as_secs_f64());
-        let rest = html! { div #answer { (answer) p.took.dim { "Answered in " (seconds) " s." } } (PreEscaped(tail)) };
+        let rest = html! {
+            div #answer { (answer) p.took.dim { "Answered in " (seconds) " s." } }
+            (PreEscaped(tail))
+        };
         let _ = out.send(rest.into_string()).await;
     });
     (Page::HEADERS, Body::from_stream(ReceiverStream::new(parts).map(Ok::<_, Infallible>)))

@@ -88,26 +88,37 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
         (extent.warning(range)) (remarks(&summary))
         @if let Some(ddl) = &later_ddl {
             (notice(Tone::Bad, html! {
-                code { (ddl.query.chars().take(160).collect::<String>()) } " at " (text::time(ddl.commit_ts.ts()))
-                " may have deleted this row. " a href=(Scope::at(ddl.commit_ts).href("/undo")) { "How to restore" }
+                code { (ddl.query.chars().take(160).collect::<String>()) } " at "
+                (text::time(ddl.commit_ts.ts()))
+                " may have deleted this row. "
+                a href=(Scope::at(ddl.commit_ts).href("/undo")) { "How to restore" }
             }))
         }
         @if let Some(newest) = shown.first() {
             @if scope.offset == 0 {
                 div.bar {
                     div {
-                        strong { "Last change: " (newest.kind) " at " (text::time(newest.commit_ts.ts())) }
+                        strong {
+                            "Last change: " (newest.kind) " at " (text::time(newest.commit_ts.ts()))
+                        }
                         span.dim { " · " (text::count(seen as u64, "change"))  }
                     }
                     @if later_ddl.is_none() { (undo_links(newest)) }
                 }
             }
             (changes::tables(&shown, |change| html! {
-                a href=(Scope::of_transaction(change.commit_ts, change.start_ts).href("/transaction"))
-                    title={ "The transaction with commit_ts " (change.commit_ts) } { (text::commit_time(change.commit_ts)) }
+                @let transaction = Scope::of_transaction(change.commit_ts, change.start_ts);
+                a href=(transaction.href("/transaction"))
+                    title={ "The transaction with commit_ts " (change.commit_ts) } {
+                    (text::commit_time(change.commit_ts))
+                }
             }))
             @if older == 0 { p.dim { "The page covers " (text::range(range)) "." } } @else {
-                p.actions { a.button href=(Scope { offset: older, ..scope.clone() }.href("/row")) { (text::count(older as u64, "older change")) } }
+                p.actions {
+                    a.button href=(Scope { offset: older, ..scope.clone() }.href("/row")) {
+                        (text::count(older as u64, "older change"))
+                    }
+                }
             }
         } @else {
             p.dim { "No change of this row from " (text::range(range)) "." }
@@ -122,7 +133,9 @@ fn undo_links(change: &Change) -> Markup {
         div.actions {
             @if let Some(key) = &change.key {
                 @let Scope { table, condition, .. } = key.condition.clone();
-                a.button href=(Scope { table, condition, ..transaction.clone() }.href("/undo")) { "Take back only this row" }
+                a.button href=(Scope { table, condition, ..transaction.clone() }.href("/undo")) {
+                    "Take back only this row"
+                }
             }
             a.button.main href=(transaction.href("/undo")) { "Take back its transaction" }
         }

@@ -46,13 +46,17 @@ impl Scope {
 
     /// Selects transactions. A commit_ts is not enough, because several transactions can share it.
     pub(crate) fn of_transactions(ids: &[RecordId]) -> Self {
-        let name = |id: &RecordId| match ids {
-            // The binlog files of the original have no start_ts.
-            _ if id.start_ts == StartTs::ZERO => id.commit_ts.to_string(),
-            [_] => id.start_ts.to_string(),
-            // A single number could also match the commit_ts of another transaction in the range,
-            // so give both timestamps.
-            _ => TransactionId::Both(*id).to_string(),
+        let name = |id: &RecordId| {
+            if id.start_ts == StartTs::ZERO {
+                // The binlog files of the original have no start_ts.
+                id.commit_ts.to_string()
+            } else if ids.len() == 1 {
+                id.start_ts.to_string()
+            } else {
+                // A single number could also match the commit_ts of another transaction in the
+                // range, so give both timestamps.
+                TransactionId::Both(*id).to_string()
+            }
         };
         let txn = ids.iter().map(name).collect::<Vec<_>>().join(",");
         let [start, stop] = [ids.iter().min(), ids.iter().max()]
@@ -73,8 +77,8 @@ impl Scope {
 
     /// Pins the range, so that it selects the same changes later: makes the start absolute, and
     /// ends the range at `through`.
-    pub(crate) fn fixed(&self, through: CommitTs, now: Ts) -> anyhow::Result<Self> {
-        let start = moment(&self.start, now)?.map(exact_time).unwrap_or_default();
+    pub(crate) fn pinned(&self, through: CommitTs, now: Ts) -> anyhow::Result<Self> {
+        let start = parse_time(&self.start, now)?.map(exact_time).unwrap_or_default();
         Ok(Scope { start, stop: through.to_string(), before: String::new(), ..self.clone() })
     }
 
@@ -84,13 +88,13 @@ impl Scope {
     }
 
     /// The same range, with only the table of this name (`db.table`).
-    pub(crate) fn of_table(&self, name: &str) -> Self {
+    pub(crate) fn with_table(&self, name: &str) -> Self {
         Scope { table: table_pattern(name), offset: 0, ..self.clone() }
     }
 
     /// Restricts the scope to the tables `names`, so that the index can skip all others. With more
     /// than `MAX_NAMED_TABLES` names, the table filter stays as it is.
-    pub(crate) fn of_tables<'a>(&self, names: impl IntoIterator<Item = &'a String>) -> Self {
+    pub(crate) fn with_tables<'a>(&self, names: impl IntoIterator<Item = &'a String>) -> Self {
         let patterns: Vec<String> = names.into_iter().map(|name| table_pattern(name)).collect();
         let table = if patterns.len() <= MAX_NAMED_TABLES {
             patterns.join(",")
@@ -102,15 +106,15 @@ impl Scope {
 
     /// The range that `start`, `stop` and `before` select. A missing bound leaves that side open.
     pub(crate) fn range(&self, now: Ts) -> anyhow::Result<Range> {
-        let after = moment(&self.start, now)?.unwrap_or_default().prev();
-        let ends = [moment(&self.stop, now)?, moment(&self.before, now)?.map(Ts::prev)];
+        let after = parse_time(&self.start, now)?.unwrap_or_default().prev();
+        let ends = [parse_time(&self.stop, now)?, parse_time(&self.before, now)?.map(Ts::prev)];
         Ok(Range {
             after: after.into(),
             through: ends.into_iter().flatten().min().unwrap_or(Ts::MAX).into(),
         })
     }
 
-    fn texts(&self) -> impl Iterator<Item = (&'static str, &str)> {
+    fn text_parameters(&self) -> impl Iterator<Item = (&'static str, &str)> {
         let texts = [
             ("table", &self.table),
             ("key", &self.key),
@@ -141,7 +145,9 @@ impl Scope {
     /// The address of the page at `path` with these values.
     pub(crate) fn href(&self, path: &str) -> String {
         let mut query = Serializer::new(String::new());
-        query.extend_pairs(self.texts()).extend_pairs(self.switches().map(|name| (name, "true")));
+        query
+            .extend_pairs(self.text_parameters())
+            .extend_pairs(self.switches().map(|name| (name, "true")));
         if self.by_column == Some(false) {
             query.append_pair("by-column", "false");
         }
@@ -201,14 +207,14 @@ impl Scope {
 /// Adds the date and the zone to a time, so that it means the same on another day or machine.
 /// Returns other texts, such as `latest`, unchanged.
 fn exact_bound(text: &str, now: Ts) -> String {
-    match moment(text, now) {
+    match parse_time(text, now) {
         Ok(Some(ts)) => exact_time(ts),
         _ => text.trim().to_owned(),
     }
 }
 
 /// Parses a time as reparo does. Returns `None` for an empty text.
-pub(crate) fn moment(text: &str, now: Ts) -> anyhow::Result<Option<Ts>> {
+pub(crate) fn parse_time(text: &str, now: Ts) -> anyhow::Result<Option<Ts>> {
     let zone = output_zone();
     let text = text.trim();
     Ok(if text.is_empty() { None } else { Some(parse_ts(&with_date(text, &zone, now), &zone)?) })
@@ -306,7 +312,7 @@ mod tests {
         let row = Scope {
             key: "5".into(),
             stop: "12:30".into(),
-            ..Scope::default().of_table("shop.orders")
+            ..Scope::default().with_table("shop.orders")
         };
         let request = row.request(NOW).unwrap();
         let range = request.range_settings(&source).unwrap();
@@ -321,7 +327,7 @@ mod tests {
             [("shop", "orders"), ("shop", "*"), ("s?op", "a,b"), ("a.b", "~."), ("shop", " x")]
         {
             let filter =
-                range_settings(&Scope::default().of_table(&format!("{database}.{table}"))).tables;
+                range_settings(&Scope::default().with_table(&format!("{database}.{table}"))).tables;
             assert!(filter.allows(database, table), "{database}.{table}");
             for (database, table) in
                 [("shop", "users"), ("shop", "a"), ("stop", "a,b"), ("a", "b"), ("shop", "x")]

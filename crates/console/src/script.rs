@@ -37,7 +37,7 @@ pub(crate) async fn plan(console: &Console, scope: &Scope) -> anyhow::Result<Und
 /// same name, and the command on the page would then apply the first script.
 pub(crate) fn file_name(report: &UndoReport, scope: &Scope) -> String {
     let first = report.first_selected.unwrap_or(report.range.through);
-    let time = text::formatted(first.ts().physical(), "%m%d-%H%M%S");
+    let time = text::format_millis(first.ts().physical(), "%m%d-%H%M%S");
     format!("undo-{time}-{}.sql", hex(&Sha256::digest(scope.href(""))[..3]))
 }
 
@@ -63,7 +63,7 @@ pub(crate) async fn download(
     };
     let attachment = format!("attachment; filename=\"{name}\"");
     let (sender, parts) = mpsc::channel(2);
-    let mut browser = Browser { sender, runtime: Handle::current() };
+    let mut browser = BodyWriter { sender, runtime: Handle::current() };
     tokio::task::spawn_blocking(move || {
         let written = write_undo_script(
             &mut plan,
@@ -89,12 +89,12 @@ pub(crate) async fn download(
 }
 
 /// Writes the body of a response from a thread that may block.
-struct Browser {
+struct BodyWriter {
     sender: mpsc::Sender<io::Result<Vec<u8>>>,
     runtime: Handle,
 }
 
-impl Write for Browser {
+impl Write for BodyWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let sent =
             self.runtime.block_on(self.sender.send_timeout(Ok(bytes.to_vec()), SEND_TIMEOUT));

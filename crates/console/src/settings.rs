@@ -150,9 +150,11 @@ fn make_paths_absolute(window: &mut WindowSettings) {
 /// Makes a path absolute, unless it is empty or a URL. A path also stays relative if the absolute
 /// form has a comma, because commas separate sources.
 fn absolute(path: &Path) -> PathBuf {
-    let is_url = path.to_string_lossy().contains("://");
-    let absolute = std::path::absolute(path)
-        .ok()
-        .filter(|path| !is_url && !path.to_string_lossy().contains(','));
-    absolute.unwrap_or_else(|| path.to_owned())
+    if path.to_string_lossy().contains("://") {
+        return path.to_owned();
+    }
+    match std::path::absolute(path) {
+        Ok(absolute) if !absolute.to_string_lossy().contains(',') => absolute,
+        _ => path.to_owned(),
+    }
 }

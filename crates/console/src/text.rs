@@ -29,7 +29,7 @@ pub(crate) fn duration(duration: Duration) -> String {
 }
 
 /// Formats milliseconds since 1970 in the zone of the console, as `strftime` does.
-pub(crate) fn formatted(millis: u64, format: &str) -> String {
+pub(crate) fn format_millis(millis: u64, format: &str) -> String {
     let moment =
         i64::try_from(millis).ok().and_then(|millis| Timestamp::from_millisecond(millis).ok());
     moment.unwrap_or(Timestamp::MAX).to_zoned(output_zone()).strftime(format).to_string()
@@ -37,25 +37,25 @@ pub(crate) fn formatted(millis: u64, format: &str) -> String {
 
 /// A time to the second.
 pub(crate) fn time(ts: Ts) -> String {
-    formatted(ts.physical(), "%F %T")
+    format_millis(ts.physical(), "%F %T")
 }
 
 /// The time of a commit, to the millisecond.
 pub(crate) fn commit_time(commit_ts: CommitTs) -> String {
-    formatted(commit_ts.ts().physical(), "%F %T%.3f")
+    format_millis(commit_ts.ts().physical(), "%F %T%.3f")
 }
 
 /// The start and the end of a range. The end has a date only if it is on another day.
 pub(crate) fn range(range: Range) -> String {
     let [start, end] = [range.after, range.through].map(|ts| ts.ts().next().physical());
     if range.after == CommitTs::ZERO {
-        return format!("the beginning to {}", formatted(end, "%F %T"));
+        return format!("the beginning to {}", format_millis(end, "%F %T"));
     }
-    let is_one_day = formatted(start, "%F") == formatted(end, "%F");
+    let is_one_day = format_millis(start, "%F") == format_millis(end, "%F");
     format!(
         "{} to {}",
-        formatted(start, "%F %T"),
-        formatted(end, if is_one_day { "%T" } else { "%F %T" })
+        format_millis(start, "%F %T"),
+        format_millis(end, if is_one_day { "%T" } else { "%F %T" })
     )
 }
 

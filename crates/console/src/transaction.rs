@@ -46,7 +46,11 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
         true
     };
     let summary = command.look(each).await?;
-    let history = |change: &Change| html! { @if let Some(key) = &change.key { a href=(key.history().href("/row")) { "History" } } };
+    let history = |change: &Change| {
+        html! {
+            @if let Some(key) = &change.key { a href=(key.history().href("/row")) { "History" } }
+        }
+    };
     let page = |offset: usize| Scope { offset, ..scope.clone() };
     Ok(html! {
         (remarks(&summary))
@@ -56,16 +60,29 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
                     strong { "Committed " (text::commit_time(first.commit_ts)) }
                     span.dim { " · commit_ts " (first.commit_ts) " · start_ts " (first.start_ts) }
                 }
-                a.button.main href=(scope.of_tables(tables.keys()).href("/undo")) { "Take it back" }
+                a.button.main href=(scope.with_tables(tables.keys()).href("/undo")) {
+                    "Take it back"
+                }
             }
             p { (row_counts(&tables)) }
             (changes::tables(&shown, history))
             p.actions {
-                span.dim { "Rows " (text::number(scope.offset as u64 + 1)) " to " (text::number((scope.offset + shown.len()) as u64)) " of " (text::number(seen as u64)) }
-                @if scope.offset > 0 {
-                    a.button href=(page(scope.offset.saturating_sub(PER_PAGE)).href("/transaction")) data-key="ArrowLeft" { "Previous rows" }
+                span.dim {
+                    "Rows " (text::number(scope.offset as u64 + 1)) " to "
+                    (text::number((scope.offset + shown.len()) as u64)) " of "
+                    (text::number(seen as u64))
                 }
-                @if seen > end { a.button href=(page(end).href("/transaction")) data-key="ArrowRight" { "Next rows" } }
+                @if scope.offset > 0 {
+                    a.button href=(page(scope.offset.saturating_sub(PER_PAGE)).href("/transaction"))
+                        data-key="ArrowLeft" {
+                        "Previous rows"
+                    }
+                }
+                @if seen > end {
+                    a.button href=(page(end).href("/transaction")) data-key="ArrowRight" {
+                        "Next rows"
+                    }
+                }
             }
         } @else {
             p.dim { "The binlogs have no such rows." }

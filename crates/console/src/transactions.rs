@@ -36,7 +36,8 @@ pub(crate) async fn page(
     let top = html! {
         h1 { "Transactions" }
         form.fields action="/transactions" {
-            (field("Tables", "table", &scope.table, "all, or shop.*")) (range_fields(&scope, console.now()))
+            (field("Tables", "table", &scope.table, "all, or shop.*"))
+            (range_fields(&scope, console.now()))
             (field("Rows where", "where", &scope.condition, "old.state = 'open'"))
             button { "Show" }
         }
@@ -53,10 +54,10 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     let each = |event: &Event| {
         // The next page starts at a commit_ts, so entries that share one must stay on the same
         // page.
-        let is_new = entries
+        let is_new_commit_ts = entries
             .last_key_value()
             .is_none_or(|(id, _): (&RecordId, _)| id.commit_ts < event.commit_ts());
-        if entries.len() >= PER_PAGE && is_new {
+        if entries.len() >= PER_PAGE && is_new_commit_ts {
             next = Some(event.commit_ts());
         } else {
             add(&mut entries, event);
@@ -69,11 +70,12 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     let without_condition = Scope { condition: String::new(), ..scope.within(range) };
     let mut largest = Vec::new();
     if next.is_some() && scope.condition.trim().is_empty() && scope.offset == 0 {
-        let by_day = Histogram { interval: Duration::from_secs(86_400), top: when::TOP };
+        let by_day =
+            Histogram { interval: Duration::from_secs(86_400), top: when::TOP_TRANSACTIONS };
         largest = command.activity(by_day).await?.largest_transactions;
         largest.retain(|transaction| transaction.rows >= LARGE_ROWS);
     }
-    let later = |next: CommitTs| {
+    let next_page = |next: CommitTs| {
         let rest = scope.within(Range { after: next.ts().prev().into(), ..range });
         Scope { offset: scope.offset.saturating_add(entries.len()), ..rest }
     };
@@ -85,7 +87,9 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
                 a.button href=(without_condition.href("/")) { "Zoom to this range" }
                 // Nobody wants to take back the whole history.
                 @if range.after > extent.range.after {
-                    a.button href=(scope.within(range).href("/undo")) { "Take back all changes of this range" }
+                    a.button href=(scope.within(range).href("/undo")) {
+                        "Take back all changes of this range"
+                    }
                 }
             }
         }
@@ -95,7 +99,10 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
                 @for transaction in &largest {
                     tr {
                         td.time { (text::commit_time(transaction.commit_ts)) }
-                        td { code { (transaction.tables.join(", ")) } " " (text::count(transaction.rows, "row")) }
+                        td {
+                            code { (transaction.tables.join(", ")) } " "
+                            (text::count(transaction.rows, "row"))
+                        }
                         td.actions { (findings::transaction_links(transaction, scope)) }
                     }
                 }
@@ -104,7 +111,11 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
         }
         @if entries.is_empty() { p.dim { "No change matches." } } @else { (list(&entries)) }
         @if let Some(next) = next {
-            p.actions { a.button href=(later(next).href("/transactions")) data-key="ArrowRight" { "Later transactions" } }
+            p.actions {
+                a.button href=(next_page(next).href("/transactions")) data-key="ArrowRight" {
+                    "Later transactions"
+                }
+            }
         }
         (same_in_terminal(command.for_shell(&Subcommand::Look)))
     })
@@ -143,7 +154,13 @@ fn list(entries: &BTreeMap<RecordId, Entry>) -> Markup {
                         },
                         Entry::Transaction(tables) => tr {
                             @let transaction = Scope::of_transaction(*commit_ts, *start_ts);
-                            td.time { label { input type="checkbox" name="chosen" value={ (commit_ts) "-" (start_ts) }; (time) } }
+                            td.time {
+                                label {
+                                    input type="checkbox" name="chosen"
+                                        value={ (commit_ts) "-" (start_ts) };
+                                    (time)
+                                }
+                            }
                             td { (row_counts(tables)) }
                             td.actions {
                                 a href=(transaction.href("/transaction")) { "Show the rows" }

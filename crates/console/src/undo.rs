@@ -29,8 +29,11 @@ pub(crate) async fn page(
     Query(values): Query<Vec<(String, String)>>,
 ) -> Response {
     // The list of transactions sends a value for each one that the user has ticked.
-    let chosen: Vec<_> =
-        values.iter().filter(|(name, _)| name == "chosen").map(|(_, id)| record_id(id)).collect();
+    let chosen: Vec<_> = values
+        .iter()
+        .filter(|(name, _)| name == "chosen")
+        .map(|(_, id)| parse_record_id(id))
+        .collect();
     if !chosen.is_empty() {
         let chosen: Option<Vec<RecordId>> = chosen.into_iter().collect();
         return Redirect::to(&Scope::of_transactions(&chosen.unwrap_or_default()).href("/undo"))
@@ -47,7 +50,11 @@ pub(crate) async fn page(
     };
     let top = html! {
         h1 { (TITLE) }
-        @if scope.txn.is_empty() { (form) } @else { details.selection { summary { "Change the selection" } (form) } }
+        @if scope.txn.is_empty() {
+            (form)
+        } @else {
+            details.selection { summary { "Change the selection" } (form) }
+        }
     };
     if scope.is_whole_history() && scope.condition.trim().is_empty() {
         return console.page(TITLE).respond(&html! {
@@ -60,7 +67,8 @@ pub(crate) async fn page(
                 }))
             }
             p.dim {
-                "Choose a transaction, or a table and a range here, or " a href="/" { "find the mistake first" }
+                "Choose a transaction, or a table and a range here, or "
+                a href="/" { "find the mistake first" }
                 ". You get the SQL that takes it back and keeps everything else. This page changes \
                  no database."
             }
@@ -69,7 +77,7 @@ pub(crate) async fn page(
     query::respond(console, TITLE, &top, async move |console| answer(console, &scope).await)
 }
 
-fn record_id(text: &str) -> Option<RecordId> {
+fn parse_record_id(text: &str) -> Option<RecordId> {
     if let Ok(TransactionId::Both(id)) = text.parse() { Some(id) } else { None }
 }
 
@@ -79,9 +87,10 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
         Ok(plan) => plan,
         Err(error) if !scope.allow_gaps && error_text(&error).contains("-allow-gaps") => {
             let href = Scope { allow_gaps: true, ..scope.clone() }.href("/undo");
-            return Ok(
-                html! { (failure(&error)) p { a.button href=(href) { "Continue without the missing binlogs" } } },
-            );
+            return Ok(html! {
+                (failure(&error))
+                p { a.button href=(href) { "Continue without the missing binlogs" } }
+            });
         }
         Err(error) => return Err(error),
     };
@@ -89,27 +98,29 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     let flashbacks =
         Box::pin(advice_for_losses(&console.settings.window.range, &report.losses)).await;
     // The script and the commands must not take back changes that arrive after this page.
-    let mut scope = scope.fixed(report.range.through, console.now())?;
+    let mut scope = scope.pinned(report.range.through, console.now())?;
     if scope.overwrite || scope.with_dependents {
-        scope = seen(&report, &scope);
+        scope = with_seen_tso(&report, &scope);
     }
     Ok(html! {
         (verdict(&report, &scope))
-        @if let Some(warning) = plan.size_warning() { (notice(Tone::Warning, text::sentence(&warning))) }
+        @if let Some(warning) = plan.size_warning() {
+            (notice(Tone::Warning, text::sentence(&warning)))
+        }
         @for advice in flashbacks { (notice(Tone::Warning, advice)) }
         (problems(&report))
         @if report.changed_rows() > 0 { (effect(&report)) }
-        (method(&report, &scope))
+        (by_column_switch(&report, &scope))
         @if report.conflict_count > 0 { (conflicts(&report, &scope)) }
         (dependents(&report, &scope))
-        @if report.changed_rows() > 0 { (ways(console, &report, &scope)?) }
+        @if report.changed_rows() > 0 { (ways_to_run(console, &report, &scope)?) }
         @if report.changed_rows() > 0 && !console.has_masks() { (preview(&mut plan)?) }
     })
 }
 
 /// Sets `-seen-tso`, so that the undo considers only the later changes that this page has shown.
 /// The undo fails safely if a row has changed since.
-fn seen(report: &UndoReport, scope: &Scope) -> Scope {
+fn with_seen_tso(report: &UndoReport, scope: &Scope) -> Scope {
     Scope { seen_tso: report.conflicts_through.to_string(), ..scope.clone() }
 }
 
@@ -129,23 +140,35 @@ fn verdict(report: &UndoReport, scope: &Scope) -> Markup {
                 @match (report.is_complete(), rows) {
                     (true, 0) => { "There is nothing to take back." }
                     (true, _) => { "You can take all of it back: " (text::count(rows, "row")) "." }
-                    (false, 0) if report.conflict_count > 0 => { "These rows have changed again since." }
+                    (false, 0) if report.conflict_count > 0 => {
+                        "These rows have changed again since."
+                    }
                     (false, 0) => { "An undo cannot take this back." }
-                    (false, _) => { "You can take back only a part: " (text::count(rows, "row")) "." }
+                    (false, _) => {
+                        "You can take back only a part: " (text::count(rows, "row")) "."
+                    }
                 }
             }
             @if let Some(first) = report.first_selected {
                 "Selected: " (text::count(report.selected_changes, "change"))
-                @if first == report.last_selected { " at " } @else { " from " (text::commit_time(first)) " to " }
+                @if first == report.last_selected {
+                    " at "
+                } @else {
+                    " from " (text::commit_time(first)) " to "
+                }
                 (text::commit_time(report.last_selected))
                 @if !scope.condition.trim().is_empty() { " where " code { (scope.condition) } }
                 ". "
             }
             @if scope.is_whole_history() { "Without a start, these rows go back to the beginning \
                 of the binlogs. " }
-            @if report.unchanged_rows > 0 { "Already as before: " (text::count(report.unchanged_rows, "row")) ". " }
+            @if report.unchanged_rows > 0 {
+                "Already as before: " (text::count(report.unchanged_rows, "row")) ". "
+            }
             @if scope.overwrite {
-                "Later changes of these rows are lost. " a href=(Scope { overwrite: false, seen_tso: String::new(), ..scope.clone() }.href("/undo")) { "Keep them." }
+                @let keeping = Scope { overwrite: false, seen_tso: String::new(), ..scope.clone() };
+                "Later changes of these rows are lost. "
+                a href=(keeping.href("/undo")) { "Keep them." }
             } @else if report.conflict_count == 0 && rows > 0 {
                 "No later change conflicts, up to " (checked) "."
             }
@@ -159,17 +182,29 @@ fn problems(report: &UndoReport) -> Markup {
         @for loss in &report.losses {
             @let (advice, command) = report.advice_for(loss);
             (notice(Tone::Bad, html! {
-                code { (loss.table) } " " (loss.cause) " at " (text::time(loss.commit_ts.ts())) ". Its rows are in no binlog. "
-                @if let Some(command) = command { (advice) ":" (parts::command(command)) } @else { (advice) "." }
+                code { (loss.table) } " " (loss.cause) " at " (text::time(loss.commit_ts.ts()))
+                ". Its rows are in no binlog. "
+                @if let Some(command) = command {
+                    (advice) ":" (parts::command(command))
+                } @else {
+                    (advice) "."
+                }
             }))
         }
         @if !report.losses.is_empty() {
-            p.dim { "Rows that are older than the binlogs need a full backup. " a href="/window" { "See which one you can use." } }
+            p.dim {
+                "Rows that are older than the binlogs need a full backup. "
+                a href="/window" { "See which one you can use." }
+            }
         }
         @for (reason, rows) in &report.impossible_rows {
-            (notice(Tone::Bad, html! { (text::count(*rows, "row")) " cannot be undone: " (reason) "." }))
+            (notice(Tone::Bad, html! {
+                (text::count(*rows, "row")) " cannot be undone: " (reason) "."
+            }))
         }
-        @for ddl in &report.ddls { (notice(Tone::Warning, html! { "This DDL is not undone: " code { (ddl) } })) }
+        @for ddl in &report.ddls {
+            (notice(Tone::Warning, html! { "This DDL is not undone: " code { (ddl) } }))
+        }
         @for note in &report.notes { (notice(Tone::Warning, html! { (note) "." })) }
     }
 }
@@ -178,11 +213,18 @@ fn effect(report: &UndoReport) -> Markup {
     html! {
         h2 { "Net effect" }
         table {
-            tr { th { "Table" } th.number { "Rows that come back" } th.number { "Rows that get their old values" } th.number { "Rows that are deleted" } }
+            tr {
+                th { "Table" }
+                th.number { "Rows that come back" }
+                th.number { "Rows that get their old values" }
+                th.number { "Rows that are deleted" }
+            }
             @for (table, rows) in &report.tables {
                 tr {
                     td { code { (table) } }
-                    @for rows in [rows.inserted, rows.updated, rows.deleted] { td.number.dim[rows == 0] { (text::number(rows)) } }
+                    @for rows in [rows.inserted, rows.updated, rows.deleted] {
+                        td.number.dim[rows == 0] { (text::number(rows)) }
+                    }
                 }
             }
         }
@@ -190,39 +232,65 @@ fn effect(report: &UndoReport) -> Markup {
 }
 
 /// Renders the link that switches between undoing changed columns and whole rows, if that matters.
-fn method(report: &UndoReport, scope: &Scope) -> Markup {
+fn by_column_switch(report: &UndoReport, scope: &Scope) -> Markup {
     let by_column = scope.by_column == Some(true);
     let other = Scope { by_column: Some(!by_column), ..scope.clone() }.href("/undo");
     html! {
         @if !by_column {
-            p.dim { "The undo takes back whole rows. " a href=(other) { "Take back only the changed columns." } }
+            p.dim {
+                "The undo takes back whole rows. "
+                a href=(other) { "Take back only the changed columns." }
+            }
         } @else if report.tables.values().any(|rows| rows.updated > 0) {
-            p.dim { "Only the changed columns get their old values. Later changes of the others stay. " a href=(other) { "Take back whole rows." } }
+            p.dim {
+                "Only the changed columns get their old values. Later changes of the others stay. "
+                a href=(other) { "Take back whole rows." }
+            }
         }
     }
 }
 
 fn dependents(report: &UndoReport, scope: &Scope) -> Markup {
     const MAX_SHOWN: usize = 100;
-    let records: Vec<&RecordId> = match scope.with_dependents {
-        true => report.included_dependents.iter().collect(),
-        false => report.dependents.iter().collect(),
+    let records: Vec<&RecordId> = if scope.with_dependents {
+        report.included_dependents.iter().collect()
+    } else {
+        report.dependents.iter().collect()
     };
     let other =
         Scope { with_dependents: !scope.with_dependents, seen_tso: String::new(), ..scope.clone() }
             .href("/undo");
     html! {
         @if !records.is_empty() {
-            h2 { @if report.has_more_dependents { "More than " } (text::count(records.len() as u64, "dependent transaction")) }
+            h2 {
+                @if report.has_more_dependents { "More than " }
+                (text::count(records.len() as u64, "dependent transaction"))
+            }
             div.bar {
-                span { "They changed the same values later." @if scope.with_dependents { " The undo takes them back as a whole." } }
-                a.button href=(other) { @if scope.with_dependents { "Leave these transactions" } @else { "Include these transactions" } }
+                span {
+                    "They changed the same values later."
+                    @if scope.with_dependents { " The undo takes them back as a whole." }
+                }
+                a.button href=(other) {
+                    @if scope.with_dependents {
+                        "Leave these transactions"
+                    } @else {
+                        "Include these transactions"
+                    }
+                }
             }
             div.wide.short tabindex="0" {
                 table {
                     @for record in records.iter().take(MAX_SHOWN) {
-                        @let rows = Scope::of_transaction(record.commit_ts, record.start_ts).href("/transaction");
-                        tr { td { (text::commit_time(record.commit_ts)) } td { a href=(rows) { "commit_ts " (record.commit_ts) } } }
+                        @let rows = Scope::of_transaction(record.commit_ts, record.start_ts);
+                        tr {
+                            td { (text::commit_time(record.commit_ts)) }
+                            td {
+                                a href=(rows.href("/transaction")) {
+                                    "commit_ts " (record.commit_ts)
+                                }
+                            }
+                        }
                     }
                 }
             }
@@ -233,22 +301,30 @@ fn dependents(report: &UndoReport, scope: &Scope) -> Markup {
 
 fn conflicts(report: &UndoReport, scope: &Scope) -> Markup {
     let more = report.conflict_count.saturating_sub(report.conflicts.len() as u64);
+    let overwriting =
+        Scope { overwrite: true, with_dependents: false, ..with_seen_tso(report, scope) };
     html! {
         h2 { (text::count(report.conflict_count, "conflict")) }
         div.bar {
             span { "The undo leaves rows as they are if they changed again later." }
-            a.button href=(Scope { overwrite: true, with_dependents: false, ..seen(report, scope) }.href("/undo")) { "Undo them, too, and lose the later changes" }
+            a.button href=(overwriting.href("/undo")) {
+                "Undo them, too, and lose the later changes"
+            }
         }
         div.wide.short tabindex="0" {
-            table.conflicts { @for Conflict { row, history } in &report.conflicts { tr { td { code { (row) } } td { (history) } } } }
+            table.conflicts {
+                @for Conflict { row, history } in &report.conflicts {
+                    tr { td { code { (row) } } td { (history) } }
+                }
+            }
         }
         @if more > 0 { p.dim { "And " (text::number(more)) " more." } }
     }
 }
 
 /// The ways to run the undo.
-fn ways(console: &Console, report: &UndoReport, scope: &Scope) -> anyhow::Result<Markup> {
-    let download = seen(report, scope);
+fn ways_to_run(console: &Console, report: &UndoReport, scope: &Scope) -> anyhow::Result<Markup> {
+    let download = with_seen_tso(report, scope);
     let file = script::file_name(report, &download);
     let into_file = Subcommand::Undo(Target::Redirect(file.clone()));
     let write = Command::new(console, &download)?.for_shell(&into_file);
@@ -264,12 +340,19 @@ fn ways(console: &Console, report: &UndoReport, scope: &Scope) -> anyhow::Result
                 @if console.has_masks() {
                     p { "This console hides values (" code { "-mask" } "), so it writes no SQL." }
                 } @else {
-                    p { a #download.button.main href=(download.href("/undo.sql")) { "Download " (file) } }
+                    p {
+                        a #download.button.main href=(download.href("/undo.sql")) {
+                            "Download " (file)
+                        }
+                    }
                     @if scope.leave_conflicts {
                         p { "Then apply it. It skips and names the rows that have changed again." }
                     } @else {
-                        @let lenient = Scope { leave_conflicts: true, ..scope.clone() }.href("/undo");
-                        p { "Then apply it. It commits only if every row is as the binlogs say. " a href=(lenient) { "Skip the others instead." } }
+                        @let lenient = Scope { leave_conflicts: true, ..scope.clone() };
+                        p {
+                            "Then apply it. It commits only if every row is as the binlogs say. "
+                            a href=(lenient.href("/undo")) { "Skip the others instead." }
+                        }
                     }
                     (parts::command(format!("mysql -h HOST -P 4000 -u USER -p < {file}")))
                 }

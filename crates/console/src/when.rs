@@ -17,7 +17,7 @@ use crate::scope::Scope;
 use crate::{findings, heat_map, peaks, query, text};
 
 /// How many of the largest transactions to find. The pumps read two blocks for each.
-pub(crate) const TOP: usize = 4;
+pub(crate) const TOP_TRANSACTIONS: usize = 4;
 
 pub(crate) async fn page(
     State(console): State<Arc<Console>>,
@@ -27,7 +27,8 @@ pub(crate) async fn page(
         div.top {
             h1 { "When did it happen?" }
             form.fields action="/" {
-                (field("Tables", "table", &scope.table, "all, or shop.*")) (range_fields(&scope, console.now()))
+                (field("Tables", "table", &scope.table, "all, or shop.*"))
+                (range_fields(&scope, console.now()))
                 button { "Show" }
             }
         }
@@ -39,7 +40,7 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     let extent = Extent::read(console).await?;
     let (range, limited) = extent.limit(console, scope)?;
     let axis = Axis::new(range);
-    let histogram = Histogram { interval: axis.interval, top: TOP };
+    let histogram = Histogram { interval: axis.interval, top: TOP_TRANSACTIONS };
     let command = Command::of_range(console, &limited);
     let activity = command.activity(histogram).await?;
     let peaks = peaks::find(&activity);
@@ -50,14 +51,22 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
         div.bar {
             div {
                 strong { (text::range(range)) }
-                span.dim { " · " (text::count(counts.transactions, "transaction")) " · " (text::count(counts.rows.total(), "row")) }
+                span.dim {
+                    " · " (text::count(counts.transactions, "transaction")) " · "
+                    (text::count(counts.rows.total(), "row"))
+                }
             }
             (zoom_links(&extent, range, changed_range(&activity, &axis), scope))
         }
         (heat_map::draw(&activity, &peaks, &axis, scope))
         p.actions {
-            a.button href=(scope.within(range).href("/transactions")) { "All transactions of this range" }
-            span.dim.keys { kbd { "+" } kbd { "-" } " zoom " kbd { "←" } kbd { "→" } " move, or go from cell to cell " kbd { "0" } " all" }
+            a.button href=(scope.within(range).href("/transactions")) {
+                "All transactions of this range"
+            }
+            span.dim.keys {
+                kbd { "+" } kbd { "-" } " zoom " kbd { "←" } kbd { "→" }
+                " move, or go from cell to cell " kbd { "0" } " all"
+            }
         }
         (same_in_terminal(command.for_shell(&Subcommand::Activity(Some(histogram)))))
     })
@@ -80,7 +89,8 @@ fn zoom_links(extent: &Extent, range: Range, changed: Range, scope: &Scope) -> M
     };
     let (start, end) = seconds(range);
     let span = end.saturating_sub(start);
-    let newest = seconds(extent.range).1;
+    let (_, newest) = seconds(extent.range);
+    let (changed_start, changed_end) = seconds(changed);
     let link = |label: &str, key: &str, start: u64, end: u64| {
         let [after, through] =
             [start, end].map(|seconds| CommitTs::from(Ts::compose(seconds * 1000, 0).prev()));
@@ -99,19 +109,22 @@ fn zoom_links(extent: &Extent, range: Range, changed: Range, scope: &Scope) -> M
     };
     let step = span.div_ceil(2);
     let third = span / 3;
+    // At an edge of the binlogs, moving towards that edge must not shrink the range.
+    let earlier_end = if range.after == extent.range.after { end } else { end - step };
+    let later_start = if range.through == extent.range.through { start } else { start + step };
     html! {
         div.actions {
             span.group {
-                (link("‹", "ArrowLeft", start.saturating_sub(step), if range.after == extent.range.after { end } else { end - step }))
+                (link("‹", "ArrowLeft", start.saturating_sub(step), earlier_end))
                 (link("Zoom in", "+", start + third, end - third))
                 (link("Zoom out", "-", start.saturating_sub(span), end + span))
-                (link("›", "ArrowRight", if range.through == extent.range.through { start } else { start + step }, end + step))
+                (link("›", "ArrowRight", later_start, end + step))
             }
             span.group {
                 @for (label, length) in [("5 min", 300), ("Hour", 3600), ("Day", 86_400)] {
                     (link(label, "", newest.saturating_sub(length), newest))
                 }
-                (link("Changes", "", seconds(changed).0, seconds(changed).1))
+                (link("Changes", "", changed_start, changed_end))
                 (link("All", "0", 0, newest))
             }
         }

@@ -48,14 +48,20 @@ fn report(window: &Window, beginning: CommitTs) -> Markup {
             }
         }))
         @for holding in &window.holdings {
-            @for gap in &holding.gaps { (parts::gap(&SourceGap { holder: holding.name.clone(), gap: gap.clone() })) }
+            @for gap in &holding.gaps {
+                (parts::gap(&SourceGap { holder: holding.name.clone(), gap: gap.clone() }))
+            }
         }
         @for note in &window.notes { (notice(Tone::Warning, text::sentence(note))) }
         (time_line(window, beginning))
         h2 { "Binlogs" }
         table {
-            @for range in &window.complete_ranges { tr { td { strong { "Complete" } } td { (text::range(*range)) } } }
-            @for holding in &window.holdings { tr { td { (holding.name) } td { (text::range(holding.range)) } } }
+            @for range in &window.complete_ranges {
+                tr { td { strong { "Complete" } } td { (text::range(*range)) } }
+            }
+            @for holding in &window.holdings {
+                tr { td { (holding.name) } td { (text::range(holding.range)) } }
+            }
         }
         @if !window.backups.is_empty() {
             h2 { "Backups" }
@@ -66,7 +72,9 @@ fn report(window: &Window, beginning: CommitTs) -> Markup {
                         td { code { (path.display()) } }
                         td.time { @if let Some(backup) = backup { (text::time(backup.tso.ts())) } }
                         td {
-                            @if let Some(range) = range { "Any moment up to " (text::time(range.through.ts())) ". " }
+                            @if let Some(range) = range {
+                                "Any moment up to " (text::time(range.through.ts())) ". "
+                            }
                             @else { strong { "The binlogs do not continue it. " } }
                             @if let Some(problem) = problem { (text::sentence(problem)) }
                         }
@@ -74,7 +82,9 @@ fn report(window: &Window, beginning: CommitTs) -> Markup {
                 }
             }
         }
-        @if let Some(command) = window.restore_command() { h2 { "To restore" } (parts::command(command)) }
+        @if let Some(command) = window.restore_command() {
+            h2 { "To restore" } (parts::command(command))
+        }
     }
 }
 
@@ -92,26 +102,37 @@ fn time_line(window: &Window, beginning: CommitTs) -> Markup {
         || ends.clone().chain(backups().map(|(_, tso)| tso)).filter(|ts| *ts != CommitTs::ZERO);
     let (Some(first), Some(through)) = (times().min(), times().max()) else { return html! {} };
     let axis = Axis::new(Range { after: first.ts().prev().into(), through });
-    let bar = |class: &str, range: Range| html! { span class=(class) style=(axis.over(range)) title=(text::range(range)) {} };
+    let bar = |class: &str, range: Range| {
+        html! {
+            span class=(class) style=(axis.style_over(range)) title=(text::range(range)) {}
+        }
+    };
     html! {
         div.chart {
             div.line { span {} (axis.labels()) }
             div.line {
                 strong.name { "Complete" }
-                div.track { @for range in &window.complete_ranges { (bar("span complete", *range)) } }
+                div.track {
+                    @for range in &window.complete_ranges { (bar("span complete", *range)) }
+                }
             }
             @for holding in &window.holdings {
                 div.line {
                     span.name title=(holding.name) { (holding.name) }
-                    div.track { (bar("span", holding.range)) @for gap in &holding.gaps { (bar("gap", gap.range)) } }
+                    div.track {
+                        (bar("span", holding.range))
+                        @for gap in &holding.gaps { (bar("gap", gap.range)) }
+                    }
                 }
             }
             @for (BackupWindow { path, range, .. }, tso) in backups() {
                 div.line {
-                    span.name title=(path.display()) { "backup " (path.file_name().unwrap_or_default().display()) }
+                    span.name title=(path.display()) {
+                        "backup " (path.file_name().unwrap_or_default().display())
+                    }
                     div.track {
                         @if let Some(range) = range { (bar("span complete", *range)) }
-                        span.backup style=(axis.at(tso)) title=(text::time(tso.ts())) {}
+                        span.backup style=(axis.style_at(tso)) title=(text::time(tso.ts())) {}
                     }
                 }
             }

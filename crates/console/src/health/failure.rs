@@ -21,7 +21,7 @@ pub enum Cause {
     /// The connection could not be opened.
     Unreachable,
     /// The server did not answer before the deadline.
-    Silent,
+    TimedOut,
     /// The server speaks TLS, and we do not.
     NeedsTls,
     /// We speak TLS, and the server does not.
@@ -61,14 +61,14 @@ impl Deadline {
     /// Waits for the answer until the deadline.
     pub(crate) fn limit<T>(
         self,
-        question: impl Future<Output = Result<T, Failure>>,
+        request: impl Future<Output = Result<T, Failure>>,
     ) -> impl Future<Output = Result<T, Failure>> {
         // Boxed, because the futures of the clients are large.
-        let question = Box::pin(question);
+        let request = Box::pin(request);
         async move {
-            let silence =
-                || Failure::new(Cause::Silent, format!("no answer within {:?}", self.timeout));
-            timeout_at(self.end, question).await.map_err(|_| silence())?
+            let timed_out =
+                || Failure::new(Cause::TimedOut, format!("no answer within {:?}", self.timeout));
+            timeout_at(self.end, request).await.map_err(|_| timed_out())?
         }
     }
 }

@@ -55,10 +55,11 @@ impl Reply {
     }
 
     /// The body, if the request for `path` has succeeded.
-    pub(crate) fn success(&self, path: &str) -> Result<&[u8], Failure> {
-        match self.status.is_success() {
-            true => Ok(&self.body),
-            false => Err(Failure::other(format!("GET {path} returns {}", self.status))),
+    pub(crate) fn body_if_ok(&self, path: &str) -> Result<&[u8], Failure> {
+        if self.status.is_success() {
+            Ok(&self.body)
+        } else {
+            Err(Failure::other(format!("GET {path} returns {}", self.status)))
         }
     }
 }
@@ -78,9 +79,9 @@ impl HttpClient {
         if !self.tls.is_on() {
             let result = send_http(tcp, request).await.map(Reply::of);
             // A TLS server in Go answers plain HTTP with 400 Bad Request.
-            let is_doubtful =
+            let may_need_tls =
                 result.as_ref().map_or(true, |reply| reply.status == StatusCode::BAD_REQUEST);
-            if is_doubtful && probe(speaks_tls(host)).await {
+            if may_need_tls && probe(speaks_tls(host)).await {
                 return Err(Failure::new(
                     Cause::NeedsTls,
                     "it speaks TLS, but no -ssl-ca is given",
@@ -150,8 +151,8 @@ async fn handshake_failure(host: &str, error: &io::Error) -> Failure {
     Failure::new(cause, format!("the TLS handshake failed: {error}"))
 }
 
-async fn probe(question: impl Future<Output = Option<()>>) -> bool {
-    matches!(tokio::time::timeout(PROBE_TIMEOUT, Box::pin(question)).await, Ok(Some(())))
+async fn probe(attempt: impl Future<Output = Option<()>>) -> bool {
+    matches!(tokio::time::timeout(PROBE_TIMEOUT, Box::pin(attempt)).await, Ok(Some(())))
 }
 
 /// Returns `Some` if the server speaks TLS. The probe trusts no CA, so the handshake with such a

@@ -21,8 +21,9 @@ pub struct Report {
     pub restore: Restore,
     /// The findings, the most urgent one first.
     pub findings: Vec<Finding>,
-    /// How many TiDB servers, pumps and drainers were checked.
-    counts: [usize; 3],
+    tidb_count: usize,
+    pump_count: usize,
+    drainer_count: usize,
 }
 
 impl Report {
@@ -31,8 +32,14 @@ impl Report {
         let restore = Restore::of_cluster(state);
         let mut findings = checks::run(state, &restore);
         findings.sort_by_key(|finding| Reverse(finding.severity));
-        let counts = [state.tidb.len(), state.pumps.len(), state.drainers.len()];
-        Report { time: state.now, restore, findings, counts }
+        Report {
+            time: state.now,
+            restore,
+            findings,
+            tidb_count: state.tidb.len(),
+            pump_count: state.pumps.len(),
+            drainer_count: state.drainers.len(),
+        }
     }
 
     /// The exit code, as monitoring plugins use it: 0 if all is well, 1 for warnings, 2 for
@@ -49,12 +56,11 @@ impl Report {
     pub fn summary(&self) -> String {
         let count =
             |severity| self.findings.iter().filter(|finding| finding.severity == severity).count();
-        let [tidb, pumps, drainers] = self.counts;
         format!(
             "Checked {}, {} and {}: {}, {}.",
-            counted(tidb, "TiDB server"),
-            counted(pumps, "pump"),
-            counted(drainers, "drainer"),
+            counted(self.tidb_count, "TiDB server"),
+            counted(self.pump_count, "pump"),
+            counted(self.drainer_count, "drainer"),
             counted(count(Severity::Problem), "problem"),
             counted(count(Severity::Warning), "warning"),
         )

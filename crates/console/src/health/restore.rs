@@ -72,11 +72,11 @@ impl Restore {
             format!("The binlogs are complete from {after} to {through} ({length}).")
         };
         let mut restore = Restore { verdict: Verdict::Yes, text, range: Some(*newest) };
-        if restorable.has_more || !older.is_empty() {
-            restore.limit("Older binlogs have gaps.");
+        if restorable.omits_older_ranges || !older.is_empty() {
+            restore.mark_partial("Older binlogs have gaps.");
         }
         if let Some(pump) = &restorable.offline_pump {
-            restore.limit(&format!(
+            restore.mark_partial(&format!(
                 "For older changes, reparo needs the store or the archive of offline pump {pump}."
             ));
         }
@@ -87,7 +87,7 @@ impl Restore {
     pub(crate) fn of_cluster(state: &State) -> Self {
         let mut restorable = match &state.restorable {
             Answer::Given(restorable) => restorable.clone(),
-            Answer::Failed(failure) if failure.cause == Cause::Silent => {
+            Answer::Failed(failure) if failure.cause == Cause::TimedOut => {
                 return Self::without_range(Verdict::Unknown, format!("The pumps give {failure}."));
             }
             Answer::Failed(failure) => {
@@ -100,8 +100,8 @@ impl Restore {
         let originals = state.pumps.iter().filter(|node| node.is_original());
         for pump in originals.filter_map(|node| node.server.answer.given()) {
             for range in &mut restorable.ranges {
-                (range.after, range.through) =
-                    (range.after.max(pump.safe_point), range.through.min(pump.watermark));
+                range.after = range.after.max(pump.safe_point);
+                range.through = range.through.min(pump.watermark);
             }
         }
         restorable.ranges.retain(|range| !range.is_empty());
@@ -113,15 +113,22 @@ impl Restore {
         }
         let age = state.age(range.through.ts());
         if age > MAX_WATERMARK_AGE {
-            restore.limit(&format!("The last {} cannot be read.", duration_text(age)));
+            restore.mark_partial(&format!("The last {} cannot be read.", duration_text(age)));
         }
-        for tidb in state.tidb.iter().filter(|_| !state.captures()) {
+        if state.captures() {
+            // The changes come from TiKV, so TiDB's binlog settings do not matter.
+            return restore;
+        }
+        for tidb in &state.tidb {
             let has_skipped = tidb.server.answer.given().is_some_and(|tidb| tidb.skipped > Some(0));
             if has_skipped
                 || tidb.entry.binlog_status == BinlogStatus::Skipping
                 || tidb.has_binlog() == Some(false)
             {
-                restore.limit(&format!("Changes of TiDB {} are missing.", tidb.entry.address()));
+                restore.mark_partial(&format!(
+                    "Changes of TiDB {} are missing.",
+                    tidb.entry.address()
+                ));
             }
         }
         restore
@@ -131,7 +138,7 @@ impl Restore {
         Restore { verdict, text, range: None }
     }
 
-    fn limit(&mut self, reason: &str) {
+    fn mark_partial(&mut self, reason: &str) {
         self.verdict = Verdict::Partly;
         self.text = format!("{} {reason}", self.text);
     }

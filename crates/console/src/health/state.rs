@@ -189,7 +189,7 @@ pub struct Pump {
 
 impl Pump {
     /// The gaps that end above the safe point, and so lie in the retained history.
-    pub fn open_gaps(&self) -> impl Iterator<Item = &Gap> {
+    pub fn retained_gaps(&self) -> impl Iterator<Item = &Gap> {
         self.gaps.iter().filter(|gap| gap.range.through > self.safe_point)
     }
 }
@@ -205,7 +205,7 @@ pub struct Disk {
     pub reserve: u64,
     /// When the disk is full if the store keeps growing at its average rate. `None` if GC stops the
     /// growth first, or if the rate is not known.
-    pub lasts: Option<Duration>,
+    pub full_in: Option<Duration>,
     /// Whether the store has binlogs older than the retention. Then it grows only if something
     /// holds GC back.
     pub is_past_retention: bool,
@@ -283,13 +283,15 @@ impl TidbNode {
         match self.entry.binlog_status {
             BinlogStatus::On | BinlogStatus::Skipping => Some(true),
             BinlogStatus::Off => Some(false),
-            BinlogStatus::Unknown if self.release() >= Some(FIRST_WITHOUT_BINLOG) => Some(false),
+            BinlogStatus::Unknown if self.major_minor() >= Some(FIRST_WITHOUT_BINLOG) => {
+                Some(false)
+            }
             BinlogStatus::Unknown => self.server.answer.given().map(|tidb| tidb.has_binlog),
         }
     }
 
     /// The first two numbers of TiDB's version.
-    fn release(&self) -> Option<(u32, u32)> {
+    fn major_minor(&self) -> Option<(u32, u32)> {
         let mut numbers = self.entry.version.split_once("-TiDB-v")?.1.split('.').map(str::parse);
         Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
     }
@@ -305,7 +307,7 @@ pub struct Restorable {
     /// The ranges in which no binlog is missing, in order. A start of 0 means: not known.
     pub ranges: Vec<Range>,
     /// Whether older ranges are left out, because there are too many gaps.
-    pub has_more: bool,
+    pub omits_older_ranges: bool,
     /// The offline pump that limits how far back `ranges` reach. The other pumps have older
     /// binlogs, but restoring those needs this pump's store, too.
     pub offline_pump: Option<NodeId>,
@@ -326,15 +328,15 @@ impl Restorable {
                 offline.iter().find(|(_, seen)| has_older && Some(CommitTs::from(*seen)) == start);
             return Restorable {
                 ranges,
-                has_more: false,
+                omits_older_ranges: false,
                 offline_pump: limiting.map(|(pump, _)| pump.clone()),
             };
         }
         let starts = holdings.iter().map(|holding| holding.range.after);
         let (newest, _) = feed.complete_after(gap_ends().chain(starts).max().unwrap_or_default());
         Restorable {
-            ranges: Vec::from_iter((!newest.is_empty()).then_some(newest)),
-            has_more: true,
+            ranges: if newest.is_empty() { Vec::new() } else { vec![newest] },
+            omits_older_ranges: true,
             offline_pump: None,
         }
     }

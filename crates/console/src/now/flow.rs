@@ -25,21 +25,31 @@ pub(super) fn flow(sample: &Sample, report: &Report) -> Markup {
         div.flow {
             section {
                 h2 { @if state.captures() { "TiDB and TiKV" } @else { "TiDB" } }
-                @for node in &state.tidb { (tidb(state, report, node)) }
+                @for node in &state.tidb { (tidb_card(state, report, node)) }
                 @if state.tidb.is_empty() {
-                    p.card.dim { @if state.pd.is_empty() { "A cluster without PD does not list its writers." } @else { "No server runs." } }
+                    p.card.dim {
+                        @if state.pd.is_empty() {
+                            "A cluster without PD does not list its writers."
+                        } @else {
+                            "No server runs."
+                        }
+                    }
                 }
             }
             section {
                 h2 { "Pumps" }
-                @for node in &state.pumps { (pump(sample, report, node)) }
+                @for node in &state.pumps { (pump_card(sample, report, node)) }
                 @if state.pumps.is_empty() { p.card.dim { "There is no pump." } }
             }
             section.replication {
                 h2 { "Drainers" }
                 h2.destinations { "Destinations" }
-                @for node in &state.drainers { (drainer(sample, report, node)) (destination(node)) }
-                @if state.drainers.is_empty() { p.card.dim { "There is no drainer. A restore needs none." } }
+                @for node in &state.drainers {
+                    (drainer_card(sample, report, node)) (destination_card(node))
+                }
+                @if state.drainers.is_empty() {
+                    p.card.dim { "There is no drainer. A restore needs none." }
+                }
             }
         }
     }
@@ -80,7 +90,7 @@ fn node_card<T>(
     card(report, &format!("{kind} {}", node.entry.node_id), status, &host, lines)
 }
 
-fn tidb(state: &State, report: &Report, node: &TidbNode) -> Markup {
+fn tidb_card(state: &State, report: &Report, node: &TidbNode) -> Markup {
     let binlogs = match (node.entry.binlog_status, node.has_binlog()) {
         (BinlogStatus::Skipping, _) => "skipped",
         (_, Some(true)) => "sent",
@@ -98,7 +108,7 @@ fn tidb(state: &State, report: &Report, node: &TidbNode) -> Markup {
     card(report, &format!("TiDB {}", node.entry.address()), "runs", &node.entry.version, lines)
 }
 
-fn pump(sample: &Sample, report: &Report, node: &Node<Pump>) -> Markup {
+fn pump_card(sample: &Sample, report: &Report, node: &Node<Pump>) -> Markup {
     let state = &*sample.state;
     let Answer::Given(pump) = &node.server.answer else {
         return node_card(report, "pump", node, None, vec![("Lag", lag(state, node.position()))]);
@@ -113,23 +123,39 @@ fn pump(sample: &Sample, report: &Report, node: &Node<Pump>) -> Markup {
     let mut lines = vec![
         (
             "Rate",
-            html! { (per_second(rate(|pump| pump.transactions), "transactions")) @if let Some(bytes) = bytes { div.dim { (bytes) } } },
+            html! {
+                (per_second(rate(|pump| pump.transactions), "transactions"))
+                @if let Some(bytes) = bytes { div.dim { (bytes) } }
+            },
         ),
         ("Lag", lag(state, Some(pump.watermark))),
         (
             "History",
             html! {
-                @if start.physical() == 0 { "not known" } @else { (duration_text(state.age(start))) }
-                @if let Some(retention) = pump.retention { span.dim { " · gc " (duration_text(retention)) } }
+                @if start.physical() == 0 {
+                    "not known"
+                } @else {
+                    (duration_text(state.age(start)))
+                }
+                @if let Some(retention) = pump.retention {
+                    span.dim { " · gc " (duration_text(retention)) }
+                }
             },
         ),
     ];
     if !pump.archive_lag.is_zero() {
         lines.push(("Archive", html! { (duration_text(pump.archive_lag)) " behind" }));
     }
-    let gaps = pump.open_gaps().count();
-    lines.push(("Gaps", html! { @if node.is_original() { "not known" } @else if gaps == 0 { "none" } @else { strong { (gaps) } } }));
-    lines.extend(pump.disk.map(|found| ("Disk", disk(found))));
+    let gaps = pump.retained_gaps().count();
+    let gaps = html! {
+        @if node.is_original() { "not known" }
+        @else if gaps == 0 { "none" }
+        @else { strong { (gaps) } }
+    };
+    lines.push(("Gaps", gaps));
+    if let Some(found) = pump.disk {
+        lines.push(("Disk", disk(found)));
+    }
     if !node.is_original() {
         lines.push(("Waits for", pump_waits_for(state, node, pump).render()));
     }
@@ -137,12 +163,11 @@ fn pump(sample: &Sample, report: &Report, node: &Node<Pump>) -> Markup {
 }
 
 fn pump_waits_for(state: &State, node: &Node<Pump>, pump: &Pump) -> String {
-    match pump
-        .oldest_unresolved
-        .map(|start_ts| state.age(start_ts))
-        .filter(|age| *age >= OLD_PREWRITE)
-    {
-        _ if pump.refusal.is_some() => "a repair".to_owned(),
+    if pump.refusal.is_some() {
+        return "a repair".to_owned();
+    }
+    let prewrite_age = pump.oldest_unresolved.map(|start_ts| state.age(start_ts));
+    match prewrite_age.filter(|age| *age >= OLD_PREWRITE) {
         Some(age) => format!("the outcome of a transaction that began {} ago", duration_text(age)),
         None if node.entry.state == NodeState::Closing => "the drainers".to_owned(),
         None if node.entry.captures() => "changes from TiKV".to_owned(),
@@ -153,12 +178,12 @@ fn pump_waits_for(state: &State, node: &Node<Pump>, pump: &Pump) -> String {
 fn disk(disk: Disk) -> Markup {
     html! {
         (ByteSize(disk.available)) " free"
-        @if let Some(lasts) = disk.lasts { ", full in " (duration_text(lasts)) }
+        @if let Some(full_in) = disk.full_in { ", full in " (duration_text(full_in)) }
         (meter(Tone::Plain, 1.0 - disk.available as f64 / disk.capacity.max(1) as f64))
     }
 }
 
-fn drainer(sample: &Sample, report: &Report, node: &Node<Drainer>) -> Markup {
+fn drainer_card(sample: &Sample, report: &Report, node: &Node<Drainer>) -> Markup {
     let state = &*sample.state;
     let drainer = node.server.answer.given();
     let mut lines = Facts::new();
@@ -182,12 +207,12 @@ fn drainer(sample: &Sample, report: &Report, node: &Node<Drainer>) -> Markup {
     node_card(report, "drainer", node, drainer.and_then(|drainer| drainer.version.as_ref()), lines)
 }
 
-fn destination(node: &Node<Drainer>) -> Markup {
+fn destination_card(node: &Node<Drainer>) -> Markup {
     let status = node.server.answer.given().and_then(|drainer| drainer.status.as_ref());
     let mut lines = Facts::new();
-    lines.extend(
-        node.position().map(|checkpoint| ("Checkpoint", time_text(checkpoint.ts()).render())),
-    );
+    if let Some(checkpoint) = node.position() {
+        lines.push(("Checkpoint", time_text(checkpoint.ts()).render()));
+    }
     if let Some(status) =
         status.filter(|status| !(status.accepted_gaps.is_empty() && status.skips.is_empty()))
     {
@@ -219,7 +244,8 @@ fn lag(state: &State, position: Option<CommitTs>) -> Markup {
 fn per_second(rate: Option<f64>, unit: &str) -> Markup {
     match rate {
         Some(rate) => {
-            html! { (format!("{rate:.*}", usize::from(rate > 0.0 && rate < 10.0))) " " (unit) "/s" }
+            let decimals: usize = if rate > 0.0 && rate < 10.0 { 1 } else { 0 };
+            html! { (format!("{rate:.decimals$}")) " " (unit) "/s" }
         }
         None => html! { span.dim { "not measured yet" } },
     }

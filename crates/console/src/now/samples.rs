@@ -46,7 +46,7 @@ pub(super) struct Samples(Mutex<Option<(Sample, Instant)>>);
 
 impl Samples {
     /// Returns the cached sample, or queries the cluster if that sample has expired.
-    pub(super) async fn fresh(&self, doctor: &Doctor) -> Sample {
+    pub(super) async fn get_or_refresh(&self, doctor: &Doctor) -> Sample {
         let mut newest = self.0.lock().await;
         if let Some((sample, _)) = newest.as_ref().filter(|(_, time)| time.elapsed() < MAX_AGE) {
             return sample.clone();

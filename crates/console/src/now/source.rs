@@ -22,7 +22,9 @@ pub(super) fn describe(feed: &Result<RangeFeed, Error>) -> Markup {
     };
     html! {
         (summary::verdict(&restore))
-        @for note in restore.range.map(|range| feed.notes(range)).unwrap_or_default() { div.notice.plain { (note) } }
+        @for note in restore.range.map(|range| feed.notes(range)).unwrap_or_default() {
+            div.notice.plain { (note) }
+        }
         h2 { "Source" }
         table {
             tr { th { "Part" } th { "Begins" } th { "Ends" } th.number { "Gaps" } }

@@ -11,7 +11,11 @@ pub(super) fn verdict(restore: &Restore) -> Markup {
         Verdict::Partly | Verdict::Unknown => Tone::Warning,
         Verdict::No => Tone::Bad,
     };
-    html! { div class={ "notice restore " (tone.class()) } { strong { (restore.verdict.headline()) } " " (restore.text) } }
+    html! {
+        div class={ "notice restore " (tone.class()) } {
+            strong { (restore.verdict.headline()) } " " (restore.text)
+        }
+    }
 }
 
 pub(super) fn tone(severity: Severity) -> Tone {
@@ -40,5 +44,9 @@ pub(super) fn findings(findings: &[Finding]) -> Markup {
 
 /// Marks what is between backticks as code.
 fn with_commands(text: &str) -> Markup {
-    html! { @for (index, part) in text.split('`').enumerate() { @if index % 2 == 1 { code { (part) } } @else { (part) } } }
+    html! {
+        @for (index, part) in text.split('`').enumerate() {
+            @if index % 2 == 1 { code { (part) } } @else { (part) }
+        }
+    }
 }

@@ -17,7 +17,7 @@ pub(super) async fn ask(asker: &Asker, host: &str, token: Option<String>) -> Ser
             HttpClient { token, ..asker.http.clone() }.send(Method::GET, host, "/status").await?;
         let status = match reply.status {
             StatusCode::FORBIDDEN => None,
-            _ => serde_json::from_slice(reply.success("/status")?).map_err(|error| {
+            _ => serde_json::from_slice(reply.body_if_ok("/status")?).map_err(|error| {
                 Failure::other(format!("GET /status returns no status: {error}"))
             })?,
         };

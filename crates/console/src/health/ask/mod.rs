@@ -85,7 +85,7 @@ impl Doctor {
             http: HttpClient { tls: self.cluster.tls.clone(), token: None },
             clock: self.clock.clone(),
             deadline: Deadline::after(self.timeout),
-            turns: Semaphore::new(MAX_SERVERS),
+            permits: Semaphore::new(MAX_SERVERS),
         }
     }
 
@@ -152,11 +152,10 @@ impl Doctor {
 
     /// Returns the nodes that are not offline. Puts the hold and the invalid entries into `state`.
     async fn read_registry(&self, state: &mut State) -> Result<Entries, Failure> {
-        let registry = match self.is_embedded() {
-            true => self.embedded()?.registry(),
-            false => {
-                Registry::etcd(self.pd_urls(), &self.cluster.tls).await.map_err(Failure::other)?
-            }
+        let registry = if self.is_embedded() {
+            self.embedded()?.registry()
+        } else {
+            Registry::etcd(self.pd_urls(), &self.cluster.tls).await.map_err(Failure::other)?
         };
         let mut entries = Entries::default();
         for (kind, nodes) in

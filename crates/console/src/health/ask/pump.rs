@@ -67,9 +67,10 @@ async fn our_pump(asker: &Asker, entry: &NodeStatus, metrics: &Metrics) -> Resul
     }
     let stats = client.stats().await.map_err(Failure::other)?;
     // Only an online pump has to be ready. During a shutdown, it refuses prewrites on purpose.
-    let asks_readiness = hello.state == NodeState::Online.as_str();
+    let is_online = hello.state == NodeState::Online.as_str();
+    let paths: &[&str] = if is_online { &["/health", "/ready"] } else { &["/health"] };
     let mut refusal = None;
-    for path in ["/health"].into_iter().chain(asks_readiness.then_some("/ready")) {
+    for path in paths {
         let reply = asker.get(&entry.host, path).await?;
         if !reply.status.is_success() {
             refusal.get_or_insert_with(|| String::from_utf8_lossy(&reply.body).trim().to_owned());
@@ -92,10 +93,11 @@ async fn our_pump(asker: &Asker, entry: &NodeStatus, metrics: &Metrics) -> Resul
             Ts::new(stats.watermark).physical().saturating_sub(oldest.physical()),
         );
         let room = disk.available.saturating_sub(reserve);
-        let lasts = retention.and_then(|retention| lasts(room, stored, span, retention));
+        let full_in =
+            retention.and_then(|retention| time_until_full(room, stored, span, retention));
         Disk {
             reserve,
-            lasts,
+            full_in,
             is_past_retention: retention.is_some_and(|retention| span > retention),
             ..disk
         }
@@ -123,11 +125,17 @@ async fn our_pump(asker: &Asker, entry: &NodeStatus, metrics: &Metrics) -> Resul
 
 /// Estimates when the `room` bytes are used up, for a store that grew to `stored` bytes during
 /// `span`. Returns `None` if GC stops the growth first, or if there is too little data.
-fn lasts(room: u64, stored: u64, span: Duration, retention: Duration) -> Option<Duration> {
-    let lasts =
+fn time_until_full(
+    room: u64,
+    stored: u64,
+    span: Duration,
+    retention: Duration,
+) -> Option<Duration> {
+    let full_in =
         Duration::try_from_secs_f64(span.as_secs_f64() * room as f64 / stored as f64).ok()?;
     let is_held_back = span > retention.saturating_add(GC_DELAY);
-    (span >= MIN_SPAN && (is_held_back || span.saturating_add(lasts) < retention)).then_some(lasts)
+    (span >= MIN_SPAN && (is_held_back || span.saturating_add(full_in) < retention))
+        .then_some(full_in)
 }
 
 #[cfg(test)]
@@ -137,11 +145,15 @@ mod tests {
     #[test]
     fn a_disk_fills_up_only_if_gc_comes_too_late() {
         let days = |days: u64| Duration::from_secs(days * 86_400);
-        assert_eq!(lasts(100, 200, days(2), days(7)), Some(days(1)));
-        assert_eq!(lasts(600, 200, days(2), days(7)), None, "GC begins in time");
-        assert_eq!(lasts(1, 700, days(7), days(7)), None, "GC keeps the size");
-        assert_eq!(lasts(200, 900, days(9), days(7)), Some(days(2)), "something holds GC back");
-        assert_eq!(lasts(100, 0, days(2), days(7)), None);
-        assert_eq!(lasts(1, 200, Duration::from_secs(5), days(7)), None);
+        assert_eq!(time_until_full(100, 200, days(2), days(7)), Some(days(1)));
+        assert_eq!(time_until_full(600, 200, days(2), days(7)), None, "GC begins in time");
+        assert_eq!(time_until_full(1, 700, days(7), days(7)), None, "GC keeps the size");
+        assert_eq!(
+            time_until_full(200, 900, days(9), days(7)),
+            Some(days(2)),
+            "something holds GC back"
+        );
+        assert_eq!(time_until_full(100, 0, days(2), days(7)), None);
+        assert_eq!(time_until_full(1, 200, Duration::from_secs(5), days(7)), None);
     }
 }

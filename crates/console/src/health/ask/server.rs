@@ -18,7 +18,7 @@ pub(super) struct Asker {
     pub(super) clock: ClockHandle,
     pub(super) deadline: Deadline,
     /// Limits the number of open connections.
-    pub(super) turns: Semaphore,
+    pub(super) permits: Semaphore,
 }
 
 impl Asker {
@@ -32,7 +32,7 @@ impl Asker {
     ) -> Server<T> {
         let mut server = Server::new(host, Answer::NotAsked);
         let question = async {
-            let _turn = self.turns.acquire().await;
+            let _permit = self.permits.acquire().await;
             let sent = self.clock.unix_millis();
             let reply = self.get(host, path).await?;
             let asked = sent..self.clock.unix_millis();
@@ -50,7 +50,7 @@ impl Asker {
 }
 
 pub(super) fn read_metrics(reply: &Reply) -> Result<Metrics, Failure> {
-    Ok(Metrics(String::from_utf8_lossy(reply.success("/metrics")?).into_owned()))
+    Ok(Metrics(String::from_utf8_lossy(reply.body_if_ok("/metrics")?).into_owned()))
 }
 
 /// Estimates the offset of a remote clock. Its reading lies within `theirs`, and was taken during

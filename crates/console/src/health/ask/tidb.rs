@@ -10,7 +10,7 @@ use crate::health::state::{Server, Tidb};
 
 pub(super) async fn ask(asker: &Asker, host: &str) -> Server<Tidb> {
     let ask_more = |reply: Reply| async move {
-        let settings: serde_json::Value = serde_json::from_slice(reply.success("/settings")?)
+        let settings: serde_json::Value = serde_json::from_slice(reply.body_if_ok("/settings")?)
             .map_err(|error| Failure::other(format!("GET /settings returns no JSON: {error}")))?;
         let has_binlog = settings["binlog"]["enable"] == true;
         let ignores_errors = has_binlog && settings["binlog"]["ignore-error"] == true;

@@ -21,12 +21,11 @@ pub(super) fn check(state: &State, restore: &Restore, all: &mut Vec<Finding>) {
     }
     findings.subject = "cluster".to_owned();
     if let Some(failure) = &state.registry_failure {
-        let advice = match state.pd.is_empty() {
-            true => "Check the directory of the cluster.",
-            false => {
-                "Check -from, and that most members of PD run. Without PD, TiDB cannot commit, and \
+        let advice = if state.pd.is_empty() {
+            "Check the directory of the cluster."
+        } else {
+            "Check -from, and that most members of PD run. Without PD, TiDB cannot commit, and \
                  drainers stop."
-            }
         };
         findings.add(
             Problem,
@@ -37,9 +36,10 @@ pub(super) fn check(state: &State, restore: &Restore, all: &mut Vec<Finding>) {
         return;
     }
     if let Some(failure) = state.oracle.failure() {
-        let advice = match state.pd.is_empty() {
-            true => "One of the pumps hands them out. Check that all pumps run.",
-            false => "Check that -from names PD, and that PD has a leader.",
+        let advice = if state.pd.is_empty() {
+            "One of the pumps hands them out. Check that all pumps run."
+        } else {
+            "Check that -from names PD, and that PD has a leader."
         };
         findings.add(Problem, "oracle", format!("It hands out no timestamps: {failure}."), advice);
     }
@@ -51,9 +51,11 @@ pub(super) fn check(state: &State, restore: &Restore, all: &mut Vec<Finding>) {
     }
     check_recording(state, findings);
     let text = restore.text.clone();
-    let wait = "Check the pumps and their archives, or give a longer -timeout.";
+    let timeout_advice = "Check the pumps and their archives, or give a longer -timeout.";
     match (&state.restorable, restore.verdict) {
-        (Answer::Failed(_), Verdict::Unknown) => findings.add(Warning, "restore", text, wait),
+        (Answer::Failed(_), Verdict::Unknown) => {
+            findings.add(Warning, "restore", text, timeout_advice)
+        }
         (Answer::Failed(_), _) => findings.add(Problem, "restore", text, "Do what the error says."),
         (Answer::Given(_), Verdict::No) => {
             findings.add(Warning, "restore", text, "`reparo window` shows what each pump has.");
@@ -95,7 +97,7 @@ fn check_pd(state: &State, all: &mut Vec<Finding>) {
 
 /// Checks that some pump records the changes.
 fn check_recording(state: &State, findings: &mut Findings<'_>) {
-    let records = state
+    let is_recording = state
         .answering_pumps()
         .any(|(entry, pump)| entry.state == NodeState::Online && pump.refusal.is_none());
     if state.pumps.is_empty() {
@@ -105,16 +107,13 @@ fn check_recording(state: &State, findings: &mut Findings<'_>) {
             "It has no pump, so nobody records its changes.",
             "Start a pump.",
         );
-    } else if !records {
-        let text = match state.captures() {
-            true => {
-                "No pump is known to capture. Changes are lost when TiKV deletes their old \
+    } else if !is_recording {
+        let text = if state.captures() {
+            "No pump is known to capture. Changes are lost when TiKV deletes their old \
                  versions."
-            }
-            false => {
-                "No pump is known to accept binlogs. Without one, TiDB cannot commit, or commits \
+        } else {
+            "No pump is known to accept binlogs. Without one, TiDB cannot commit, or commits \
                  without binlogs."
-            }
         };
         findings.add(Problem, "no-pump", text, "Repair one of the pumps, or start a new one.");
     } else if state.pumps.len() == 1 && !state.pd.is_empty() && !state.captures() {
@@ -128,11 +127,14 @@ fn check_recording(state: &State, findings: &mut Findings<'_>) {
 }
 
 fn check_versions(state: &State, findings: &mut Findings<'_>) {
-    fn version<T>(node: &Node<T>, own: impl Fn(&T) -> Option<String>) -> Option<(String, String)> {
+    fn version<T>(
+        node: &Node<T>,
+        reported_version: impl Fn(&T) -> Option<String>,
+    ) -> Option<(String, String)> {
         let version = if node.is_original() {
             "the original".to_owned()
         } else {
-            own(node.server.answer.given()?)?
+            reported_version(node.server.answer.given()?)?
         };
         Some((version, node.entry.node_id.to_string()))
     }

@@ -14,7 +14,7 @@ use crate::health::words::{counted, duration_text, time_text};
 const LAG_WARNING: Duration = Duration::from_secs(300);
 const LAG_PROBLEM: Duration = Duration::from_secs(3600);
 /// How long a drainer may fail to reach a pump without a finding, for example during a restart.
-const MAX_UNREACHABLE_SECONDS: u64 = 30;
+const MAX_UNREACHABLE: Duration = Duration::from_secs(30);
 /// A finding names at most this many tables.
 const MAX_NAMED: usize = 10;
 
@@ -75,7 +75,9 @@ fn check_retention(
     let purged: Vec<_> =
         state.answering_pumps().filter(|(_, pump)| pump.safe_point > checkpoint).collect();
     let replica_has_them = state.captures() && purged.len() < state.pumps.len();
-    if let Some((entry, pump)) = purged.first().filter(|_| !replica_has_them) {
+    if let Some((entry, pump)) = purged.first()
+        && !replica_has_them
+    {
         let deleted = time_text(pump.safe_point.ts());
         let read = time_text(checkpoint.ts());
         let text = format!(
@@ -121,9 +123,9 @@ fn check_doubts(drainer: &str, status: &DrainerStatus, findings: &mut Findings<'
         .take(MAX_NAMED)
         .map(|doubt| format!("{} ({})", doubt.table, doubt.reason))
         .collect();
-    named.extend(
-        (doubts.len() > MAX_NAMED).then(|| format!("and {} more", doubts.len() - MAX_NAMED)),
-    );
+    if doubts.len() > MAX_NAMED {
+        named.push(format!("and {} more", doubts.len() - MAX_NAMED));
+    }
     let advice = format!(
         "With -source, `binlogctl copy-table` copies a table again. If you have made it equal \
          yourself, run `binlogctl trust -node-id {drainer} -table DB.TABLE`."
@@ -147,9 +149,11 @@ fn check_tables(drainer: &str, status: &DrainerStatus, findings: &mut Findings<'
             table.problem.as_ref().map(|problem| format!(" ({problem})")).unwrap_or_default();
         format!("{}: {}{problem}", table.table, table.result())
     });
-    let more = (tables.len() > MAX_NAMED)
-        .then(|| format!("its page has {} more", tables.len() - MAX_NAMED));
-    let text = format!("{}.", Vec::from_iter(described.chain(more)).join("; "));
+    let mut described: Vec<String> = described.collect();
+    if tables.len() > MAX_NAMED {
+        described.push(format!("its page has {} more", tables.len() - MAX_NAMED));
+    }
+    let text = format!("{}.", described.join("; "));
     let advice = format!("`binlogctl compare -node-id {drainer}` compares them now.");
     findings.add(if first.problem.is_some() { Warning } else { Note }, "comparison", text, advice);
 }
@@ -158,8 +162,9 @@ fn check_status(state: &State, status: &DrainerStatus, findings: &mut Findings<'
     // A pump that the doctor cannot reach either has its own finding.
     for (entry, _) in state.answering_pumps() {
         let seconds = status.unreachable.get(entry.node_id.as_str()).copied().unwrap_or(0);
-        if seconds > MAX_UNREACHABLE_SECONDS {
-            let time = duration_text(Duration::from_secs(seconds));
+        let unreachable_for = Duration::from_secs(seconds);
+        if unreachable_for > MAX_UNREACHABLE {
+            let time = duration_text(unreachable_for);
             let text = format!(
                 "It has not reached pump {} for {time}, although that pump runs.",
                 entry.node_id

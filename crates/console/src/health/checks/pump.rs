@@ -28,9 +28,10 @@ pub(super) fn check(state: &State, node: &Node<Pump>, findings: &mut Findings<'_
         });
     let severity = if has_replica { Warning } else { Problem };
     let command = offline_command(NodeKind::Pump, &node.entry);
-    let if_gone = match has_replica {
-        true => format!("If it is gone for good, run {command}."),
-        false => format!("Only if its disk is lost, run {command}: that gives up its binlogs."),
+    let if_gone = if has_replica {
+        format!("If it is gone for good, run {command}.")
+    } else {
+        format!("Only if its disk is lost, run {command}: that gives up its binlogs.")
     };
     check_node(state, node, severity, &if_gone, findings);
     match node.entry.state {
@@ -74,11 +75,13 @@ pub(super) fn check(state: &State, node: &Node<Pump>, findings: &mut Findings<'_
             format!("It records no changes: {refusal}."),
             advice,
         );
-    } else if let Some(disk) = pump.disk {
+    } else if let Some(mut disk) = pump.disk {
         // Binlogs past the retention do not prove that GC is blocked: they also remain after a long
         // downtime, or if writes are rare. Then the store does not grow, so drop the forecast.
-        let grows = !disk.is_past_retention || is_gc_held_back(state, pump);
-        check_disk(Disk { lasts: disk.lasts.filter(|_| grows), ..disk }, findings);
+        if disk.is_past_retention && !is_gc_held_back(state, pump) {
+            disk.full_in = None;
+        }
+        check_disk(disk, findings);
     }
     check_watermark(state, pump, severity, findings);
     check_gaps(state, pump, findings);
@@ -107,10 +110,9 @@ fn check_watermark(state: &State, pump: &Pump, if_stuck: Severity, findings: &mu
         return;
     }
     let text = format!("Its binlogs of the last {} cannot be read yet.", duration_text(age));
-    let advice = match pump
-        .oldest_unresolved
-        .filter(|start_ts| state.age(*start_ts) > MAX_WATERMARK_AGE)
-    {
+    let stuck_prewrite =
+        pump.oldest_unresolved.filter(|start_ts| state.age(*start_ts) > MAX_WATERMARK_AGE);
+    let advice = match stuck_prewrite {
         Some(start_ts) => format!(
             "It waits for the outcome of the transaction with start_ts {start_ts}. Check whether \
              that still runs in TiDB, and that the pump reaches TiKV."
@@ -126,7 +128,7 @@ fn check_gaps(state: &State, pump: &Pump, findings: &mut Findings<'_>) {
     let ranges = state.restorable.given().map_or(&[][..], |restorable| &restorable.ranges);
     let replica_has =
         |gap: &&Gap| state.captures() && ranges.iter().any(|range| range.covers(gap.range));
-    let gaps: Vec<&Gap> = pump.open_gaps().filter(|gap| !replica_has(gap)).collect();
+    let gaps: Vec<&Gap> = pump.retained_gaps().filter(|gap| !replica_has(gap)).collect();
     let Some(Gap { range, reason }) = gaps.iter().max_by_key(|gap| gap.range.through) else {
         return;
     };
@@ -165,10 +167,10 @@ fn is_gc_held_back(state: &State, pump: &Pump) -> bool {
 
 fn check_disk(disk: Disk, findings: &mut Findings<'_>) {
     let usable = disk.available.saturating_sub(disk.reserve);
-    let (severity, forecast) = match disk.lasts {
-        Some(lasts) if lasts < DAY * 3 => {
-            let severity = if lasts < DAY { Problem } else { Warning };
-            (severity, format!(" At the rate so far, it is full in {}.", duration_text(lasts)))
+    let (severity, forecast) = match disk.full_in {
+        Some(full_in) if full_in < DAY * 3 => {
+            let severity = if full_in < DAY { Problem } else { Warning };
+            (severity, format!(" At the rate so far, it is full in {}.", duration_text(full_in)))
         }
         _ if usable < disk.capacity / 20 => (Warning, String::new()),
         _ => return,

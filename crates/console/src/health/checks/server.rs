@@ -47,7 +47,7 @@ pub(super) fn tls_advice(failure: &Failure) -> Option<&'static str> {
             "Give an -ssl-cert that it accepts: from its authority, not expired, and with a name \
              in its cert-allowed-cn."
         }
-        Cause::Unreachable | Cause::Silent | Cause::Other => return None,
+        Cause::Unreachable | Cause::TimedOut | Cause::Other => return None,
     })
 }
 
@@ -70,8 +70,9 @@ pub(super) fn check_node<T>(
 ) {
     check_server(state, &node.server, findings);
     // A drainer dates its entry by its own clock, which may be slow.
-    let behind = node.server.clock.map_or(0, |clock| clock_difference(state, clock).min(0));
-    let silence = silent_for(&node.entry, state.now.physical().saturating_add_signed(behind));
+    let skew_millis =
+        node.server.clock.map_or(0, |clock| millis_ahead_of_oracle(state, clock).min(0));
+    let silence = silent_for(&node.entry, state.now.physical().saturating_add_signed(skew_millis));
     let silence =
         silence.map(|silence| format!("has not updated its entry for {}", duration_text(silence)));
     let Some(failure) = node.server.answer.failure() else {
@@ -95,7 +96,7 @@ pub(super) fn check_node<T>(
         }
         (None, None) => {
             let advice = match failure.cause {
-                Cause::Silent => {
+                Cause::TimedOut => {
                     "Check whether its process is suspended, its machine is overloaded, or a \
                      firewall is in the way."
                 }
@@ -120,13 +121,13 @@ pub(super) fn check_server<T>(state: &State, server: &Server<T>, findings: &mut 
 }
 
 /// How far a clock is ahead of the oracle's, in milliseconds. 0 if the oracle does not answer.
-fn clock_difference(state: &State, clock: ClockOffset) -> i64 {
+fn millis_ahead_of_oracle(state: &State, clock: ClockOffset) -> i64 {
     state.oracle.given().map_or(0, |oracle| clock.ahead_millis - oracle.clock.ahead_millis)
 }
 
 pub(super) fn check_clock(state: &State, clock: ClockOffset, findings: &mut Findings<'_>) {
     let Some(oracle) = state.oracle.given() else { return };
-    let difference = clock_difference(state, clock);
+    let difference = millis_ahead_of_oracle(state, clock);
     if difference.abs() - clock.error_millis - oracle.clock.error_millis
         > MAX_CLOCK_DIFFERENCE_MILLIS
     {
@@ -147,11 +148,10 @@ pub(super) fn check_certificate(
 ) {
     let left = Duration::from_millis(expiry.physical().saturating_sub(state.now.physical()));
     if left < CERTIFICATE_WARNING {
-        let text = match left.is_zero() {
-            true => format!("{name} expired at {}.", time_text(expiry)),
-            false => {
-                format!("{name} expires in {}, at {}.", duration_text(left), time_text(expiry))
-            }
+        let text = if left.is_zero() {
+            format!("{name} expired at {}.", time_text(expiry))
+        } else {
+            format!("{name} expires in {}, at {}.", duration_text(left), time_text(expiry))
         };
         let severity =
             if left < CERTIFICATE_PROBLEM { Severity::Problem } else { Severity::Warning };

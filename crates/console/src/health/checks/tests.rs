@@ -162,14 +162,14 @@ fn disks_archives_holds_and_versions_are_checked() {
         available: 500,
         capacity: 1000,
         reserve: 100,
-        lasts: Some(Duration::from_secs(HOUR)),
+        full_in: Some(Duration::from_secs(HOUR)),
         ..Disk::default()
     };
     let first = answer(&mut state.pumps[0]);
     first.disk = Some(disk);
     first.version = Some("v1".to_owned());
     let second = answer(&mut state.pumps[1]);
-    second.disk = Some(Disk { available: 140, lasts: None, ..disk });
+    second.disk = Some(Disk { available: 140, full_in: None, ..disk });
     second.version = Some("v2".to_owned());
     second.archive_lag = Duration::from_secs(3 * HOUR);
     let expected = [
@@ -229,9 +229,14 @@ fn a_drainer_that_stays_paused_becomes_a_problem() {
 #[test]
 fn old_binlogs_fill_a_disk_only_if_something_holds_gc_back() {
     let mut state = healthy();
-    let lasts = Some(Duration::from_secs(HOUR));
-    answer(&mut state.pumps[0]).disk =
-        Some(Disk { available: 200, capacity: 1000, reserve: 100, lasts, is_past_retention: true });
+    let full_in = Some(Duration::from_secs(HOUR));
+    answer(&mut state.pumps[0]).disk = Some(Disk {
+        available: 200,
+        capacity: 1000,
+        reserve: 100,
+        full_in,
+        is_past_retention: true,
+    });
     expect(&state, Verdict::Yes, &[]);
     state.hold = Some(Hold::new("ann", Ts::MAX));
     expect(&state, Verdict::Yes, &[(Problem, "disk"), (Note, "hold")]);
