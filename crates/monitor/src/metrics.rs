@@ -18,7 +18,7 @@ impl Report {
     /// If the name of a metric or label is invalid, which is a bug.
     pub fn metrics(&self) -> Result<String, prometheus::Error> {
         let gauges = Gauges { registry: Registry::new(), report: self };
-        let positions = gauges.family(
+        let positions = gauges.register(
             "binlog_node_position_timestamp_seconds",
             "The watermark of a pump, or the checkpoint of a drainer. A pump also reports the \
              other nodes in the registry.",
@@ -27,10 +27,10 @@ impl Report {
         let add_position = |kind: NodeKind, id: &NodeId, state: NodeState, position| {
             let gauge =
                 positions.with_label_values(&[&kind.to_string(), id.as_str(), state.as_str()]);
-            gauge.set(seconds(position));
+            gauge.set(unix_seconds(position));
         };
         add_position(self.kind(), &self.id, self.state, self.position);
-        let rooms = gauges.family(
+        let rooms = gauges.register(
             "binlog_node_disk_room_bytes",
             "How much the node can still write to this path.",
             &["kind", "node_id", "path"],
@@ -41,9 +41,9 @@ impl Report {
             rooms.with_label_values(&labels).set(disk.room() as f64);
         }
         if let Role::Pump(pump) = &self.role {
-            pump.peers
-                .iter()
-                .for_each(|peer| add_position(peer.kind, &peer.id, peer.state, peer.position));
+            for peer in &pump.peers {
+                add_position(peer.kind, &peer.id, peer.state, peer.position);
+            }
             gauges.add_pump(pump)?;
         }
         if let Role::Drainer(drainer) = &self.role {
@@ -51,25 +51,26 @@ impl Report {
                         names them.";
             let tables: BTreeSet<String> = drainer.doubts.iter().map(Doubt::name).collect();
             let family =
-                gauges.family("binlog_drainer_tables_in_doubt", help, &["kind", "node_id"])?;
+                gauges.register("binlog_drainer_tables_in_doubt", help, &["kind", "node_id"])?;
             family.with_label_values(&["drainer", self.id.as_str()]).set(tables.len() as f64);
             let help = "When the table was last found equal to the source. 0: a comparison has \
                         ended, but not with that.";
-            let family = gauges.family(
+            let family = gauges.register(
                 "binlog_drainer_table_equal_timestamp_seconds",
                 help,
                 &["kind", "node_id", "table"],
             )?;
             for table in &drainer.tables {
                 let has_failed = table.differs_as_of.is_some() || table.problem.is_some();
-                if let Some(time) = table.equal_as_of.map(seconds).or(has_failed.then_some(0.0)) {
-                    family
-                        .with_label_values(&["drainer", self.id.as_str(), &table.table])
-                        .set(time);
-                }
+                let time = match table.equal_as_of {
+                    Some(position) => unix_seconds(position),
+                    None if has_failed => 0.0,
+                    None => continue,
+                };
+                family.with_label_values(&["drainer", self.id.as_str(), &table.table]).set(time);
             }
             if let Some(every) = drainer.compare_every {
-                let family = gauges.family(
+                let family = gauges.register(
                     "binlog_drainer_compare_interval_seconds",
                     "The value of -compare-every.",
                     &["kind", "node_id"],
@@ -87,7 +88,7 @@ struct Gauges<'a> {
 }
 
 impl Gauges<'_> {
-    fn family(
+    fn register(
         &self,
         name: &str,
         help: &str,
@@ -102,7 +103,7 @@ impl Gauges<'_> {
 
     fn add_pump(&self, pump: &PumpReport) -> Result<(), prometheus::Error> {
         let add = |name: &str, help: &str, value: f64| {
-            let family = self.family(name, help, &["kind", "node_id"])?;
+            let family = self.register(name, help, &["kind", "node_id"])?;
             family.with_label_values(&["pump", self.report.id.as_str()]).set(value);
             Ok::<_, prometheus::Error>(())
         };
@@ -117,7 +118,7 @@ impl Gauges<'_> {
         add(
             "binlog_pump_newest_gap_timestamp_seconds",
             "The end of the newest gap. 0: there is none.",
-            seconds(store.newest_gap_end),
+            unix_seconds(store.newest_gap_end),
         )?;
         if store.begins_after == CommitTs::ZERO {
             return Ok(());
@@ -125,11 +126,11 @@ impl Gauges<'_> {
         add(
             "binlog_pump_history_start_timestamp_seconds",
             "Store and archive together have the binlogs after this time.",
-            seconds(store.begins_after),
+            unix_seconds(store.begins_after),
         )
     }
 }
 
-fn seconds(ts: CommitTs) -> f64 {
+fn unix_seconds(ts: CommitTs) -> f64 {
     ts.ts().physical() as f64 / 1000.0
 }

@@ -8,13 +8,13 @@ use binlog_types::{ByteSize, CommitTs, utc};
 use maud::{Markup, html};
 
 use crate::page::{Link, Page, Tone, badge, facts, meter, refreshing};
-use crate::{Disk, DrainerReport, GapList, PumpReport, Report, Role};
+use crate::{Disk, DrainerReport, GapList, PumpReport, Report, Role, TableReport};
 
 /// A lag above this gets the badge "behind". It allows for a drainer that writes to a bucket, which
 /// lags by a minute by default.
-const LATE: Duration = Duration::from_secs(120);
+const MAX_LAG: Duration = Duration::from_secs(120);
 /// After this time without an answer, the page says that it is out of date.
-const ANSWER_WITHIN: Duration = Duration::from_secs(5);
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Report {
     /// Renders the node's page, which refreshes itself.
@@ -26,31 +26,32 @@ impl Report {
             links: vec![link("JSON", "/status"), link("Metrics", "/metrics")],
             head: Some(html! { noscript { meta http-equiv="refresh" content="5"; } }),
         };
-        let silence = format!(
+        let timeout_notice = format!(
             "The {} does not answer. This is its last known state. If it has stopped, its log says \
              why.",
             self.kind()
         );
-        page.respond(&refreshing(&self.content(), &silence, ANSWER_WITHIN))
+        page.respond(&refreshing(&self.content(), &timeout_notice, REFRESH_TIMEOUT))
     }
 
     fn content(&self) -> Markup {
         let state_tone = if self.state == NodeState::Online { Tone::Good } else { Tone::Warning };
         html! {
             h1 {
-                span.dim { (self.kind()) } " " (self.id) " " (badge(state_tone, self.state.as_str()))
+                span.dim { (self.kind()) }
+                " " (self.id) " " (badge(state_tone, self.state.as_str()))
                 @if !self.problems.is_empty() { " " (badge(Tone::Bad, "needs attention")) }
             }
             @for problem in &self.problems { p.notice.bad { (problem) } }
             @match &self.role {
-                Role::Pump(pump) => (self.pump(pump)),
-                Role::Drainer(drainer) => (self.drainer(drainer)),
+                Role::Pump(pump) => (self.pump_sections(pump)),
+                Role::Drainer(drainer) => (self.drainer_sections(drainer)),
             }
             p.dim { "As of " (utc(self.now)) ". All times are in UTC." }
         }
     }
 
-    fn pump(&self, pump: &PumpReport) -> Markup {
+    fn pump_sections(&self, pump: &PumpReport) -> Markup {
         let source = match (pump.captures, pump.is_ready) {
             (true, _) => html! { "captured from TiKV" },
             (false, true) => badge(Tone::Good, "accepted"),
@@ -65,11 +66,17 @@ impl Report {
             history.push(("Begins after", time(store.begins_after)));
             history.push(("Gaps", gap_count(&store.gaps)));
         }
-        history.push(("Retention", html! { (pump.retention.map_or("for ever".to_owned(), span)) }));
-        let archive =
-            pump.archive_lag.map_or("none".to_owned(), |lag| format!("{} behind", span(lag)));
+        history.push((
+            "Retention",
+            html! { (pump.retention.map_or("for ever".to_owned(), duration_text)) },
+        ));
+        let archive = pump
+            .archive_lag
+            .map_or("none".to_owned(), |lag| format!("{} behind", duration_text(lag)));
         history.push(("Archive", html! { (archive) }));
-        history.extend(pump.hold_end.map(|end| ("Hold until", time(end.into()))));
+        if let Some(end) = pump.hold_end {
+            history.push(("Hold until", time(end.into())));
+        }
         let peers: Vec<_> =
             pump.peers.iter().filter(|peer| peer.state != NodeState::Offline).collect();
         html! {
@@ -78,7 +85,13 @@ impl Report {
             h2 { "Other nodes in the registry" }
             @if peers.is_empty() { p.dim { "None." } } @else {
                 table {
-                    tr { th { "Node" } th { "Address" } th { "Last state" } th { "Position" } th.number { "Lag" } }
+                    tr {
+                        th { "Node" }
+                        th { "Address" }
+                        th { "Last state" }
+                        th { "Position" }
+                        th.number { "Lag" }
+                    }
                     @for peer in peers {
                         tr {
                             td { span.dim { (peer.kind) } " " (peer.id) }
@@ -93,7 +106,7 @@ impl Report {
         }
     }
 
-    fn drainer(&self, drainer: &DrainerReport) -> Markup {
+    fn drainer_sections(&self, drainer: &DrainerReport) -> Markup {
         let destination = vec![
             ("Writes to", html! { (drainer.destination) }),
             ("Accepted gaps", gap_count(&drainer.gaps)),
@@ -106,7 +119,9 @@ impl Report {
                 table {
                     tr { th { "Table" } th { "Since" } th { "Reason" } }
                     @for doubt in &drainer.doubts {
-                        tr { td { (doubt.name()) } td { (time(doubt.since)) } td { (doubt.reason) } }
+                        tr {
+                            td { (doubt.name()) } td { (time(doubt.since)) } td { (doubt.reason) }
+                        }
                     }
                 }
             }
@@ -115,8 +130,7 @@ impl Report {
                 table {
                     tr { th { "Table" } th { "Result" } th { "Now" } }
                     @for table in &drainer.tables {
-                        @let waits = (table.awaits_copy || table.awaits_comparison.is_some()).then_some("waits for its turn");
-                        @let now = table.activity.as_deref().or(waits).or(table.problem.as_deref()).unwrap_or_default();
+                        @let now = table_status(table);
                         tr { td { (table.table) } td { (table.result()) } td { (now) } }
                     }
                 }
@@ -125,7 +139,14 @@ impl Report {
             h2 { "Pumps" }
             @if drainer.sources.is_empty() { p.dim { "None." } } @else {
                 table style="white-space: nowrap" {
-                    tr { th { "Pump" } th { "Address" } th { "Connection" } th { "Received up to" } th.number { "Lag" } th { "Activity" } }
+                    tr {
+                        th { "Pump" }
+                        th { "Address" }
+                        th { "Connection" }
+                        th { "Received up to" }
+                        th.number { "Lag" }
+                        th { "Activity" }
+                    }
                     @for source in &drainer.sources {
                         tr {
                             td { (source.id) }
@@ -133,7 +154,10 @@ impl Report {
                             td {
                                 @match source.unreachable_for {
                                     None => (badge(Tone::Good, "connected")),
-                                    Some(time) => (badge(Tone::Bad, &format!("none for {}", span(time)))),
+                                    Some(time) => {
+                                        @let text = format!("none for {}", duration_text(time));
+                                        (badge(Tone::Bad, &text))
+                                    }
                                 }
                             }
                             td { (time(source.position)) }
@@ -176,13 +200,24 @@ impl Report {
     }
 
     fn lag(&self, position: CommitTs) -> Markup {
-        let is_late = position > CommitTs::ZERO && self.age(position) > LATE;
+        let is_late = position > CommitTs::ZERO && self.age(position) > MAX_LAG;
         html! { (self.age_text(position)) @if is_late { " " (badge(Tone::Warning, "behind")) } }
     }
 
     fn age_text(&self, ts: CommitTs) -> Markup {
-        html! { @if ts == CommitTs::ZERO { "not known" } @else { (span(self.age(ts))) } }
+        html! { @if ts == CommitTs::ZERO { "not known" } @else { (duration_text(self.age(ts))) } }
     }
+}
+
+/// What the drainer is doing with a table, or else why its last copy or comparison failed.
+fn table_status(table: &TableReport) -> &str {
+    if let Some(activity) = &table.activity {
+        return activity;
+    }
+    if table.awaits_copy || table.awaits_comparison.is_some() {
+        return "waits for its turn";
+    }
+    table.problem.as_deref().unwrap_or_default()
 }
 
 fn disk(disk: &Disk) -> Markup {
@@ -210,20 +245,35 @@ fn disk(disk: &Disk) -> Markup {
 }
 
 fn gap_count(gaps: &GapList) -> Markup {
-    html! { @if gaps.count == 0 { "none" } @else { (gaps.count) " " (badge(Tone::Bad, "binlogs are missing")) } }
+    html! {
+        @if gaps.count == 0 {
+            "none"
+        } @else {
+            (gaps.count) " " (badge(Tone::Bad, "binlogs are missing"))
+        }
+    }
 }
 
 fn gap_table(title: &str, gaps: &GapList) -> Markup {
     html! {
         @if gaps.count > 0 {
-            h2 { (title) @if gaps.count > gaps.newest.len() { ": the newest " (gaps.newest.len()) " of " (gaps.count) } }
+            h2 {
+                (title)
+                @if gaps.count > gaps.newest.len() {
+                    ": the newest " (gaps.newest.len()) " of " (gaps.count)
+                }
+            }
             table {
                 tr { th { "After" } th { "Through" } th { "Pump" } th { "Reason" } }
                 @for gap in &gaps.newest {
                     tr {
                         @for end in [gap.gap.range.after, gap.gap.range.through] {
                             td {
-                                @if end == CommitTs::ZERO { "the beginning" } @else { (utc(end.ts())) }
+                                @if end == CommitTs::ZERO {
+                                    "the beginning"
+                                } @else {
+                                    (utc(end.ts()))
+                                }
                                 br;
                                 code.dim { (end) }
                             }
@@ -242,7 +292,7 @@ fn time(ts: CommitTs) -> Markup {
 }
 
 /// A duration in its two largest units.
-fn span(duration: Duration) -> String {
+fn duration_text(duration: Duration) -> String {
     match duration.as_secs() {
         0..60 => format!("{:.1} s", duration.as_secs_f64()),
         seconds @ 60..3600 => format!("{} min {} s", seconds / 60, seconds % 60),

@@ -62,9 +62,8 @@ impl Page {
                         strong { "TiDB Binlog" }
                         nav {
                             @for link in &self.links {
-                                a href=(link.href) aria-current=[(link.label == self.title).then_some("page")] {
-                                    (link.label)
-                                }
+                                @let current = (link.label == self.title).then_some("page");
+                                a href=(link.href) aria-current=[current] { (link.label) }
                             }
                         }
                         span.subject { (self.subject) }
