@@ -102,10 +102,11 @@ impl Command {
         match self {
             Command::DumpRange(flags) => dump::run(&flags.options()?).await,
             Command::Stat(source) => {
-                let source = source.sorted()?;
-                match source.reads_stores()? {
-                    true => stat::run_on_stores(&source.store),
-                    false => stat::run(&source.running()?, &source.cluster()).await,
+                let source = source.resolve_from()?;
+                if source.reads_stores()? {
+                    stat::run_on_stores(&source.store)
+                } else {
+                    stat::run(&source.running()?, &source.cluster()).await
                 }
             }
             Command::Verify(source) => {
@@ -142,7 +143,7 @@ fn check_sessions(sessions: usize) -> anyhow::Result<()> {
 impl SourceFlags {
     /// Moves each value of `-from` to the equivalent specific flag. Only pump addresses remain in
     /// `from`.
-    fn sorted(mut self) -> anyhow::Result<Self> {
+    fn resolve_from(mut self) -> anyhow::Result<Self> {
         let named = NamedSources::parse(&self.from)?;
         ensure!(
             named.binlog_files.is_empty(),
@@ -202,7 +203,7 @@ impl SourceFlags {
 
 impl DumpFlags {
     fn options(self) -> anyhow::Result<DumpOptions> {
-        let source = self.source.sorted()?;
+        let source = self.source.resolve_from()?;
         let (source, cluster) = if source.reads_stores()? {
             (Source::stores(source.store), ClusterAccess::default())
         } else {

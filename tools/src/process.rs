@@ -10,7 +10,7 @@ use binlog_types::SystemClock;
 use crate::command::Command;
 use crate::ctl;
 
-fn program(name: &str) -> Option<fn(Vec<OsString>) -> ExitCode> {
+fn entry_point(name: &str) -> Option<fn(Vec<OsString>) -> ExitCode> {
     match name {
         "pump" => Some(binlog_server::main),
         "drainer" => Some(binlog_drainer::main),
@@ -30,7 +30,7 @@ pub fn run_as_called(mut command_line: impl Iterator<Item = OsString>) -> ExitCo
         binlog_cli::set_build(commit, time);
     }
     let path = std::path::PathBuf::from(command_line.next().unwrap_or_default());
-    let program = path.file_name().and_then(|name| program(name.to_str()?));
+    let program = path.file_name().and_then(|name| entry_point(name.to_str()?));
     program.unwrap_or(main)(command_line.collect())
 }
 
@@ -41,7 +41,7 @@ pub fn run_as_called(mut command_line: impl Iterator<Item = OsString>) -> ExitCo
 /// So the playground needs only one executable, and building it takes only one link step.
 pub fn main(mut args: Vec<OsString>) -> ExitCode {
     binlog_cli::prevent_core_dumps();
-    if let Some(program) = args.first().and_then(|word| program(word.to_str()?)) {
+    if let Some(program) = args.first().and_then(|word| entry_point(word.to_str()?)) {
         args.remove(0);
         return program(args);
     }
@@ -96,7 +96,12 @@ pub fn binlogctl(mut args: Vec<OsString>) -> ExitCode {
     if config.command() == "doctor" {
         let result = ctl::doctor::run(&config, SystemClock::handle(), runtime);
         return ExitCode::from(result.unwrap_or_else(|error| {
-            tracing::error!(target: "fatal", command = "doctor", error = error_text(&error), "fail to execute command");
+            tracing::error!(
+                target: "fatal",
+                command = "doctor",
+                error = error_text(&error),
+                "fail to execute command"
+            );
             2
         }));
     }
@@ -104,7 +109,12 @@ pub fn binlogctl(mut args: Vec<OsString>) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) if error.is::<ctl::tables::Differs>() => ExitCode::from(3),
         Err(error) => {
-            tracing::error!(target: "fatal", command = config.command(), error = error_text(&error), "fail to execute command");
+            tracing::error!(
+                target: "fatal",
+                command = config.command(),
+                error = error_text(&error),
+                "fail to execute command"
+            );
             ExitCode::FAILURE
         }
     }

@@ -21,7 +21,7 @@ pub async fn run(running: &RunningPumps, cluster: &ClusterAccess) -> anyhow::Res
         let client = PumpClient::connect(host).await?;
         let hello = client.hello().await?;
         let stats = client.stats().await?;
-        stdout::print(&block(&format!("at {host}: {}", hello.state), &hello, &stats))?;
+        stdout::print(&format_pump(&format!("at {host}: {}", hello.state), &hello, &stats))?;
     }
     for lost in &source.unreachable {
         stdout::print(&format!("pump at {}: NO ANSWER: {}\n\n", lost.host, lost.message))?;
@@ -40,7 +40,7 @@ pub fn run_on_stores(stores: &[PathBuf]) -> anyhow::Result<()> {
     for path in stores {
         for dir in StoreDir::open_all(path)? {
             let (hello, stats) = describe(&dir.history);
-            stdout::print(&block(&format!("in {}", dir.path.display()), &hello, &stats))?;
+            stdout::print(&format_pump(&format!("in {}", dir.path.display()), &hello, &stats))?;
         }
     }
     Ok(())
@@ -71,19 +71,19 @@ fn describe(history: &History) -> (HelloResponse, StatsResponse) {
     (hello, stats)
 }
 
-fn block(place: &str, hello: &HelloResponse, stats: &StatsResponse) -> String {
+fn format_pump(place: &str, hello: &HelloResponse, stats: &StatsResponse) -> String {
     let mut lines = vec![format!("pump {} {place}, cluster {}", hello.node_id, hello.cluster_id)];
     let mut line = |name: &str, value: String| lines.push(format!("  {name:<28} {value}"));
     let uuid: String = hello.store_uuid.iter().map(|b| format!("{b:02x}")).collect();
     line("store", format!("{uuid}, opened {} time(s)", hello.incarnation));
-    line("watermark", moment(stats.watermark));
-    line("newest commit", moment(stats.max_commit_ts));
-    line("safe point", moment(stats.safe_point));
+    line("watermark", format_tso(stats.watermark));
+    line("newest commit", format_tso(stats.max_commit_ts));
+    line("safe point", format_tso(stats.safe_point));
     line("schema version", stats.schema_version.to_string());
     let oldest = if stats.pending == 0 {
         String::new()
     } else {
-        format!(", oldest from {}", moment(stats.oldest_pending_ts))
+        format!(", oldest from {}", format_tso(stats.oldest_pending_ts))
     };
     line("unresolved", format!("{} prewrite(s){oldest}", stats.pending));
     if !stats.poisoned.is_empty() {
@@ -98,7 +98,7 @@ fn block(place: &str, hello: &HelloResponse, stats: &StatsResponse) -> String {
     lines.join("\n") + "\n\n"
 }
 
-fn moment(raw: u64) -> String {
+fn format_tso(raw: u64) -> String {
     if raw == 0 { "none".to_owned() } else { format!("{raw} ({})", utc(Ts::new(raw))) }
 }
 
@@ -115,7 +115,7 @@ mod tests {
         };
         let healthy =
             StatsResponse { watermark: 405_367_742_791_680_000, ..StatsResponse::default() };
-        let text = block("at h:1", &hello, &healthy);
+        let text = format_pump("at h:1", &hello, &healthy);
         assert!(
             text.contains("2019-01-01T15:07:00.000Z") && text.contains("0 prewrite(s)"),
             "{text}"
@@ -127,6 +127,6 @@ mod tests {
             oldest_pending_ts: 7,
             ..healthy
         };
-        assert!(block("at h:1", &hello, &sick).contains("disk full"));
+        assert!(format_pump("at h:1", &hello, &sick).contains("disk full"));
     }
 }

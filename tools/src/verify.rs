@@ -14,11 +14,13 @@ use crate::stdout;
 /// # Errors
 /// If something is corrupt or missing, or if a store cannot be opened.
 pub fn run(stores: &[PathBuf]) -> anyhow::Result<()> {
-    let mut bad = 0;
-    let mut harmless = 0;
-    for dir in
-        stores.iter().map(|path| StoreDir::open_all(path)).collect::<Result<Vec<_>, _>>()?.concat()
-    {
+    let mut lost_ranges = 0;
+    let mut corrected = 0;
+    let mut dirs = Vec::new();
+    for path in stores {
+        dirs.extend(StoreDir::open_all(path)?);
+    }
+    for dir in dirs {
         let path = &dir.path;
         let store = dir.store();
         let found = if dir.is_archive() {
@@ -37,11 +39,15 @@ pub fn run(stores: &[PathBuf]) -> anyhow::Result<()> {
         ))?;
         for corrupt in &found.corrupt_ranges {
             if corrupt.range.is_empty() {
-                harmless += 1;
+                corrected += 1;
                 stdout::print(&format!("CORRECTED: {}\n", corrupt.problem))?;
             } else {
-                bad += 1;
-                stdout::print(&format!("CORRUPT {}: {}\n", place(corrupt.range), corrupt.problem))?;
+                lost_ranges += 1;
+                stdout::print(&format!(
+                    "CORRUPT {}: {}\n",
+                    format_range(corrupt.range),
+                    corrupt.problem
+                ))?;
             }
         }
         for gap in &found.gaps {
@@ -50,16 +56,16 @@ pub fn run(stores: &[PathBuf]) -> anyhow::Result<()> {
         // A gap from purging means that a drainer had not read binlogs before they were deleted.
         // The store itself is fine.
         let missing = found.gaps.iter().filter(|gap| gap.reason != GapReason::Purged);
-        bad += missing.count();
+        lost_ranges += missing.count();
     }
-    if bad > 0 {
+    if lost_ranges > 0 {
         bail!(
-            "{bad} range(s) of binlogs are corrupt or missing. Use a copy of the data directory if \
-             you have one, or else take a new full backup"
+            "{lost_ranges} range(s) of binlogs are corrupt or missing. Use a copy of the data \
+             directory if you have one, or else take a new full backup"
         );
     }
     ensure!(
-        harmless == 0,
+        corrected == 0,
         "files have changed on the disk, but no binlog is lost. Check the disk and the memory of \
          this machine"
     );
@@ -67,7 +73,7 @@ pub fn run(stores: &[PathBuf]) -> anyhow::Result<()> {
 }
 
 /// Formats a range, omitting its end if it is open-ended.
-fn place(range: Range) -> String {
+fn format_range(range: Range) -> String {
     match (range.after, range.through) {
         (CommitTs::ZERO, CommitTs::MAX) => "everywhere".to_owned(),
         (after, CommitTs::MAX) => format!("above {after}"),

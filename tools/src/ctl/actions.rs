@@ -36,7 +36,10 @@ pub(super) async fn run_logged(
         }
     };
     let (action_result, result) = tokio::select! {
-        result = command => (if result.is_ok() { ActionResult::Done } else { ActionResult::Failed }, result),
+        result = command => match result {
+            Ok(()) => (ActionResult::Done, Ok(())),
+            Err(error) => (ActionResult::Failed, Err(error)),
+        },
         name = signal => (ActionResult::Interrupted, Err(anyhow::anyhow!("ended by {name}"))),
     };
     action.end(now(), action_result, &result.as_ref().err().map(error_text).unwrap_or_default());
@@ -62,13 +65,19 @@ pub(super) async fn print(registry: &Registry, config: &Config) -> anyhow::Resul
     let actions = registry.actions().await?;
     let mut out = std::io::stdout().lock();
     match config.format.as_str() {
-        "json" => actions.iter().try_for_each(|action| {
-            writeln!(out, "{}", serde_json::to_string(action)?).map_err(anyhow::Error::new)
-        })?,
+        "json" => {
+            for action in &actions {
+                writeln!(out, "{}", serde_json::to_string(action)?)?;
+            }
+        }
         "text" if actions.is_empty() => {
             writeln!(std::io::stderr(), "Nobody has changed this cluster with binlogctl yet.")?
         }
-        "text" => actions.iter().try_for_each(|action| writeln!(out, "{action}"))?,
+        "text" => {
+            for action in &actions {
+                writeln!(out, "{action}")?;
+            }
+        }
         other => bail!("-format {other} is not known: use text or json"),
     }
     Ok(())

@@ -239,9 +239,10 @@ impl Config {
 
     /// The token in `-http-token-file`.
     pub(crate) fn token(&self) -> anyhow::Result<Option<String>> {
-        Ok((!self.http_token_file.is_empty())
-            .then(|| read_token(self.http_token_file.as_ref()))
-            .transpose()?)
+        if self.http_token_file.is_empty() {
+            return Ok(None);
+        }
+        Ok(Some(read_token(self.http_token_file.as_ref())?))
     }
 
     /// PD's URLs. A `host:port` without a scheme gets `https` if TLS is set, or else `http`.

@@ -17,7 +17,7 @@ use super::{Config, nodes};
 /// The service id under which the hold registers its service safe point at PD.
 const SERVICE: &str = "binlogctl-hold";
 /// `hold` suggests a `reparo activity` command that searches this far back for the accident.
-const LIKELY_AGE_MILLIS: u64 = 3_600_000;
+const LOOK_BACK: Duration = Duration::from_secs(3600);
 
 /// What a command did and could not do, and what the operator should do next.
 #[derive(Debug, Default)]
@@ -48,7 +48,7 @@ impl Report {
 }
 
 /// Parses `-for`.
-pub(super) fn length(config: &Config) -> anyhow::Result<Duration> {
+pub(super) fn parse_length(config: &Config) -> anyhow::Result<Duration> {
     let length = parse_retention(&config.hold_length).ok().filter(|length| length.as_secs() > 0);
     length.with_context(|| {
         format!(
@@ -66,13 +66,14 @@ pub(super) async fn hold(
     config: &Config,
     clock: &ClockHandle,
 ) -> anyhow::Result<Report> {
-    let length = length(config)?;
+    let length = parse_length(config)?;
     let mut report = Report::default();
     // The most urgent part comes first: the accident reaches a replica within seconds, TiKV deletes
     // old versions after minutes, and pumps delete binlogs after days.
-    let paused_drainers = match config.pause_drainers {
-        true => pause_drainers(registry, config, &mut report).await,
-        false => Vec::new(),
+    let paused_drainers = if config.pause_drainers {
+        pause_drainers(registry, config, &mut report).await
+    } else {
+        Vec::new()
     };
     let (now, pd) = match connect(config).await {
         Ok((oracle, pd)) => (oracle.now().await.ok(), pd),
@@ -110,9 +111,10 @@ pub(super) async fn hold(
         match pd.keep_old_versions(SERVICE, time_left(&hold, now)).await {
             Ok(oldest) => {
                 // A new cluster has not deleted anything yet.
-                let since = match is_plausible_ts(oldest) {
-                    true => format!(" since {}", local_time(oldest)),
-                    false => String::new(),
+                let since = if is_plausible_ts(oldest) {
+                    format!(" since {}", local_time(oldest))
+                } else {
+                    String::new()
                 };
                 let end = local_time(hold.end_ts);
                 report.done.push(format!("TiKV keeps all versions of rows{since} until {end}."));
@@ -128,10 +130,10 @@ pub(super) async fn hold(
             if pumps.iter().all(|pump| pump.state == NodeState::Offline) {
                 source = source.replacen("-from pd://", "-from tikv://", 1);
             }
-            let deaf = pumps
+            let original_pumps = pumps
                 .iter()
                 .filter(|pump| pump.state != NodeState::Offline && pump.owner().is_none());
-            report.failures.extend(deaf.map(|pump| {
+            report.failures.extend(original_pumps.map(|pump| {
                 format!(
                     "pump {} at {} belongs to TiDB Binlog's Go version, which knows no hold; \
                      restart it with a longer -gc",
@@ -141,10 +143,10 @@ pub(super) async fn hold(
         }
         Err(error) => report.failures.push(format!("cannot list the pumps: {error}")),
     }
-    let accident = local_time(now.minus_millis(LIKELY_AGE_MILLIS));
+    let start = local_time(now.minus_millis(LOOK_BACK.as_millis() as u64));
     report.next_steps = vec![
         "Next, find the moment of the accident:".to_owned(),
-        format!("  reparo activity {source} -start {accident}"),
+        format!("  reparo activity {source} -start {start}"),
         "When you have recovered everything, end the hold:".to_owned(),
         format!("  binlogctl release {}", cluster_flags(config)),
     ];
@@ -165,9 +167,10 @@ pub(super) async fn release(
     let mut report = Report::default();
     // Use PD's clock if there is one. A release also removes expired holds, so a wrong local clock
     // could end the holds of other operators.
-    let now = match config.cluster_dir.is_empty() {
-        true => pd_time(config).await.context("the hold stays until its end")?,
-        false => Ts::compose(clock.unix_millis(), 0),
+    let now = if config.cluster_dir.is_empty() {
+        pd_time(config).await.context("the hold stays until its end")?
+    } else {
+        Ts::compose(clock.unix_millis(), 0)
     };
     let name = operator_name();
     let earlier = match registry.hold().await {
@@ -176,7 +179,8 @@ pub(super) async fn release(
         Err(Error::InvalidEntry { .. }) => Hold::default(),
         Err(error) => bail!("the hold stays until its end: {error}"),
     };
-    let hold = registry.release_hold((!config.force).then_some(name.as_str()), now).await;
+    let holder = if config.force { None } else { Some(name.as_str()) };
+    let hold = registry.release_hold(holder, now).await;
     let hold = hold.context("the hold stays until its end")?;
     if hold.is_active(now) {
         let others: Vec<String> = hold
@@ -185,9 +189,10 @@ pub(super) async fn release(
             .map(|(name, end)| format!("{name} until {}", local_time(*end)))
             .collect();
         let reason = format!("others still need all old data: {}", others.join(", "));
-        match earlier.holders.contains_key(&name) {
-            true => report.done.push(format!("Your hold has ended, but {reason}.")),
-            false => report.failures.push(format!("you have no hold, and {reason}")),
+        if earlier.holders.contains_key(&name) {
+            report.done.push(format!("Your hold has ended, but {reason}."));
+        } else {
+            report.failures.push(format!("you have no hold, and {reason}"));
         }
         report.next_steps.push("To end their holds, too:".to_owned());
         report.next_steps.push(format!("  binlogctl release -force {}", cluster_flags(config)));

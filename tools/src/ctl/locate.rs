@@ -8,13 +8,13 @@ use binlog_types::{Ts, local_time, output_zone, parse_ts};
 use hyper::Method;
 
 use super::Config;
-use super::nodes::{find, request, table_path};
+use super::nodes::{endpoint_path, find, request};
 
 pub(super) async fn run(registry: &Registry, config: &Config) -> anyhow::Result<()> {
     ensure!(!config.at.is_empty(), "give -at with a commit_ts, a time, a GTID, or FILE:POSITION");
     let place = parse_ts(&config.at, &output_zone()).map_or(config.at.clone(), |ts| ts.to_string());
     let node = find(registry, NodeKind::Drainer, &config.node_id).await?;
-    let found = request(config, &node, Method::GET, &table_path("locate", &place)).await?.data;
+    let found = request(config, &node, Method::GET, &endpoint_path("locate", &place)).await?.data;
     let commit_ts = Ts::new(serde_json::from_value(found["commit_ts"].clone())?);
     writeln!(std::io::stdout(), "commit_ts: {commit_ts}\ntime: {}", local_time(commit_ts))?;
     for key in ["gtid", "gtid_executed", "position"] {

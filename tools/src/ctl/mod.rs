@@ -31,35 +31,26 @@ pub async fn run(config: &Config, clock: &ClockHandle) -> anyhow::Result<()> {
         config.set_output_zone()?;
     }
     match config.cmd.as_str() {
-        "pumps" => {
-            nodes::list(&registry(config).await?, NodeKind::Pump, config.show_offline_nodes, clock)
-                .await
-        }
+        "pumps" => nodes::list(&open_registry(config).await?, NodeKind::Pump, config, clock).await,
         "drainers" => {
-            nodes::list(
-                &registry(config).await?,
-                NodeKind::Drainer,
-                config.show_offline_nodes,
-                clock,
-            )
-            .await
+            nodes::list(&open_registry(config).await?, NodeKind::Drainer, config, clock).await
         }
-        "actions" => actions::print(&registry(config).await?, config).await,
+        "actions" => actions::print(&open_registry(config).await?, config).await,
         "generate_meta" => {
             let pd =
                 PdClient::connect(&config.urls().map_err(anyhow::Error::msg)?, &config.tls).await?;
             savepoint::generate(config, pd.ts().await?, clock)
         }
-        "compare" => tables::compare(&registry(config).await?, config).await,
-        "locate" => locate::run(&registry(config).await?, config).await,
+        "compare" => tables::compare(&open_registry(config).await?, config).await,
+        "locate" => locate::run(&open_registry(config).await?, config).await,
         "encrypt" => encrypt::run(&config.text),
         "update-pump" | "update-drainer" | "pause-pump" | "pause-drainer" | "offline-pump"
         | "offline-drainer" | "skip" | "trust" | "copy-table" | "hold" | "release" => {
             if config.cmd == "hold" {
                 // Validate `-for` first, so that an invalid command does not reach the action log.
-                hold::length(config)?;
+                hold::parse_length(config)?;
             }
-            let registry = registry(config).await?;
+            let registry = open_registry(config).await?;
             let command = Box::pin(change_cluster(&registry, config, clock));
             actions::run_logged(&registry, config, clock, command).await
         }
@@ -76,10 +67,10 @@ async fn change_cluster(
     match config.cmd.as_str() {
         "update-pump" => nodes::update(registry, NodeKind::Pump, config).await,
         "update-drainer" => nodes::update(registry, NodeKind::Drainer, config).await,
-        "pause-pump" => nodes::act(registry, NodeKind::Pump, config, "pause").await,
-        "pause-drainer" => nodes::act(registry, NodeKind::Drainer, config, "pause").await,
-        "offline-pump" => nodes::act(registry, NodeKind::Pump, config, "close").await,
-        "offline-drainer" => nodes::act(registry, NodeKind::Drainer, config, "close").await,
+        "pause-pump" => nodes::send_action(registry, NodeKind::Pump, config, "pause").await,
+        "pause-drainer" => nodes::send_action(registry, NodeKind::Drainer, config, "pause").await,
+        "offline-pump" => nodes::send_action(registry, NodeKind::Pump, config, "close").await,
+        "offline-drainer" => nodes::send_action(registry, NodeKind::Drainer, config, "close").await,
         "skip" => nodes::skip(registry, config).await,
         "trust" => nodes::trust(registry, config).await,
         "copy-table" => tables::copy(registry, config).await,
@@ -89,7 +80,7 @@ async fn change_cluster(
     }
 }
 
-async fn registry(config: &Config) -> anyhow::Result<Registry> {
+async fn open_registry(config: &Config) -> anyhow::Result<Registry> {
     if !config.cluster_dir.is_empty() {
         return Ok(binlog_cluster::EmbeddedCluster::open(config.cluster_dir.as_ref())?.registry());
     }

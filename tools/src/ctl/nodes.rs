@@ -12,7 +12,7 @@ use serde::Deserialize;
 use super::Config;
 
 /// Wait this long for an answer. A node answers at once, and then carries out the request.
-const ANSWER_WITHIN: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 fn kind_name(kind: NodeKind) -> &'static str {
     match kind {
@@ -25,12 +25,14 @@ fn kind_name(kind: NodeKind) -> &'static str {
 pub(super) async fn list(
     registry: &Registry,
     kind: NodeKind,
-    offline_too: bool,
+    config: &Config,
     clock: &ClockHandle,
 ) -> anyhow::Result<()> {
     let mut nodes = registry.list_readable(kind).await?;
     nodes.sort_by(|a, b| a.node_id.cmp(&b.node_id));
-    for node in nodes.iter().filter(|n| offline_too || n.state != NodeState::Offline) {
+    for node in
+        nodes.iter().filter(|node| config.show_offline_nodes || node.state != NodeState::Offline)
+    {
         tracing::info!(r#type = kind_name(kind), node = describe(node), "query node");
         if let Some(seconds) =
             silent_for(node, clock.unix_millis()).map(|silence| silence.as_secs())
@@ -113,7 +115,7 @@ pub(super) struct Answer {
 
 /// Asks a node to pause or close. Fails if the node refuses. The original ignores the node's
 /// answer.
-pub(super) async fn act(
+pub(super) async fn send_action(
     registry: &Registry,
     kind: NodeKind,
     config: &Config,
@@ -156,7 +158,8 @@ pub(super) async fn skip(registry: &Registry, config: &Config) -> anyhow::Result
 }
 
 async fn refuses_connections(host: &str) -> bool {
-    let connected = tokio::time::timeout(ANSWER_WITHIN, tokio::net::TcpStream::connect(host)).await;
+    let connected =
+        tokio::time::timeout(REQUEST_TIMEOUT, tokio::net::TcpStream::connect(host)).await;
     matches!(connected, Ok(Err(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused)
 }
 
@@ -164,14 +167,14 @@ async fn refuses_connections(host: &str) -> bool {
 pub(super) async fn trust(registry: &Registry, config: &Config) -> anyhow::Result<()> {
     ensure!(config.table.contains('.'), "name the table as the doctor does: -table DB.TABLE");
     let node = find(registry, NodeKind::Drainer, &config.node_id).await?;
-    let message = put(config, &node, &table_path("trust", &config.table)).await?;
+    let message = put(config, &node, &endpoint_path("trust", &config.table)).await?;
     tracing::info!(NodeID = %node.node_id, "{message}");
     Ok(())
 }
 
 /// Builds `/ENDPOINT/NAME`, with the name unquoted and then percent-encoded.
-pub(super) fn table_path(endpoint: &str, table: &str) -> String {
-    let name = binlog_cli::split_name(table, '.').join(".");
+pub(super) fn endpoint_path(endpoint: &str, name: &str) -> String {
+    let name = binlog_cli::split_name(name, '.').join(".");
     format!("/{endpoint}/{}", name.bytes().map(|byte| format!("%{byte:02X}")).collect::<String>())
 }
 
@@ -189,12 +192,14 @@ pub(super) async fn request(
 ) -> anyhow::Result<Answer> {
     let url = format!("{}://{}{path}", config.tls.scheme(), node.host);
     let http = HttpClient { tls: config.tls.clone(), token: config.token()? };
-    let body =
-        tokio::time::timeout(ANSWER_WITHIN, Box::pin(http.send(method.clone(), &node.host, path)))
-            .await
-            .with_context(|| format!("{url} did not answer within {} s", ANSWER_WITHIN.as_secs()))?
-            .with_context(|| format!("{method} {url}"))?
-            .body;
+    let body = tokio::time::timeout(
+        REQUEST_TIMEOUT,
+        Box::pin(http.send(method.clone(), &node.host, path)),
+    )
+    .await
+    .with_context(|| format!("{url} did not answer within {} s", REQUEST_TIMEOUT.as_secs()))?
+    .with_context(|| format!("{method} {url}"))?
+    .body;
     let answer: Answer = serde_json::from_slice(&body).with_context(|| {
         format!("{url} sent an unexpected answer: {}", String::from_utf8_lossy(&body))
     })?;

@@ -18,7 +18,7 @@ pub(super) fn generate(config: &Config, ts: Ts, clock: &ClockHandle) -> anyhow::
     let mut text = format!("commitTS = {ts}\n");
     if !config.time_zone.is_empty() {
         match zone(&config.time_zone) {
-            Ok(zone) => text.push_str(&times(ts, &zone, clock)),
+            Ok(zone) => text.push_str(&time_comments(ts, &zone, clock)),
             Err(error) => tracing::warn!(%error, "fail to load location"),
         }
     }
@@ -36,7 +36,7 @@ fn zone(name: &str) -> Result<TimeZone, jiff::Error> {
 }
 
 /// The time of `ts` in UTC and in `zone`, as comments, because a drainer reads the file as TOML.
-fn times(ts: Ts, zone: &TimeZone, clock: &ClockHandle) -> String {
+fn time_comments(ts: Ts, zone: &TimeZone, clock: &ClockHandle) -> String {
     let millis = i64::try_from(ts.physical()).unwrap_or_else(|_| clock.unix_millis() as i64);
     let instant = jiff::Timestamp::from_millisecond(millis).unwrap_or_default();
     let show = |zone: &TimeZone| {

@@ -13,7 +13,7 @@ use hyper::Method;
 use tokio::time::Instant;
 
 use super::Config;
-use super::nodes::{find, request, table_path};
+use super::nodes::{endpoint_path, find, request};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -25,8 +25,8 @@ pub(crate) struct Differs;
 pub(super) async fn copy(registry: &Registry, config: &Config) -> anyhow::Result<()> {
     ensure!(config.table.contains('.'), "name the table as the source does: -table DB.TABLE");
     let node = find(registry, NodeKind::Drainer, &config.node_id).await?;
-    let names = order(config, &node, "copy").await?;
-    for table in wait(config, &node, &names, |table| table.awaits_copy).await? {
+    let names = send_order(config, &node, "copy").await?;
+    for table in wait_for_results(config, &node, &names, |table| table.awaits_copy).await? {
         if let Some(problem) =
             table.problem.as_ref().filter(|text| !text.starts_with(TableReport::NOT_COMPARED))
         {
@@ -39,7 +39,7 @@ pub(super) async fn copy(registry: &Registry, config: &Config) -> anyhow::Result
 
 pub(super) async fn compare(registry: &Registry, config: &Config) -> anyhow::Result<()> {
     let node = find(registry, NodeKind::Drainer, &config.node_id).await?;
-    let names = order(config, &node, "compare").await?;
+    let names = send_order(config, &node, "compare").await?;
     ensure!(!names.is_empty(), "the drainer replicates no table with all its rows");
     let mut differs = false;
     let mut failed = 0;
@@ -50,7 +50,8 @@ pub(super) async fn compare(registry: &Registry, config: &Config) -> anyhow::Res
         let ordered_at = *orders.entry(table.table.clone()).or_insert(table.awaits_comparison);
         table.awaits_comparison.is_some() && table.equal_as_of.max(table.differs_as_of) < ordered_at
     };
-    for mut table in wait(config, &node, &names, is_pending).await? {
+    for mut table in wait_for_results(config, &node, &names, is_pending).await? {
+        // The failure of an earlier copy is no result of this comparison.
         table.problem.take_if(|text| text.starts_with(TableReport::NOT_COPIED));
         let result = match (&table.problem, table.differs_as_of) {
             (Some(problem), _) => problem.clone(),
@@ -63,8 +64,11 @@ pub(super) async fn compare(registry: &Registry, config: &Config) -> anyhow::Res
             }
             (None, None) => table.result(),
         };
-        differs |= table.problem.is_none() && table.differs_as_of.is_some();
-        failed += usize::from(table.problem.is_some());
+        if table.problem.is_some() {
+            failed += 1;
+        } else if table.differs_as_of.is_some() {
+            differs = true;
+        }
         writeln!(std::io::stdout(), "{}: {result}", table.table)?;
     }
     ensure!(!differs, Differs);
@@ -73,25 +77,30 @@ pub(super) async fn compare(registry: &Registry, config: &Config) -> anyhow::Res
 }
 
 /// Sends the order to the drainer. Returns the tables for which the drainer accepted it.
-async fn order(config: &Config, node: &NodeStatus, endpoint: &str) -> anyhow::Result<Vec<String>> {
+async fn send_order(
+    config: &Config,
+    node: &NodeStatus,
+    endpoint: &str,
+) -> anyhow::Result<Vec<String>> {
     let paths = match config.table.as_str() {
         "" => vec![format!("/{endpoint}")],
-        list => {
-            binlog_cli::split_list(list).iter().map(|table| table_path(endpoint, table)).collect()
-        }
+        list => binlog_cli::split_list(list)
+            .iter()
+            .map(|table| endpoint_path(endpoint, table))
+            .collect(),
     };
     let mut names = Vec::new();
     for path in paths {
-        names.extend(serde_json::from_value::<Vec<String>>(
-            request(config, node, Method::PUT, &path).await?.data,
-        )?);
+        let answer = request(config, node, Method::PUT, &path).await?;
+        let accepted: Vec<String> = serde_json::from_value(answer.data)?;
+        names.extend(accepted);
     }
     Ok(names)
 }
 
 /// Polls the drainer until `is_pending` has been false once for each table in `names`. Returns the
 /// report that each table had at that moment.
-async fn wait(
+async fn wait_for_results(
     config: &Config,
     node: &NodeStatus,
     names: &[String],

@@ -65,20 +65,24 @@ fn is_broken_pipe(error: &anyhow::Error) -> bool {
 async fn dump<W: Write>(options: &DumpOptions, printer: &mut Printer<W>) -> anyhow::Result<()> {
     let settings = &options.range;
     let bounds = &settings.bounds;
-    bounds.notes.iter().for_each(|note| say(note));
+    for note in &bounds.notes {
+        print_note(note);
+    }
     let input = RangeFeed::open(settings).await?;
     let asked = Range {
         after: bounds.after,
         through: bounds.through.unwrap_or_else(|| input.newest_commit_ts()),
     };
-    input.notes(asked).iter().for_each(|note| say(note));
+    for note in input.notes(asked) {
+        print_note(&note);
+    }
     // Without a start, the user wants everything there is, so purged binlogs are not an error.
     let (range, gaps) = input.check(asked, settings.allow_gaps || bounds.after.raw() == 0)?;
     for gap in gaps {
-        say(&format!("GAP: {gap}"));
+        print_note(&format!("GAP: {gap}"));
     }
     if range.is_empty() {
-        say(&format!(
+        print_note(&format!(
             "nothing to show: the range {range} is empty, up to {}",
             utc(range.through.ts())
         ));
@@ -87,21 +91,21 @@ async fn dump<W: Write>(options: &DumpOptions, printer: &mut Printer<W>) -> anyh
     input.wait_for_watermark(range.through).await?;
     match (options.style, &input) {
         (Style::Decoded { .. }, input) => {
-            decoded(input.open_reader(range, settings.tables.clone()).await?, printer).await
+            print_decoded(input.open_reader(range, settings.tables.clone()).await?, printer).await
         }
         (Style::Raw { .. }, RangeFeed::Pumps(pumps)) => {
-            raw(pumps.open_records(range), printer).await
+            print_raw(pumps.open_records(range), printer).await
         }
         (Style::Raw { .. }, RangeFeed::Files(_)) => anyhow::bail!("--raw cannot show binlog files"),
     }
 }
 
 /// Prints a note to stderr, so that stdout has only data.
-fn say(note: &str) {
+fn print_note(note: &str) {
     let _ = writeln!(io::stderr(), "{note}");
 }
 
-async fn decoded<W: Write>(
+async fn print_decoded<W: Write>(
     mut reading: RangeReader,
     printer: &mut Printer<W>,
 ) -> anyhow::Result<()> {
@@ -113,7 +117,7 @@ async fn decoded<W: Write>(
             .iter()
             .filter(|event| !matches!(event, Event::Ddl(ddl) if ddl.early_index_drop))
         {
-            if printer.event(event)?.is_done() {
+            if printer.print_event(event)?.is_done() {
                 return Ok(());
             }
         }
@@ -123,11 +127,14 @@ async fn decoded<W: Write>(
     }
 }
 
-async fn raw<W: Write>(mut stream: MergedStream, printer: &mut Printer<W>) -> anyhow::Result<()> {
+async fn print_raw<W: Write>(
+    mut stream: MergedStream,
+    printer: &mut Printer<W>,
+) -> anyhow::Result<()> {
     loop {
         let batch = stream.next().await?;
         for record in &batch.records {
-            if printer.record(record)?.is_done() {
+            if printer.print_record(record)?.is_done() {
                 return Ok(());
             }
         }
@@ -165,7 +172,7 @@ impl<W: Write> Printer<W> {
         Printer { out, style, left: limit, unfinished: None }
     }
 
-    fn count(&mut self) -> Flow {
+    fn count_towards_limit(&mut self) -> Flow {
         match &mut self.left {
             None => Flow::More,
             Some(left) => {
@@ -176,14 +183,17 @@ impl<W: Write> Printer<W> {
     }
 
     /// Prints a record as it is stored.
-    pub(crate) fn record(&mut self, record: &Record) -> anyhow::Result<Flow> {
-        let json = matches!(self.style, Style::Raw { json: true });
-        raw::write(&mut self.out, record, json)?;
-        Ok(self.count())
+    pub(crate) fn print_record(&mut self, record: &Record) -> anyhow::Result<Flow> {
+        if matches!(self.style, Style::Raw { json: true }) {
+            raw::write_json(&mut self.out, record)?;
+        } else {
+            raw::write_text(&mut self.out, record)?;
+        }
+        Ok(self.count_towards_limit())
     }
 
     /// Prints an event.
-    pub(crate) fn event(&mut self, event: &Event) -> anyhow::Result<Flow> {
+    pub(crate) fn print_event(&mut self, event: &Event) -> anyhow::Result<Flow> {
         let id = match event {
             Event::Transaction(txn) => {
                 Some(RecordId { commit_ts: txn.commit_ts, start_ts: txn.start_ts })
@@ -193,7 +203,7 @@ impl<W: Write> Printer<W> {
         // The filter may remove a transaction's last chunk. In that case, count the transaction
         // when a different event arrives.
         let unfinished = self.unfinished.take();
-        if unfinished.is_some() && unfinished != id && self.count().is_done() {
+        if unfinished.is_some() && unfinished != id && self.count_towards_limit().is_done() {
             return Ok(Flow::Done);
         }
         let (Style::Decoded { json } | Style::Raw { json }) = self.style;
@@ -205,7 +215,7 @@ impl<W: Write> Printer<W> {
                 self.unfinished = id;
                 Ok(Flow::More)
             }
-            _ => Ok(self.count()),
+            _ => Ok(self.count_towards_limit()),
         }
     }
 }

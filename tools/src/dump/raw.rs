@@ -10,14 +10,15 @@ use binlog_types::utc;
 use prost::Message;
 use serde_json::{Value as Json, json};
 
-/// Writes one record.
-pub(crate) fn write(out: &mut impl Write, record: &Record, as_json: bool) -> anyhow::Result<()> {
-    let described =
-        describe(record).with_context(|| format!("record at commit_ts {}", record.commit_ts))?;
-    if as_json {
-        writeln!(out, "{described}")?;
-        return Ok(());
-    }
+/// Writes a record as one line of JSON.
+pub(crate) fn write_json(out: &mut impl Write, record: &Record) -> anyhow::Result<()> {
+    writeln!(out, "{}", describe(record)?)?;
+    Ok(())
+}
+
+/// Writes a record as a heading and its indented fields.
+pub(crate) fn write_text(out: &mut impl Write, record: &Record) -> anyhow::Result<()> {
+    let described = describe(record)?;
     writeln!(
         out,
         "commit {}  {}  start {}, schema version {}, {} bytes",
@@ -27,14 +28,22 @@ pub(crate) fn write(out: &mut impl Write, record: &Record, as_json: bool) -> any
         record.schema_version,
         record.payload.len()
     )?;
-    show(out, &described, 1)
+    write_fields(out, &described, 1)
 }
 
 fn describe(record: &Record) -> anyhow::Result<Json> {
+    decode_fields(record).with_context(|| format!("record at commit_ts {}", record.commit_ts))
+}
+
+fn decode_fields(record: &Record) -> anyhow::Result<Json> {
     let body = record.body()?;
     let mut fields = json!({
-        "commit_ts": record.commit_ts.to_string(), "start_ts": record.start_ts.to_string(), "schema_version": record.schema_version.0,
-        "fake": record.is_fake(), "prewrite_key_of_commit": hex(&record.extra), "ddl_job_id": body.ddl_job_id,
+        "commit_ts": record.commit_ts.to_string(),
+        "start_ts": record.start_ts.to_string(),
+        "schema_version": record.schema_version.0,
+        "fake": record.is_fake(),
+        "prewrite_key_of_commit": hex(&record.extra),
+        "ddl_job_id": body.ddl_job_id,
         "ddl_schema_state": body.ddl_schema_state,
     });
     let Some(map) = fields.as_object_mut() else { return Ok(fields) };
@@ -49,8 +58,11 @@ fn describe(record: &Record) -> anyhow::Result<Json> {
             .iter()
             .map(|m| {
                 json!({
-                    "table_id": m.table_id, "inserted_rows": rows(&m.inserted_rows), "updated_rows": rows(&m.updated_rows),
-                    "deleted_rows": rows(&m.deleted_rows), "sequence": m.sequence,
+                    "table_id": m.table_id,
+                    "inserted_rows": rows(&m.inserted_rows),
+                    "updated_rows": rows(&m.updated_rows),
+                    "deleted_rows": rows(&m.deleted_rows),
+                    "sequence": m.sequence,
                 })
             })
             .collect();
@@ -60,16 +72,18 @@ fn describe(record: &Record) -> anyhow::Result<Json> {
 }
 
 /// Writes the fields that are not in the first line, indented.
-fn show(out: &mut impl Write, fields: &Json, depth: usize) -> anyhow::Result<()> {
+fn write_fields(out: &mut impl Write, fields: &Json, depth: usize) -> anyhow::Result<()> {
     const HEAD: [&str; 3] = ["commit_ts", "start_ts", "schema_version"];
     let indent = "  ".repeat(depth);
     for (name, value) in fields.as_object().into_iter().flatten() {
+        if HEAD.contains(&name.as_str()) {
+            continue;
+        }
         match value {
-            _ if HEAD.contains(&name.as_str()) => {}
             Json::Array(items) if items.iter().any(Json::is_object) => {
                 for item in items {
                     writeln!(out, "{indent}{name}:")?;
-                    show(out, item, depth + 1)?;
+                    write_fields(out, item, depth + 1)?;
                 }
             }
             Json::Array(items) if items.is_empty() => {}

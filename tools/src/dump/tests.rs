@@ -36,7 +36,7 @@ fn events() -> [Event; 2] {
 fn printed(json: bool, limit: Option<u64>) -> String {
     let mut printer = Printer::new(Vec::new(), Style::Decoded { json }, limit);
     for event in events().iter().chain(&events()) {
-        if printer.event(event).unwrap().is_done() {
+        if printer.print_event(event).unwrap().is_done() {
             break;
         }
     }
@@ -57,8 +57,8 @@ fn the_limit_counts_a_transaction_whose_last_rows_are_filtered_out() {
         txn.start_ts = StartTs::new(6);
     }
     let mut printer = Printer::new(Vec::new(), Style::Decoded { json: true }, Some(1));
-    assert_eq!(printer.event(&first).unwrap(), Flow::More);
-    assert_eq!(printer.event(&next).unwrap(), Flow::Done);
+    assert_eq!(printer.print_event(&first).unwrap(), Flow::More);
+    assert_eq!(printer.print_event(&next).unwrap(), Flow::Done);
     assert_eq!(String::from_utf8(printer.out).unwrap().lines().count(), 1);
 }
 
@@ -85,14 +85,14 @@ fn raw_records_need_no_schema() {
         payload: body.encode_to_vec().into(),
     };
     let mut out = Vec::new();
-    raw::write(&mut out, &record, false).unwrap();
+    raw::write_text(&mut out, &record).unwrap();
     let text = String::from_utf8(out).unwrap();
     assert!(text.contains("table_id: 7") && text.contains("inserted_rows: 0802"), "{text}");
     let mut out = Vec::new();
-    raw::write(&mut out, &record, true).unwrap();
+    raw::write_json(&mut out, &record).unwrap();
     let line: serde_json::Value = serde_json::from_slice(&out).unwrap();
     assert_eq!(line["mutations"][0]["inserted_rows"][0], "0802");
     let torn = Record { payload: vec![0x2a, 9].into(), ..record };
-    let error = raw::write(&mut Vec::new(), &torn, true).unwrap_err();
+    let error = raw::write_json(&mut Vec::new(), &torn).unwrap_err();
     assert!(error.is::<prost::DecodeError>(), "{error:#}");
 }

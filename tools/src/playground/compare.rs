@@ -23,12 +23,12 @@ pub(crate) struct Comparison(Vec<TableResult>);
 
 impl Comparison {
     /// Whether every table has exactly the rows that were written.
-    pub(crate) fn equal(&self) -> bool {
+    pub(crate) fn is_equal(&self) -> bool {
         self.0.iter().all(|t| t.found == Some(t.expected))
     }
 
     /// Whether none of the tables exists.
-    pub(crate) fn gone(&self) -> bool {
+    pub(crate) fn is_gone(&self) -> bool {
         self.0.iter().all(|t| t.found.is_none())
     }
 }
@@ -145,15 +145,18 @@ mod tests {
         let equal = compare(&path, &snapshot(&[&[Some("2"), None], &[Some("1"), Some("x")]]))
             .await
             .unwrap();
-        assert!(equal.equal() && !equal.gone(), "{equal}");
+        assert!(equal.is_equal() && !equal.is_gone(), "{equal}");
         let different =
             compare(&path, &snapshot(&[&[Some("2"), Some("")], &[Some("1"), Some("x")]]))
                 .await
                 .unwrap();
-        assert!(!different.equal() && different.to_string().contains("DIFFERENT"), "{different}");
+        assert!(
+            !different.is_equal() && different.to_string().contains("DIFFERENT"),
+            "{different}"
+        );
         file(&path, &["DROP TABLE \"a.t\""]).await;
         let gone = compare(&path, &snapshot(&[])).await.unwrap();
-        assert!(gone.gone() && !gone.equal(), "{gone}");
+        assert!(gone.is_gone() && !gone.is_equal(), "{gone}");
         let error = compare(&dir.path().join("none"), &snapshot(&[])).await.unwrap_err();
         assert!(format!("{error:#}").contains("unable to open database file"), "{error:#}");
     }

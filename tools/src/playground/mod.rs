@@ -36,9 +36,10 @@ pub async fn run(options: PlaygroundOptions) -> anyhow::Result<()> {
     let mut nodes = Nodes::default();
     let play = async {
         steps::run(&paths, &options, &mut nodes).await?;
-        match options.keep {
-            true => Box::pin(steps::open_console(&paths, &options, &mut nodes)).await.map(Some),
-            false => Ok(None),
+        if options.keep {
+            Box::pin(steps::open_console(&paths, &options, &mut nodes)).await.map(Some)
+        } else {
+            Ok(None)
         }
     };
     let played = tokio::select! {
@@ -46,7 +47,7 @@ pub async fn run(options: PlaygroundOptions) -> anyhow::Result<()> {
         signal = binlog_cli::shutdown_signal() => Err(anyhow!("ended by signal {}", signal?)),
     };
     if let Ok(Some(console)) = &played {
-        steps::print_next_steps(&paths, Some(&nodes.leave()))?;
+        steps::print_next_steps(&paths, Some(&nodes.detach()))?;
         steps::print_console(console)
     } else {
         nodes.stop().await;

@@ -55,7 +55,7 @@ impl Nodes {
     }
 
     /// Fails if a program has ended.
-    pub(crate) fn check(&mut self) -> anyhow::Result<()> {
+    pub(crate) fn ensure_running(&mut self) -> anyhow::Result<()> {
         for node in &mut self.0 {
             if let Some(status) = node.child.try_wait()? {
                 bail!("{} ended with {status}; its log ends with:\n{}", node.name, tail(&node.log));
@@ -67,12 +67,12 @@ impl Nodes {
     /// Stops all programs, the last one first, and waits for each.
     pub(crate) async fn stop(&mut self) {
         while let Some(mut node) = self.0.pop() {
-            let asked = node
+            let is_signalled = node
                 .child
                 .id()
                 .and_then(pid)
                 .is_some_and(|pid| kill_process(pid, Signal::TERM).is_ok());
-            if asked && tokio::time::timeout(STOP_TIMEOUT, node.child.wait()).await.is_ok() {
+            if is_signalled && tokio::time::timeout(STOP_TIMEOUT, node.child.wait()).await.is_ok() {
                 continue;
             }
             let _ = node.child.kill().await;
@@ -80,7 +80,7 @@ impl Nodes {
     }
 
     /// Leaves all programs running, and returns their process ids.
-    pub(crate) fn leave(&mut self) -> Vec<u32> {
+    pub(crate) fn detach(&mut self) -> Vec<u32> {
         let mut ids = Vec::new();
         for node in self.0.drain(..) {
             ids.extend(node.child.id());

@@ -30,7 +30,7 @@ impl PlaygroundPaths {
     pub(crate) fn prepare(options: &PlaygroundOptions) -> anyhow::Result<Self> {
         let executable = std::env::current_exe().context("find this program")?;
         let dir = match &options.dir {
-            Some(dir) => empty_dir(dir)?,
+            Some(dir) => create_empty_dir(dir)?,
             None => tempfile::Builder::new().prefix("tidb-binlog-playground-").tempdir()?.keep(),
         };
         let mut ports = free_ports(PUMPS + 1)?.into_iter().map(|port| format!("127.0.0.1:{port}"));
@@ -55,7 +55,7 @@ impl PlaygroundPaths {
     }
 }
 
-fn empty_dir(dir: &Path) -> anyhow::Result<PathBuf> {
+fn create_empty_dir(dir: &Path) -> anyhow::Result<PathBuf> {
     fs::create_dir_all(dir).with_context(|| format!("create {}", dir.display()))?;
     let used =
         fs::read_dir(dir).with_context(|| format!("read {}", dir.display()))?.next().is_some();
@@ -91,8 +91,8 @@ mod tests {
     #[test]
     fn a_used_directory_is_refused() {
         let dir = tempfile::tempdir().unwrap();
-        assert!(empty_dir(&dir.path().join("new/deep")).is_ok());
+        assert!(create_empty_dir(&dir.path().join("new/deep")).is_ok());
         fs::write(dir.path().join("mine"), "").unwrap();
-        assert!(empty_dir(dir.path()).unwrap_err().to_string().contains("not empty"));
+        assert!(create_empty_dir(dir.path()).unwrap_err().to_string().contains("not empty"));
     }
 }

@@ -22,7 +22,7 @@ const BRANCH: &str = "branch";
 const BRANCH_ACCOUNTS: u32 = 2000;
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(40);
-const POLL: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 fn say(text: &str) -> anyhow::Result<()> {
     writeln!(std::io::stdout().lock(), "{text}").context("write to stdout")
@@ -59,7 +59,7 @@ pub(crate) async fn run(
     let mut bank = Workload::connect(&cluster, settings).await?;
     bank.create_schema().await?;
     let started = Instant::now();
-    let done = work(&mut bank, options).await?;
+    let done = run_workload(&mut bank, options).await?;
     let before = bank.snapshot().await?;
     let rate = done.committed as f64 / started.elapsed().as_secs_f64();
     say(&format!(
@@ -75,14 +75,16 @@ pub(crate) async fn run(
     }
     let replica = paths.replica();
     let equal =
-        wait(nodes, &replica, &before, "the replica to be complete", Comparison::equal).await?;
+        wait_for_rows(nodes, &replica, &before, "the replica to be complete", Comparison::is_equal)
+            .await?;
     say(&format!("   The replica has the same rows:\n{equal}"))?;
 
     say("\n3. The accident: somebody forgets a WHERE")?;
     let mistake = bank.delete_all("accounts").await?;
     say(&format!("   DELETE FROM {DATABASE}.accounts;    -- {} rows", mistake.rows))?;
     let after = bank.snapshot().await?;
-    wait(nodes, &replica, &after, "the replica to lose the rows", Comparison::equal).await?;
+    wait_for_rows(nodes, &replica, &after, "the replica to lose the rows", Comparison::is_equal)
+        .await?;
     say("   A replica is no backup. It has lost the rows, too.")?;
 
     say("\n4. Keep everything that is left")?;
@@ -106,7 +108,8 @@ pub(crate) async fn run(
     say("   A DROP cannot be undone, but you can restore the dropped rows:")?;
     bank.drop_database().await?;
     say(&format!("   DROP DATABASE {DATABASE};"))?;
-    wait(nodes, &replica, &before, "the replica to lose the tables", Comparison::gone).await?;
+    wait_for_rows(nodes, &replica, &before, "the replica to lose the tables", Comparison::is_gone)
+        .await?;
     let into = ["-into", "sqlite:restored.sqlite"];
     run_command(
         paths,
@@ -118,8 +121,8 @@ pub(crate) async fn run(
 
     say("\n8. End the hold")?;
     run_command(paths, &["binlogctl", "release", "-from", "cluster"]).await?;
-    nodes.check()?;
-    if !restored.equal() {
+    nodes.ensure_running()?;
+    if !restored.is_equal() {
         bail!("the rows of a restored table differ from those that were written");
     }
     say("\nDone. The restored database has exactly the rows that were written before the accident.")
@@ -142,19 +145,25 @@ pub(crate) async fn open_console(
         Options { seed: options.seed, database: BRANCH.to_owned(), accounts: BRANCH_ACCOUNTS };
     let mut branch = Workload::connect(&cluster, settings).await?;
     branch.create_schema().await?;
-    work(&mut branch, options).await?;
+    run_workload(&mut branch, options).await?;
     branch.delete_all("accounts").await?;
     let after = branch.snapshot().await?;
-    wait(nodes, &paths.replica(), &after, "the replica to lose the rows", Comparison::equal)
-        .await?;
+    wait_for_rows(
+        nodes,
+        &paths.replica(),
+        &after,
+        "the replica to lose the rows",
+        Comparison::is_equal,
+    )
+    .await?;
 
     let args = ["binlogctl", "console", "-from", "cluster"];
-    show(&args)?;
+    show_command(&args)?;
     let pid = nodes.start("console", &paths.executable, &args, &paths.dir)?;
     std::fs::write(paths.file("console.pid"), format!("{pid}\n"))?;
     let deadline = Instant::now() + START_TIMEOUT;
     loop {
-        nodes.check()?;
+        nodes.ensure_running()?;
         let log = std::fs::read_to_string(paths.file("console.log"))?;
         let mut whole_lines =
             log.split_inclusive('\n').filter(|line| line.ends_with('\n')).map(str::trim);
@@ -164,7 +173,7 @@ pub(crate) async fn open_console(
         if Instant::now() >= deadline {
             bail!("the console has printed no address after {} s", START_TIMEOUT.as_secs());
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -176,7 +185,7 @@ async fn start_pumps(paths: &PlaygroundPaths, nodes: &mut Nodes) -> anyhow::Resu
         let name = format!("pump-{}", index + 1);
         let flags = ["-data-dir", &name, "-cluster-dir", "cluster", "-config", "pump.toml"];
         let args = [&["pump", "-node-id", &name, "-addr", address], &flags[..]].concat();
-        show(&args)?;
+        show_command(&args)?;
         nodes.start(&name, &paths.executable, &args, &paths.dir)?;
         // The first pump hands out the timestamps, so it must be online before the second starts.
         wait_online(paths, nodes, index + 1).await?;
@@ -191,7 +200,7 @@ async fn wait_online(
 ) -> anyhow::Result<()> {
     let deadline = Instant::now() + START_TIMEOUT;
     loop {
-        nodes.check()?;
+        nodes.ensure_running()?;
         if let Ok(cluster) = EmbeddedCluster::open(&paths.cluster())
             && let Ok(list) = cluster.registry().list_readable(NodeKind::Pump).await
             && list.iter().filter(|node| node.state == NodeState::Online).count() >= count
@@ -202,7 +211,7 @@ async fn wait_online(
         if Instant::now() >= deadline {
             bail!("pump {count} of {PUMPS} was not online after {} s", START_TIMEOUT.as_secs());
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -212,17 +221,17 @@ fn start_drainer(paths: &PlaygroundPaths, nodes: &mut Nodes) -> anyhow::Result<(
     let args =
         [&["drainer", "-node-id", "drainer-1", "-addr", &paths.drainer], &flags[..], &destination]
             .concat();
-    show(&args)?;
+    show_command(&args)?;
     nodes.start("drainer", &paths.executable, &args, &paths.dir).map(drop)
 }
 
-fn show(args: &[&str]) -> anyhow::Result<()> {
+fn show_command(args: &[&str]) -> anyhow::Result<()> {
     say(&format!("   $ tools {}", args.join(" ")))
 }
 
 /// Runs a command to its end, and shows its output.
 async fn run_command(paths: &PlaygroundPaths, args: &[&str]) -> anyhow::Result<()> {
-    show(args)?;
+    show_command(args)?;
     let command = Command::new(&paths.executable)
         .args(args)
         .current_dir(&paths.dir)
@@ -244,7 +253,10 @@ async fn run_command(paths: &PlaygroundPaths, args: &[&str]) -> anyhow::Result<(
 }
 
 /// Runs the workload.
-async fn work(bank: &mut Workload, options: &PlaygroundOptions) -> anyhow::Result<Progress> {
+async fn run_workload(
+    bank: &mut Workload,
+    options: &PlaygroundOptions,
+) -> anyhow::Result<Progress> {
     let time = Duration::from_secs(options.seconds);
     let bar = ProgressBar::new(time.as_millis() as u64);
     let style = ProgressStyle::with_template("   [{bar:30}] {msg}")
@@ -263,7 +275,7 @@ async fn work(bank: &mut Workload, options: &PlaygroundOptions) -> anyhow::Resul
 
 /// Compares the database in `path` with `snapshot` until `is_expected` accepts the result. `what`
 /// describes that result in the timeout error.
-async fn wait(
+async fn wait_for_rows(
     nodes: &mut Nodes,
     path: &Path,
     snapshot: &Snapshot,
@@ -272,7 +284,7 @@ async fn wait(
 ) -> anyhow::Result<Comparison> {
     let deadline = Instant::now() + CATCH_UP_TIMEOUT;
     loop {
-        nodes.check()?;
+        nodes.ensure_running()?;
         // The drainer creates the file with its first write.
         let seen = if path.exists() {
             compare(path, snapshot).await
@@ -281,7 +293,7 @@ async fn wait(
         };
         match seen {
             Ok(comparison) if is_expected(&comparison) => return Ok(comparison),
-            _ if Instant::now() < deadline => tokio::time::sleep(POLL).await,
+            _ if Instant::now() < deadline => tokio::time::sleep(POLL_INTERVAL).await,
             Ok(comparison) => {
                 bail!("waited {} s for {what}; it has:\n{comparison}", CATCH_UP_TIMEOUT.as_secs())
             }

@@ -274,12 +274,18 @@ async fn tidb_and_the_originals_nodes_are_checked_and_nothing_is_changed() {
     ];
     let (status_port, requests) = serve(answers, Duration::ZERO).await;
     let mut etcd = etcd_client::Client::connect([cluster.url()], None).await.unwrap();
-    let br = json!({ "ip": "<nil>", "listening_port": 4000, "status_port": 10080, "binlog_status": "Off" });
+    let br = json!({
+        "ip": "<nil>", "listening_port": 4000,
+        "status_port": 10080, "binlog_status": "Off",
+    });
     etcd.put("/tidb/server/info/br", br.to_string(), None).await.unwrap();
     for (binlog_status, finding) in
         [("Skipping", "problem tidb-skipping"), ("On", "warning tidb-skipped")]
     {
-        let entry = json!({ "ip": "127.0.0.1", "listening_port": 4000, "status_port": status_port, "binlog_status": binlog_status });
+        let entry = json!({
+            "ip": "127.0.0.1", "listening_port": 4000,
+            "status_port": status_port, "binlog_status": binlog_status,
+        });
         etcd.put("/tidb/server/info/1", entry.to_string(), None).await.unwrap();
         let of_tidb = [
             &format!("{finding} TiDB 127.0.0.1:4000"),

@@ -29,7 +29,10 @@ impl Browser {
         let mut browser = Browser { _driver: driver, port, session: "/session".to_owned() };
         let options = json!({
             // Chromium has no sandbox if root runs it, and containers have little shared memory.
-            "args": ["--headless", "--no-sandbox", "--disable-dev-shm-usage", "--disable-gpu", "--hide-scrollbars", "--no-proxy-server"],
+            "args": [
+                "--headless", "--no-sandbox", "--disable-dev-shm-usage", "--disable-gpu",
+                "--hide-scrollbars", "--no-proxy-server",
+            ],
             "prefs": {"download.default_directory": dir},
         });
         let session = browser
