@@ -29,7 +29,8 @@ fn framed(payload: &[u8]) -> Vec<u8> {
 }
 
 thread_local! {
-    static DIR: PathBuf = std::env::temp_dir().join(format!("binlog-fuzz-{}-{:?}", std::process::id(), std::thread::current().id()));
+    static DIR: PathBuf = std::env::temp_dir()
+        .join(format!("binlog-fuzz-{}-{:?}", std::process::id(), std::thread::current().id()));
 }
 
 /// Reads a binlog file with these bytes, and another one with a valid record around them. Skips

@@ -89,8 +89,9 @@ impl Site {
                 let mut source = MySqlConnection::connect(&self.source.client().url()).await?;
                 let mut destination = MySqlConnection::connect(&self.destination.url()).await?;
                 let read = || sqlx::query_scalar::<_, i32>("SELECT n FROM sb.other");
-                let (first, mut commits, mut lag) =
-                    (read().fetch_one(&mut source).await?, Vec::new(), Duration::ZERO);
+                let first = read().fetch_one(&mut source).await?;
+                let mut commits = Vec::new();
+                let mut lag = Duration::ZERO;
                 while !work.is_finished() {
                     sqlx::raw_sql("UPDATE sb.other SET n = n + 1").execute(&mut source).await?;
                     commits.push(Instant::now());

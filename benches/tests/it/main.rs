@@ -43,7 +43,8 @@ fn figure(report: &Value, name: &str) -> f64 {
 fn engine_benchmarks_print_a_report_each() {
     let dir = tempfile::tempdir().unwrap();
     let plots = dir.path().join("plots");
-    let names = "fillsync,fillbatch,fillrandomcommit,rawappend,readseq,rawiterate,readrange,readwhilewriting,tail,gc,reopen";
+    let names = "fillsync,fillbatch,fillrandomcommit,rawappend,readseq,rawiterate,readrange,\
+                 readwhilewriting,tail,gc,reopen";
     let plot = format!("--plot={}", plots.display());
     let benchmarks = format!("--benchmarks={names}");
     let reports = run(dir.path(), &[SMALL, &[&benchmarks, &plot]].concat());

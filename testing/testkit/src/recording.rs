@@ -135,9 +135,12 @@ impl Recording {
 /// Writes each special character as `@` and four hex digits. TiDB's names have no larger
 /// characters.
 fn file_name(name: &str) -> String {
-    let escape = |c: char| match c.is_ascii_alphanumeric() || c == '_' {
-        true => c.to_string(),
-        false => format!("@{:04x}", u32::from(c)),
+    let escape = |c: char| {
+        if c.is_ascii_alphanumeric() || c == '_' {
+            c.to_string()
+        } else {
+            format!("@{:04x}", u32::from(c))
+        }
     };
     name.chars().map(escape).collect()
 }

@@ -206,9 +206,10 @@ impl TidbCluster {
             format!("--status-addr=127.0.0.1:{}", free_port()),
         ];
         // Binlogs do not depend on regions, and a region for each table keeps TiKV busy.
-        let text = match sends_binlogs {
-            true => format!("split-table = false{TIDB_CONFIG}[binlog]\nenable = true\n"),
-            false => TIDB_CONFIG.to_owned(),
+        let text = if sends_binlogs {
+            format!("split-table = false{TIDB_CONFIG}[binlog]\nenable = true\n")
+        } else {
+            TIDB_CONFIG.to_owned()
         };
         let mut tidb = tidb_flags(sql_port);
         tidb.extend([

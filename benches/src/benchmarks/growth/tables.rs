@@ -153,7 +153,9 @@ fn create(cluster: &FakeCluster, number: u64, at: Ts) -> (Table, Binlog) {
         database: None,
         table: Some(&table),
     };
-    let diff = serde_json::json!({ "version": version.0, "type": job.job_type, "schema_id": database.id, "table_id": id });
+    let diff = serde_json::json!({
+        "version": version.0, "type": job.job_type, "schema_id": database.id, "table_id": id,
+    });
     cluster.put(meta::table_key(database.id, table.id), at, Some(&table.json));
     cluster.put(meta::job_key(JobId(job.id)), at, Some(&meta::job_json(&job)));
     cluster.put(meta::diff_key(version), at, Some(diff.to_string().as_bytes()));

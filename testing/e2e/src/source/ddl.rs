@@ -436,9 +436,10 @@ impl Source {
         let before = live.table.clone();
         change(live);
         let table = live.table.clone();
-        let query = match self.has_real_ddl_texts {
-            true => sql_text::change_table(&database.name, &before, &table),
-            false => format!("{query} `{}`.`{}`;", database.name, table.name),
+        let query = if self.has_real_ddl_texts {
+            sql_text::change_table(&database.name, &before, &table)
+        } else {
+            format!("{query} `{}`.`{}`;", database.name, table.name)
         };
         let database = &database;
         let table = Some(&table);

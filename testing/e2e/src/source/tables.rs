@@ -47,11 +47,14 @@ fn json(table: &Table, partitions: &[Partition]) -> Vec<u8> {
         let name = format!("p{}", partition.id);
         let bound = partition.less_than;
         let bound = bound.map_or("MAXVALUE".to_owned(), |bound| bound.to_string());
-        serde_json::json!({ "id": partition.id, "name": { "O": name, "L": name }, "less_than": [bound] })
+        serde_json::json!({
+            "id": partition.id, "name": { "O": name, "L": name }, "less_than": [bound],
+        })
     });
     let definitions: Vec<_> = definitions.collect();
     value["partition"] = serde_json::json!({
-        "type": 1, "expr": "`id`", "columns": null, "enable": true, "num": definitions.len(), "definitions": definitions,
+        "type": 1, "expr": "`id`", "columns": null, "enable": true,
+        "num": definitions.len(), "definitions": definitions,
     });
     value.to_string().into_bytes()
 }

@@ -93,8 +93,7 @@ async fn every_ddl_is_captured() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn transactions_across_regions_are_captured_and_the_original_protocol_joins_those_with_one_commit_ts()
- {
+async fn transactions_span_regions_and_the_original_protocol_joins_those_with_one_commit_ts() {
     let system = check_everywhere("txn").await;
     let port = system.ports()[0];
     let end = point("txn", "end").raw() as i64;

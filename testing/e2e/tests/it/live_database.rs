@@ -10,7 +10,8 @@ use crate::sqlite;
 use crate::support::{Reparo, clear, dump, output_of, schemas};
 
 const TABLE: &str = "full_backup_point_recover_1.jan_test_1";
-const RENAME: &str = "-rename=full_backup_point_recover_1:restored_1,full_backup_point_recover_2:restored_2,test234:restored_3";
+const RENAME: &str = "-rename=full_backup_point_recover_1:restored_1,\
+    full_backup_point_recover_2:restored_2,test234:restored_3";
 
 async fn replayed() -> System {
     let system = System::start("seed", 1).unwrap();

@@ -9,7 +9,8 @@ use tempfile::TempDir;
 use crate::full_backup::{Restore, replayed, tso};
 
 const NOTES: &str = r#"SELECT COUNT(*) FROM shop.notes WHERE body <=>
-    ELT(id, 'C:\\new\\table', NULL, 'NULL', '\\N', 'it''s "so"', 'two\nlines', '', 'ends with \\')"#;
+    ELT(id,
+        'C:\\new\\table', NULL, 'NULL', '\\N', 'it''s "so"', 'two\nlines', '', 'ends with \\')"#;
 
 /// Copies a dump, and moves it to a time for which the pump has binlogs.
 fn dump(name: &str) -> TempDir {

@@ -250,7 +250,8 @@ fn the_relay_log_of_the_original_gives_the_point_that_the_original_reached() {
     server
         .sql(
             r#"CREATE DATABASE tidb_binlog;
-               CREATE TABLE tidb_binlog.checkpoint(clusterID BIGINT UNSIGNED PRIMARY KEY, checkPoint MEDIUMTEXT);
+               CREATE TABLE tidb_binlog.checkpoint(
+                 clusterID BIGINT UNSIGNED PRIMARY KEY, checkPoint MEDIUMTEXT);
                INSERT INTO tidb_binlog.checkpoint VALUES (7720206513836233260,
                  '{"consistent":false,"commitTS":471204020217446408,"ts-map":{},"schema-version":56}')"#,
         )

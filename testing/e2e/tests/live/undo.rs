@@ -116,10 +116,8 @@ pub(crate) fn under_writes(site: &mut Site) -> anyhow::Result<()> {
         (undone, seller.join())
     });
     undone?;
-    let (sold, found) = (
-        sold.ok().context("the seller panicked")??,
-        client.sql("SELECT SUM(sold) FROM shop.products")?,
-    );
+    let sold = sold.ok().context("the seller panicked")??;
+    let found = client.sql("SELECT SUM(sold) FROM shop.products")?;
     ensure!(found.trim() == sold.to_string(), "{found} of {sold} orders are left");
     Ok(())
 }

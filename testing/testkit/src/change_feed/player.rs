@@ -222,9 +222,10 @@ impl Player {
             if earlier.region.region_epoch == region.region_epoch
                 && !overlaps(&earlier.region, &region.start_key, &region.end_key)
             {
-                match earlier.region.start_key < region.start_key {
-                    true => region.start_key = earlier.region.start_key,
-                    false => region.end_key = earlier.region.end_key,
+                if earlier.region.start_key < region.start_key {
+                    region.start_key = earlier.region.start_key;
+                } else {
+                    region.end_key = earlier.region.end_key;
                 }
                 parts = earlier.parts;
             }

@@ -264,7 +264,9 @@ impl Objects<'_> {
     fn finish(&mut self, end: &BTreeMap<Bytes, Bytes>) {
         let objects: BTreeMap<&Bytes, &Bytes> = end
             .iter()
-            .filter(|(key, _)| matches!(keys::parse(key), MetaKey::Field(name, field) if is_object(&name, &field)))
+            .filter(|(key, _)| {
+                matches!(keys::parse(key), MetaKey::Field(name, field) if is_object(&name, &field))
+            })
             .collect();
         for (key, value) in &objects {
             let mentioned = self.last_mention(key);

@@ -340,7 +340,8 @@ async fn read_and_continue(example: Example) {
         let pump = site.start_pump();
         let rest = site.calls_before(example.killed_at)..site.replayer.len();
         site.replayer.run(rest, Some(&site.cluster)).await.unwrap();
-        let (end, truth) = (last_commit_ts(example.capture), site.truth("end"));
+        let end = last_commit_ts(example.capture);
+        let truth = site.truth("end");
         if let Some(([first, second], [mut relayed, mut split, mut sqlite])) =
             servers.as_ref().zip(drainers)
         {
