@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use crate::{ClientSettings, Error};
 
-/// librdkafka reports each attempt to connect, dozens in a second.
+/// The minimum time between two warnings. librdkafka reports dozens of failed connections a second.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 impl ClientSettings {
@@ -50,7 +50,7 @@ impl ClientSettings {
         config.set_log_level(RDKafkaLogLevel::Debug);
         config.set("bootstrap.servers", &self.addrs).set("client.id", &self.client_id);
         config.set("socket.keepalive.enable", "true");
-        // Without a protocol, librdkafka would ignore the account.
+        // librdkafka ignores SASL credentials unless the protocol names SASL.
         let sasl = self.properties.iter().any(|(name, _)| name.starts_with("sasl."));
         let protocol = match (sasl, self.tls.is_on()) {
             (false, false) => "plaintext",
@@ -106,8 +106,8 @@ impl Context {
 
 impl ClientContext for Context {
     fn log(&self, level: RDKafkaLogLevel, facility: &str, text: &str) {
-        // `error` gets failed connections, too. CONFWARN names properties that only another kind of
-        // client uses.
+        // FAIL repeats what the `error` callback logs. CONFWARN only names properties for another
+        // kind of client.
         if matches!(facility, "FAIL" | "CONFWARN") || matches!(level, RDKafkaLogLevel::Debug) {
             tracing::debug!(facility, text, "the Kafka client reports");
         } else if matches!(level, RDKafkaLogLevel::Notice | RDKafkaLogLevel::Info) {
@@ -118,7 +118,7 @@ impl ClientContext for Context {
     }
 
     fn error(&self, error: KafkaError, reason: &str) {
-        // This one follows each failure, and says less.
+        // AllBrokersDown follows each connection failure, and would hide its cause.
         if error.rdkafka_error_code() != Some(rdkafka::types::RDKafkaErrorCode::AllBrokersDown) {
             *self.last_failure.lock() = Some(reason.to_owned());
             if self.warned_at.lock().is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {

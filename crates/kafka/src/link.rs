@@ -25,7 +25,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// The most that librdkafka sends in one request.
 const MAX_REQUEST_BYTES: usize = 1_000_000_000;
-/// More than a request needs in addition to its message.
+/// An upper bound on the bytes that a request adds to its message.
 const HEADER_BYTES: usize = 1024;
 /// librdkafka's default.
 const BATCH_BYTES: usize = 1_000_000;
@@ -35,7 +35,8 @@ const TOPIC_LIMIT: &str = "max.message.bytes of the topic";
 const REQUEST_LIMIT: &str =
     "socket.request.max.bytes of the brokers and max.message.bytes of the topic";
 
-/// With other values, the client could drop a message and send the next one, or never report it.
+/// The properties that users cannot override. With other values, librdkafka could drop a message
+/// and send the next one, or never report a delivery.
 const FIXED: [(&str, &str); 11] = [
     ("enable.idempotence", "true"),
     ("enable.gapless.guarantee", "true"),
@@ -120,8 +121,8 @@ impl Link {
                  fits, or allow DescribeConfigs"
             ),
         }
-        // The topic's limit applies to a batch. Small messages must not fail because they travel
-        // together.
+        // The topic's limit applies to a whole batch. Keep batches below it, or small messages
+        // would fail.
         if let Some(batch_bytes) = topic_limit.filter(|bytes| *bytes < BATCH_BYTES) {
             link = Self::new(settings, batch_bytes.max(1), reports)?;
         }
@@ -182,7 +183,7 @@ impl Link {
         }
     }
 
-    /// Puts a copy of the message into the client's queue. A report follows.
+    /// Copies the message into librdkafka's queue. Its delivery report arrives later.
     pub(crate) fn send(&self, topic: &str, number: u64, bytes: &[u8]) -> Result<(), Failure> {
         let record = BaseRecord::<(), _, _>::with_opaque_to(topic, number as usize);
         self.0
@@ -219,7 +220,7 @@ fn compresses(settings: &ProducerSettings) -> bool {
     ["compression.type", "compression.codec"].iter().filter_map(codec).any(|codec| codec != "none")
 }
 
-/// Reads a setting of the brokers. `None`: they do not tell.
+/// Reads a size from the settings of a topic or broker. Returns `None` if that fails.
 fn read_size(admin: &AdminClient<Context>, of: ResourceSpecifier<'_>, name: &str) -> Option<usize> {
     read_setting(admin, of, name)?.parse().ok()
 }
@@ -245,7 +246,7 @@ fn failure(error: &KafkaError, size_setting: &'static str) -> Failure {
     }
 }
 
-/// Runs on the client's thread.
+/// The producer's callbacks. They run on librdkafka's thread.
 struct Reporter {
     context: Context,
     reports: UnboundedSender<Report>,

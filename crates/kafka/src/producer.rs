@@ -1,8 +1,9 @@
 //! Writes messages to partition 0 of a topic, in order and without a hole.
 //!
-//! The client numbers its messages, and the broker refuses one that does not follow the last. But
-//! the broker takes any number from a producer that it does not know, or has forgotten. So the
-//! first message travels alone, and so does the first one after a pause.
+//! librdkafka gives each message a sequence number, and the broker refuses a message that does not
+//! follow the previous one. But the broker accepts any number from a producer that it does not
+//! know, or has forgotten. So at the start and after a pause, the producer sends one message, and
+//! waits for its acknowledgement before it sends more.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -15,10 +16,10 @@ use crate::link::Link;
 use crate::report::{Failure, Report, SizeLimit};
 use crate::{Error, ProducerSettings};
 
-/// After this time without an acknowledgement, the broker may have forgotten the producer. Its
-/// default is one day.
+/// After this time without an acknowledgement, assume that the broker has forgotten the producer.
+/// By default, brokers forget a producer after one day.
 const MAX_PAUSE: Duration = Duration::from_secs(10);
-/// How long the client repeats a message before the producer gives up.
+/// How long librdkafka may retry a message before the producer gives up.
 const MAX_WAIT: Duration = Duration::from_secs(300);
 /// See [`Producer::has_room`].
 const MAX_UNACKNOWLEDGED_BYTES: usize = 32 << 20;
@@ -31,8 +32,9 @@ pub struct Producer {
     topic: String,
     limit: SizeLimit,
     reports: mpsc::UnboundedReceiver<Report>,
-    /// The messages after the acknowledged ones. The client has the first `passed` of them.
+    /// The unacknowledged messages, oldest first.
     messages: VecDeque<Message>,
+    /// How many of `messages` librdkafka has received.
     passed: usize,
     bytes: usize,
     acknowledged: u64,
@@ -59,8 +61,8 @@ impl Producer {
         Link::check(settings)
     }
 
-    /// Connects, lets the brokers create the topic if they do that, and warns if they take only
-    /// smaller messages than the settings allow.
+    /// Connects to the brokers, which create the topic if auto-creation is on. Warns if the topic's
+    /// size limit is below the one in the settings.
     ///
     /// # Errors
     /// When a setting is invalid, or the topic cannot be reached for some time.
@@ -82,13 +84,15 @@ impl Producer {
         })
     }
 
-    /// A larger message cannot be sent. The topic may refuse smaller ones, too.
+    /// The size of the largest message that can be sent. The topic may have a lower limit.
     pub fn max_message_bytes(&self) -> usize {
         self.limit.bytes
     }
 
-    /// Adds a message to the queue. `commit_ts` names it in errors. `Err`: the size of a message
-    /// above [`Self::max_message_bytes`], which fails when all earlier ones are acknowledged.
+    /// Queues a message. `commit_ts` identifies it in errors.
+    ///
+    /// `Err(size)` stands for a message above [`Self::max_message_bytes`]. [`Self::wait_for`]
+    /// reports it once all earlier messages are acknowledged.
     pub fn send(&mut self, commit_ts: CommitTs, message: Result<Vec<u8>, usize>) {
         let size = message.as_ref().map_or_else(|size| *size, Vec::len);
         let is_too_large = message.is_err() || size > self.limit.bytes;
@@ -119,7 +123,8 @@ impl Producer {
         self.bytes < MAX_UNACKNOWLEDGED_BYTES
     }
 
-    /// Waits until Kafka has acknowledged `count` messages, or all. Cancel safe.
+    /// Waits until Kafka has acknowledged `count` messages in total, or the queue is empty. Cancel
+    /// safe.
     ///
     /// # Errors
     /// When Kafka refuses one of them, or acknowledges none for five minutes.
@@ -157,7 +162,7 @@ impl Producer {
         }
     }
 
-    /// Takes the reports that have arrived, and gives the client the messages that may travel now.
+    /// Processes the delivery reports, and hands librdkafka the messages that may be sent now.
     fn pass_on(&mut self) {
         while let Ok(report) = self.reports.try_recv() {
             self.note(report);

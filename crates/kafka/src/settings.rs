@@ -11,7 +11,7 @@ pub struct ClientSettings {
     pub addrs: String,
     /// The name by which the brokers know this client.
     pub client_id: String,
-    /// Turns TLS on, if it names an authority.
+    /// TLS is on if this names a CA certificate.
     pub tls: TlsConfig,
     /// All other settings, SASL among them. They override those above.
     pub properties: Properties,
