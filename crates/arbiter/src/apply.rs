@@ -34,11 +34,11 @@ pub(crate) struct Applier<'a> {
     unique_keys: UniqueKeys,
     /// The transactions that wait for the sink, and the place after the last complete one.
     waiting: (Vec<Event>, Option<Bookmark>),
-    /// The place that the queue has reported last.
+    /// The bookmark that the queue last reported as durable.
     reported: Option<Bookmark>,
-    /// Everything up to here is durable.
+    /// All transactions up to this commit_ts are durable.
     position: CommitTs,
-    /// The same place as a bookmark, if that is not saved yet.
+    /// The bookmark for `position`, until it is saved.
     unsaved: Option<Bookmark>,
     saved_at: Instant,
     has_checkpoint: bool,
@@ -77,8 +77,8 @@ impl<'a> Applier<'a> {
         }
     }
 
-    /// Runs until there are no more batches, or until `stop` and the end of a transaction. Then
-    /// saves the checkpoint.
+    /// Applies batches until the reader ends, or until `stop` is cancelled and the current
+    /// transaction is complete. Then saves the checkpoint.
     pub(crate) async fn run(
         mut self,
         mut batches: mpsc::Receiver<Batch>,
@@ -121,8 +121,8 @@ impl<'a> Applier<'a> {
     }
 
     async fn add_batch(&mut self, batch: Batch) -> Result<(), Error> {
-        // The first change needs a checkpoint, so that a restart begins at the same place whatever
-        // its settings.
+        // Save a checkpoint before the first change. A restart then begins at the same position,
+        // even if `initial-commit-ts` has changed.
         if !self.has_checkpoint && !batch.events.is_empty() {
             self.save_checkpoint(false).await?;
         }
@@ -164,6 +164,8 @@ impl<'a> Applier<'a> {
         Ok(())
     }
 
+    /// Applies `-down.extra-unique-keys` to each unique key that a table of `txn` has only in the
+    /// destination.
     async fn check_unique_keys(&mut self, txn: &Transaction) -> Result<(), Error> {
         let policy = self.settings.extra_unique_keys;
         let commit_ts = txn.commit_ts;
@@ -176,7 +178,7 @@ impl<'a> Applier<'a> {
             for ExtraKey { index, was_listed } in self.unique_keys.check(source, &destination) {
                 let table = format!("{}.{}", source.schema, source.table.name);
                 let key = index.name.clone();
-                // A file has only the source's keys.
+                // A SQLite file gets its keys only from the source, so no operator added this one.
                 let is_file = matches!(self.settings.destination, Destination::Sqlite(_));
                 if is_file || was_listed || policy == ExtraUniqueKeys::Relax {
                     tracing::warn!(table, key, %commit_ts, "the source does not enforce this \
@@ -208,7 +210,7 @@ impl<'a> Applier<'a> {
         self.finish(finished)
     }
 
-    /// Counts the submissions that are durable now, and moves the position.
+    /// Advances the position to the queue's, and counts the `finished` submissions in the metrics.
     fn finish(&mut self, finished: Result<Vec<Tally>, binlog_sink::Error>) -> Result<(), Error> {
         let durable = self.queue.durable();
         // A DDL may have moved the position further since the last report.

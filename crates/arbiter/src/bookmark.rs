@@ -11,8 +11,8 @@ use binlog_types::CommitTs;
 
 use crate::settings::Settings;
 
-/// A place in the topic. No message before `offset` is above `commit_ts`, and all of them are
-/// applied.
+/// A position in the topic. All messages before `offset` are applied, and none of them is above
+/// `commit_ts`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Bookmark {
     pub(crate) commit_ts: CommitTs,
@@ -23,7 +23,7 @@ pub(crate) struct Bookmark {
 pub(crate) struct BookmarkTable {
     session: Session,
     schema: String,
-    /// Quoted.
+    /// The topic's name as a SQL literal.
     topic: String,
 }
 
@@ -55,8 +55,8 @@ impl BookmarkTable {
         Ok((BookmarkTable { session, schema, topic }, bookmark))
     }
 
-    /// Call this before the checkpoint moves. After a crash in between, the bookmark is above the
-    /// checkpoint, and is ignored.
+    /// Saves the bookmark. Call this before saving the checkpoint. If the arbiter crashes between
+    /// the two, the next run finds a bookmark above the checkpoint, and ignores it.
     pub(crate) async fn save(
         &mut self,
         Bookmark { commit_ts, offset }: Bookmark,

@@ -46,7 +46,7 @@ pub(crate) enum Error {
 }
 
 impl Error {
-    /// For `map_err`.
+    /// Returns a closure that wraps an I/O error in [`Error::System`].
     pub(crate) fn system(action: impl Into<String>) -> impl FnOnce(io::Error) -> Error {
         move |source| Error::System { action: action.into(), source }
     }

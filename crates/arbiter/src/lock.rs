@@ -51,7 +51,7 @@ impl Lock {
             match session.lock(name, WAIT_SECONDS, IDLE_SECONDS).await {
                 Ok(true) => {}
                 Ok(false) => return Error::Locked { topic: topic.clone() },
-                // The sink waits for the server, too, and gives up if it stays away.
+                // Do not give up here: the sink stops the arbiter if the server stays down.
                 Err(error) => {
                     tracing::warn!(%error, "cannot renew the lock of the topic; trying again")
                 }

@@ -26,7 +26,7 @@ pub(crate) struct Metrics {
     pub(crate) runtime: RuntimeMetrics,
 }
 
-/// What some events change.
+/// The numbers of row changes and transactions in a submission.
 #[derive(Default)]
 pub(crate) struct Tally {
     inserts: u64,
@@ -143,7 +143,7 @@ impl Metrics {
         }
     }
 
-    /// A DDL saves a checkpoint, too.
+    /// Counts a DDL. Also moves the checkpoint gauge, because each DDL saves a checkpoint.
     pub(crate) fn count_ddl(&self, commit_ts: CommitTs) {
         self.events.with_label_values(&["DDL"]).inc();
         self.count(&Tally { commits: vec![commit_ts], ..Tally::default() });
@@ -165,7 +165,7 @@ impl StatementObserver for Metrics {
         self.queries.with_label_values(&[kind]).observe(duration.as_secs_f64());
     }
 
-    /// The sink has logged it.
+    /// Does nothing: the sink logs each skipped change, and the arbiter has no metric for them.
     fn change_skipped(&self, _: NotApplied) {}
 }
 

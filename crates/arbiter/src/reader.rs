@@ -25,19 +25,19 @@ const BATCH_BYTES: usize = 256 << 10;
 pub(crate) struct Received {
     pub(crate) event: Event,
     pub(crate) offset: i64,
-    /// Tells the transactions of one commit_ts apart.
+    /// The index of the message among those with the same commit_ts.
     pub(crate) number: u64,
-    /// The place after the message. `None`: more chunks follow.
+    /// The bookmark after the message. `None` if more chunks follow.
     pub(crate) end: Option<Bookmark>,
 }
 
 #[derive(Default)]
 pub(crate) struct Batch {
     pub(crate) events: Vec<Received>,
-    /// The place after the events, and after the dropped messages that follow them.
+    /// The bookmark after the events, and after any dropped messages that follow them.
     pub(crate) end: Option<Bookmark>,
-    /// Whether the reader has passed all that the topic had at the start. No earlier run has
-    /// applied more.
+    /// Whether the reader has reached the end offset of its last seek. An earlier run cannot have
+    /// applied messages beyond that offset.
     pub(crate) has_caught_up: bool,
     bytes: usize,
 }
@@ -48,12 +48,12 @@ pub(crate) struct Reader {
     repeats: Repeats,
     decoder: Decoder,
     batch: Batch,
-    /// All messages before this offset are applied or on their way. `None`: only the checkpoint is
-    /// known.
+    /// All messages before this offset are applied or queued. `None` if no bookmark says which
+    /// offset belongs to the checkpoint.
     known_offset: Option<i64>,
-    /// The end of the topic at the last search.
+    /// The end offset of the topic at the last seek.
     end_offset: i64,
-    /// Whether the topic has lost messages that the next one may not follow.
+    /// Whether Kafka may have deleted unapplied messages before the next one.
     may_have_gap: bool,
 }
 
@@ -80,8 +80,8 @@ impl Reader {
         }
     }
 
-    /// Reads until the topic is stopped, or nobody takes the batches. Sends all events before an
-    /// error. Blocks.
+    /// Reads until the topic is stopped or the channel is closed. After an error, still sends the
+    /// events that were read before it. Blocks the thread.
     pub(crate) fn run(mut self, batches: &mpsc::Sender<Batch>) -> Result<(), Error> {
         let result = self.read(batches);
         self.send(batches);
@@ -111,8 +111,8 @@ impl Reader {
             return Ok(());
         };
         tracing::info!(offset = offsets.start, end = offsets.end, "reading the topic");
-        // Above the known offset, Kafka has deleted messages. Below it, the topic may be a new one
-        // of the same name.
+        // A start above the known offset means that Kafka has deleted messages. A start below it
+        // may mean that the topic was recreated.
         self.may_have_gap = Some(offsets.start) != self.known_offset;
         self.end_offset = offsets.end;
         if self.may_have_gap && offsets.is_empty() {
@@ -132,7 +132,8 @@ impl Reader {
         let offset = message.offset;
         let bytes = Bytes::from(message.bytes);
         let undecodable = |why| Error::Undecodable { offset, why };
-        // In another topic, this offset may have a good message.
+        // Skip only an undecodable message: if the topic was recreated, the same offset may hold a
+        // valid one.
         if self.settings.skipped_offsets.contains(&offset.unsigned_abs())
             && !self.can_decode(bytes.clone())
         {
@@ -140,7 +141,7 @@ impl Reader {
             return Ok(());
         }
         let mut chunks = match Chunks::new(bytes.clone()) {
-            // An earlier run has skipped it.
+            // An earlier run has passed this offset, so it has skipped the message.
             Err(_) if Some(offset) < self.known_offset => return Ok(()),
             chunks => chunks.map_err(undecodable)?,
         };

@@ -21,8 +21,8 @@ pub(crate) struct Repeats {
 
 impl Repeats {
     pub(crate) fn new(checkpoint: CommitTs, bookmark: Option<Bookmark>) -> Self {
-        // With any other bookmark, the original or an operator has set the checkpoint, or a later
-        // message was applied.
+        // Only a bookmark at the checkpoint is usable. The two differ if the original or an
+        // operator has set the checkpoint, or if a later message was applied.
         let bookmark = bookmark.filter(|bookmark| bookmark.commit_ts == checkpoint);
         let first_new_offset = bookmark.map_or(i64::MAX, |bookmark| bookmark.offset);
         Repeats { checkpoint, first_new_offset, highest: checkpoint, digests: Vec::new() }
@@ -38,8 +38,8 @@ impl Repeats {
         !self.digests.is_empty()
     }
 
-    /// Returns how many different messages with the same commit_ts came before this one. `None`: it
-    /// is not new.
+    /// Records a message. Returns its index among the distinct messages with its commit_ts, or
+    /// `None` if it is a repeat or already applied.
     pub(crate) fn number(
         &mut self,
         offset: i64,

@@ -1,4 +1,4 @@
-//! The topic: finds the place of a commit_ts in it, and waits while the brokers are down.
+//! The topic: finds the offset of a commit_ts, and retries while the brokers are down.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(30);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// All methods block.
+/// A consumer of the arbiter's topic. All methods block the thread.
 pub(crate) struct Topic {
     settings: Arc<Settings>,
     consumer: Consumer,
@@ -44,12 +44,14 @@ impl Topic {
         self.consumer.receive(timeout)
     }
 
-    /// Moves to a message below `commit_ts`, as late as it can, or else to the oldest one. Returns
-    /// the offsets from there to the end of the topic. `None`: the arbiter stops.
+    /// Seeks to the latest message below `commit_ts` that the search finds, or else to the oldest
+    /// message. Returns the offsets from there to the end of the topic, or `None` if the arbiter is
+    /// stopping.
     ///
-    /// The commit_ts steps back where a drainer has repeated messages. But after any message, all
-    /// higher ones follow. So a binary search finds a valid place. It is before `known_offset`, so
-    /// that the reader sees what was applied before it sees a repeat of that.
+    /// The topic is not sorted: commit_ts steps back where a drainer has repeated messages. A
+    /// binary search still works, because each message is followed by all messages with a higher
+    /// commit_ts. The search stays below `known_offset`, so that the reader sees an applied message
+    /// before any repeat of it.
     pub(crate) fn seek_before(
         &mut self,
         commit_ts: CommitTs,
@@ -62,7 +64,7 @@ impl Topic {
         high = known_offset.filter(|offset| *offset > 0).map_or(high, |offset| high.min(offset));
         while high - low > 1 && !self.is_stopped() {
             let middle = low + (high - low) / 2;
-            // To begin too early costs only time.
+            // If the probe fails, search the lower half: starting too early only costs time.
             match self.commit_ts_at(middle).map_err(|source| self.error(source))? {
                 Some(found) if found < commit_ts => low = middle,
                 _ => high = middle,
@@ -72,7 +74,8 @@ impl Topic {
         Ok(Some(low..end))
     }
 
-    /// `None`: the arbiter stops.
+    /// Returns the topic's range of offsets, and retries while Kafka does not answer. Returns
+    /// `None` if the arbiter is stopping.
     fn offsets(&mut self) -> Result<Option<Range<i64>>, Error> {
         let begun = Instant::now();
         while !self.is_stopped() {
@@ -92,7 +95,8 @@ impl Topic {
         Ok(None)
     }
 
-    /// `None`: the message does not come, or is no binlog.
+    /// Reads the commit_ts of the message at `offset`. Returns `None` if the message does not
+    /// arrive in time, or is not a binlog.
     fn commit_ts_at(&self, offset: i64) -> Result<Option<CommitTs>, ReadError> {
         self.consumer.seek(offset)?;
         let begun = Instant::now();

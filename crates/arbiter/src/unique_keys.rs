@@ -16,7 +16,7 @@ const MAX_TABLES: usize = 65_536;
 /// A unique key that the messages do not list.
 pub(crate) struct ExtraKey {
     pub(crate) index: Index,
-    /// Whether the previous message of the table has listed it. So the source is dropping it.
+    /// Whether the table's previous message listed the key. If so, the source is dropping it.
     pub(crate) was_listed: bool,
 }
 
@@ -26,7 +26,7 @@ pub(crate) struct UniqueKeys(HashMap<(Arc<str>, String), Checked>);
 
 struct Checked {
     source: TableRef,
-    /// False if a DDL has run since.
+    /// False if a DDL has run since the check.
     is_current: bool,
 }
 
@@ -38,12 +38,12 @@ impl UniqueKeys {
         })
     }
 
-    /// Call this after a DDL.
+    /// Marks all tables as unchecked. Call this after a DDL.
     pub(crate) fn check_again(&mut self) {
         self.0.values_mut().for_each(|checked| checked.is_current = false);
     }
 
-    /// Compares a table of a message with the destination's.
+    /// Returns the unique keys of `destination` that `source`, the table in a message, lacks.
     pub(crate) fn check(&mut self, source: &TableRef, destination: &TableRef) -> Vec<ExtraKey> {
         if self.0.len() >= MAX_TABLES {
             self.0.clear();
@@ -68,8 +68,8 @@ fn name(table: &TableRef) -> (Arc<str>, String) {
     (Arc::clone(&table.schema), table.table.name.clone())
 }
 
-/// Whether the source has a key over some of the columns of `index`. Unnamed keys get other names
-/// in other servers.
+/// Whether the source has a unique key over a subset of the columns of `index`. Compares columns
+/// and not names, because servers name unnamed keys differently.
 fn enforces(source: &TableRef, index: &Index) -> bool {
     let has = |name: &String| index.columns.iter().any(|part| part.name.eq_ignore_ascii_case(name));
     let mut primary =
