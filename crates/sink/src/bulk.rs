@@ -21,8 +21,8 @@ pub fn replicated_columns(table: &Table, kind: DbKind) -> Vec<usize> {
     replicated.map(|(offset, _)| offset).collect()
 }
 
-/// Inserts these columns of rows, in the open transaction. If the destination has changed a value,
-/// returns how.
+/// Inserts the `columns` of `rows` in the open transaction. Returns a warning if the destination
+/// could not store a value unchanged.
 ///
 /// # Errors
 /// If the destination refuses the rows. Nothing is tried again.

@@ -8,7 +8,8 @@ use std::{fs, io};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-/// The Go version ignores files whose names end with `savepoint`.
+/// The file that stores the ages. The Go version ignores it, because its name ends with
+/// `savepoint`.
 pub(crate) const FILE_NAME: &str = "ages.savepoint";
 /// Files that are completed within this time share a mark.
 const MARK_INTERVAL: Duration = Duration::from_secs(3600);
@@ -20,9 +21,9 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(60);
 pub(crate) struct FileAges {
     path: PathBuf,
     retention: Duration,
-    /// The oldest comes first.
+    /// Sorted by age, oldest first.
     marks: Vec<Mark>,
-    /// When the marks had their ages. None: they were not saved in this run yet.
+    /// When the ages in `marks` were last updated. `None` before the first update of this run.
     counted_at: Option<Instant>,
 }
 
@@ -40,7 +41,8 @@ impl FileAges {
             .and_then(|bytes| Ok(serde_json::from_slice(&bytes)?))
         {
             Ok(marks) => marks,
-            // Nobody has measured the age of the existing files, so only their times can decide.
+            // The existing files have no measured age. Treat them as old, so that their
+            // modification times decide.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 vec![Mark { index, seconds: u64::MAX }]
             }
@@ -50,7 +52,7 @@ impl FileAges {
                 Vec::new()
             }
         };
-        // In another directory, the numbers begin again.
+        // The marks may be from another directory, whose files had higher numbers.
         for mark in &mut marks {
             mark.index = mark.index.min(index);
         }
@@ -89,7 +91,7 @@ impl FileAges {
         old.map(|mark| mark.index).max().unwrap_or(0)
     }
 
-    /// Needs no sync: with old or unreadable ages, files only stay longer.
+    /// Saves the ages without a sync. If they are stale or unreadable, files are only kept longer.
     fn save(&self) -> io::Result<()> {
         let temporary = self.path.with_added_extension("tmp");
         fs::write(&temporary, serde_json::to_vec(&self.marks)?)?;

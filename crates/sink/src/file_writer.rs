@@ -60,8 +60,9 @@ impl FileWriter {
         }
     }
 
-    /// Returns the newest checkpoint that has become durable. In a bucket, that may be an earlier
-    /// one, or none.
+    /// Starts making the events up to `checkpoint` durable, and returns the newest checkpoint that
+    /// has become durable. Uploads lag, so for a bucket the result may be an earlier checkpoint, or
+    /// `None`.
     pub(crate) fn sync(&mut self, checkpoint: Checkpoint) -> Result<Option<Checkpoint>, Error> {
         match self {
             FileWriter::MySql(writer) => {
@@ -85,7 +86,7 @@ impl FileWriter {
         }
     }
 
-    /// The files with lower numbers are complete and durable.
+    /// The number of the first incomplete file. All files before it are durable.
     pub(crate) fn index(&self) -> u64 {
         match self {
             FileWriter::MySql(writer) => writer.files.end().position.file,

@@ -36,7 +36,8 @@ pub struct FileDestination {
     pub retention: Option<Duration>,
 }
 
-/// Events become durable only with the next checkpoint. So there is one sync for each checkpoint.
+/// A sink that writes files. It syncs once for each checkpoint, and only then are its events
+/// durable.
 #[derive(Debug)]
 pub(crate) struct FileSink {
     /// None after an error, because the file may end with half a record.
@@ -61,8 +62,8 @@ impl FileSink {
             let zone = TimeZone::system();
             let clock = SystemClock::handle();
             let options = WriterOptions { dir, max_file_bytes: MAX_FILE_BYTES, zone, clock };
-            // A savepoint with the commit_ts 0 is no checkpoint, but it shows that no record was
-            // synced.
+            // A savepoint with commit_ts 0 loads as `None`. Unlike a missing savepoint, it proves
+            // that no record was synced.
             let at_zero = destination.savepoint.exists().then_some(CommitTs::ZERO);
             let saved_through = saved.map(|checkpoint| checkpoint.commit_ts).or(at_zero);
             let (checkpoint, writer) = match mysql {
@@ -107,7 +108,8 @@ impl FileSink {
         self.writer.as_ref().is_none_or(FileWriter::has_room)
     }
 
-    /// Whether clients read the files. They need each position at once, also one without events.
+    /// Whether clients tail the files. They must learn of each new position at once, even if it has
+    /// no events.
     pub(crate) fn has_readers(&self) -> bool {
         matches!(self.writer, Some(FileWriter::MySql(_)))
     }
@@ -174,6 +176,7 @@ impl FileSink {
         spawn_blocking(move || writer.close()).await.unwrap_or(Err(Error::FileWriterFailed))
     }
 
+    /// Runs `work` on a blocking thread. Drops the writer if `work` fails.
     async fn with_writer<T: Send + 'static>(
         &mut self,
         work: impl FnOnce(&mut FileWriter) -> Result<T, Error> + Send + 'static,
@@ -186,8 +189,8 @@ impl FileSink {
     }
 }
 
-/// Continues at the last record. Any later start would leave a gap in the files that no reader
-/// could notice.
+/// Returns a checkpoint just before the last record in the files. A later one would leave a gap
+/// that no reader could notice.
 fn checkpoint_without_savepoint(last_record: CommitTs) -> Checkpoint {
     tracing::warn!(%last_record, "the savepoint is missing; continuing after the last record of \
         the binlog files");

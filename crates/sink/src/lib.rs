@@ -23,6 +23,10 @@
 //! A job waits only for earlier jobs that share a conflict key or a table with it. Jobs for keyless
 //! tables run serially. Events from different calls of [`Sink::submit`] may be applied at the same
 //! time.
+//!
+//! `sink` passes each call to one of four backends: `mysql`, `sqlite`, `files` (which also writes
+//! [`mysql_binlog`]) or `topic`. The backends share the planning in `ddl`, `dml` and `sql`.
+//! `table_mapper` prepares events that come without table definitions.
 
 pub mod bulk;
 mod checkpoint;

@@ -60,8 +60,8 @@ pub struct SinkOptions {
     pub source_compares_bytes: bool,
     /// Tells which tables get only some of their changes (MySQL).
     pub change_filter: Option<Arc<dyn ChangeFilter>>,
-    /// The caller copies tables in doubt again. So rows that the destination lacks make a doubt,
-    /// and no error.
+    /// The caller repairs tables in doubt by copying them again. A missing row then adds a doubt
+    /// instead of causing an error.
     pub expects_repairs: bool,
 }
 

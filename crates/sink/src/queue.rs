@@ -13,9 +13,9 @@ use crate::error::Error;
 use crate::position::Checkpoint;
 use crate::sink::{Sink, Ticket};
 
-/// A place in the caller's stream.
+/// A position in the caller's stream.
 pub trait Position: Copy {
-    /// The place after this one and `later`.
+    /// Returns the position after advancing from `self` to `later`.
     #[must_use]
     fn and(self, later: Self) -> Self;
 }
@@ -37,7 +37,7 @@ impl Position for Checkpoint {
     }
 }
 
-/// `None` is no place: the events end within a transaction.
+/// `None` does not advance the position. It stands for events that end inside a transaction.
 impl<T: Copy> Position for Option<T> {
     fn and(self, later: Self) -> Self {
         later.or(self)
@@ -65,15 +65,14 @@ impl<P: Position, T> Submissions<P, T> {
         self.unfinished.push_back((ticket, through, kept));
     }
 
-    /// Passes a part of the stream that has no events. The position follows when all earlier events
-    /// are durable.
+    /// Advances over a part of the stream that has no events. The durable position reaches
+    /// `through` once all earlier submissions are durable.
     pub fn pass(&mut self, through: P) {
         let last = self.unfinished.back_mut().map_or(&mut self.durable, |(_, last, _)| last);
         *last = last.and(through);
     }
 
-    /// Passes the submissions up to `ticket`, which are durable now. Returns what the caller has
-    /// kept for them.
+    /// Marks the submissions up to `ticket` as durable. Returns their `kept` values.
     pub fn finish(&mut self, ticket: Ticket) -> Vec<T> {
         let mut finished = Vec::new();
         while let Some((_, through, kept)) =
@@ -99,7 +98,7 @@ impl<P: Position, T> Submissions<P, T> {
 /// A sink with its [`Submissions`].
 #[derive(Debug)]
 pub struct SinkQueue<P, T> {
-    /// The caller saves checkpoints with it.
+    /// The sink, which the caller needs to save checkpoints.
     pub sink: Sink,
     submissions: Submissions<P, T>,
 }
@@ -138,15 +137,14 @@ impl<P: Position, T> SinkQueue<P, T> {
         self.submissions.pass(through);
     }
 
-    /// Waits until more submissions are durable, and returns what the caller has kept for them.
-    /// Cancel safe.
+    /// Waits until more submissions are durable, and returns their `kept` values. Cancel safe.
     pub async fn wait_for_progress(&mut self) -> Result<Vec<T>, Error> {
         let ticket = self.sink.wait_for_progress().await?;
         Ok(self.submissions.finish(ticket))
     }
 
-    /// Waits while the sink is full. A full sink without work waits for the next checkpoint, and
-    /// still accepts events.
+    /// Waits until the sink has room, or all submissions are durable. An idle sink can report no
+    /// room until the next checkpoint, but it still accepts events.
     pub async fn wait_for_room(&mut self) -> Result<(), Error> {
         while !self.sink.has_room() && self.unfinished() > 0 {
             self.wait_for_progress().await?;
@@ -154,8 +152,8 @@ impl<P: Position, T> SinkQueue<P, T> {
         Ok(())
     }
 
-    /// Waits until at most `max_unfinished` submissions are not durable. Returns what the caller
-    /// has kept for the others.
+    /// Waits until at most `max_unfinished` submissions remain. Returns the `kept` values of those
+    /// that became durable.
     pub async fn wait_until(&mut self, max_unfinished: usize) -> Result<Vec<T>, Error> {
         let mut finished = Vec::new();
         while self.unfinished() > max_unfinished {

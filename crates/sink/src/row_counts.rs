@@ -1,5 +1,5 @@
-//! Asks a destination how many of some rows it has. A check and an undo compare rows in this way,
-//! without reading them.
+//! Counts the rows of a destination that match given values. Checks and undos compare rows this
+//! way, without fetching them.
 
 use binlog_catalog::{Row, TableRef, Value};
 use binlog_database::{DbKind, Session};
@@ -105,8 +105,9 @@ pub async fn count_by_key(
     count_equal(session, table, &keys.iter().collect::<Vec<_>>()).await
 }
 
-/// Counts the copies of many rows of a keyless table. A server reads the table once. Only the rows
-/// for whose index and count `is_expected` is false are then counted again, by their values.
+/// Counts the copies of each of `rows` in a keyless table. A server counts them by fingerprint, in
+/// one scan. A row is recounted by its values if it has no fingerprint, or if
+/// `is_expected(index, count)` is false.
 pub async fn count_keyless(
     session: &mut Session,
     table: &TableRef,
@@ -137,7 +138,8 @@ pub async fn count_keyless(
     Ok(counts.into_iter().flatten().collect())
 }
 
-/// Counts the copies of a row that the server may take as equal to another one.
+/// Counts the copies of one row with JSON values. Servers treat `1` and `1.0` as equal, so an
+/// unexpected count is retried with a condition on the JSON types.
 async fn count_alone(
     session: &mut Session,
     layout: &Layout,

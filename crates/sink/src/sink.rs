@@ -16,7 +16,7 @@ use crate::sqlite::sink::SqliteSink;
 use crate::topic::{TopicDestination, TopicSink};
 use crate::{Checkpoint, DdlScope, Error, SinkOptions, position};
 
-/// The file beside a savepoint that has the doubts.
+/// The file that stores the doubts, beside the savepoint.
 const DOUBTS_FILE: &str = "doubts.json";
 
 /// Applies events to one destination.
@@ -26,7 +26,7 @@ pub struct Sink {
     doubts: Doubts,
     /// The submitted DDLs that the doubts have not followed yet, because they are not durable.
     unfinished_ddls: VecDeque<(Ticket, Ddl)>,
-    /// The last value of each sequence that the destination has not got yet.
+    /// The latest value of each sequence, until a checkpoint writes it to the destination.
     sequences: Vec<SequenceValue>,
 }
 
@@ -69,7 +69,8 @@ impl Sink {
         Sink::new(backend, doubts, place).await
     }
 
-    /// Reads the doubts last. Until the backend has taken over, an earlier sink may change them.
+    /// Loads the doubts. The backend must already be open: until it has taken over, an earlier sink
+    /// may still change them.
     async fn new(backend: Backend, doubts: Doubts, place: Option<Place>) -> Result<Self, Error> {
         if let Some(place) = place {
             doubts.open(place).await?;
@@ -83,8 +84,8 @@ impl Sink {
         &self.doubts
     }
 
-    /// Takes what records have said besides their events. Call this before a checkpoint passes
-    /// these records.
+    /// Adds the doubts and sequence values that records carry besides their events. Call this
+    /// before a checkpoint passes these records.
     pub fn add_remarks(&mut self, remarks: Remarks) {
         remarks.doubts.into_iter().for_each(|doubt| self.doubts.add(doubt));
         for new in remarks.sequences {
@@ -175,7 +176,7 @@ impl Sink {
     pub fn reread_tables(&mut self) {
         match &mut self.backend {
             Backend::MySql(sink) => sink.reread_tables(),
-            // There is nothing to read, because these always have the source's tables.
+            // These destinations always have the source's table definitions.
             Backend::Sqlite(_) | Backend::Files(_) | Backend::Topic(_) => {}
         }
     }
@@ -236,9 +237,9 @@ impl Sink {
         self.submit_through(events, CommitTs::MAX).await
     }
 
-    /// Like [`Sink::submit`], but more events may follow with a commit_ts above `complete_through`.
-    /// A sink for Kafka holds the rows of such a commit_ts back until it has all, and the ticket
-    /// does not cover them.
+    /// Like [`Sink::submit`], but only the commits up to `complete_through` are known to be
+    /// complete. A Kafka sink buffers the rows of a later commit_ts until it has them all. The
+    /// ticket does not cover buffered rows.
     ///
     /// # Errors
     /// As [`Sink::submit`].
@@ -262,7 +263,7 @@ impl Sink {
         Ok(ticket)
     }
 
-    /// Adds the doubts that a DDL leaves in any state of the destination.
+    /// Adds the doubts that follow from the DDL alone, whatever the destination contains.
     fn add_doubts_of(&self, ddl: &Ddl) {
         if matches!(self.backend, Backend::Files(_) | Backend::Topic(_)) {
             return;
@@ -335,8 +336,8 @@ impl Sink {
     /// Saves the checkpoint, if the sink keeps one. First wait until all events up to the
     /// checkpoint are durable ([`Sink::wait_for_progress`]).
     ///
-    /// A sink that writes to a bucket saves it only in a later call, when the events are uploaded.
-    /// One for Kafka may leave a checkpoint out. [`Sink::checkpoint`] tells what is saved.
+    /// A sink for a bucket saves the checkpoint in a later call, once the events are uploaded. A
+    /// sink for Kafka may skip a checkpoint. [`Sink::checkpoint`] returns the saved one.
     ///
     /// # Errors
     /// If the destination cannot be written.

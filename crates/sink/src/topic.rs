@@ -26,7 +26,7 @@ pub struct TopicDestination {
 
 #[derive(Debug)]
 pub(crate) struct TopicSink {
-    /// None while it works on another thread, or after it has panicked there.
+    /// `None` while the packer runs on a blocking thread, or after it has panicked there.
     packer: Option<Packer>,
     producer: Producer,
     /// For each unfinished ticket, how many messages must be acknowledged.
@@ -133,7 +133,7 @@ impl TopicSink {
         if let CheckpointStore::Table(store) = store {
             store.0.close().await;
         }
-        // This waits for the client's threads.
+        // Dropping the producer blocks until librdkafka's threads have ended.
         blocking(move || drop(producer)).await
     }
 }

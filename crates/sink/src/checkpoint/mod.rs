@@ -1,4 +1,7 @@
 //! Reads and writes checkpoints in the formats of the Go version of TiDB Binlog.
+//!
+//! `file` handles the savepoint file, for binlog files and Kafka. `json` handles the text in the
+//! checkpoint table, for servers and SQLite.
 
 mod file;
 #[cfg(test)]

@@ -179,7 +179,7 @@ fn default_text(
     if column.ty.tp == tp::BIT {
         out.push_str(&format!("b'{:b}'", bit_value(value)));
     } else if column.ty.is_bytes() {
-        // TiDB saves a byte that is no UTF-8 as three, so its default may be longer than the
+        // TiDB stores each invalid UTF-8 byte as three bytes, so the default may be longer than the
         // column.
         let fitting = usize::try_from(column.ty.flen).ok().and_then(|len| value.get(..len));
         literal::push_hex(&mut out, fitting.unwrap_or(value));

@@ -136,9 +136,11 @@ impl ColumnChanges<'_, '_> {
         }
     }
 
-    /// If a column becomes a TIMESTAMP or ceases to be one, in a zone whose offset changes: makes
-    /// it a DATETIME with the times that the new type must show in UTC. Returns whether it has done
-    /// that.
+    /// Converts a column to DATETIME, and shifts its values between UTC and the DDL's time zone.
+    /// The final type change can then run in UTC.
+    ///
+    /// This is needed only if the column becomes or ceases to be a TIMESTAMP, in a zone whose
+    /// offset changes. Returns whether it was needed.
     fn convert_in_zone(&mut self, name: &str, old: &Column, new: &Column) -> bool {
         const SHIFTED: &str = "`_binlog_shifted`";
         let zone = self
@@ -157,8 +159,8 @@ impl ColumnChanges<'_, '_> {
         let order = if shift.is_forward(zone) { "DESC" } else { "ASC" };
         self.clauses
             .push(format!("MODIFY COLUMN {name} DATETIME({}) {null}", datetime.ty.fsp()).into());
-        // Through a second column, each statement can be repeated. The order keeps unique times
-        // apart.
+        // A temporary column makes both UPDATEs idempotent. The ORDER BY avoids duplicate keys
+        // while the values move.
         self.clauses.push(format!("ADD COLUMN {SHIFTED} DATETIME(6) NULL").into());
         self.update_rows(SHIFTED, &shift.expression(zone, &name), &format!("MONTH({name}) > 0"));
         self.update_rows(&name, SHIFTED, &format!("{SHIFTED} IS NOT NULL ORDER BY {name} {order}"));
@@ -254,8 +256,8 @@ impl ColumnChanges<'_, '_> {
         // Compare the source's character sets, too: both definitions may say utf8mb4 while the
         // destination's column still has the old character set.
         let has_new_charset = old.ty.charset != new.ty.charset;
-        // The definitions leave this default out, but its change has always taken a GTID in MySQL's
-        // binlog.
+        // The definitions omit a vector's default, so they do not differ. But the released GTID
+        // numberings count a statement for this change.
         let has_new_vector = new.ty.tp == tp::VECTOR_FLOAT32 && old.default != new.default;
         has_new_charset || has_new_vector || before != self.definition(new, DefaultFor::NewRows)
     }
@@ -266,7 +268,7 @@ impl ColumnChanges<'_, '_> {
     }
 }
 
-/// The TIMESTAMP column with the type DATETIME.
+/// Returns the column with the type DATETIME.
 fn as_datetime(column: &Column) -> Column {
     Column { ty: ColumnType { tp: tp::DATETIME, ..column.ty.clone() }, ..column.clone() }
 }

@@ -104,6 +104,7 @@ pub(crate) fn conversion_doubts(ddl: &Ddl, destination: DbKind) -> Vec<Doubt> {
     doubts
 }
 
+/// Whether the destination has the same values as TiDB after `old` is changed to `new`.
 fn is_equal(old: &Column, new: &Column, destination: DbKind) -> bool {
     // Each server rounds to the digits of a `DOUBLE(10,2)` in its own way, and TiDB does not always
     // round old rows.
@@ -120,7 +121,7 @@ fn is_equal(old: &Column, new: &Column, destination: DbKind) -> bool {
     if old.id == new.id || new.is_generated() {
         return true;
     }
-    // Such as MEDIUMBLOB to BLOB. No server pads these.
+    // For example, MEDIUMBLOB to BLOB. No server pads such values.
     if old.ty.is_bytes() && old.is_compatible_with(new) {
         return true;
     }

@@ -22,11 +22,12 @@ pub(crate) struct Dialect {
     pub(crate) needs_hidden_keys: bool,
     /// See [`crate::SinkOptions::source_compares_bytes`].
     pub(crate) compares_bytes: bool,
-    /// See [`super::zoned_columns`]. Only a writer that gives these columns their values sets this.
+    /// Whether to create [zoned columns](super::zoned_columns) as plain ones. Set this only if the
+    /// writer supplies their values.
     pub(crate) has_plain_zoned_columns: bool,
     /// See [`crate::SinkOptions::expects_repairs`].
     pub(crate) expects_repairs: bool,
-    /// Only MySQL's binlog may have another one than the newest.
+    /// The GTID numbering to plan for. Only MySQL's binlog may use an older one.
     pub(crate) numbering: Numbering,
 }
 

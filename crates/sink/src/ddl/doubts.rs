@@ -48,8 +48,8 @@ pub(crate) fn unknown_rows(ddl: &Ddl, destination: DbKind) -> Vec<Doubt> {
 #[derive(Clone, Debug)]
 pub(crate) struct UncheckedExchange {
     pub(crate) partitioned: TableRef,
-    /// Run this before the exchange. It gives a row if there are such rows. `None`: the destination
-    /// cannot find out.
+    /// A query that returns a row if the exchange would misplace rows. Run it before the exchange.
+    /// `None` if the destination cannot evaluate the partition's condition.
     pub(crate) query: Option<String>,
 }
 

@@ -46,7 +46,7 @@ pub(super) fn with_explicit_collation(text: &str) -> String {
 
 /// Removes `_utf8mb4` from each literal that has a quote or a backslash. MariaDB stores such a
 /// literal without its escapes, and then refuses its own definition, or computes other values. The
-/// session has the same character set.
+/// prefix is redundant, because the session uses utf8mb4.
 pub(super) fn without_prefix_of_escaped_literals(text: &str) -> String {
     let tokens: Vec<Token<'_>> = tokens(text).collect();
     let mut out = String::with_capacity(text.len());

@@ -19,10 +19,10 @@ const MAX_ROW_BYTES: u64 = 65_535;
 /// If a row would be too long, only columns longer than this many bytes become TEXT or BLOB.
 const MIN_CHANGED_BYTES: u64 = 768;
 
-/// InnoDB never moves a value out of its page if the column cannot be longer than this. It keeps up
-/// to [`MOVED_VALUE_BYTES`] of other values:
+/// If a column cannot be longer than this, InnoDB always stores its values inside the page:
 /// <https://dev.mysql.com/doc/refman/8.4/en/innodb-row-format.html#innodb-row-format-dynamic>.
 const MAX_INLINE_BYTES: u64 = 255;
+/// The most bytes that a longer column needs inside the page.
 const MOVED_VALUE_BYTES: u64 = 42;
 /// The room for the values of a row in a page of 16 KiB.
 const MAX_PAGE_BYTES: u64 = 8000;
@@ -107,7 +107,7 @@ fn keeps_charset(table: &Table, column: &Column) -> bool {
 
 /// Returns the maximum length of a value: in characters for texts, otherwise in bytes.
 fn value_length(column: &Column, prefix: Option<u32>) -> u64 {
-    // No real column is longer. So sums of lengths cannot overflow.
+    // The clamp keeps sums of lengths from overflowing. No real column reaches it.
     let declared = column.ty.flen.clamp(0, u32::MAX.into()).unsigned_abs();
     match column.ty.tp {
         _ if column.ty.is_string() => prefix.map_or(declared, u64::from),

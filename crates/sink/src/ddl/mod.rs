@@ -1,4 +1,11 @@
 //! Plans the statements that replay a DDL in the destination.
+//!
+//! Start at `planner`: it turns a DDL into `statement`s for a `dialect`. For MySQL and MariaDB,
+//! `create` and `alter` write them from the table definitions, which `table_diff` and `index_diff`
+//! compare. `sqlite` does the same for SQLite. TiDB usually gets the user's text, adapted by
+//! `statement_text`. `scope` lists the tables that a DDL touches. `doubts` and `conversion_doubts`
+//! find the tables that may differ afterwards. Each other file handles one feature, such as
+//! partitions or renames.
 
 mod alter;
 mod auto_increment;

@@ -16,12 +16,12 @@ pub struct Numbering(u32);
 impl Numbering {
     /// The numbering of the directories whose state file names none.
     pub const FIRST: Self = Numbering(1);
-    /// Has the further steps with which some columns get TiDB's values when their type changes.
+    /// Adds conversion steps to some changes of a column's type, so that the values match TiDB's.
     pub(crate) const MORE_CONVERSIONS: Self = Numbering(2);
     /// The numbering of new directories.
     pub const NEWEST: Self = Self::MORE_CONVERSIONS;
 
-    /// `None`: this program does not have that numbering.
+    /// Returns the numbering with this number, or `None` if this release does not know it.
     pub fn new(number: u32) -> Option<Self> {
         Some(Numbering(number)).filter(|numbering| numbering.is_known())
     }

@@ -33,7 +33,7 @@ struct ListValues {
 impl ListValues {
     fn of(definitions: &[PartitionDefinition]) -> Option<Self> {
         let mut listed = ListValues::default();
-        // A TiDB before 7.3 takes `DEFAULT` for a partition without values.
+        // TiDB before 7.3 treats `DEFAULT` as a partition without values.
         for values in definitions.iter().flat_map(|d| d.in_values.iter().flatten()) {
             match values.as_slice() {
                 [value] if value.eq_ignore_ascii_case("NULL") => listed.has_null = true,

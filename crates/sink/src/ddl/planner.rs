@@ -77,8 +77,8 @@ fn needs_original_text(changes: &[SchemaChange]) -> bool {
     recovers || !changes.is_empty() && changes.iter().all(is_incomplete)
 }
 
-/// Whether the DDL creates a table, but has no CREATE statement. The table filter makes such a DDL
-/// of a rename.
+/// Whether the DDL creates a table, but has no CREATE statement. The table filter produces such a
+/// DDL when a table is renamed from an excluded name.
 pub(super) fn creates_without_text(ddl: &Ddl) -> bool {
     matches!(ddl.job_type, job_type::RENAME_TABLE | job_type::RENAME_TABLES)
 }
@@ -101,6 +101,7 @@ fn adds_computed_default(ddl: &Ddl) -> bool {
     })
 }
 
+/// Whether the table definitions may lack details of this kind of change.
 fn is_incomplete(change: &SchemaChange) -> bool {
     match change {
         SchemaChange::CreateTable(_)
@@ -278,7 +279,8 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Fails, unless [`super::doubts::unknown_rows`] has put the table in doubt.
+    /// Returns the error for an unsupported DDL. With `expects_repairs`, returns `Ok`, because
+    /// [`super::doubts::unknown_rows`] has put the table in doubt.
     fn unsupported(
         &self,
         table: &TableRef,
@@ -333,7 +335,7 @@ impl Planner<'_> {
         let statement =
             self.new_statement(&table.schema, &table.table.name, self.ddl.query.clone());
         self.statements.push(DdlStatement {
-            // The job has the name of the database in lower case.
+            // Take the database from the table, because the DDL job has its name in lower case.
             default_schema: Some(table.schema.to_string()),
             skip_if_refused: true,
             creates_view: table.table.kind == TableKind::View,

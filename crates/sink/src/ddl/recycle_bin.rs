@@ -48,7 +48,7 @@ impl BinContents {
         }
     }
 
-    /// The names that [`BinContents::new`] takes.
+    /// Lists the tables in the bin, in the form that [`BinContents::new`] accepts.
     pub(crate) fn names(&self) -> Vec<String> {
         self.dropped_at
             .iter()

@@ -1,4 +1,4 @@
-//! The definitions that MySQL's binlog has, for the clients that ask for them.
+//! Describes tables and databases as MySQL's binlog defines them, for the clients' SHOW statements.
 
 use binlog_catalog::{Column, Database, Table, TableRef};
 use binlog_database::DbKind;
@@ -11,7 +11,7 @@ use super::dialect::Dialect;
 use super::innodb_limits::Adjustments;
 use crate::warn_once::WarnOnce;
 
-/// The dialect of MySQL's binlog.
+/// Writes definitions in the dialect of MySQL's binlog.
 #[derive(Clone, Debug)]
 pub struct Definitions(pub(crate) Dialect);
 

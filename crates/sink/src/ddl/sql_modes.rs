@@ -65,7 +65,8 @@ fn texts_of(ddl: &Ddl, columns: &[&Column]) -> Vec<String> {
     texts
 }
 
-/// Whether the text has something in double quotes that is a name in the result.
+/// Whether the DDL quotes an identifier with double quotes. `texts` are the strings in the
+/// resulting definitions.
 fn quotes_names(ddl: &Ddl, words: &[Token<'_>], texts: &[String]) -> bool {
     let mut names = vec![ddl.schema.to_lowercase()];
     for table in ddl.changes.iter().flat_map(SchemaChange::tables) {
@@ -75,7 +76,7 @@ fn quotes_names(ddl: &Ddl, words: &[Token<'_>], texts: &[String]) -> bool {
         names.extend(parts.chain([&table.table.name]).map(|name| name.to_lowercase()));
         names.push(table.schema.to_lowercase());
     }
-    // No string can stand after these words.
+    // Only an identifier can follow these keywords.
     let needs_name = |word: &Token<'_>| {
         ["table", "column", "partition", "constraint", "index", "key"]
             .iter()

@@ -62,11 +62,13 @@ impl Planner<'_> {
         });
     }
 
-    /// The text of `CREATE TABLE … LIKE`, and of a rename into the filter, names another table. If
-    /// the filter excludes that one, the destination has it only from a backup. These statements
-    /// create the new tables without it.
+    /// Plans the fallback statements, which create the new tables from their definitions.
+    ///
+    /// The text of `CREATE TABLE … LIKE`, or of a rename into the filter, names a second table. If
+    /// the filter excludes that table, the destination lacks it unless a backup had it.
     fn creations_from_definitions(&self) -> Vec<DdlStatement> {
-        // In `CREATE GLOBAL TEMPORARY TABLE IF NOT EXISTS d.t (LIKE`, it is the twelfth token.
+        // LIKE is at most the twelfth token: `CREATE GLOBAL TEMPORARY TABLE IF NOT EXISTS d.t
+        // (LIKE`.
         let has_like = tokens(&self.ddl.query).take(12).any(|word| word.is_word("like"));
         if !has_like && !creates_without_text(self.ddl) {
             return Vec::new();

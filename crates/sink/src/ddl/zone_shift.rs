@@ -1,7 +1,8 @@
 //! Converts times between UTC and a zone whose offset changes.
 //!
-//! Servers know such zones only if somebody has loaded their tables, and read a repeated hour in
-//! another way than TiDB. So the statement has the zone's offsets in it.
+//! The generated SQL lists the zone's offsets itself, for two reasons. Servers know named zones
+//! only if their time zone tables are loaded. And they resolve a repeated hour differently from
+//! TiDB.
 
 use binlog_catalog::TimeKind;
 use binlog_catalog::codec::PackedTime;
@@ -15,7 +16,8 @@ pub(super) enum Shift {
 }
 
 impl Shift {
-    /// The seconds to add to the time that a clock shows as `clock`.
+    /// Returns the seconds to add to a wall-clock time. `clock` is that time, in seconds
+    /// since 1970.
     fn seconds(self, zone: &Zone, clock: i64) -> i64 {
         match self {
             Shift::ToLocal => zone.offset_at_utc(clock).unwrap_or(0),
@@ -23,15 +25,15 @@ impl Shift {
         }
     }
 
-    /// Whether times become later.
+    /// Whether the shift makes times later, on average.
     pub(super) fn is_forward(self, zone: &Zone) -> bool {
         zone.transitions().iter().map(|at| self.seconds(zone, *at)).sum::<i64>() > 0
     }
 
     /// Writes the converted value of a DATETIME column.
     pub(super) fn expression(self, zone: &Zone, column: &str) -> String {
-        // The result can only change where a clock in UTC or in the zone shows the moment of a
-        // transition.
+        // The shift changes only at a transition. Its wall-clock time may be in UTC, in the old
+        // offset or in the new one.
         let clocks = |at: i64| {
             [0, zone.offset_at_utc(at - 1).unwrap_or(0), zone.offset_at_utc(at).unwrap_or(0)]
                 .map(|offset| at + offset)

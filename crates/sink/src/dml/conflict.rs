@@ -34,7 +34,8 @@ impl UniqueKeys {
     /// finds rows.
     pub(crate) fn new(table: &Table, row_key: Option<&[usize]>) -> Self {
         let mut keys: Vec<UniqueKey> = Vec::new();
-        // A TiDB destination enforces these among some rows.
+        // Partial unique indexes count, too: a TiDB destination enforces them for the rows that
+        // they cover.
         let partial = binlog_catalog::meta::partial_unique_indexes(&table.json);
         for index in table
             .indexes

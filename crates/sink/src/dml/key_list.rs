@@ -38,8 +38,8 @@ impl KeyList {
         self.push_columns(sql, layout, layout.key_offsets.as_deref().unwrap_or_default(), row)
     }
 
-    /// Writes the whole condition for the values of `rows` in `columns`. `None`: the server could
-    /// not compare one of them.
+    /// Writes the whole condition for the values of `rows` in `columns`. Returns `None` if a value
+    /// is missing, NULL, or a text that the server may have stored differently.
     ///
     /// TiDB scans the table for a long OR of whole rows. With this condition before it, it uses the
     /// index.
@@ -62,7 +62,7 @@ impl KeyList {
                     _ => {}
                 }
             }
-            // The caller limits the number of rows.
+            // Bypass `MAX_GROUPS`, because the caller limits the number of rows.
             list.group_count = list.group_count.min(1);
             list.push_columns(&mut sql, layout, columns, row);
         }

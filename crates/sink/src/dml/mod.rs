@@ -1,4 +1,9 @@
 //! Reduces row changes to net changes, and writes the statements for them.
+//!
+//! `batch` groups the changes by table. `net_changes` reduces those of tables with a key, and
+//! `copy_counts` those of keyless tables. Changes that cannot be reduced stay a list of
+//! `ordered_change`s. `statement` and `key_list` write the SQL, `placeholder` fills in missing key
+//! values, and `conflict` computes the keys by which the scheduler orders rows.
 
 pub(crate) mod batch;
 pub(crate) mod conflict;

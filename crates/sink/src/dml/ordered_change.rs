@@ -18,7 +18,8 @@ pub(crate) struct OrderedChange<'a> {
     pub(crate) progress_after: RowProgress,
 }
 
-/// What the key of a row or of an index entry adds to a transaction. An update writes it twice.
+/// An estimate of the bytes that the key of a row or index entry adds to a transaction. An update
+/// writes the key twice.
 pub(crate) const KEY_BYTES: usize = 128;
 
 /// Splits changes into parts of about `max_bytes`.

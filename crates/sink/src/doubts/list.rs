@@ -1,7 +1,7 @@
 //! Keeps doubts with their tables through renames, drops and recoveries. Does no I/O.
 //!
-//! After a crash, a run sees some DDLs again. So each entry knows the last DDL that it has
-//! followed.
+//! After a crash, some DDLs are replayed. So each entry records the last DDL that was applied to
+//! it.
 
 use std::collections::VecDeque;
 
@@ -10,8 +10,8 @@ use binlog_catalog::{Ddl, SchemaChange, TableKind, TableRef, doubt_about};
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 use serde::{Deserialize, Serialize};
 
-/// With more entries, one doubt about all tables stands for the rest. So the list fits into one row
-/// of any server.
+/// The capacity of the list, so that it fits into one row on any server. Further doubts are merged
+/// into one doubt about all tables.
 pub(super) const MAX_ENTRIES: usize = 5000;
 /// How long a dropped table keeps its doubts, in case FLASHBACK brings it back.
 const KEEP_DROPPED_MILLIS: u64 = 30 * 24 * 3600 * 1000;
@@ -23,8 +23,8 @@ const MAX_REPEATS: usize = 1000;
 #[serde(transparent)]
 pub(super) struct List {
     entries: Vec<Entry>,
-    /// The doubts that said nothing new. A DDL before them may still take the known doubt away from
-    /// their table's name. A run after a crash finds them again, so they are not saved.
+    /// The doubts that duplicated an entry. They are kept because an earlier DDL, not yet followed,
+    /// may still move or end that entry. They are not saved: a run after a crash finds them again.
     #[serde(skip)]
     repeats: VecDeque<Entry>,
 }
@@ -44,8 +44,8 @@ struct Entry {
     /// The id of the table, if it was dropped or truncated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     dropped_table: Option<i64>,
-    /// The entry is no doubt yet. The table has misplaced rows, so each DDL that removes a
-    /// partition makes one.
+    /// The entry is not a doubt, but marks a table with misplaced rows. Each DDL that removes a
+    /// partition of that table adds a doubt.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_standing: bool,
 }
@@ -82,7 +82,7 @@ impl Entry {
             && (a.cause != DoubtCause::View || a.since == b.since)
     }
 
-    /// The entry as a DDL leaves it, for `table`.
+    /// Returns a copy of the entry that names `table`, and has followed `ddl`.
     fn moved_to(&self, table: &TableRef, ddl: &Ddl) -> Entry {
         let mut entry =
             Entry { followed_through: ddl.commit_ts, dropped_table: None, ..self.clone() };
@@ -91,7 +91,8 @@ impl Entry {
         entry
     }
 
-    /// The entries that a DDL makes of this one. `None`: it does not concern this entry.
+    /// Returns the entries that replace this one after `ddl`, or `None` if the DDL does not affect
+    /// it.
     fn after(&self, ddl: &Ddl) -> Option<Vec<Entry>> {
         let dropped = |table: &TableRef| Entry {
             dropped_table: Some(table.table.id.0),
@@ -117,7 +118,8 @@ impl Entry {
             SchemaChange::RenameTable { before, after } if self.is_about(before) => {
                 Some(vec![self.moved_to(after, ddl)])
             }
-            // A new definition gets its own doubt if the destination refuses it, too.
+            // Redefining a view ends its doubt. If the destination refuses the new definition, that
+            // adds a new doubt.
             SchemaChange::AlterTable { before, .. }
                 if self.doubt.cause == DoubtCause::View && self.is_about(before) =>
             {
@@ -127,7 +129,8 @@ impl Entry {
             SchemaChange::DropDatabase { tables, .. } => {
                 tables.iter().find(|table| self.is_about(table)).map(|table| vec![dropped(table)])
             }
-            // An empty table has no wrong rows. But a skipped change may have been a DDL.
+            // TRUNCATE ends the doubts about rows. Those about the definition stay, and so do
+            // skips, because the skipped event may have been a DDL.
             SchemaChange::TruncateTable { before, after } if self.is_about(before) => {
                 let stays = matches!(self.doubt.cause, DoubtCause::Definition | DoubtCause::Skip);
                 Some(stays.then(|| self.moved_to(after, ddl)).into_iter().chain([dropped(before)]).collect())
@@ -158,8 +161,7 @@ impl List {
         self.add_entry(Entry::new(doubt));
     }
 
-    /// Adds a doubt about misplaced rows. Even when it has ended, each DDL that removes a partition
-    /// makes a new one.
+    /// Adds a doubt about misplaced rows, and a standing entry that outlives the doubt.
     pub(super) fn add_standing(&mut self, doubt: Doubt) {
         self.add_entry(Entry { is_standing: true, ..Entry::new(doubt.clone()) });
         self.add(doubt);
@@ -177,7 +179,8 @@ impl List {
         })
     }
 
-    /// Of two entries that say the same, the list keeps the earlier one.
+    /// Adds an entry. Of two duplicates, the earlier one is listed, and the later one goes to
+    /// `repeats`.
     fn add_entry(&mut self, mut entry: Entry) {
         let Some(known) = self.entries.iter_mut().find(|known| known.says_the_same(&entry)) else {
             if entry.is_current() {
@@ -194,6 +197,7 @@ impl List {
         self.repeats.push_back(entry);
     }
 
+    /// Moves or ends the entries that `ddl` affects, and expires those of long-dropped tables.
     pub(super) fn follow(&mut self, ddl: &Ddl) {
         let mut changed = Vec::new();
         self.entries.retain(|entry| {
@@ -243,6 +247,8 @@ impl List {
         doubts
     }
 
+    /// Removes the doubts about the table `name` for which `ends` is true. Returns whether there
+    /// were any.
     pub(super) fn remove(&mut self, name: &str, ends: impl Fn(&Doubt) -> bool) -> bool {
         let before = self.entries.len();
         self.entries.retain(|entry| {

@@ -1,5 +1,8 @@
 //! The tables of a destination that may differ from the source.
 //!
+//! [`Doubts`] is the handle that a sink, its connections and its caller share. `list` holds the
+//! doubts, and follows their tables through DDLs. `store` saves the list beside the checkpoint.
+//!
 //! **Invariant:** a doubt is saved before a checkpoint or an intent lets a later run pass its
 //! cause.
 
@@ -28,18 +31,18 @@ pub struct Doubts(Arc<Shared>);
 #[derive(Debug, Default)]
 struct Shared {
     list: Mutex<List>,
-    /// The latest cause of this run for each table, by its name in lower case. The list keeps only
-    /// the earliest ones.
+    /// The commit_ts of each table's latest doubt in this run, by lowercase name. `list` cannot
+    /// tell this, because it keeps only the earliest doubts.
     latest: Mutex<BTreeMap<String, CommitTs>>,
-    /// The names that submitted DDLs give to tables which may lack rows. The list follows a DDL
-    /// only when it is durable.
+    /// The new names of tables that may lack rows, while the DDLs that give these names are not
+    /// durable. Until then, `list` has only the old names.
     coming_names: Mutex<BTreeSet<String>>,
     expects_repairs: bool,
     /// The tables in which a DELETE by key has found no row, and the commit_ts of the last such
     /// DELETE.
     suspects: Mutex<BTreeMap<(String, String), CommitTs>>,
     omissions: Mutex<BTreeSet<String>>,
-    /// Where the list is saved, and the list that is there. `None`: it is only in memory.
+    /// Where the list is saved, and its last saved version. `None` if the list is only in memory.
     saved: tokio::sync::Mutex<Option<(Place, List)>>,
 }
 
@@ -82,8 +85,8 @@ impl Doubts {
         Err(Error::RowNotFound { location, action, expected, found, statement })
     }
 
-    /// Notes that a DELETE by key has found no row. That is no doubt yet, because a run after a
-    /// crash repeats changes.
+    /// Records that a DELETE by key found no row. This alone is not a doubt: after a crash, the
+    /// DELETE may be a repeat.
     pub(crate) fn suspect(&self, location: &ErrorLocation) {
         if self.expects_repairs() {
             lock(&self.0.suspects)
@@ -109,8 +112,8 @@ impl Doubts {
             || lock(&self.0.coming_names).contains(&format!("{database}.{table}").to_lowercase())
     }
 
-    /// Call this when a DDL is submitted. The rows after it may be applied before
-    /// [`Doubts::follow`] gets it.
+    /// Lets [`Doubts::may_lack_rows`] know the table names that a submitted DDL introduces. Later
+    /// rows may be applied before [`Doubts::follow`] sees the DDL.
     pub(crate) fn expect(&self, ddl: &Ddl) {
         for change in &ddl.changes {
             let lacks_rows = match change {
@@ -118,7 +121,7 @@ impl Doubts {
                     .tables()
                     .iter()
                     .any(|table| self.may_lack_rows(&table.schema, &table.table.name)),
-                // The filter makes this of a rename.
+                // The table filter turns a rename from an excluded name into a creation.
                 SchemaChange::CreateTable(_) => {
                     matches!(ddl.job_type, job_type::RENAME_TABLE | job_type::RENAME_TABLES)
                 }
@@ -134,7 +137,7 @@ impl Doubts {
         }
     }
 
-    /// Call this when [`Doubts::follow`] has got all submitted DDLs.
+    /// Forgets the names from submitted DDLs. Call this once [`Doubts::follow`] has seen them all.
     pub(crate) fn expect_no_ddl(&self) {
         lock(&self.0.coming_names).clear();
     }
@@ -218,8 +221,8 @@ impl Doubts {
         lock(&self.0.list).remove(name, |_| true)
     }
 
-    /// Ends some doubts about a table that was right at `position`. They all stay if it has got a
-    /// later one.
+    /// Ends the doubts for which `ends` is true, after a table was found equal to the source at
+    /// `position`. Does nothing if the table has got a doubt after `position`.
     pub fn settle(&self, name: &str, position: CommitTs, ends: impl Fn(&Doubt) -> bool) {
         let latest = lock(&self.0.latest);
         if latest.get(&name.to_lowercase()).is_none_or(|since| *since <= position) {

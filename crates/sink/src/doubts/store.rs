@@ -49,7 +49,7 @@ fn own_table<'a>(schema: &'a str, name: &'a str) -> OwnTable<'a> {
 }
 
 impl Place {
-    /// The place for the checkpoint table of this name.
+    /// Returns the table of doubts that belongs to `checkpoint_table`.
     pub(crate) fn beside(
         destination: &Destination,
         schema: &str,

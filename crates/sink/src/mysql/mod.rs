@@ -1,4 +1,8 @@
 //! Writes to MySQL, MariaDB and TiDB.
+//!
+//! `sink` plans jobs from events, and `work` builds and runs their statements. `session` knows the
+//! server and its table definitions. `tables` saves what a restart needs. `unfinished` keeps events
+//! until they are durable, so that `reapply` can retry them if a column disappears.
 
 mod reapply;
 pub(crate) mod session;

@@ -161,7 +161,7 @@ impl MySqlSink {
         state.save(&mut self.main_connection, checkpoint, equals_source).await
     }
 
-    /// Lets a sequence continue after a value. A server never sets one back with this.
+    /// Advances a sequence to the source's value. SETVAL never moves a sequence backwards.
     pub(crate) async fn raise_sequence(
         &mut self,
         SequenceValue { sequence, value, .. }: &SequenceValue,
@@ -171,7 +171,7 @@ impl MySqlSink {
             return Ok(());
         }
         match self.main_connection.fetch(&format!("SELECT SETVAL({name}, {value})")).await {
-            // A later DDL may have dropped it.
+            // A later DDL may have dropped the sequence.
             Err(error) if classify(&error) == ErrorClass::Permanent => {
                 self.warnings
                     .report(format!("sequence {name} does not follow the source: {error}"));
@@ -282,8 +282,8 @@ impl MySqlSink {
             return Ok(());
         }
         if ddl.job_type == job_type::CREATE_TABLES {
-            // An earlier release may have run the statements in another order. Each of them can be
-            // repeated.
+            // Start over: an earlier release may have run the statements in another order. They are
+            // idempotent.
             earlier_intent.iter_mut().for_each(|intent| intent.finished_statements = 0);
         }
         // After a restart, an early index drop may be emitted again, ahead of a different record.

@@ -1,5 +1,10 @@
 //! Writes events as MySQL's binlog. docs/design/mysql-binlog.md explains the numbering.
 //!
+//! This file turns each transaction, and each statement of a DDL, into a *group*: the events of one
+//! GTID. `rows` encodes the row events. `state` saves the checkpoint and everything that determines
+//! the GTIDs. `binlog_formats::mysql_binlog` writes the files, and readers follow them through a
+//! [`Tail`].
+//!
 //! **Invariant:** readers learn only of groups that are durable.
 
 mod rows;
@@ -32,19 +37,21 @@ use crate::warn_once::WarnOnce;
 /// How to write the files.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// What decides the GTIDs.
+    /// The inputs of the server UUID.
     pub identity: Identity,
-    /// `None`: that of the directory, or the newest one in a new directory.
+    /// The GTID numbering that the operator asks for. With `None`, an existing directory keeps its
+    /// numbering, and a new one gets the newest.
     pub numbering: Option<Numbering>,
-    /// The dialect.
+    /// The dialect of the DDL statements and column types.
     pub definitions: Definitions,
     /// Which dropped tables the replicas keep.
     pub recycle_bin: RecycleBin,
     /// The next file begins when one has this size.
     pub max_file_bytes: u64,
-    /// Up to here, the sink replaces characters that a column cannot hold.
+    /// Up to this commit_ts, characters that a column cannot hold are replaced. Later ones are an
+    /// error.
     pub accepts_doubts_through: CommitTs,
-    /// Tells readers how far the files are.
+    /// Publishes the durable end of the files to their readers.
     pub tail: watch::Sender<Tail>,
 }
 
@@ -59,7 +66,8 @@ pub struct Tail {
     pub numbering: Option<Numbering>,
     /// The end of the last group.
     pub end: Point,
-    /// The last point before which the files have exactly the transactions through its commit_ts.
+    /// The latest point at which a client can take a snapshot: the groups before it are exactly the
+    /// transactions up to its commit_ts.
     pub moment: Option<Point>,
 }
 
@@ -69,9 +77,12 @@ pub(crate) struct BinlogWriter {
     dir: PathBuf,
     options: Options,
     state: State,
+    /// Each server UUID with the first commit_ts that uses it, in ascending order.
     uuids: Vec<(CommitTs, Uuid)>,
-    /// The states that the DDLs above the checkpoint have left.
+    /// The state after each DDL above the checkpoint. It is saved once the checkpoint passes the
+    /// DDL.
     ddl_states: VecDeque<(CommitTs, DdlState)>,
+    /// The transaction whose group is begun, but not committed.
     transaction: Option<(CommitTs, StartTs)>,
     rows: RowEvents,
     warnings: WarnOnce,
@@ -84,8 +95,8 @@ impl BinlogWriter {
         let numbering = state.numbering();
         options.definitions.0.numbering = numbering;
         let uuids = state.uuids();
-        // Some clients read it as a signed number, and operators choose small ids for their own
-        // servers.
+        // Derive a server id in 2^30..2^31 from the first UUID. Some clients read the id as a
+        // signed number, and operators give small ids to their own servers.
         let server_id = uuids[0].1.as_fields().0 >> 2 | 1 << 30;
         let files = Writer::open(
             WriterOptions { max_file_bytes: options.max_file_bytes, ..files },
@@ -130,7 +141,8 @@ impl BinlogWriter {
             .unwrap_or_default()
     }
 
-    /// Gives the groups from `since` on a new UUID.
+    /// Records that the stream lacks `what`, such as a skipped transaction. The groups from `since`
+    /// on get a new UUID. A repeated call has no effect.
     pub(crate) fn add_break(&mut self, since: CommitTs, what: String) -> io::Result<()> {
         let written = self.files.end().commit_ts;
         let late = format!("{what} at {since}, too late");
@@ -142,8 +154,8 @@ impl BinlogWriter {
         {
             return Ok(());
         }
-        // If the files have passed it, they are unlike those of a drainer that has had the same
-        // order in time.
+        // If the files have already passed `since`, they differ from those of a drainer that
+        // learned of the break in time. So a late break must give a different UUID.
         self.state.breaks.insert(if since > written {
             (since, what)
         } else {
@@ -176,6 +188,7 @@ impl BinlogWriter {
         if chunk.through.is_none() { self.commit() } else { Ok(()) }
     }
 
+    /// Commits the group of the open transaction, if there is one.
     fn commit(&mut self) -> io::Result<()> {
         self.transaction.take().map_or(Ok(()), |_| self.files.commit())
     }
@@ -218,8 +231,9 @@ impl BinlogWriter {
         Ok(())
     }
 
-    /// Removes what would stop a replica: views, whose text is TiDB's, and a repeated early index
-    /// drop.
+    /// Removes the changes that would stop a replica: views, whose text is in TiDB's dialect, and
+    /// early index drops that were already written. Also evicts the changed tables from the cache
+    /// of table maps.
     fn prepare(&mut self, ddl: &mut Ddl, state: &mut DdlState) {
         ddl.changes.retain_mut(|change| {
             for table in change.tables() {
@@ -246,8 +260,8 @@ impl BinlogWriter {
         });
     }
 
-    /// Makes all whole groups durable, and tells the readers. No further event is at or below
-    /// `complete_through`.
+    /// Syncs all complete groups, and tells the readers. The caller guarantees that no further
+    /// event is at or below `complete_through`.
     pub(crate) fn publish(&mut self, complete_through: CommitTs) -> io::Result<()> {
         // The filter may have removed the last chunk of a transaction.
         if self.transaction.is_some_and(|(commit_ts, _)| commit_ts <= complete_through) {
@@ -267,6 +281,7 @@ impl BinlogWriter {
         Ok(())
     }
 
+    /// Syncs the files, and then saves `checkpoint` in the state file.
     pub(crate) fn save(&mut self, checkpoint: Checkpoint) -> io::Result<()> {
         self.publish(checkpoint.commit_ts)?;
         while let Some((_, state)) =

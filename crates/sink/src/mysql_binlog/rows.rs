@@ -17,9 +17,10 @@ use crate::dml::placeholder::with_placeholders;
 use crate::position::RowProgress;
 use crate::sql::layout::Layout;
 
-/// An event ends with the row that makes it this large.
+/// A row event is finished once it reaches this size.
 const EVENT_BYTES: usize = 64 << 10;
 
+/// Encodes row events, and caches the table map of each table.
 #[derive(Debug, Default)]
 pub(super) struct RowEvents {
     tables: HashMap<TableId, MappedTable>,
@@ -43,7 +44,8 @@ impl RowEvents {
         self.tables.remove(&table.table.id);
     }
 
-    /// With `may_change`, it replaces characters that a column cannot hold.
+    /// Appends the changes of `transaction` to the open group. Consecutive rows share an event if
+    /// they have the same table, kind of change and columns.
     pub(super) fn write(
         &mut self,
         writer: &mut Writer,
@@ -65,7 +67,7 @@ impl RowEvents {
             }
             let [body, start] = &mut self.buffers;
             let mut open_kind = 0;
-            // The keyless rows that the updates of the unfinished event have made.
+            // The after images of the keyless updates in the unfinished event.
             let mut results = HashSet::new();
             for change in changes {
                 progress.applied_changes += 1;
@@ -82,8 +84,8 @@ impl RowEvents {
                 ];
                 start.clear();
                 mapped.map.put_rows_start(start, images.iter().flatten().map(AsRef::as_ref));
-                // A replica looks for all keyless rows of an event at once. It would miss one that
-                // changes twice.
+                // A replica looks up all keyless rows of an event in one pass, so it would miss a
+                // second update of a row. Such an update must start a new event.
                 let keyless = before.zip(after).filter(|_| mapped.layout.key_offsets.is_none());
                 let changes_again =
                     keyless.is_some_and(|(before, _)| results.contains(&mapped.bytes_of(before)));
@@ -126,6 +128,7 @@ impl MappedTable {
         }
     }
 
+    /// Encodes a row, so that equal rows can be found in a set.
     fn bytes_of(&self, row: &Row) -> Option<Vec<u8>> {
         let mut bytes = Vec::new();
         self.map.put_row(&mut bytes, row, true).ok().map(|()| bytes)
@@ -140,15 +143,16 @@ impl MappedTable {
         Ok(())
     }
 
-    /// Gives a row the values that it lacks, because most clients need all. `written` is set for an
-    /// image after the change.
+    /// Fills in the values that a row lacks, because most clients need full images. Also converts
+    /// latin1 bytes to UTF-8.
     fn image<'a>(&self, row: &'a Row, written: Option<RowProgress>) -> Cow<'a, Row> {
         if !self.has_latin1 && row.iter().all(Option::is_some) {
             return Cow::Borrowed(row);
         }
         let layout = &self.layout;
         let table = &self.layout.table.table;
-        // A replica finds a keyless row by all values of the image.
+        // Without a key, a replica finds the row by all values of the before image. An invented
+        // value would make that search fail.
         let may_add =
             written.is_some() || layout.key_offsets.is_some() && layout.has_key_values(row);
         let mut row = written
@@ -167,7 +171,8 @@ impl MappedTable {
                 {
                     *bytes = decode_text(bytes, column).into()
                 }
-                // A replica would store a made-up value. It computes one that is left out.
+                // Leave the value out, so that the replica computes it. It would store an invented
+                // one.
                 None if column.is_generated()
                     && (column.generated_stored
                         || column.ty.is_not_null()

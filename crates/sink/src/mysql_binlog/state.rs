@@ -1,4 +1,5 @@
-//! `tidb-bin.json`, beside the files: what decides their GTIDs, and how far they are complete.
+//! The state file `tidb-bin.json`, beside the binlog files. It has their checkpoint, and everything
+//! that determines their GTIDs.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -13,28 +14,29 @@ use sha2::{Digest as _, Sha256};
 use crate::ddl::numbering::Numbering;
 
 const FILE_NAME: &str = "tidb-bin.json";
-/// The version of this file. Version 1 has no `numbering`, and means the first one. A file keeps
-/// its version, so that the release which has made it can still open it.
+/// The format version of new state files. Version 1 has no `numbering`, and implies the first
+/// numbering. An existing file keeps its version, so that the release that created it can still
+/// open it.
 const VERSION: u32 = 2;
 
-/// All that two drainers must share to write the same GTIDs.
+/// The values that must be equal for two drainers to write the same GTIDs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
-    /// The files have the transactions above this.
+    /// The files contain the transactions after this commit_ts.
     pub start: CommitTs,
-    /// Whether the pumps capture. `None`: no pump is registered.
+    /// Whether the pumps capture changes from TiKV. `None` if no pump is registered.
     pub captures: Option<bool>,
     /// The cluster, and the settings that select and name the tables.
     pub settings: String,
 }
 
-/// What earlier DDLs mean for the statements of later ones.
+/// The effects of earlier DDLs on which the plans of later DDLs depend.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct DdlState {
     /// The names in the replicas' recycle bin.
     pub(super) recycle_bin: Vec<String>,
-    /// The ids of table and index for each early index drop. A stream that starts again repeats it,
-    /// but a replica cannot drop an index twice.
+    /// The (table id, index id) of each early index drop. The stream repeats such a drop after a
+    /// restart, but a replica cannot drop an index twice.
     pub(super) dropped_indexes: BTreeSet<(i64, i64)>,
 }
 
@@ -44,18 +46,19 @@ pub(super) struct State {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     numbering: Option<Numbering>,
     identity: Identity,
-    /// From each commit_ts on, the stream lacks something, and has a new UUID.
+    /// The skips and gaps in the stream, as (commit_ts, description). Each one starts a new UUID.
     pub(super) breaks: BTreeSet<(CommitTs, String)>,
     pub(super) checkpoint: CommitTs,
     pub(super) schema_version: i64,
+    /// The files are durable up to this position.
     pub(super) synced: Position,
-    /// As of the checkpoint.
+    /// The DDL state at the checkpoint.
     pub(super) ddl: DdlState,
 }
 
 impl State {
-    /// Reads the state of a directory, or saves a new one. Later starts keep the first `start` and
-    /// `captures`. `numbering` is the one that the operator asks for.
+    /// Loads the state of a directory, or creates it. An existing state keeps its own `start` and
+    /// `captures`, but must match `identity.settings` and the requested `numbering`.
     pub(super) fn open(
         dir: &Path,
         identity: Identity,
@@ -129,7 +132,8 @@ impl State {
         self.identity.start
     }
 
-    /// Each UUID, with the commit_ts from which it counts.
+    /// Returns each server UUID with the first commit_ts that uses it. A UUID is the hash of the
+    /// numbering, the identity, and all breaks up to that commit_ts.
     pub(super) fn uuids(&self) -> Vec<(CommitTs, Uuid)> {
         let Identity { start, captures, settings } = &self.identity;
         let first = (

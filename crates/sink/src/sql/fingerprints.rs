@@ -25,11 +25,12 @@ const MIN_ROWS: usize = 4;
 #[derive(Debug)]
 pub struct Fingerprints {
     table: String,
-    /// The expressions for a row of the table.
+    /// The SQL expressions that compute the hash and the fingerprint of a stored row.
     of_table: Fingerprint,
-    /// `None`: the row has no fingerprint that tells it from the others.
+    /// The fingerprint of each row to find. `None` if the row has none, or shares its hash with
+    /// another row.
     rows: Vec<Option<Fingerprint>>,
-    /// A further condition, with its AND.
+    /// An extra condition that narrows the scan. Empty, or ends with `AND`.
     pub(crate) scope: String,
 }
 
@@ -42,10 +43,11 @@ struct Fingerprint {
 impl Fingerprints {
     /// The length of a hash, in hexadecimal digits.
     pub const HASH_DIGITS: usize = 32;
-    /// So many fingerprints make a statement of about 700 KB.
+    /// The most rows to search for at once. Their statement has about 700 KB.
     pub const MAX_ROWS: usize = 20_000;
 
-    /// `None`: fingerprints do not help to find these rows.
+    /// Computes the fingerprints of `rows`. Returns `None` for SQLite, for too few rows, or if no
+    /// row has a usable fingerprint.
     pub(crate) fn new(layout: &Layout, rows: &[&Row]) -> Option<Self> {
         if layout.kind == DbKind::Sqlite || rows.len() < MIN_ROWS {
             return None;
@@ -105,8 +107,8 @@ impl Fingerprints {
         self.scope = format!("_tidb_rowid IN ({}) AND ", ids.join(","));
     }
 
-    /// Writes `FROM … WHERE …` for all copies of the rows that `is_chosen` accepts. It must accept
-    /// one with a hash.
+    /// Writes `FROM … WHERE …` for all copies of the rows whose index `is_chosen` accepts. At least
+    /// one chosen row must have a hash.
     pub fn source(&self, is_chosen: impl Fn(usize) -> bool) -> String {
         let chosen = self.rows.iter().enumerate().filter(|(index, _)| is_chosen(*index));
         let list: Vec<&str> =
@@ -145,7 +147,7 @@ fn sha(bytes: &[u8]) -> String {
     format!("{:x}", Sha256::digest(bytes))
 }
 
-/// `None`: there are no values.
+/// Writes SQL that hashes the expressions in `values`. Returns `None` if there are none.
 fn sha_sql(values: impl Iterator<Item = String>) -> Option<String> {
     let texts: Vec<String> = values.map(|value| format!("IFNULL(CONCAT({value}), 'N')")).collect();
     (!texts.is_empty()).then(|| format!("SHA2(CONCAT_WS(',', {}), 256)", texts.join(", ")))

@@ -30,8 +30,8 @@ pub struct GuardedChange {
 pub enum Guard {
     /// All values.
     Row,
-    /// The key, and the values that the update changes. Others may change the rest of the row at
-    /// any time.
+    /// The key, and the values that the update changes. Other sessions may change the remaining
+    /// columns at any time.
     Columns,
 }
 

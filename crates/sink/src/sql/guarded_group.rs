@@ -15,8 +15,8 @@ use super::row_values::{RowValues, fit_case};
 use crate::dml::key_list::KeyList;
 use crate::dml::statement::{self, quoted_column};
 
-/// Each row needs a bit in [`GuardedGroup::state_query`]. Larger groups save nothing: a server
-/// compares each row with every branch of a CASE.
+/// The most rows in a group: each needs a bit in [`GuardedGroup::state_query`]. Larger groups would
+/// be no faster, because a server compares each row with every branch of a CASE.
 const MAX_ROWS: usize = 62;
 /// A group ends when its rows take this much memory. Servers refuse statements that are too long.
 const MAX_BYTES: usize = 256 << 10;
@@ -38,7 +38,7 @@ struct Shape {
 }
 
 impl Shape {
-    /// `None`: there is nothing to change.
+    /// Returns the shape of `change`, or `None` if it changes nothing.
     fn of(layout: &Layout, change: &GuardedChange) -> Option<Self> {
         let columns = |row: &Option<Row>| {
             row.as_ref().map(|row| layout.columns_with_value(row)).unwrap_or_default()
@@ -72,8 +72,8 @@ impl Shape {
     }
 }
 
-/// Sorts changes into groups. Only a run of deletes, of updates or of inserts in one table changes
-/// its order.
+/// Collects changes into groups. Reorders only consecutive changes of the same kind in the same
+/// table.
 #[derive(Debug)]
 pub struct GuardedGroups {
     server: Option<DbKind>,
@@ -186,18 +186,19 @@ impl GuardedGroup {
         self.changes.iter().map(|change| change.copies).sum()
     }
 
-    /// Whether the group deletes several rows of a keyless table. No single statement can do that:
-    /// use [`GuardedGroup::fingerprints`], and [`GuardedGroup::only`] for the rest.
+    /// Whether the group deletes several rows of a keyless table. [`GuardedGroup::statement`]
+    /// cannot do that. Use [`GuardedGroup::fingerprints`], and [`GuardedGroup::only`] for each row
+    /// that the fingerprints miss.
     pub fn is_search(&self) -> bool {
         self.shape.deleted_copies > 0 && self.changes.len() > 1
     }
 
-    /// The fingerprints of a search. `None`: they do not help.
+    /// The fingerprints of the rows to delete. `None` if the rows must be deleted one by one.
     pub fn fingerprints(&self) -> Option<Fingerprints> {
         Fingerprints::new(&self.layout, &self.rows(RowState::Expected))
     }
 
-    /// The rows in a state. Empty if they do not exist in it.
+    /// The images of the rows in `state`. Empty before an insert, and after a delete.
     pub fn rows(&self, state: RowState) -> Vec<&Row> {
         let rows = self.changes.iter().map(|change| match state {
             RowState::Expected => &change.expected,
@@ -206,8 +207,8 @@ impl GuardedGroup {
         rows.flatten().collect()
     }
 
-    /// The statement, without a semicolon. It leaves out the rows that are not as expected, and
-    /// fails if a key or a unique value is taken. Only the first call writes it.
+    /// The statement, without a semicolon. It skips the rows that are not as expected, and fails on
+    /// a duplicate key. The text is cached.
     pub fn statement(&self) -> &str {
         self.statement.get_or_init(|| self.write("", ""))
     }

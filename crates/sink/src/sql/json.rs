@@ -1,8 +1,8 @@
 //! Writes and finds JSON values, with the types inside them.
 //!
-//! The text of JSON has only strings and numbers. So a date, for example, is put into its place
-//! with `JSON_REPLACE`. MariaDB has no JSON type, and gets only the text. A script hides the rest
-//! from it in `/*!50700 … */`.
+//! JSON text cannot express types such as dates. So the sink inserts such values with
+//! `JSON_REPLACE`. MariaDB has no JSON type, and gets only the text. A portable script hides the
+//! JSON functions from MariaDB in `/*!50700 … */`.
 
 use std::fmt::Write as _;
 
@@ -30,7 +30,7 @@ fn if_has_types(layout: &Layout, sql: &str) -> String {
     }
 }
 
-/// Makes JSON of an expression that gives its text.
+/// Casts the string expression `text` to JSON, if the server has that type.
 pub(crate) fn parsed(layout: &Layout, text: &str) -> String {
     format!("{}{text}{}", if_has_types(layout, "CAST("), if_has_types(layout, " AS JSON)"))
 }
@@ -50,17 +50,18 @@ fn hidden_types(layout: &Layout, json: &JsonBinary) -> Vec<JsonScalar> {
     })
 }
 
-/// Whether the text is enough for this server.
+/// Whether the server gets all types right from the JSON text alone.
 pub(crate) fn is_plain(layout: &Layout, json: &JsonBinary) -> bool {
     hidden_types(layout, json).is_empty()
 }
 
-/// A path has the user's keys, which could end a comment.
+/// Writes a JSON path in hexadecimal, because a user's key could contain `*/` and end a comment.
 fn path_literal(scalar: &JsonScalar) -> String {
     format!("CONVERT({} USING utf8mb4)", literal::hex(scalar.path.as_bytes()))
 }
 
-/// `None`: SQL cannot make such a value in this server, so it stays a string.
+/// Writes an expression with the scalar's value and type. Returns `None` if this server has no such
+/// expression. The value then stays a string.
 fn scalar_literal(layout: &Layout, scalar: &JsonScalar) -> Option<String> {
     let text = &scalar.text;
     let bytes = || {
@@ -74,8 +75,8 @@ fn scalar_literal(layout: &Layout, scalar: &JsonScalar) -> Option<String> {
         (ScalarType::Date, _) => format!("CAST('{text}' AS DATE)"),
         (ScalarType::DateTime, _) => format!("CAST('{text}' AS DATETIME(6))"),
         (ScalarType::Time, _) => format!("CAST('{text}' AS TIME(6))"),
-        // The number of the type is a part of the value's text, and each server gives a literal its
-        // own one.
+        // An opaque value includes its type code, and TiDB and MySQL give a binary literal
+        // different codes. So a literal works only where the codes match.
         (ScalarType::Opaque(tp::VAR_STRING), DbKind::TiDb)
         | (ScalarType::Opaque(tp::VARCHAR), DbKind::MySql) => bytes(),
         (ScalarType::Opaque(_), _) if layout.is_portable => {

@@ -1,4 +1,9 @@
 //! Writes names, values and row changes as SQL text.
+//!
+//! `layout` says which columns of a table are written, and which identify a row. `pattern` and
+//! `fingerprints` write conditions that find rows, with `json` for JSON values. For an undo,
+//! `guarded_group` combines `guarded_change`s into statements, using the CASE expressions of
+//! `row_values`. `render` writes events as a script.
 
 pub(crate) mod fingerprints;
 pub(crate) mod guarded_change;

@@ -16,9 +16,9 @@ use crate::warn_once::WarnOnce;
 
 /// Session settings that this crate's SQL text needs. Write them at the start of a script.
 ///
-/// Each server refuses the settings of the others. The stock clients drop the comments that only
-/// one server runs, so the script asks the server what it is. The comments serve a TiDB that hides
-/// its name.
+/// Some settings exist in only one kind of server, and the others refuse them. The stock clients
+/// strip server-specific comments, so the script detects the server by its version. The comments
+/// remain for a TiDB that hides its name.
 pub const SESSION_SQL: &str = "SET NAMES utf8mb4;\nSET time_zone = '+00:00';\n\
     SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES';\n\
     SET autocommit = 1, sql_safe_updates = 0;\n\

@@ -1,4 +1,4 @@
-//! Writes expressions that have another value for each of several rows:
+//! Writes expressions with a different value for each row:
 //! `CASE id WHEN 1 THEN 10 WHEN 2 THEN 20 END`.
 
 use binlog_catalog::{Column, Row, Value, tp};
@@ -10,10 +10,10 @@ use super::pattern::{any_condition, key_of};
 use crate::dml::key_list::{KeyList, is_storable};
 use crate::dml::statement::{self, quoted_column};
 
-/// Some rows of a table with a key.
+/// Builds CASE expressions over a fixed list of rows, which it tells apart by their keys.
 pub(super) struct RowValues<'a> {
     layout: &'a Layout,
-    /// How each expression begins.
+    /// The start of each expression: `CASE`, or `CASE id` for an integer key.
     case: String,
     /// For each row, ` WHEN … THEN `.
     branches: Vec<String>,
@@ -69,8 +69,8 @@ impl<'a> RowValues<'a> {
         }))
     }
 
-    /// Writes the condition that finds each row by its key, if it has its values in `columns`, byte
-    /// for byte.
+    /// Writes a condition that matches each of `rows` by its key, but only if its `columns` are
+    /// equal byte for byte.
     pub(super) fn condition(&self, columns: &[usize], rows: &[&Row]) -> String {
         let layout = self.layout;
         let key = key_of(self.layout);
@@ -112,8 +112,8 @@ impl<'a> RowValues<'a> {
         sql
     }
 
-    /// Writes the condition that a column has the value of its row. A server converts a literal to
-    /// the type of the column, but not the result of a CASE.
+    /// Writes the condition that a column has each row's own value. The casts are needed because a
+    /// server converts a literal to the column's type, but not the result of a CASE.
     pub(super) fn is_equal(&self, offset: usize, rows: &[&Row]) -> String {
         let name = quoted_column(self.layout, offset);
         let values = self.column(offset, rows);
@@ -136,7 +136,7 @@ impl<'a> RowValues<'a> {
     }
 }
 
-/// Whether a value comes out of a CASE as it went in, whatever the values of the other rows are.
+/// Whether a CASE returns this value unchanged, whatever the values in its other branches.
 pub(super) fn fit_case(layout: &Layout, offset: usize, row: &Row) -> bool {
     let (Some(Some(value)), Some(column)) = (row.get(offset), layout.column(offset)) else {
         return false;

@@ -1,4 +1,9 @@
 //! Writes to a SQLite file.
+//!
+//! `actor` runs the `sink` in its own task. The sink applies each submission in one transaction:
+//! `rows` writes the row changes, `statements` runs the DDLs, and `state` saves the position.
+//! `copy` rebuilds a table for an ALTER TABLE, `search_index` speeds up deletes in keyless tables,
+//! and `value` converts values.
 
 pub(crate) mod actor;
 mod copy;

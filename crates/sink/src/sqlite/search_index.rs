@@ -1,5 +1,5 @@
-//! Gives a keyless table an index for the time of one transaction, so that not each delete reads
-//! the whole table.
+//! Creates a temporary index on a keyless table, for one transaction. Without it, each delete would
+//! scan the table.
 
 use std::collections::{HashMap, HashSet};
 
@@ -17,7 +17,7 @@ use crate::sql::layout::Layout;
 const MIN_SEARCHES: usize = 32;
 const MAX_COLUMNS: usize = 3;
 
-/// Creates the indexes that pay for these changes, and returns their names.
+/// Indexes each table that `changes` search often enough. Returns the names of the indexes.
 pub(super) async fn create(
     connection: &mut SqliteConnection,
     changes: &[OrderedChange<'_>],
@@ -65,8 +65,8 @@ pub(super) async fn remove(
     Ok(())
 }
 
-/// The columns that tell the rows apart best. One is enough if all its values differ. Short values
-/// go first.
+/// Returns the quoted names of the most selective columns, preferring those with short values. One
+/// column is enough if all its values differ.
 fn telling_columns(layout: &Layout, rows: &[&Row]) -> Vec<String> {
     let mut columns = Vec::new();
     for offset in layout.columns_with_value(rows[0]) {

@@ -13,7 +13,7 @@ use crate::ddl::recycle_bin::BinContents;
 use crate::ddl::{DdlStatement, plan};
 use crate::warn_once::WarnOnce;
 
-/// Must run in a transaction.
+/// Runs the statements in order. Must run in a transaction.
 pub(crate) async fn run(
     connection: &mut SqliteConnection,
     statements: Vec<DdlStatement>,
@@ -38,8 +38,8 @@ pub(crate) async fn run(
     Ok(())
 }
 
-/// Changes the tables of a SQLite file as `ddl` says, in one transaction. The position in the
-/// stream stays. Does nothing for a server.
+/// Applies `ddl` to a SQLite file in one transaction, without changing the saved position. Does
+/// nothing for a server.
 pub(crate) async fn alter_file(session: &mut Session, ddl: &Ddl) -> Result<(), Error> {
     let Some(connection) = session.sqlite_connection() else { return Ok(()) };
     let planned =

@@ -1,7 +1,8 @@
-//! Knows the source's tables for a SQLite file, which cannot run the text of a DDL and does not
-//! keep MySQL's types.
+//! Tracks the source's table definitions for a SQLite destination, which can neither run MySQL's
+//! DDL nor store its types.
 //!
-//! The file has the texts of all DDLs. Each start makes the definitions from them again.
+//! The table `ddl_log` stores the text of every DDL. Each start replays these texts to rebuild the
+//! definitions.
 
 use binlog_catalog::ddl::TextSchema;
 use binlog_catalog::{Ddl, SchemaChange};
@@ -14,7 +15,7 @@ use crate::SinkOptions;
 #[derive(Debug)]
 pub(super) struct DdlLog {
     pub(super) definitions: TextSchema,
-    /// Quoted.
+    /// The quoted name of the table `ddl_log`.
     table: String,
     cluster: ClusterId,
 }

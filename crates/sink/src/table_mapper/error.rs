@@ -8,7 +8,7 @@ pub enum MapperError {
     /// The destination returned an error.
     #[error("the destination failed at position {position}: {source}")]
     Sink {
-        /// Everything at or below it is mapped.
+        /// All events up to this commit_ts are mapped.
         position: CommitTs,
         /// Why.
         source: crate::Error,

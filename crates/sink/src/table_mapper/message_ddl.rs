@@ -1,5 +1,5 @@
-//! Applies the DDL of a message of the relay log or of Kafka, so that it takes effect once although
-//! it is only text.
+//! Applies a DDL from the relay log or from Kafka exactly once. Such a message has only the DDL's
+//! text, and no table definitions.
 
 use std::sync::Arc;
 
@@ -14,8 +14,11 @@ use super::error::MapperError as Error;
 use crate::{Checkpoint, Sink};
 
 impl TableMapper {
-    /// Applies a DDL, and saves a checkpoint before and after it. So only the first DDL after a
-    /// crash is `unsure`. All earlier events must be durable.
+    /// Applies a DDL, and saves a checkpoint before and after it. All earlier events must be
+    /// durable.
+    ///
+    /// `unsure` means that an earlier run may have applied the DDL. Thanks to the checkpoints, that
+    /// holds only for the first DDL after a crash.
     pub async fn apply_ddl(
         &mut self,
         sink: &mut Sink,
@@ -59,8 +62,8 @@ impl TableMapper {
             None => {
                 let result = self.run_ddl(&ddl, unsure).await;
                 if result.is_err() && !unsure && !exchanges_partition(&statement) {
-                    // Otherwise the next run sees a crash, and may take the same error for a sign
-                    // that the DDL has run.
+                    // Record a clean stop. After a crash, the next run could take the same error to
+                    // mean that the DDL has already run.
                     let _ = sink
                         .save_checkpoint(Checkpoint { consistent: true, ..checkpoint(position) })
                         .await;

@@ -3,6 +3,10 @@
 //!
 //! The files contain column names and types, but no key definitions. The mapper reads each table's
 //! keys from the destination, and caches them until the next DDL.
+//!
+//! This file maps the rows. `ddl` runs the text of a DDL, after `spelling` and `collations` have
+//! adapted it to the server. `message_ddl` adds the checkpoints that make this exactly-once. For
+//! SQLite, `ddl_log` supplies the table definitions.
 
 mod collations;
 mod ddl;
@@ -76,7 +80,7 @@ impl TableMapper {
         })
     }
 
-    /// Makes the mapper note in `doubts` what its DDLs leave undone.
+    /// Makes the mapper report skipped DDLs and partitions to `doubts`.
     #[must_use]
     pub fn with_doubts(self, doubts: Doubts) -> Self {
         TableMapper { doubts, ..self }
@@ -87,8 +91,8 @@ impl TableMapper {
         &mut self.session
     }
 
-    /// Prepares the mapper for a SQLite file. Its tables are those that [`TableMapper::apply_ddl`]
-    /// has created up to the checkpoint. Does nothing for a server.
+    /// Loads the table definitions of a SQLite file: those that [`TableMapper::apply_ddl`] has
+    /// created up to the checkpoint. Does nothing for a server.
     pub async fn read_definitions(
         &mut self,
         options: &SinkOptions,
@@ -187,7 +191,7 @@ impl TableMapper {
         Ok(table)
     }
 
-    /// Reads the definitions from the destination again, because a DDL has run.
+    /// Clears the cached table definitions. Call this after a DDL.
     pub fn forget_tables(&mut self) {
         self.destination_tables.clear();
         self.mappings.clear();

@@ -9,8 +9,8 @@ use binlog_database::{Session, literal};
 
 use crate::Error;
 
-/// Returns the text with the destination's names for the databases and tables that it has in
-/// another case.
+/// Rewrites the names of databases and tables in `query` to the letter case that they have in the
+/// destination.
 pub(super) async fn respell(session: &mut Session, query: &str) -> Result<String, Error> {
     if session.is_tidb() || session.is_sqlite() {
         return Ok(query.to_owned());
@@ -49,6 +49,7 @@ async fn names(session: &mut Session, sql: &str) -> Result<Vec<String>, Error> {
     Ok(session.fetch_texts(sql).await?.into_iter().flatten().flatten().collect())
 }
 
+/// Returns the known name that differs from `name` only in case, unless `name` itself is known.
 fn other_spelling(known: &[String], name: &str) -> Option<String> {
     let other = known.iter().find(|known| known.to_lowercase() == name.to_lowercase())?;
     known.iter().all(|known| known != name).then(|| other.clone())

@@ -71,7 +71,7 @@ pub(crate) struct DestinationColumns {
     /// [`crate::Ticket`]).
     readable_after: u64,
     last_ddl_ticket: u64,
-    /// How many tables were read since all were forgotten.
+    /// The number of tables read since the cache was last cleared.
     read_count: usize,
     /// See [`crate::SinkOptions::skip_missing_columns`].
     skip_missing_columns: bool,

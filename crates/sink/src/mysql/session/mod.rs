@@ -1,5 +1,9 @@
 //! The sink's connections to a server, and what it knows of the server's properties and table
 //! definitions.
+//!
+//! Every statement runs on a `sink_connection`. At the start, `server` detects the dialect and the
+//! limits, and `free_connections` caps the number of workers. `columns` caches each table's
+//! columns, and warns about those that `width` finds too narrow.
 
 pub(crate) mod columns;
 pub(crate) mod free_connections;

@@ -21,8 +21,7 @@ impl Connection {
         Connection { inner: connection::Connection::new(destination), doubts: Doubts::default() }
     }
 
-    /// Puts a table in doubt if the last statement, which wrote its rows, has stored a value
-    /// changed.
+    /// Puts the table in doubt if the server altered a value that the last statement wrote.
     pub(crate) async fn doubt_changed_value(&mut self, location: &ErrorLocation) {
         if let Some(warning) =
             self.inner.take_changed_value(&location.schema, &location.table).await

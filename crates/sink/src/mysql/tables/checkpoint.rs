@@ -179,8 +179,8 @@ impl CheckpointTable {
     }
 
     /// Whether the checkpoint differs from its copy in the destination because one of the servers
-    /// has lost commits. Otherwise an operator or another drainer has changed the checkpoint, and
-    /// it counts.
+    /// has lost commits. Any other difference means that an operator or another drainer has changed
+    /// the checkpoint, which then takes precedence.
     pub(super) fn is_contradicted(&self, checkpoint: CommitTs, copy: CommitTs) -> bool {
         let last_saved = CommitTs::new(self.last_saved.unwrap_or_default().commit_ts);
         checkpoint <= last_saved && (copy < checkpoint || copy > last_saved)

@@ -108,8 +108,8 @@ impl SavedState {
             );
             let json = checkpoint_json(&copy, &copied_ts_map);
             if copy.commit_ts < stored.commit_ts {
-                // Keep the note of the last saved checkpoint. After a crash, a higher checkpoint
-                // would look foreign.
+                // Do not lower the "last saved" row. After a crash between the two writes, the
+                // higher checkpoint would seem to come from another drainer.
                 checkpoint_table.replace(connection, &copy, json).await?;
             } else {
                 checkpoint_table.save(connection, &copy, &copied_ts_map, unsure_through).await?;

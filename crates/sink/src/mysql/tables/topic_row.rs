@@ -16,7 +16,8 @@ pub(super) fn select(table: &str, topic: &str) -> String {
     format!("select {AS_TEXT} from {table} where topic_name = {}", literal::text(topic))
 }
 
-/// Writes the row only if it still has `old_text`. `None`: only if there is no row.
+/// Returns a statement that saves `new` only if the row still equals `old_text`. Without
+/// `old_text`, the statement only inserts a missing row.
 pub(super) fn save(table: &str, topic: &str, old_text: Option<&str>, new: &Checkpoint) -> String {
     let topic = literal::text(topic);
     let ts = new.commit_ts;

@@ -29,8 +29,8 @@ pub(crate) struct StatementWriter<'a> {
     pub(crate) max_rows: usize,
     /// A comment to write into each statement, by which a later run finds it. May be empty.
     pub(crate) run_comment: &'a str,
-    /// Whether the caller has netted the changes, so that a delete may be all that is left of a new
-    /// row.
+    /// Whether the caller submits net changes. A delete may then stand for a row that was inserted
+    /// and deleted, and never reached the destination.
     pub(crate) gets_net_changes: bool,
 }
 
@@ -137,9 +137,9 @@ impl StatementWriter<'_> {
         Ok(())
     }
 
-    /// Writes the row with the highest AUTO_INCREMENT value, although it is deleted again.
-    /// Otherwise the destination's counter would stay below that value, and hand it out once more.
-    /// Only changed rows can conflict with this row.
+    /// Plans to write the row with the highest AUTO_INCREMENT value, if the batch inserts and
+    /// deletes that row. Otherwise the destination's counter would stay below the value, and hand
+    /// it out again. The REPLACE is safe: only rows that the batch changes can conflict with it.
     fn plan_highest_id(
         &self,
         changes: &NetChanges<'_>,

@@ -142,7 +142,8 @@ impl DdlRun {
         Ok(())
     }
 
-    /// Returns false if the statement was skipped.
+    /// Runs one statement, with retries. Returns false if it was skipped. `unsure` means that the
+    /// statement may already have run.
     async fn run_statement(
         &self,
         connection: &mut Connection,
@@ -204,8 +205,8 @@ impl DdlRun {
                     return Err(with_statement(error));
                 }
             }
-            // Partitions of the source can have the same key now. The table is in doubt, and keeps
-            // one of these rows.
+            // After an exchange without validation, two partitions of the source can hold the same
+            // key. The table is already in doubt, so keep one of the rows.
             if code == Some(DUPLICATE_ENTRY)
                 && self.unchecked_exchange.is_some()
                 && sql != ignoring_duplicates
@@ -226,7 +227,7 @@ impl DdlRun {
                 tracing::warn!(location = %statement.location, statement = statement.sql, %error, "creating \
                     a table from its definition, without constraints, expression indexes and \
                     TiDB's table options");
-                // The next session has none of this statement's settings.
+                // Reconnect, to reset the time zone, SQL mode and default database.
                 connection.close_session().await;
                 let mut have_all_run = true;
                 for creation in &statement.fallback {
@@ -306,8 +307,8 @@ const DUPLICATE_ENTRY: u32 = 1062;
 /// Error codes of MySQL: a text is no JSON, or bytes cannot become JSON.
 const INVALID_JSON: [u32; 2] = [3140, 3144];
 
-/// Counts equal answers with the error 1105. TiDB uses it for passing faults, and for statements
-/// that it never accepts.
+/// Counts consecutive identical errors. TiDB uses error 1105 both for transient faults and for
+/// statements that it never accepts, so only repetition tells them apart.
 #[derive(Debug, Default)]
 struct Refusals {
     message: String,

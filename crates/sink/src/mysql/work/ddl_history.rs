@@ -1,8 +1,8 @@
 //! Asks a TiDB whether it has run a DDL whose answer was lost.
 //!
-//! Most DDLs can run twice, or say that they are done. Those on partitions cannot: a second
-//! exchange takes the first one back, and a second DROP or ADD PARTITION fails. So they get a
-//! comment with their commit_ts, which TiDB keeps with the job:
+//! Most DDLs are idempotent, or fail with "already done". DDLs on partitions are different: a
+//! second exchange undoes the first, and a second DROP or ADD PARTITION fails. So the sink marks
+//! them with their commit_ts in a comment, which TiDB stores with the job:
 //! <https://docs.pingcap.com/tidb/stable/information-schema-ddl-jobs/>.
 
 use std::time::Duration;
@@ -16,16 +16,16 @@ use crate::mysql::session::sink_connection::Connection;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// A statement that can be found in the history.
+/// A statement with a comment by which it can be found in TiDB's DDL history.
 #[derive(Debug)]
 pub(super) struct MarkedDdl {
     pub(super) sql: String,
-    /// Gives the state of the newest job of the statement's tables, if that job is the statement's.
+    /// Selects the state of the tables' newest DDL job, or NULL if that job lacks the comment.
     state_query: String,
 }
 
 impl MarkedDdl {
-    /// `None`: the DDL does not change partitions.
+    /// Adds the comment to `sql`. Returns `None` if the DDL does not change partitions.
     pub(super) fn new(sql: &str, changes: &[SchemaChange], commit_ts: CommitTs) -> Option<Self> {
         let [
             change @ (SchemaChange::AlterTable { .. }
@@ -49,8 +49,8 @@ impl MarkedDdl {
             names.join(", ")
         };
         let mark = format!("/* commit_ts {commit_ts} */");
-        // An older job with this comment is from an earlier restore, into tables that were dropped
-        // since.
+        // Look only at the newest job. An older job with this comment comes from an earlier
+        // restore, into tables that were dropped since.
         let state_query = format!(
             "SELECT IF(LOCATE('{mark}', query), state, NULL) FROM information_schema.ddl_jobs \
              WHERE LOWER(db_name) IN ({}) AND (LOWER(table_name) IN ({}) OR job_type = 'create \
@@ -61,7 +61,8 @@ impl MarkedDdl {
         Some(MarkedDdl { sql: format!("{mark} {sql}"), state_query })
     }
 
-    /// Waits while the job runs: it goes on without its session.
+    /// Whether the DDL has taken effect. Waits if its job is still running, because a job outlives
+    /// its session.
     pub(super) async fn has_run(&self, connection: &mut Connection) -> sqlx::Result<bool> {
         loop {
             let rows = connection.fetch(&self.state_query).await?;

@@ -17,8 +17,8 @@ use crate::ddl::partition::PartitionText;
 use crate::ddl::zoned_columns::is_zoned;
 use crate::mysql::session::sink_connection::Connection;
 
-/// Says how the parts that a change has created or redefined differ in the destination. `None`:
-/// they do not.
+/// Describes the first difference in the columns, indexes and partitions that `change` defines.
+/// Returns `None` if the destination matches the source.
 pub(super) async fn difference(
     connection: &mut Connection,
     change: &SchemaChange,
@@ -105,8 +105,8 @@ impl Destination<'_> {
         Ok(None)
     }
 
-    /// Compares the columns of new indexes. Their names may differ, because the server chooses
-    /// those that the text lacks.
+    /// Looks for a new unique index that the destination lacks. Compares columns and not names,
+    /// because the server names unnamed indexes itself.
     async fn index_difference(&mut self, before: Option<&Table>) -> Result<Option<String>, Error> {
         let table = &self.table.table;
         let is_new = |index: &&Index| {
@@ -202,12 +202,12 @@ impl FoundColumn {
         "column_comment",
     ];
 
-    /// Names the first part that is not as in the source's column.
+    /// Names the first property that differs from the source's column.
     fn other_part(&self, table: &Table, column: &Column) -> Option<&'static str> {
         let ty = &column.ty;
         let has_members = matches!(ty.tp, tp::ENUM | tp::SET);
-        // Only the default of a text depends on how its string is read. The server shows other ones
-        // in its own form.
+        // Compare only string defaults. They depend on how the DDL is parsed, and the server
+        // reformats all others.
         let text_default = column
             .default
             .as_deref()
@@ -239,8 +239,8 @@ impl FoundColumn {
         .find_map(|(part, differs)| differs.then_some(part))
     }
 
-    /// Only newer versions escape the backslashes here:
-    /// <https://github.com/pingcap/tidb/issues/28908>.
+    /// Whether the ENUM or SET has these members. Accepts both spellings, because only newer TiDBs
+    /// escape backslashes in `column_type`: <https://github.com/pingcap/tidb/issues/28908>.
     fn has_members(&self, members: &[String]) -> bool {
         let unescaped = |member: &String| {
             let shown = member
@@ -256,8 +256,8 @@ impl FoundColumn {
     }
 }
 
-/// The names, words and values of an expression. Versions of TiDB differ in its brackets, quotes
-/// and letter case, and in whether they name the character set of a string.
+/// Reduces an expression to the tokens that matter in a comparison. Versions of TiDB differ in
+/// parentheses, quotes, letter case and the character set prefixes of strings.
 fn meaning(expression: &str) -> Vec<String> {
     let part = |token: Token<'_>| match token.kind {
         TokenKind::Text => Some(format!("'{}'", unquoted_text(token.text))),

@@ -41,10 +41,11 @@ impl Job {
         }
     }
 
-    /// TiDB removes a row from the partition where its values belong. If an exchange without
-    /// validation has put the row into another one, TiDB's assertion fails. That must not stop the
-    /// other tables, so this runs the job without assertions. If no doubt explains the `failure`,
-    /// the destination may be corrupt, and the job fails.
+    /// Retries the job with TiDB's assertions off.
+    ///
+    /// TiDB looks for a row in the partition where its values belong. If an exchange without
+    /// validation has put the row elsewhere, an assertion fails, which must not stop the other
+    /// tables. Returns `failure` if no doubt explains it, because the destination may be corrupt.
     async fn run_despite_misplaced_rows(
         &self,
         connection: &mut Connection,

@@ -20,8 +20,8 @@ use crate::sql::layout::Layout;
 
 /// The longest statement. The server needs many times as much memory for it.
 const MAX_BYTES: usize = 8 << 20;
-/// If a row keeps at most so many copies, it is cheaper to delete all and insert these again than
-/// to search for it.
+/// The most copies of a row to insert again. Up to this number, deleting all copies and reinserting
+/// the surplus is cheaper than a DELETE with a LIMIT.
 const MAX_REINSERTED: u64 = 100;
 
 #[derive(Debug)]
@@ -34,7 +34,8 @@ pub(crate) struct MassDelete {
 }
 
 impl MassDelete {
-    /// Plans the deletes of one table. Adds the rows for which this way does not pay to `rest`.
+    /// Plans the deletes of one table. Rows for which fingerprints do not pay off are added to
+    /// `rest`.
     pub(crate) fn plan<'a>(
         layout: &Arc<Layout>,
         rows: &[&'a CopyCount<'a>],
@@ -64,7 +65,8 @@ impl MassDelete {
         vec![MassDelete { layout: Arc::clone(layout), rows, fingerprints, limits }]
     }
 
-    /// Must run in a transaction. Returns what is left to do, deletes first.
+    /// Deletes the rows in the open transaction. Returns the remaining work: first the rows still
+    /// to delete, then the copies to reinsert.
     pub(crate) async fn run(
         &self,
         connection: &mut Connection,
@@ -79,8 +81,8 @@ impl MassDelete {
             pairs.collect::<sqlx::Result<Vec<_>>>()
         });
         let counts = self.fingerprints.counts(&result.map_err(RowError::sql(&location, &sql))?);
-        // A new copy must equal the deleted one. A fingerprint shows neither further columns nor
-        // the types inside JSON.
+        // A reinserted copy must equal the deleted one. But a fingerprint covers neither
+        // destination-only columns nor the types inside JSON.
         let can_reinsert = !layout.has_extra_columns
             && layout.table.table.columns.iter().all(|c| c.ty.tp != tp::JSON);
         let max_surplus = if can_reinsert { MAX_REINSERTED } else { 0 };

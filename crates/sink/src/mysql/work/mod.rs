@@ -1,4 +1,9 @@
 //! Turns events into statements, and runs them.
+//!
+//! `pipeline` runs each `job` on one of the connections. For tables with a key, `apply` plans
+//! `row_statement`s. For keyless tables, `transactions` plans `progress_transaction`s, which delete
+//! rows through `mass_delete` and `bulk_delete`. `ddl` runs a DDL. In a TiDB, `ddl_history` finds
+//! out whether a DDL has already run, and `ddl_result` checks its result.
 
 pub(crate) mod apply;
 pub(crate) mod bulk_delete;

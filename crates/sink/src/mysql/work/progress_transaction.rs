@@ -28,9 +28,9 @@ use crate::position::RowProgress;
 use crate::sql::layout::Layout;
 use crate::{Error, ErrorLocation};
 
-/// About how many bytes of keyless rows one transaction changes. Does not apply with
-/// `keep_transactions_whole` or `late_rows`. Each transaction may read its tables twice, and TiDB
-/// refuses one above 100 MB.
+/// The approximate size limit of a transaction on keyless tables. It is high because each
+/// transaction may scan its tables twice, but stays below TiDB's limit of 100 MB. Does not apply
+/// with `keep_transactions_whole` or `late_rows`.
 pub(crate) const MAX_KEYLESS_BYTES: usize = 32 << 20;
 
 /// A step of a [`ProgressTransaction`].

@@ -25,7 +25,7 @@ pub(crate) struct RowStatement {
     pub(crate) sql: Arc<String>,
     pub(crate) location: ErrorLocation,
     pub(crate) on_duplicate: OnDuplicate,
-    /// How many rows a DELETE finds at least, if the destination has the source's rows.
+    /// The minimum number of rows that a DELETE must find if the destination equals the source.
     pub(crate) deleted_rows: u64,
 }
 
