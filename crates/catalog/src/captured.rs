@@ -35,10 +35,11 @@ impl TableList {
                  expressions and backticks"
             ));
         }
-        if let Some(name) = tables
-            .iter()
-            .find(|name| !name.split_once('.').is_some_and(|(d, t)| is_name(d) && is_name(t)))
-        {
+        let is_qualified = |name: &str| {
+            name.split_once('.')
+                .is_some_and(|(database, table)| is_name(database) && is_name(table))
+        };
+        if let Some(name) = tables.iter().find(|name| !is_qualified(name)) {
             return Err(format!(
                 "table: {name:?} is not DB.TABLE, such as shop.orders or 'shop.*'"
             ));
@@ -48,11 +49,13 @@ impl TableList {
         names.sort();
         names.dedup();
         let list = TableList(names);
+        // Compile the patterns once, so that `filter` cannot fail later.
         TableFilter::new(&[], &list.patterns(), &[], &[])
             .map_err(|error| format!("table: {error}"))?;
         Ok(list)
     }
 
+    /// The entries as (database, table), in the pattern syntax of [`TableFilter`].
     fn patterns(&self) -> Vec<(String, String)> {
         let names = self.0.iter().filter_map(|name| name.split_once('.'));
         names
@@ -62,30 +65,36 @@ impl TableList {
 
     /// Converts the list to a filter. Returns `None` if the list selects all tables.
     pub fn filter(&self) -> Option<TableFilter> {
-        TableFilter::new(&[], &self.patterns(), &[], &[]).ok().filter(|_| !self.0.is_empty())
+        if self.0.is_empty() {
+            return None;
+        }
+        TableFilter::new(&[], &self.patterns(), &[], &[]).ok()
     }
 
     /// Describes the first table or pattern that `wanted` selects and this list does not cover.
     ///
     /// The check is conservative: a wanted pattern is covered only by the same pattern, or by `*`.
-    fn lacks(&self, wanted: &FilterLists) -> Option<String> {
+    fn first_missing_table(&self, wanted: &FilterLists) -> Option<String> {
         let any = wildcard_pattern("*");
-        let covers = |ours: &str, theirs: &str| {
-            ours == any
-                || ours == theirs.to_lowercase()
-                || ours.starts_with('~')
-                    && !theirs.starts_with('~')
-                    && pattern(ours).is_ok_and(|ours| ours.is_match(theirs))
+        let is_regex = |text: &str| text.starts_with('~');
+        let covers = |captured: &str, wanted: &str| {
+            if captured == any || captured == wanted.to_lowercase() {
+                return true;
+            }
+            is_regex(captured)
+                && !is_regex(wanted)
+                && pattern(captured).is_ok_and(|regex| regex.is_match(wanted))
         };
         let databases = wanted.do_dbs.iter().map(|database| (database, &any));
         let mut names: Vec<_> =
             databases.chain(wanted.do_tables.iter().map(|(d, t)| (d, t))).collect();
         if names.is_empty() {
+            // A filter without `do` lists selects all tables.
             names.push((&any, &any));
         }
-        let ours = self.patterns();
+        let captured = self.patterns();
         let is_missing = |(database, table): &(&String, &String)| {
-            !ours.iter().any(|(d, t)| covers(d, database) && covers(t, table))
+            !captured.iter().any(|(d, t)| covers(d, database) && covers(t, table))
         };
         Some(match names.into_iter().find(is_missing)? {
             (database, table) if *table != any => format!("{database}.{table}"),
@@ -108,6 +117,7 @@ pub struct CapturedTables(Vec<Period>);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Period {
+    /// Ends at `CommitTs::MAX` while the list is still in use.
     range: Range,
     tables: TableList,
 }
@@ -147,9 +157,7 @@ impl CapturedTables {
     }
 
     fn periods_in(&self, range: Range) -> impl Iterator<Item = &Period> {
-        self.0.iter().filter(move |period| {
-            period.range.after.max(range.after) < period.range.through.min(range.through)
-        })
+        self.0.iter().filter(move |period| period.range.overlaps(range))
     }
 
     /// Returns a message for each period that overlaps `range`. The caller prefixes the pump's
@@ -163,14 +171,15 @@ impl CapturedTables {
     /// # Errors
     /// If a wanted table was not captured. The caller prefixes the message with the pump's name.
     pub fn check(&self, wanted: &FilterLists, range: Range) -> Result<(), String> {
-        match self.periods_in(range).find_map(|period| Some((period, period.tables.lacks(wanted)?)))
-        {
-            None => Ok(()),
-            Some((period, missing)) => Err(format!(
-                "{period}, but the reader asks for {missing}. Select only captured tables: with \
-                 -db or -table, or in a drainer with replicate-do-db or replicate-do-table"
-            )),
+        for period in self.periods_in(range) {
+            if let Some(missing) = period.tables.first_missing_table(wanted) {
+                return Err(format!(
+                    "{period}, but the reader asks for {missing}. Select only captured tables: \
+                     with -db or -table, or in a drainer with replicate-do-db or replicate-do-table"
+                ));
+            }
         }
+        Ok(())
     }
 
     /// Serialises the periods for the store, as JSON with a version.

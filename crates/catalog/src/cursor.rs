@@ -201,7 +201,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// The error text for a parser that does not expect the next token.
-    pub(crate) fn unknown(&self) -> String {
+    pub(crate) fn unexpected_token_error(&self) -> String {
         match self.peek() {
             Some(token) => format!("{} is not known here", token.text),
             None => "a clause ends early".to_owned(),
@@ -275,7 +275,7 @@ mod tests {
         assert_eq!(&sql[cursor.bytes_since(start)], "d . `a``b`");
         assert_eq!(cursor.take_table(), Some((None, "t".to_owned())));
         assert_eq!(cursor.take_table(), None);
-        assert_eq!(cursor.unknown(), "'u' is not known here");
+        assert_eq!(cursor.unexpected_token_error(), "'u' is not known here");
     }
 
     #[test]
@@ -298,6 +298,6 @@ mod tests {
         assert_eq!(cursor.previous(), None);
         assert_eq!(cursor.since(0), None);
         assert_eq!(joined(cursor.before()), "(a");
-        assert_eq!(cursor.unknown(), "a clause ends early");
+        assert_eq!(cursor.unexpected_token_error(), "a clause ends early");
     }
 }

@@ -44,7 +44,7 @@ pub(crate) fn is_setval(sql: &str) -> bool {
 }
 
 /// The database, the sequence and the value of `SELECT SETVAL(database.sequence, value)`.
-pub(crate) fn setval(sql: &str) -> Option<(String, String, i64)> {
+pub(crate) fn parse_setval(sql: &str) -> Option<(String, String, i64)> {
     // TiDB quotes the names as the session does, with backticks or double quotes.
     let name = |token: &Token<'_>| {
         token.name().unwrap_or_else(|| token.text.trim_matches('"').replace("\"\"", "\""))
@@ -83,7 +83,10 @@ mod tests {
     fn setval_is_found_in_any_case() {
         assert!(is_setval("SELECT SETVAL(`d1`.`seq1`, 23);"));
         assert!(is_setval("/* x */ select setval (s, 1)"));
-        assert_eq!(setval("SELECT SETVAL(`d`.`s`, -23);"), Some(("d".into(), "s".into(), -23)));
+        assert_eq!(
+            parse_setval("SELECT SETVAL(`d`.`s`, -23);"),
+            Some(("d".into(), "s".into(), -23))
+        );
         assert!(!is_setval("CREATE TABLE setval (a int)"));
     }
 }

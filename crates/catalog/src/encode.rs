@@ -63,7 +63,7 @@ pub fn update_row(
                 columns.put(column, checked_value(column, value)?)?;
             }
         }
-        columns.row_id(table, row_id);
+        columns.put_row_id(table, row_id);
         columns.end();
     }
     Ok(Mutation::Update(out.into()))
@@ -77,11 +77,13 @@ pub fn delete_row(table: &Table, row_id: i64, row: &Row) -> Result<Mutation, Err
     let mut out = Vec::with_capacity(64);
     let mut columns = RowWriter::new(&mut out);
     for (column, value) in columns_with_values(table, row)? {
-        if let (true, Some(value)) = (column.public, value) {
+        if column.public
+            && let Some(value) = value
+        {
             columns.put(column, value)?;
         }
     }
-    columns.row_id(table, row_id);
+    columns.put_row_id(table, row_id);
     columns.end();
     Ok(Mutation::Delete(out.into()))
 }
@@ -120,14 +122,14 @@ impl<'a> RowWriter<'a> {
     }
 
     fn put(&mut self, column: &Column, value: &Value) -> Result<(), Error> {
-        let datum = datum_of(value, &column.ty).map_err(in_column(column))?;
+        let datum = datum_of(value, &column.ty).map_err(column_error(column))?;
         self.has_columns = true;
         Datum::Int(column.id).encode(self.out);
         datum.encode(self.out);
         Ok(())
     }
 
-    fn row_id(&mut self, table: &Table, row_id: i64) {
+    fn put_row_id(&mut self, table: &Table, row_id: i64) {
         if !table.pk_is_handle && !table.is_common_handle {
             self.has_columns = true;
             Datum::Int(ROW_ID).encode(self.out);
@@ -142,7 +144,7 @@ impl<'a> RowWriter<'a> {
     }
 }
 
-fn in_column(column: &Column) -> impl Fn(CodecError) -> Error + '_ {
+fn column_error(column: &Column) -> impl Fn(CodecError) -> Error + '_ {
     |source| Error::Column { column: column.name.clone(), source }
 }
 
@@ -182,7 +184,8 @@ fn write_handle(
     row: &Row,
     out: &mut Vec<u8>,
 ) -> Result<Vec<usize>, Error> {
-    let primary = table.primary_key().filter(|_| table.pk_is_handle || table.is_common_handle);
+    let is_clustered = table.pk_is_handle || table.is_common_handle;
+    let primary = if is_clustered { table.primary_key() } else { None };
     let Some(primary) = primary else {
         Datum::Int(row_id).encode(out);
         return Ok(Vec::new());
@@ -194,7 +197,8 @@ fn write_handle(
             .get(part.offset)
             .ok_or_else(|| Error::row("the primary key refers to a missing column"))?;
         let value = checked_value(column, row.get(part.offset).and_then(Option::as_ref))?;
-        let datum = match (datum_of(value, &column.ty).map_err(in_column(column))?, part.prefix) {
+        let datum = match (datum_of(value, &column.ty).map_err(column_error(column))?, part.prefix)
+        {
             (Datum::UInt(v), _) if table.pk_is_handle => Datum::Int(v as i64),
             (Datum::Bytes(bytes), prefix) => Datum::Bytes(bytes_in_key(&bytes, column, prefix)),
             (datum, _) => datum,

@@ -26,10 +26,10 @@ const CASE_ONLY_COLLATIONS: [&str; 10] = [
 pub fn fold_text(text: &[u8]) -> Cow<'_, [u8]> {
     if text.is_ascii() {
         let trimmed = without_trailing_spaces(text);
-        return match trimmed.iter().any(u8::is_ascii_uppercase) {
-            true => Cow::Owned(trimmed.to_ascii_lowercase()),
-            false => Cow::Borrowed(trimmed),
-        };
+        if trimmed.iter().any(u8::is_ascii_uppercase) {
+            return Cow::Owned(trimmed.to_ascii_lowercase());
+        }
+        return Cow::Borrowed(trimmed);
     }
     let lower = String::from_utf8_lossy(text).to_lowercase();
     Cow::Owned(lower.trim_end_matches(' ').as_bytes().to_vec())
@@ -50,12 +50,11 @@ pub fn fold_for_collation<'a>(text: &'a str, collation: &str) -> Option<Cow<'a, 
     if !is_binary && (!text.is_ascii() || !CASE_ONLY_COLLATIONS.contains(&collation.as_str())) {
         return None;
     }
-    Some(match text.contains(|c: char| c.is_ascii_control()) {
-        true => fold_text(text.replace(|c: char| c.is_ascii_control(), "").as_bytes())
-            .into_owned()
-            .into(),
-        false => fold_text(text.as_bytes()),
-    })
+    if !text.contains(|c: char| c.is_ascii_control()) {
+        return Some(fold_text(text.as_bytes()));
+    }
+    let without_controls = text.replace(|c: char| c.is_ascii_control(), "");
+    Some(Cow::Owned(fold_text(without_controls.as_bytes()).into_owned()))
 }
 
 #[cfg(test)]

@@ -180,10 +180,10 @@ impl TableFilter {
 
     /// Whether the filter allows the database, or might allow one of its tables.
     pub fn needs_database(&self, schema: &str) -> bool {
-        let db = |list: &[Regex]| list.iter().any(|r| r.is_match(schema));
+        let matches_database = |list: &[Regex]| list.iter().any(|r| r.is_match(schema));
         let has_tables = self.plain_tables_of(schema).is_some()
             || self.do_tables.iter().any(|(d, _)| d.is_match(schema));
-        self.allows(schema, "") || has_tables && !db(&self.ignore_dbs)
+        self.allows(schema, "") || has_tables && !matches_database(&self.ignore_dbs)
     }
 
     fn plain_tables_of(&self, schema: &str) -> Option<&BTreeSet<String>> {
@@ -197,17 +197,17 @@ impl TableFilter {
 
     /// Whether a table passes the filter. With an empty table name: whether the database does.
     pub fn allows(&self, schema: &str, table: &str) -> bool {
-        let db = |list: &[Regex]| list.iter().any(|r| r.is_match(schema));
-        let pair = |list: &[(Regex, Regex)]| {
+        let matches_database = |list: &[Regex]| list.iter().any(|r| r.is_match(schema));
+        let matches_table = |list: &[(Regex, Regex)]| {
             list.iter().any(|(d, t)| d.is_match(schema) && t.is_match(table))
         };
         let wanted = self.do_dbs.is_empty() && self.lists.do_tables.is_empty()
-            || db(&self.do_dbs)
-            || pair(&self.do_tables)
+            || matches_database(&self.do_dbs)
+            || matches_table(&self.do_tables)
             || self
                 .plain_tables_of(schema)
                 .is_some_and(|tables| tables.contains(&table.to_ascii_lowercase()));
-        wanted && !db(&self.ignore_dbs) && !pair(&self.ignore_tables)
+        wanted && !matches_database(&self.ignore_dbs) && !matches_table(&self.ignore_tables)
     }
 }
 

@@ -47,12 +47,14 @@ fn pack_json(json: &Bytes) -> Bytes {
     if unpacked_len(json).is_some() {
         return json.clone();
     }
-    let packed = (MIN_BYTES..=MAX_BYTES)
-        .contains(&json.len())
-        .then(|| COMPRESSOR.with_borrow_mut(|compressor| compressor.compress(json).ok()));
+    let packed = if (MIN_BYTES..=MAX_BYTES).contains(&json.len()) {
+        COMPRESSOR.with_borrow_mut(|compressor| compressor.compress(json).ok())
+    } else {
+        None
+    };
     // Copy the bytes, to drop spare capacity and to release the large message that they may point
     // into.
-    Bytes::copy_from_slice(packed.flatten().as_deref().unwrap_or(json))
+    Bytes::copy_from_slice(packed.as_deref().unwrap_or(json))
 }
 
 /// Unpacks the JSON of an object, if it is packed.
@@ -141,7 +143,10 @@ impl PackedTable {
     }
 
     pub(crate) fn has_same_json(&self, other: &Self) -> bool {
-        matches!((&self.content, &other.content), (Content::Packed { json: a, .. }, Content::Packed { json: b, .. }) if a == b)
+        match (&self.content, &other.content) {
+            (Content::Packed { json: a, .. }, Content::Packed { json: b, .. }) => a == b,
+            _ => false,
+        }
     }
 }
 

@@ -66,7 +66,8 @@ impl Token<'_> {
 /// ```
 /// use binlog_catalog::sql::tokens;
 ///
-/// let texts: Vec<&str> = tokens("DROP TABLE /* all */ `a b`, c;").map(|token| token.text).collect();
+/// let sql = "DROP TABLE /* all */ `a b`, c;";
+/// let texts: Vec<&str> = tokens(sql).map(|token| token.text).collect();
 /// assert_eq!(texts, ["DROP", "TABLE", "`a b`", ",", "c", ";"]);
 /// ```
 pub fn tokens(sql: &str) -> impl Iterator<Item = Token<'_>> {
@@ -89,7 +90,8 @@ pub(crate) fn tokens_with(sql: &str, backslash: Backslash) -> impl Iterator<Item
 /// Like [`tokens`], but skips the tokens in executable comments.
 pub(crate) fn tokens_outside_comments(sql: &str) -> impl Iterator<Item = Token<'_>> {
     let mut tokens = Tokens::new(sql, Backslash::Escapes);
-    let with_place = std::iter::from_fn(move || Some((tokens.next()?, tokens.in_executed_comment)));
+    let with_place =
+        std::iter::from_fn(move || Some((tokens.next()?, tokens.in_executable_comment)));
     with_place.filter_map(|(token, is_in_comment)| (!is_in_comment).then_some(token))
 }
 
@@ -119,7 +121,7 @@ fn start_without_values(sql: &str) -> Cow<'_, str> {
 struct Tokens<'a> {
     sql: &'a str,
     offset: usize,
-    in_executed_comment: bool,
+    in_executable_comment: bool,
     backslash: Backslash,
 }
 
@@ -141,7 +143,7 @@ impl<'a> Iterator for Tokens<'a> {
 
 impl<'a> Tokens<'a> {
     fn new(sql: &'a str, backslash: Backslash) -> Self {
-        Tokens { sql, offset: 0, in_executed_comment: false, backslash }
+        Tokens { sql, offset: 0, in_executable_comment: false, backslash }
     }
 
     /// Returns the kind and length of the token at the start of `rest`. Blanks and comments have no
@@ -152,15 +154,15 @@ impl<'a> Tokens<'a> {
             '\'' | '"' => (Some(TokenKind::Text), quoted_length(rest, first, self.backslash)),
             '#' => (None, line_length(rest)),
             '-' if is_line_comment(rest) => (None, line_length(rest)),
-            '/' if rest.starts_with("/*") => match executed_comment_start(rest) {
+            '/' if rest.starts_with("/*") => match executable_opener_length(rest) {
                 Some(length) => {
-                    self.in_executed_comment = true;
+                    self.in_executable_comment = true;
                     (None, length)
                 }
                 None => (None, comment_length(rest)),
             },
-            '*' if self.in_executed_comment && rest.starts_with("*/") => {
-                self.in_executed_comment = false;
+            '*' if self.in_executable_comment && rest.starts_with("*/") => {
+                self.in_executable_comment = false;
                 (None, 2)
             }
             c if is_blank(c) => (None, 1),
@@ -199,7 +201,7 @@ fn comment_length(rest: &str) -> usize {
 ///
 /// TiDB skips comments with unknown features. We need no such check, because TiDB wrote these
 /// statements itself.
-fn executed_comment_start(comment: &str) -> Option<usize> {
+fn executable_opener_length(comment: &str) -> Option<usize> {
     if let Some(inside) = comment.strip_prefix("/*T!") {
         let features = inside.strip_prefix('[').and_then(|list| list.split_once(']'));
         let features =

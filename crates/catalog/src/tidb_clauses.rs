@@ -30,8 +30,10 @@ pub fn comment_tidb_clauses(sql: &str) -> String {
     let mut depth = 0;
     while let Some(word) = cursor.peek() {
         depth += i32::from(word.is_symbol('(')) - i32::from(word.is_symbol(')'));
-        let clause =
-            key_or_column_clause(cursor).or_else(|| table_option(cursor).filter(|_| depth == 0));
+        let mut clause = key_or_column_clause(cursor);
+        if clause.is_none() && depth == 0 {
+            clause = table_option(cursor);
+        }
         if let Some(Clause { opener, end }) = clause
             && cursor.position() > name_position
             && word.start >= copied

@@ -21,6 +21,7 @@ use binlog_types::{CommitTs, RecordId, TableId};
 
 use crate::{ChangeKind, Ddl, Event, Row, SYSTEM_SCHEMAS, SchemaChange, TableRef, Transaction};
 use sample::Sample;
+use statements::Loss;
 
 pub use accident::{Accident, AccidentKind, Undone};
 
@@ -53,14 +54,15 @@ struct Ranking {
 }
 
 impl Ranking {
-    fn usual_now(&self) -> u64 {
+    fn usual_in_period(&self) -> u64 {
         self.largest.get(USUAL_RANK - 1).map_or(0, |candidate| candidate.rows)
     }
 
     fn usual(&self) -> u64 {
-        self.usual_now().max(self.usual_before)
+        self.usual_in_period().max(self.usual_before)
     }
 
+    /// How many transactions at the start of `largest` are accidents.
     fn accident_count(&self) -> usize {
         self.largest
             .partition_point(|candidate| candidate.rows >= MIN_ROWS.max(self.usual() * MIN_FACTOR))
@@ -72,7 +74,7 @@ impl Ranking {
 struct OpenTransaction {
     record: RecordId,
     candidates: HashMap<(TableId, AccidentKind), Candidate>,
-    is_of_reparo: bool,
+    is_from_reparo: bool,
     /// The sum of [`Detector::follow`] over the chunks. If it is positive, the transaction counts
     /// as an undo.
     restored_rows: i64,
@@ -94,7 +96,10 @@ impl Detector {
     /// table's ranking.
     pub fn needs(&self, table: TableId, kind: AccidentKind, rows: u64) -> bool {
         rows >= MIN_ROWS / MIN_FACTOR
-            && self.rankings.get(&(table, kind)).is_none_or(|ranking| rows > ranking.usual_now())
+            && self
+                .rankings
+                .get(&(table, kind))
+                .is_none_or(|ranking| rows > ranking.usual_in_period())
     }
 
     /// Sets the table's usual row count from the time before the stream began.
@@ -106,7 +111,7 @@ impl Detector {
     /// row count remains as a lower bound until the next call.
     pub fn begin_period(&mut self, start: CommitTs) {
         self.rankings.retain(|_, ranking| {
-            ranking.usual_before = ranking.usual_now();
+            ranking.usual_before = ranking.usual_in_period();
             ranking.largest.retain(|candidate| candidate.record.commit_ts >= start);
             ranking.usual_before > 0 || !ranking.largest.is_empty()
         });
@@ -160,10 +165,10 @@ impl Detector {
         query: &str,
         lost: &[TableId],
     ) {
-        for (kind, database, table) in statements::losses(database, query)
-            .into_iter()
-            .filter(|(_, database, _)| !is_system(database))
-        {
+        for Loss { kind, database, table } in statements::losses(database, query) {
+            if is_system(&database) {
+                continue;
+            }
             let statement = query
                 .split_whitespace()
                 .collect::<Vec<_>>()
@@ -199,7 +204,7 @@ impl Detector {
         self.open.restored_rows += self.follow(txn);
         for changes in txn.changes.chunk_by(|one, next| one.table.table.id == next.table.table.id) {
             let table = &changes[0].table;
-            self.open.is_of_reparo |= *table.schema == *REPARO_SCHEMA;
+            self.open.is_from_reparo |= *table.schema == *REPARO_SCHEMA;
             let is_small = txn.chunk == crate::Chunk::WHOLE
                 && (txn.changes.len() as u64) < MIN_ROWS / MIN_FACTOR;
             if is_small || is_system(&table.schema) {
@@ -229,10 +234,10 @@ impl Detector {
     /// Ranks the last transaction. Call this at the end of the stream, because a filter may have
     /// removed its last chunk.
     pub fn end_transaction(&mut self) {
-        let OpenTransaction { candidates, is_of_reparo, restored_rows, .. } =
+        let OpenTransaction { candidates, is_from_reparo, restored_rows, .. } =
             std::mem::take(&mut self.open);
         // An undo is as large as its accident, and must not be reported as another accident.
-        if is_of_reparo || restored_rows > 0 {
+        if is_from_reparo || restored_rows > 0 {
             return;
         }
         for ((table, kind), candidate) in candidates {

@@ -11,9 +11,16 @@ use crate::sql::{Token, tokens};
 const HARMLESS_DROPS: [&str; 8] =
     ["index", "key", "primary", "foreign", "check", "constraint", "default", "stats_extended"];
 
-/// Lists the data that a statement deletes, as (kind, database, table). Unqualified names belong to
-/// `database`.
-pub(super) fn losses(database: &str, query: &str) -> Vec<(AccidentKind, String, String)> {
+/// Data that a DDL deletes.
+pub(super) struct Loss {
+    pub(super) kind: AccidentKind,
+    pub(super) database: String,
+    /// The table's name, or `*` for the whole database.
+    pub(super) table: String,
+}
+
+/// Lists the data that a statement deletes. Unqualified names belong to `database`.
+pub(super) fn losses(database: &str, query: &str) -> Vec<Loss> {
     let statement = Statement::parse(query);
     let words: Vec<Token<'_>> = tokens(statement.text).collect();
     let cursor = Cursor::new(&words);
@@ -32,12 +39,18 @@ pub(super) fn losses(database: &str, query: &str) -> Vec<(AccidentKind, String, 
     }
     if let Subject::Tables(names) = &statement.subject
         && Verb::of(statement.text) == Some(Verb::Alter)
+        && let Some(kind) = first_loss_in_alter(cursor)
+        && let Some(name) = names.first()
     {
-        losses.extend(first_loss_in_alter(cursor).zip(names.first().cloned()));
+        losses.push((kind, name.clone()));
     }
     losses
         .into_iter()
-        .map(|(kind, (named, table))| (kind, named.unwrap_or_else(|| database.to_owned()), table))
+        .map(|(kind, (named, table))| Loss {
+            kind,
+            database: named.unwrap_or_else(|| database.to_owned()),
+            table,
+        })
         .collect()
 }
 

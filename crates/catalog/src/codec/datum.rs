@@ -62,7 +62,7 @@ impl Datum {
             NIL => Datum::Null,
             BYTES_KEY => Datum::Bytes(decode_bytes_key(reader)?.into()),
             BYTES => {
-                let len = checked_len(reader)?;
+                let len = read_len(reader)?;
                 Datum::Bytes(reader.take(len)?)
             }
             INT_KEY => Datum::Int(decode_sortable_int(reader)?),
@@ -78,7 +78,7 @@ impl Datum {
             VARINT => Datum::Int(reader.varint()?),
             UVARINT => Datum::UInt(reader.uvarint()?),
             JSON => Datum::Json(JsonBinary::decode(reader)?),
-            VECTOR => Datum::Vector(vector(reader)?),
+            VECTOR => Datum::Vector(read_vector(reader)?),
             flag => return Err(CodecError::Flag { flag, at }),
         })
     }
@@ -137,7 +137,7 @@ impl Datum {
     }
 }
 
-fn checked_len(reader: &mut Reader) -> Result<usize, CodecError> {
+fn read_len(reader: &mut Reader) -> Result<usize, CodecError> {
     let at = reader.position();
     usize::try_from(reader.varint()?)
         .map_err(|_| CodecError::invalid(format!("negative length at offset {at}")))
@@ -159,7 +159,7 @@ fn encode_sortable_float(value: f64) -> u64 {
 }
 
 /// Reads a vector, including its number of dimensions.
-fn vector(reader: &mut Reader) -> Result<Bytes, CodecError> {
+fn read_vector(reader: &mut Reader) -> Result<Bytes, CodecError> {
     let head = reader.rest().first_chunk::<4>().copied();
     let at = reader.position();
     let count = u32::from_le_bytes(head.ok_or(CodecError::Truncated { at, wanted: 4 })?);

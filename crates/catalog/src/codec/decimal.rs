@@ -60,7 +60,7 @@ pub fn decode_decimal(precision: u8, scale: u8, digits: &[u8]) -> Result<Box<str
         let mut higher = value;
         for digit in group.iter_mut().rev() {
             *digit = b'0' + (higher % 10) as u8;
-            higher = higher / 10;
+            higher /= 10;
         }
         if higher > 0 { Err((width, value)) } else { Ok(()) }
     };

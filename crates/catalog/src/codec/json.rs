@@ -75,8 +75,10 @@ impl JsonBinary {
 
     /// The number, if the value is a double.
     pub fn as_double(&self) -> Option<f64> {
-        let bits = (self.type_code == DOUBLE).then(|| u64_of(&self.body))?;
-        bits.ok().map(f64::from_bits)
+        if self.type_code != DOUBLE {
+            return None;
+        }
+        u64_of(&self.body).ok().map(f64::from_bits)
     }
 
     fn print(&self, typed: bool) -> Result<String, CodecError> {
@@ -246,23 +248,23 @@ pub(super) fn for_each_element<'a>(
     body: &'a [u8],
     mut each: impl FnMut(usize, Option<&'a [u8]>, u8, &'a [u8]) -> Result<(), CodecError>,
 ) -> Result<(), CodecError> {
-    let object = type_code == OBJECT;
+    let is_object = type_code == OBJECT;
     let count = u32_at(body, 0)?;
-    let keys = if object { KEY_ENTRY } else { 0 };
-    let values = count
-        .checked_mul(keys)
+    let key_entry_len = if is_object { KEY_ENTRY } else { 0 };
+    let value_entries_start = count
+        .checked_mul(key_entry_len)
         .and_then(|n| n.checked_add(HEADER))
         .ok_or_else(|| invalid("cut off"))?;
     if count
         .checked_mul(VALUE_ENTRY)
-        .and_then(|n| n.checked_add(values))
+        .and_then(|n| n.checked_add(value_entries_start))
         .is_none_or(|end| end > body.len())
     {
         return Err(invalid("more elements than the body can hold"));
     }
     for i in 0..count {
         let mut key = None;
-        if object {
+        if is_object {
             let entry = HEADER + i * KEY_ENTRY;
             let start = u32_at(body, entry)?;
             let len = body
@@ -271,13 +273,13 @@ pub(super) fn for_each_element<'a>(
             let bytes = body.get(start..start.saturating_add(len));
             key = Some(bytes.ok_or_else(|| invalid("a key is outside the body"))?);
         }
-        let entry = values + i * VALUE_ENTRY;
+        let entry = value_entries_start + i * VALUE_ENTRY;
         let tp = *body.get(entry).ok_or_else(|| invalid("cut off"))?;
         let start = if tp == LITERAL { entry + 1 } else { u32_at(body, entry + 1)? };
         let value = body.get(start..).ok_or_else(|| invalid("a value starts outside the body"))?;
         // Values must start after the entries. This check also prevents cycles through corrupt
         // offsets.
-        if tp != LITERAL && start < values + count * VALUE_ENTRY {
+        if tp != LITERAL && start < value_entries_start + count * VALUE_ENTRY {
             return Err(invalid("a value overlaps the entries"));
         }
         let value = value

@@ -18,11 +18,12 @@ impl TryFrom<&Value> for JsonBinary {
     }
 }
 
+/// Appends the body of a value to `out`, and returns its type code.
 fn build(value: &Value, out: &mut Vec<u8>) -> Result<u8, CodecError> {
     Ok(match value {
-        Value::Null => literal(0, out),
-        Value::Bool(true) => literal(1, out),
-        Value::Bool(false) => literal(2, out),
+        Value::Null => write_literal(0, out),
+        Value::Bool(true) => write_literal(1, out),
+        Value::Bool(false) => write_literal(2, out),
         Value::Number(number) => {
             let (tp, bits) = if let Some(v) = number.as_i64() {
                 (INT, v as u64)
@@ -40,25 +41,25 @@ fn build(value: &Value, out: &mut Vec<u8>) -> Result<u8, CodecError> {
             STRING
         }
         Value::Array(items) => {
-            container(None, items.iter(), out)?;
+            write_container(None, items.iter(), out)?;
             ARRAY
         }
         Value::Object(map) => {
             let mut fields: Vec<(&String, &Value)> = map.iter().collect();
             fields.sort_by_key(|(key, _)| *key);
             let keys: Vec<&str> = fields.iter().map(|(key, _)| key.as_str()).collect();
-            container(Some(&keys), fields.iter().map(|(_, value)| *value), out)?;
+            write_container(Some(&keys), fields.iter().map(|(_, value)| *value), out)?;
             OBJECT
         }
     })
 }
 
-fn literal(which: u8, out: &mut Vec<u8>) -> u8 {
+fn write_literal(which: u8, out: &mut Vec<u8>) -> u8 {
     out.push(which);
     LITERAL
 }
 
-fn container<'a>(
+fn write_container<'a>(
     keys: Option<&[&str]>,
     items: impl ExactSizeIterator<Item = &'a Value>,
     out: &mut Vec<u8>,

@@ -46,25 +46,26 @@ impl Duration {
 }
 
 fn convert(type_code: u8, body: &[u8]) -> Result<(u8, Vec<u8>), CodecError> {
-    let first = |type_code, len| (type_code, body.iter().copied().take(len).collect());
+    let narrowed = |type_code, len| (type_code, body.iter().copied().take(len).collect());
     let time = |tp: u8, packed: u64| (MYSQL_OPAQUE, [&[tp, 8][..], &packed.to_le_bytes()].concat());
     Ok(match type_code {
         OBJECT | ARRAY => {
             let mut elements: Vec<Element<'_>> = Vec::new();
             for_each_element(type_code, body, |_, key, type_code, body| {
-                convert(type_code, body)
-                    .map(|(type_code, body)| elements.push((key, type_code, body)))
+                let (type_code, body) = convert(type_code, body)?;
+                elements.push((key, type_code, body));
+                Ok(())
             })?;
             elements.sort_by_key(|(key, ..)| key.map(|key| (key.len(), key)));
-            match container(&elements, 2) {
+            match encode_container(&elements, 2) {
                 small if small.len() <= usize::from(u16::MAX) => (type_code - 1, small),
-                _ => (type_code, container(&elements, 4)),
+                _ => (type_code, encode_container(&elements, 4)),
             }
         }
-        INT if i16::try_from(u64_of(body)? as i64).is_ok() => first(INT16, 2),
-        INT if i32::try_from(u64_of(body)? as i64).is_ok() => first(INT32, 4),
-        UINT if u16::try_from(u64_of(body)?).is_ok() => first(UINT16, 2),
-        UINT if u32::try_from(u64_of(body)?).is_ok() => first(UINT32, 4),
+        INT if i16::try_from(u64_of(body)? as i64).is_ok() => narrowed(INT16, 2),
+        INT if i32::try_from(u64_of(body)? as i64).is_ok() => narrowed(INT32, 4),
+        UINT if u16::try_from(u64_of(body)?).is_ok() => narrowed(UINT16, 2),
+        UINT if u32::try_from(u64_of(body)?).is_ok() => narrowed(UINT32, 4),
         DATE => time(tp::DATE, core_time(u64_of(body)?).pack()),
         DATETIME => time(tp::DATETIME, core_time(u64_of(body)?).pack()),
         TIMESTAMP => time(tp::TIMESTAMP, core_time(u64_of(body)?).pack()),
@@ -82,7 +83,7 @@ fn convert(type_code: u8, body: &[u8]) -> Result<(u8, Vec<u8>), CodecError> {
 }
 
 /// Writes an object or array whose counts and offsets have `width` bytes.
-fn container(elements: &[Element<'_>], width: usize) -> Vec<u8> {
+fn encode_container(elements: &[Element<'_>], width: usize) -> Vec<u8> {
     let number = |number: usize, width| number.to_le_bytes().into_iter().take(width);
     let keys = || elements.iter().filter_map(|(key, ..)| *key);
     let start = 2 * width + keys().count() * (width + 2) + elements.len() * (width + 1);

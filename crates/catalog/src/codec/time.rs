@@ -78,15 +78,15 @@ impl PackedTime {
             let (date, time) = text.split_once([' ', 'T']).unwrap_or((text, "00:00:00"));
             let mut date = date.splitn(3, '-');
             let mut time = time.splitn(3, ':');
-            let (whole, fraction) = time_parts(&mut time)?;
+            let TimeParts { hour, minute, second, micros } = parse_time_parts(&mut time)?;
             let parsed = PackedTime {
                 year: date.next()?.parse().ok()?,
                 month: date.next()?.parse().ok()?,
                 day: date.next()?.parse().ok()?,
-                hour: whole.0.try_into().ok()?,
-                minute: whole.1,
-                second: whole.2,
-                micros: fraction,
+                hour: hour.try_into().ok()?,
+                minute,
+                second,
+                micros,
             };
             let valid =
                 parsed.year <= 9999 && parsed.month <= 12 && parsed.day <= 31 && parsed.hour <= 23;
@@ -162,8 +162,16 @@ impl PackedTime {
     }
 }
 
+/// A time of day, or a duration. The hours may exceed 24.
+struct TimeParts {
+    hour: u32,
+    minute: u8,
+    second: u8,
+    micros: u32,
+}
+
 /// Parses `hh`, `mm` and `ss[.ffffff]`.
-fn time_parts<'a>(parts: &mut impl Iterator<Item = &'a str>) -> Option<((u32, u8, u8), u32)> {
+fn parse_time_parts<'a>(parts: &mut impl Iterator<Item = &'a str>) -> Option<TimeParts> {
     let hour: u32 = parts.next()?.parse().ok()?;
     let minute: u8 = parts.next()?.parse().ok()?;
     let second = parts.next().unwrap_or("0");
@@ -174,7 +182,7 @@ fn time_parts<'a>(parts: &mut impl Iterator<Item = &'a str>) -> Option<((u32, u8
     }
     let fraction = fraction.get(..fraction.len().min(6))?;
     let micros = if fraction.is_empty() { 0 } else { format!("{fraction:0<6}").parse().ok()? };
-    Some(((hour, minute, second), micros))
+    Some(TimeParts { hour, minute, second, micros })
 }
 
 fn push_fraction(text: &mut String, micros: u32, fsp: u8) {
@@ -218,8 +226,8 @@ impl Duration {
     /// When the text has another form.
     pub fn parse(text: &str) -> Result<Self, CodecError> {
         let (negative, rest) = text.strip_prefix('-').map_or((false, text), |rest| (true, rest));
-        let parsed = time_parts(&mut rest.splitn(3, ':')).filter(|(whole, _)| whole.0 <= 838);
-        let ((hour, minute, second), micros) =
+        let parsed = parse_time_parts(&mut rest.splitn(3, ':')).filter(|parts| parts.hour <= 838);
+        let TimeParts { hour, minute, second, micros } =
             parsed.ok_or_else(|| CodecError::invalid(format!("{text:?} is not a time")))?;
         let seconds = i64::from(hour) * 3600 + i64::from(minute) * 60 + i64::from(second);
         let nanos = seconds * 1_000_000_000 + i64::from(micros) * 1000;

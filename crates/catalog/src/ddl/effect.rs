@@ -86,8 +86,8 @@ impl Statement<'_> {
     /// The unqualified old name was relative to the session's database. The drainer's USE names the
     /// new database instead, so the old database is lost.
     pub fn moved_from_unnamed_database(&self) -> Option<(String, Name)> {
-        let typed = Statement { database: None, ..self.clone() };
-        match <[StatementEffect; 1]>::try_from(typed.effects()).ok()? {
+        let as_written = Statement { database: None, ..self.clone() };
+        match <[StatementEffect; 1]>::try_from(as_written.effects()).ok()? {
             [StatementEffect::Rename { from: (None, from), to: to @ (Some(_), _) }] => {
                 let same =
                     to.0.as_ref()
@@ -148,7 +148,7 @@ fn generated_column(part: &[Token<'_>]) -> Option<String> {
     if has_old_name {
         cursor.take_name()?;
     }
-    cursor.take_name().filter(|_| has_generation_clause(part))
+    if has_generation_clause(part) { cursor.take_name() } else { None }
 }
 
 /// Whether a column's definition has `AS (` outside of brackets.
@@ -242,10 +242,8 @@ fn alter_effects(table: &Name, part: &[Token<'_>]) -> Vec<StatementEffect> {
     let keys = |primary| vec![StatementEffect::ChangeKeys { table: table.clone(), primary }];
     let partitions = || vec![StatementEffect::ChangePartitions(table.clone())];
     if cursor.take("add") {
-        return match (cursor.has_ahead("primary"), cursor.has_ahead("unique")) {
-            (false, false) => Vec::new(),
-            (primary, _) => keys(primary),
-        };
+        let primary = cursor.has_ahead("primary");
+        return if primary || cursor.has_ahead("unique") { keys(primary) } else { Vec::new() };
     }
     if cursor.take_any(&["change", "modify"]) {
         cursor.take("column");

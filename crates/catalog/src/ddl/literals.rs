@@ -15,7 +15,7 @@ use crate::{SchemaChange, Table};
 /// Returns the value of a string in single or double quotes, as a session with the default SQL mode
 /// reads it.
 pub fn unquoted_text(quoted: &str) -> String {
-    value_of(quoted, Backslash::Escapes)
+    unquote(quoted, Backslash::Escapes)
 }
 
 /// Like [`unquoted_text`], but also reads a string that lacks its closing quote.
@@ -32,7 +32,7 @@ pub fn string_value(token: &Token<'_>) -> String {
 }
 
 /// Unquotes and unescapes a string: <https://dev.mysql.com/doc/refman/8.4/en/string-literals.html>.
-fn value_of(quoted: &str, backslash: Backslash) -> String {
+fn unquote(quoted: &str, backslash: Backslash) -> String {
     let quote = if quoted.starts_with('"') { '"' } else { '\'' };
     let inner =
         quoted.strip_prefix(quote).and_then(|rest| rest.strip_suffix(quote)).unwrap_or(quoted);
@@ -42,7 +42,9 @@ fn value_of(quoted: &str, backslash: Backslash) -> String {
         if c == quote {
             chars.next_if_eq(&quote);
         }
-        match chars.next_if(|_| c == '\\' && backslash == Backslash::Escapes) {
+        let is_escape = c == '\\' && backslash == Backslash::Escapes;
+        let escaped = if is_escape { chars.next() } else { None };
+        match escaped {
             None => value.push(c),
             Some('0') => value.push('\0'),
             Some('b') => value.push('\u{8}'),
@@ -95,6 +97,7 @@ struct Reading<'a> {
     /// How many of the strings occur in the table definitions, under either meaning of the
     /// backslash.
     known: usize,
+    /// How many of the strings occur there under the meaning of this reading.
     known_as_read: usize,
 }
 
@@ -109,9 +112,9 @@ impl<'a> Reading<'a> {
             if !token.text.contains('\\') {
                 continue;
             }
-            let as_read = value_of(token.text, backslash);
+            let as_read = unquote(token.text, backslash);
             let is_known_as_read = values.contains(&as_read);
-            let otherwise = Some(value_of(token.text, other))
+            let otherwise = Some(unquote(token.text, other))
                 .filter(|value| !is_known_as_read && values.contains(value));
             reading.known += usize::from(is_known_as_read || otherwise.is_some());
             reading.known_as_read += usize::from(is_known_as_read);

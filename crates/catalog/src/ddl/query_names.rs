@@ -64,7 +64,7 @@ pub(super) struct Source {
     pub(super) database: Option<String>,
     pub(super) table: String,
     /// The byte offset at which an alias can be inserted. `None` if the table already has an alias.
-    alias_place: Option<usize>,
+    alias_offset: Option<usize>,
 }
 
 /// An alias, or the name of a common table expression.
@@ -172,17 +172,17 @@ impl QueryNames {
         }
         let end = cursor.bytes_since(first).end;
         let has_alias = self.take_alias(cursor);
-        let is_common = |common: &CommonTable| {
+        let shadows_table = |common: &CommonTable| {
             common.scope.contains(&first) && common.name.name.to_lowercase() == table.to_lowercase()
         };
-        if database.is_none() && common_tables.iter().any(is_common) {
+        if database.is_none() && common_tables.iter().any(shadows_table) {
             self.local_names.push(LocalName { bytes, name: table });
         } else {
             self.sources.push(Source {
                 bytes,
                 database,
                 table,
-                alias_place: (!has_alias).then_some(end),
+                alias_offset: (!has_alias).then_some(end),
             });
         }
     }
@@ -229,7 +229,7 @@ impl QueryNames {
         // MySQL compares aliases case-sensitively, so choose one spelling for each name that can
         // qualify a column.
         let mut spellings: HashMap<String, &str> = HashMap::new();
-        let unaliased = || self.sources.iter().filter(|source| source.alias_place.is_some());
+        let unaliased = || self.sources.iter().filter(|source| source.alias_offset.is_some());
         for name in self
             .local_names
             .iter()
@@ -268,7 +268,7 @@ impl QueryNames {
             });
             let is_used =
                 self.qualifiers.iter().any(|qualifier| is_same(&qualifier.name, &source.table));
-            if let Some((place, alias)) = source.alias_place.zip(spelling(&source.table))
+            if let Some((place, alias)) = source.alias_offset.zip(spelling(&source.table))
                 && is_used
                 && alias != new_table
                 && !needs_database(&source.table)

@@ -184,7 +184,7 @@ fn is_expression_index(part: &[Token<'_>]) -> bool {
 /// Whether the definition around the cursor has a COLLATE. Commas and enclosing brackets delimit a
 /// definition.
 fn has_collation(cursor: Cursor<'_>) -> bool {
-    let names_one = |words: &mut dyn Iterator<Item = &Token<'_>>, open: char, close: char| {
+    let finds_collate = |words: &mut dyn Iterator<Item = &Token<'_>>, open: char, close: char| {
         let mut depth = 0u32;
         for token in words {
             match token.kind {
@@ -198,8 +198,8 @@ fn has_collation(cursor: Cursor<'_>) -> bool {
         }
         false
     };
-    names_one(&mut cursor.rest().iter(), '(', ')')
-        || names_one(&mut cursor.before().iter().rev(), ')', '(')
+    finds_collate(&mut cursor.rest().iter(), '(', ')')
+        || finds_collate(&mut cursor.before().iter().rev(), ')', '(')
 }
 
 #[cfg(test)]

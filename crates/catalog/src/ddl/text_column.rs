@@ -23,18 +23,19 @@ pub(crate) fn parse_column(
     sql: &str,
     charset: &str,
 ) -> Result<ColumnDefinition, String> {
-    let name = cursor.take_name().ok_or_else(|| cursor.unknown())?;
+    let name = cursor.take_name().ok_or_else(|| cursor.unexpected_token_error())?;
     let column =
         Column { name, ty: parse_type(cursor, charset)?, public: true, ..Column::default() };
     let mut definition = ColumnDefinition { column, ..ColumnDefinition::default() };
     while !cursor.is_at_end() {
-        parse_option(cursor, sql, &mut definition).ok_or_else(|| cursor.unknown())?;
+        parse_option(cursor, sql, &mut definition)
+            .ok_or_else(|| cursor.unexpected_token_error())?;
     }
     Ok(definition)
 }
 
 fn parse_type(cursor: &mut Cursor<'_>, charset: &str) -> Result<ColumnType, String> {
-    let name = cursor.take_name().ok_or_else(|| cursor.unknown())?.to_lowercase();
+    let name = cursor.take_name().ok_or_else(|| cursor.unexpected_token_error())?.to_lowercase();
     cursor.take("precision");
     let arguments = cursor.take_brackets().unwrap_or_default();
     let mut numbers = arguments.iter().filter_map(|word| word.text.parse::<i64>().ok());
@@ -71,7 +72,7 @@ fn parse_type(cursor: &mut Cursor<'_>, charset: &str) -> Result<ColumnType, Stri
     let mut ty = ColumnType { tp, flen: length.unwrap_or(flen), decimal, ..ColumnType::default() };
     if matches!(tp, tp::ENUM | tp::SET) {
         let members = arguments.iter().filter(|word| !word.is_symbol(','));
-        let member = |word| Some(string(word)?.trim_end_matches(' ').to_owned());
+        let member = |word| Some(string_contents(word)?.trim_end_matches(' ').to_owned());
         ty.elems = members
             .map(member)
             .collect::<Option<_>>()
@@ -109,7 +110,9 @@ fn parse_option(
     } else if cursor.take_any(&["unsigned", "zerofill"]) {
         column.ty.flag |= flag::UNSIGNED;
     } else if cursor.take("not") {
-        column.ty.flag |= if cursor.take("null") { flag::NOT_NULL } else { 0 };
+        if cursor.take("null") {
+            column.ty.flag |= flag::NOT_NULL;
+        }
     } else if cursor.take("auto_increment") {
         column.ty.flag |= flag::AUTO_INCREMENT;
     } else if cursor.take("default") {
@@ -183,7 +186,7 @@ pub(crate) fn parse_default(cursor: &mut Cursor<'_>, sql: &str, column: &mut Col
     }
     let words = cursor.since(start)?;
     let text = source_text(words, sql)?;
-    let literal = literal(words, text, &column.ty);
+    let literal = literal_value(words, text, &column.ty);
     column.default_is_expr = literal.is_none() && column.time_default(text.as_bytes()).is_none();
     column.default = Some(literal.unwrap_or_else(|| text.into()));
     Some(())
@@ -191,7 +194,7 @@ pub(crate) fn parse_default(cursor: &mut Cursor<'_>, sql: &str, column: &mut Col
 
 /// The value of a literal, as [`Column::default`] has it. `None` unless it is certain that TiDB
 /// stores the same value.
-fn literal(words: &[Token<'_>], text: &str, ty: &ColumnType) -> Option<Vec<u8>> {
+fn literal_value(words: &[Token<'_>], text: &str, ty: &ColumnType) -> Option<Vec<u8>> {
     let number = match text.to_ascii_lowercase().as_str() {
         "true" => Some("1"),
         "false" => Some("0"),
@@ -199,11 +202,15 @@ fn literal(words: &[Token<'_>], text: &str, ty: &ColumnType) -> Option<Vec<u8>> 
             .filter(|text| text.bytes().all(|b| b.is_ascii_digit() || b"+-.".contains(&b))),
     };
     let is_numeric = ty.is_integer() || matches!(ty.tp, tp::FLOAT | tp::DOUBLE | tp::NEW_DECIMAL);
+    // A TIMESTAMP literal is in the session's time zone, which binlog files do not record.
+    if ty.tp == tp::TIMESTAMP {
+        return None;
+    }
     let value = match (words, number) {
-        // A TIMESTAMP literal is in the session's time zone, which binlog files do not record.
-        _ if ty.tp == tp::TIMESTAMP => return None,
         ([prefix, digits], _) if ty.tp == tp::BIT && prefix.is_word("b") => {
-            return Some(u64::from_str_radix(&string(digits)?, 2).ok()?.to_be_bytes().into());
+            return Some(
+                u64::from_str_radix(&string_contents(digits)?, 2).ok()?.to_be_bytes().into(),
+            );
         }
         (_, Some(number)) if ty.tp == tp::BIT => {
             return Some(number.parse::<u64>().ok()?.to_be_bytes().into());
@@ -213,8 +220,8 @@ fn literal(words: &[Token<'_>], text: &str, ty: &ColumnType) -> Option<Vec<u8>> 
         {
             number.to_owned()
         }
-        ([prefix, word], _) if prefix.text.starts_with('_') => string(word)?,
-        ([word], _) => string(word)?,
+        ([prefix, word], _) if prefix.text.starts_with('_') => string_contents(word)?,
+        ([word], _) => string_contents(word)?,
         _ => return None,
     };
     let is_rounded = matches!(ty.tp, tp::FLOAT | tp::DOUBLE | tp::DATETIME | tp::DURATION)
@@ -228,9 +235,11 @@ fn literal(words: &[Token<'_>], text: &str, ty: &ColumnType) -> Option<Vec<u8>> 
 
 /// The contents of a string. `None` if it has a backslash: versions of TiDB differ in whether they
 /// escape it.
-fn string(word: &Token<'_>) -> Option<String> {
-    let quote =
-        word.text.get(..1).filter(|_| word.kind == TokenKind::Text && !word.text.contains('\\'))?;
+fn string_contents(word: &Token<'_>) -> Option<String> {
+    if word.kind != TokenKind::Text || word.text.contains('\\') {
+        return None;
+    }
+    let quote = word.text.get(..1)?;
     Some(word.text.strip_prefix(quote)?.strip_suffix(quote)?.replace(&quote.repeat(2), quote))
 }
 

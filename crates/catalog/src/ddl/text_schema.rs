@@ -8,7 +8,7 @@ use std::sync::Arc;
 use binlog_types::{CommitTs, TableId};
 
 use super::kind::Object;
-use super::text_table::TableEditor;
+use super::text_table::{IndexKind, TableEditor};
 use crate::cursor::Cursor;
 use crate::ddl::{Name, Statement, StatementEffect, Subject};
 use crate::sql::{Token, tokens};
@@ -22,7 +22,7 @@ const FIRST_ID: i64 = 1 << 48;
 #[derive(Debug)]
 pub struct TextSchema {
     /// The definition of each table, or the reason why it is unknown.
-    tables: HashMap<Key, Result<Known, String>>,
+    tables: HashMap<Key, Result<KnownTable, String>>,
     last_id: i64,
 }
 
@@ -30,7 +30,8 @@ pub struct TextSchema {
 type Key = (String, String);
 
 #[derive(Clone, Debug)]
-struct Known {
+struct KnownTable {
+    /// The definition as the DDLs declare it.
     declared: Arc<Table>,
     /// The definition to use in events. Unlike in `declared`, only the index that identifies rows
     /// is marked unique. TiDB stops enforcing an index before the DROP INDEX arrives, and binlog
@@ -52,7 +53,7 @@ impl TextSchema {
     /// stay valid.
     pub fn complete_ddl(&mut self, ddl: &mut Ddl) -> Result<(), String> {
         if !ddl.changes.is_empty() {
-            self.follow(&ddl.changes);
+            self.apply_changes(&ddl.changes);
             return Ok(());
         }
         ddl.changes = self.apply_text(&ddl.query, ddl.commit_ts)?;
@@ -83,7 +84,7 @@ impl TextSchema {
 
     /// The current definition of a table, if it is known.
     pub fn table(&self, database: &str, table: &str) -> Option<&TableRef> {
-        Some(&self.known(&(Some(database.to_owned()), table.to_owned())).ok()?.table)
+        Some(&self.known_table(&(Some(database.to_owned()), table.to_owned())).ok()?.table)
     }
 
     /// Like [`TextSchema::table`], but says why a definition is missing.
@@ -91,19 +92,23 @@ impl TextSchema {
     /// # Errors
     /// When the definition is not known.
     pub fn definition(&self, database: &str, table: &str) -> Result<&TableRef, String> {
-        Ok(&self.known(&(Some(database.to_owned()), table.to_owned()))?.table)
+        Ok(&self.known_table(&(Some(database.to_owned()), table.to_owned()))?.table)
     }
 
     /// Applies the schema changes that our drainer stored with a DDL. The Go drainer may continue
     /// the same files, and its text-only DDLs then need these definitions.
-    fn follow(&mut self, changes: &[SchemaChange]) {
+    fn apply_changes(&mut self, changes: &[SchemaChange]) {
         use SchemaChange::*;
         let mut new_tables = Vec::new();
         for change in changes {
             match change {
                 CreateDatabase(_) | AlterDatabase { .. } => {}
-                DropDatabase { database, .. } => drop(self.remove_database(&database.name)),
-                DropTable(table) => drop(self.tables.remove(&key_of(table))),
+                DropDatabase { database, .. } => {
+                    self.remove_database(&database.name);
+                }
+                DropTable(table) => {
+                    self.tables.remove(&key_of(table));
+                }
                 CreateTable(table)
                 | RecoverTable(table)
                 | ExchangePartition { plain: table, .. } => {
@@ -119,7 +124,7 @@ impl TextSchema {
             }
         }
         let known =
-            |table: &TableRef| Known { declared: table.table.clone(), table: table.clone() };
+            |table: &TableRef| KnownTable { declared: table.table.clone(), table: table.clone() };
         self.tables.extend(new_tables.into_iter().map(|table| (key_of(table), Ok(known(table)))));
     }
 
@@ -152,10 +157,10 @@ impl TextSchema {
                 )]
             }
             Some(StatementEffect::Drop(_)) => {
-                effects.iter().filter_map(|effect| self.drop(effect)).collect()
+                effects.iter().filter_map(|effect| self.drop_table(effect)).collect()
             }
             Some(StatementEffect::Truncate(name)) => {
-                let Known { declared, table: before } = self.known(name)?.clone();
+                let KnownTable { declared, table: before } = self.known_table(name)?.clone();
                 let after = self.create(&name_of(&before), (*declared).clone());
                 vec![SchemaChange::TruncateTable { before, after }]
             }
@@ -180,9 +185,9 @@ impl TextSchema {
         let creates = cursor.take("create");
         let alters = cursor.take("alter");
         if !creates && !alters && !cursor.take("drop") {
-            return Err(cursor.unknown());
+            return Err(cursor.unexpected_token_error());
         }
-        let unique = cursor.take("unique");
+        let index_kind = if cursor.take("unique") { IndexKind::Unique } else { IndexKind::Plain };
         let (Some(object @ (Object::Table | Object::Index)), Subject::Tables(names)) =
             (Object::take_after_modifiers(cursor), &statement.subject)
         else {
@@ -193,12 +198,12 @@ impl TextSchema {
         let (Some(name), Some((written_database, written_name))) =
             (names.first(), cursor.take_table())
         else {
-            return Err(cursor.unknown());
+            return Err(cursor.unexpected_token_error());
         };
         if creates && object == Object::Table {
             let table = if cursor.take("like") {
-                let like = cursor.take_table().ok_or_else(|| cursor.unknown())?;
-                (*self.find(like, statement, written_database.is_some())?.declared).clone()
+                let like = cursor.take_table().ok_or_else(|| cursor.unexpected_token_error())?;
+                (*self.find_source(like, statement, written_database.is_some())?.declared).clone()
             } else {
                 let mut editor = self.editor(Table::default(), statement);
                 editor.create(cursor)?;
@@ -206,12 +211,14 @@ impl TextSchema {
             };
             return Ok(Some(SchemaChange::CreateTable(self.create(name, table))));
         }
-        let Known { declared, table: before } = self.known(name)?.clone();
+        let KnownTable { declared, table: before } = self.known_table(name)?.clone();
         let mut editor = self.editor((*declared).clone(), statement);
-        match (creates, alters) {
-            (true, _) => editor.add_index(cursor, Some(written_name), false, unique)?,
-            (_, true) => editor.alter(cursor)?,
-            _ => editor.drop_index(&written_name)?,
+        if creates {
+            editor.add_index(cursor, Some(written_name), index_kind)?;
+        } else if alters {
+            editor.alter(cursor)?;
+        } else {
+            editor.drop_index(&written_name)?;
         }
         let table = editor.finish()?;
         let after = self.put(&name_of(&before), table);
@@ -222,10 +229,10 @@ impl TextSchema {
         TableEditor { table, sql: statement.text, last_id: &mut self.last_id }
     }
 
-    fn drop(&mut self, effect: &StatementEffect) -> Option<SchemaChange> {
+    fn drop_table(&mut self, effect: &StatementEffect) -> Option<SchemaChange> {
         let StatementEffect::Drop(name) = effect else { return None };
         // Drop an unknown table, too: the destination may have it from elsewhere.
-        if self.known(name).is_err() {
+        if self.known_table(name).is_err() {
             self.create(name, Table::default());
         }
         Some(SchemaChange::DropTable(self.tables.remove(&key(name))?.ok()?.table))
@@ -235,13 +242,14 @@ impl TextSchema {
         let as_written = Statement { database: None, ..statement.clone() }.effects();
         let names_database =
             |effect: &_| matches!(effect, StatementEffect::Rename { to: (Some(_), _), .. });
-        let moves = as_written.iter().any(names_database);
+        let is_target_qualified = as_written.iter().any(names_database);
         let mut renames: Vec<(TableRef, TableRef)> = Vec::new();
         for effect in as_written {
             let StatementEffect::Rename { from, to: (database, name) } = effect else {
                 return Err("it renames a table, and also changes it".to_owned());
             };
-            let Known { declared, table: before } = self.find(from, statement, moves)?.clone();
+            let KnownTable { declared, table: before } =
+                self.find_source(from, statement, is_target_qualified)?.clone();
             self.tables.remove(&key_of(&before));
             let after = self
                 .put(&(database.or_else(|| statement.database.clone()), name), (*declared).clone());
@@ -262,23 +270,23 @@ impl TextSchema {
     /// The USE in binlog files names the database of the target table. If the user qualified the
     /// target, the session may have been in any database. An unqualified source is then searched in
     /// all databases, and must be unique.
-    fn find(
+    fn find_source(
         &self,
         (database, table): Name,
         statement: &Statement<'_>,
-        moves: bool,
-    ) -> Result<&Known, String> {
-        if database.is_some() || !moves {
-            return self.known(&(database.or_else(|| statement.database.clone()), table));
+        is_target_qualified: bool,
+    ) -> Result<&KnownTable, String> {
+        if database.is_some() || !is_target_qualified {
+            return self.known_table(&(database.or_else(|| statement.database.clone()), table));
         }
         let mut candidates = self.tables.keys().filter(|(_, name)| *name == table.to_lowercase());
         match (candidates.next(), candidates.next()) {
-            (Some((database, _)), None) => self.known(&(Some(database.clone()), table)),
+            (Some((database, _)), None) => self.known_table(&(Some(database.clone()), table)),
             _ => Err(format!("it does not name the database of {table}")),
         }
     }
 
-    fn known(&self, name: &Name) -> Result<&Known, String> {
+    fn known_table(&self, name: &Name) -> Result<&KnownTable, String> {
         let database = name.0.as_deref().unwrap_or_default();
         let table = &name.1;
         match self.tables.get(&key(name)) {
@@ -308,7 +316,7 @@ impl TextSchema {
             schema: name.0.as_deref().unwrap_or_default().into(),
             table: Arc::new(table),
         };
-        self.tables.insert(key(name), Ok(Known { declared, table: table.clone() }));
+        self.tables.insert(key(name), Ok(KnownTable { declared, table: table.clone() }));
         table
     }
 

@@ -11,6 +11,13 @@ const WITHOUT_EFFECT: &str = "algorithm attributes auto_id_cache auto_increment 
     force key_block_size lock nocache partition placement pre_split_regions remove row_format \
     shard_row_id_bits stats_options ttl ttl_enable ttl_job_interval";
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum IndexKind {
+    Primary,
+    Unique,
+    Plain,
+}
+
 /// Changes a table by one statement.
 pub(crate) struct TableEditor<'a> {
     pub(crate) table: Table,
@@ -23,7 +30,7 @@ pub(crate) struct TableEditor<'a> {
 impl TableEditor<'_> {
     /// Applies what follows the name in a CREATE TABLE.
     pub(crate) fn create(&mut self, cursor: &mut Cursor<'_>) -> Result<(), String> {
-        let elements = cursor.take_brackets().ok_or_else(|| cursor.unknown())?;
+        let elements = cursor.take_brackets().ok_or_else(|| cursor.unexpected_token_error())?;
         while !cursor.is_at_end() {
             match cursor.take_charset() {
                 Some(charset) => self.table.charset = charset,
@@ -39,31 +46,35 @@ impl TableEditor<'_> {
         if cursor.take_any(&["reorganize", "coalesce", "set"]) {
             return Ok(());
         }
-        let old_ids = *self.last_id;
+        let last_old_id = *self.last_id;
         for words in split_at_commas(cursor.rest()) {
-            self.clause(&mut Cursor::new(words))?;
+            self.apply_clause(&mut Cursor::new(words))?;
         }
         self.table
             .columns
             .iter_mut()
-            .filter(|column| column.id > old_ids)
+            .filter(|column| column.id > last_old_id)
             .try_for_each(set_value_of_old_rows)
     }
 
     /// Checks the indexes, and numbers the columns.
     pub(crate) fn finish(mut self) -> Result<Table, String> {
         let Table { columns, indexes, .. } = &mut self.table;
-        columns.iter_mut().enumerate().for_each(|(offset, column)| column.offset = offset);
+        for (offset, column) in columns.iter_mut().enumerate() {
+            column.offset = offset;
+        }
         for index in indexes {
             for part in &mut index.columns {
                 part.offset = position(columns, &part.name)?;
-                columns[part.offset].ty.flag |= if index.primary { flag::NOT_NULL } else { 0 };
+                if index.primary {
+                    columns[part.offset].ty.flag |= flag::NOT_NULL;
+                }
             }
         }
         Ok(self.table)
     }
 
-    fn clause(&mut self, cursor: &mut Cursor<'_>) -> Result<(), String> {
+    fn apply_clause(&mut self, cursor: &mut Cursor<'_>) -> Result<(), String> {
         if cursor.take("add") {
             if cursor.take_any(&["partition", "stats_extended"]) {
                 return Ok(());
@@ -77,9 +88,14 @@ impl TableEditor<'_> {
         } else if cursor.take("drop") {
             self.drop(cursor)
         } else if cursor.take("modify") {
-            self.change_column(cursor, false)
+            cursor.take("column");
+            cursor.skip_if_exists();
+            self.change_column(cursor, None)
         } else if cursor.take("change") {
-            self.change_column(cursor, true)
+            cursor.take("column");
+            cursor.skip_if_exists();
+            let old_name = cursor.take_name();
+            self.change_column(cursor, old_name)
         } else if cursor.take("rename") {
             self.rename(cursor)
         } else if cursor.take("alter") {
@@ -87,7 +103,7 @@ impl TableEditor<'_> {
         } else if WITHOUT_EFFECT.split(' ').any(|word| cursor.take(word)) {
             Ok(())
         } else {
-            Err(cursor.unknown())
+            Err(cursor.unexpected_token_error())
         }
     }
 
@@ -110,14 +126,21 @@ impl TableEditor<'_> {
             cursor.skip_if_exists();
             let has_name = !cursor.is_at("using");
             let name = if has_name { cursor.take_name() } else { None };
-            return self.add_index(cursor, name.or(constraint), primary, unique);
+            let kind = if primary {
+                IndexKind::Primary
+            } else if unique {
+                IndexKind::Unique
+            } else {
+                IndexKind::Plain
+            };
+            return self.add_index(cursor, name.or(constraint), kind);
         }
         let mut definition = parse_column(cursor, self.sql, &self.table.charset)?;
         if self.table.column(&definition.column.name).is_some() {
             return Err(format!("the table has a column {} already", definition.column.name));
         }
         definition.column.id = self.next_id();
-        self.place(definition, self.table.columns.len())
+        self.insert_column(definition, self.table.columns.len())
     }
 
     /// Adds the index over the columns in the next brackets.
@@ -125,32 +148,24 @@ impl TableEditor<'_> {
         &mut self,
         cursor: &mut Cursor<'_>,
         name: Option<String>,
-        primary: bool,
-        unique: bool,
+        kind: IndexKind,
     ) -> Result<(), String> {
         cursor.take_until(|word| word.is_symbol('('));
-        let parts = split_at_commas(cursor.take_brackets().ok_or_else(|| cursor.unknown())?);
+        let parts =
+            split_at_commas(cursor.take_brackets().ok_or_else(|| cursor.unexpected_token_error())?);
         let column = |part: &&[Token<'_>]| {
             let prefix = part.get(2).and_then(|word| word.text.parse().ok());
             Some(IndexColumn { name: part.first()?.name()?, offset: 0, prefix })
         };
         // An index over an expression gets no columns.
-        self.push_index(
-            name,
-            parts.iter().map(column).collect::<Option<_>>().unwrap_or_default(),
-            primary,
-            unique,
-        );
+        let columns = parts.iter().map(column).collect::<Option<_>>().unwrap_or_default();
+        self.push_index(name, columns, kind);
         Ok(())
     }
 
-    fn push_index(
-        &mut self,
-        name: Option<String>,
-        columns: Vec<IndexColumn>,
-        primary: bool,
-        unique: bool,
-    ) {
+    fn push_index(&mut self, name: Option<String>, columns: Vec<IndexColumn>, kind: IndexKind) {
+        let primary = kind == IndexKind::Primary;
+        // An unnamed index is named after its first column, with a number if that name is taken.
         let first = columns.first().map_or("expression_index", |column| &column.name);
         let is_free =
             |name: &String| !self.table.indexes.iter().any(|i| i.name.eq_ignore_ascii_case(name));
@@ -162,7 +177,7 @@ impl TableEditor<'_> {
             name.or_else(|| names.find(is_free)).unwrap_or_default()
         };
         let id = self.next_id();
-        let unique = primary || unique && !columns.is_empty();
+        let unique = primary || (kind == IndexKind::Unique && !columns.is_empty());
         let comment = String::new();
         self.table.indexes.push(Index {
             id,
@@ -177,7 +192,7 @@ impl TableEditor<'_> {
     }
 
     /// Inserts a column where its definition says, or else at `offset`.
-    fn place(&mut self, definition: ColumnDefinition, offset: usize) -> Result<(), String> {
+    fn insert_column(&mut self, definition: ColumnDefinition, offset: usize) -> Result<(), String> {
         let ColumnDefinition { column, is_primary, is_unique, is_first, after } = definition;
         let offset = match after {
             Some(name) => position(&self.table.columns, &name)? + 1,
@@ -186,7 +201,8 @@ impl TableEditor<'_> {
         };
         if is_primary || is_unique {
             let part = IndexColumn { name: column.name.clone(), offset, prefix: None };
-            self.push_index(None, vec![part], is_primary, is_unique);
+            let kind = if is_primary { IndexKind::Primary } else { IndexKind::Unique };
+            self.push_index(None, vec![part], kind);
         }
         self.table.columns.insert(offset, column);
         Ok(())
@@ -202,7 +218,7 @@ impl TableEditor<'_> {
         let is_index = cursor.take_any(&["index", "key"]);
         cursor.take("column");
         cursor.skip_if_exists();
-        let name = cursor.take_name().ok_or_else(|| cursor.unknown())?;
+        let name = cursor.take_name().ok_or_else(|| cursor.unexpected_token_error())?;
         if is_index {
             return self.drop_index(&name);
         }
@@ -235,11 +251,12 @@ impl TableEditor<'_> {
         }
     }
 
-    /// MODIFY COLUMN, or with `has_old_name` CHANGE COLUMN.
-    fn change_column(&mut self, cursor: &mut Cursor<'_>, has_old_name: bool) -> Result<(), String> {
-        cursor.take("column");
-        cursor.skip_if_exists();
-        let old_name = if has_old_name { cursor.take_name() } else { None };
+    /// Applies the column definition of a MODIFY or CHANGE COLUMN. Only CHANGE has an `old_name`.
+    fn change_column(
+        &mut self,
+        cursor: &mut Cursor<'_>,
+        old_name: Option<String>,
+    ) -> Result<(), String> {
         let mut definition = parse_column(cursor, self.sql, &self.table.charset)?;
         let new = &mut definition.column;
         let offset = self.rename_column(old_name.as_ref().unwrap_or(&new.name), &new.name)?;
@@ -256,18 +273,18 @@ impl TableEditor<'_> {
             return Err(format!("the NULLs of {} become the time at which the DDL ran", new.name));
         }
         new.id = old.id;
-        self.place(definition, offset)
+        self.insert_column(definition, offset)
     }
 
     fn rename(&mut self, cursor: &mut Cursor<'_>) -> Result<(), String> {
         let is_column = cursor.take("column");
         if !is_column && !cursor.take_any(&["index", "key"]) {
-            return Err(cursor.unknown());
+            return Err(cursor.unexpected_token_error());
         }
         let (Some(old), true, Some(new)) =
             (cursor.take_name(), cursor.take("to"), cursor.take_name())
         else {
-            return Err(cursor.unknown());
+            return Err(cursor.unexpected_token_error());
         };
         if is_column {
             self.rename_column(&old, &new)?;
@@ -282,9 +299,9 @@ impl TableEditor<'_> {
         let offset = position(&self.table.columns, old)?;
         new.clone_into(&mut self.table.columns[offset].name);
         let parts = self.table.indexes.iter_mut().flat_map(|index| &mut index.columns);
-        parts
-            .filter(|part| part.name.eq_ignore_ascii_case(old))
-            .for_each(|part| new.clone_into(&mut part.name));
+        for part in parts.filter(|part| part.name.eq_ignore_ascii_case(old)) {
+            new.clone_into(&mut part.name);
+        }
         Ok(offset)
     }
 
@@ -293,12 +310,15 @@ impl TableEditor<'_> {
             return Ok(());
         }
         cursor.take("column");
-        let offset =
-            position(&self.table.columns, &cursor.take_name().ok_or_else(|| cursor.unknown())?)?;
+        let offset = position(
+            &self.table.columns,
+            &cursor.take_name().ok_or_else(|| cursor.unexpected_token_error())?,
+        )?;
         let column = &mut self.table.columns[offset];
         column.default = None;
         if cursor.take("set") && cursor.take("default") {
-            parse_default(cursor, self.sql, column).ok_or_else(|| cursor.unknown())?;
+            parse_default(cursor, self.sql, column)
+                .ok_or_else(|| cursor.unexpected_token_error())?;
         }
         Ok(())
     }

@@ -57,21 +57,23 @@ pub fn creation_order<'a>(objects: &[&'a TableRef]) -> Vec<&'a TableRef> {
     let mut ordered: Vec<&TableRef> =
         of_kind(TableKind::Sequence).chain(of_kind(TableKind::Table)).collect();
     let key_of = |view: &TableRef| key(&view.schema, &view.table.name);
-    let mut waiting: HashMap<_, &TableRef> =
+    let mut unvisited: HashMap<_, &TableRef> =
         of_kind(TableKind::View).map(|view| (key_of(view), view)).collect();
     for first in of_kind(TableKind::View) {
+        let Some(root) = unvisited.remove(&key_of(first)) else { continue };
         // The stack of a depth-first search. Each entry is a view, with its sources that are not
         // visited yet.
-        let mut path =
-            Vec::from_iter(waiting.remove(&key_of(first)).map(|view| (view, sources_of(view))));
-        while let Some((view, sources)) = path.last_mut() {
+        let mut stack = vec![(root, sources_of(root))];
+        while let Some((view, sources)) = stack.last_mut() {
             match sources.pop() {
                 Some(source) => {
-                    path.extend(waiting.remove(&source).map(|view| (view, sources_of(view))))
+                    if let Some(next) = unvisited.remove(&source) {
+                        stack.push((next, sources_of(next)));
+                    }
                 }
                 None => {
                     ordered.push(*view);
-                    path.pop();
+                    stack.pop();
                 }
             }
         }

@@ -11,8 +11,8 @@ use crate::{Database, Table};
 /// A key for deduplicating schema objects. For enforced indexes, the key includes the JSON: pumps
 /// read them during a DDL and may see different sets, all of which must be kept.
 pub fn object_key(object: &SchemaObject) -> (i64, i32, i64, Bytes) {
-    let is_step = object.kind == ObjectKind::EnforcedIndexes as i32;
-    let json = if is_step { object.json.clone() } else { Bytes::new() };
+    let is_enforced_indexes = object.kind == ObjectKind::EnforcedIndexes as i32;
+    let json = if is_enforced_indexes { object.json.clone() } else { Bytes::new() };
     (object.schema_version, object.kind, object.id, json)
 }
 
@@ -21,13 +21,16 @@ pub fn object_key(object: &SchemaObject) -> (i64, i32, i64, Bytes) {
 /// A table in a DDL job and the same table in TiKV differ in timestamps and counters. A job may
 /// also lack the table's database. Such differences are ignored.
 pub fn same_object(a: &SchemaObject, b: &SchemaObject) -> bool {
-    let of = |o: &SchemaObject| (o.kind, o.id, o.schema_version, o.dropped);
-    let is_excused = || {
+    let identity = |o: &SchemaObject| (o.kind, o.id, o.schema_version, o.dropped);
+    let may_differ_in_database = || {
         let table = PackedTable::parse(&a.json, SchemaVersion(a.schema_version));
         a.kind() == ObjectKind::Table && table.is_ok_and(|table| may_name_another_database(&table))
     };
-    if of(a) != of(b)
-        || (a.parent_id != b.parent_id && a.parent_id != 0 && b.parent_id != 0 && !is_excused())
+    if identity(a) != identity(b)
+        || (a.parent_id != b.parent_id
+            && a.parent_id != 0
+            && b.parent_id != 0
+            && !may_differ_in_database())
     {
         return false;
     }

@@ -16,9 +16,9 @@ impl SchemaHistory {
     /// Derives the missing tables of each pending job, oldest first, as far as the history is
     /// complete.
     pub(super) fn derive(&mut self) {
-        let ready =
+        let ready_count =
             self.jobs_to_derive.iter().take_while(|job| job.version <= self.complete).count();
-        for job in self.jobs_to_derive.drain(..ready).collect::<Vec<_>>() {
+        for job in self.jobs_to_derive.drain(..ready_count).collect::<Vec<_>>() {
             let tables = match job.job_type {
                 job_type::EXCHANGE_TABLE_PARTITION => self.derive_exchange(&job),
                 job_type::RECOVER_SCHEMA => self.derive_flashback(&job),
@@ -86,13 +86,13 @@ impl SchemaHistory {
             // The history lacks one of the tables before the exchange. Use the plain table's
             // definition from TiKV instead, if a pump read it at this version.
             None => {
-                let read = |versions: &Versions<PackedTable>| {
+                let has_definition = |versions: &Versions<PackedTable>| {
                     versions.get(&job.version).is_some_and(|version| version.value.is_some())
                 };
                 let others = self
                     .tables
                     .iter()
-                    .filter(|(id, versions)| **id != partitioned && read(versions));
+                    .filter(|(id, versions)| **id != partitioned && has_definition(versions));
                 others.map(|(id, _)| *id).collect()
             }
         }
@@ -122,7 +122,7 @@ impl SchemaHistory {
     /// lack.
     fn derive_rename(&mut self, job: &Job) -> Vec<TableId> {
         let described: Vec<TableId> = job.described_tables.iter().copied().map(TableId).collect();
-        let databases = self.rename_databases(job, &described);
+        let databases = self.databases_after_rename(job, &described);
         // If the job renames a table twice, its last rename counts.
         for (id, database) in described.iter().zip(databases).rev() {
             let version = self.tables.get_mut(id).and_then(|v| v.get_mut(&job.version));
@@ -135,7 +135,7 @@ impl SchemaHistory {
 
     /// The new database of each renamed table; `None` if unknown. `job.involved_names` has two
     /// entries per rename: the old name, then the new one.
-    fn rename_databases(&self, job: &Job, described: &[TableId]) -> Vec<Option<i64>> {
+    fn databases_after_rename(&self, job: &Job, described: &[TableId]) -> Vec<Option<i64>> {
         let named = |name: &str| self.database_named(name, job.version);
         if job.involved_names.len() == 2 * described.len() {
             return job.involved_names.chunks(2).map(|pair| named(&pair.last()?.0)).collect();
@@ -146,12 +146,12 @@ impl SchemaHistory {
         let renames = renames(&job.query);
         let in_order = renames.len() == described.len();
         let session = described.iter().zip(&renames).enumerate().find_map(|(at, (id, rename))| {
-            let first = in_order
-                && !described.iter().take(at).any(|earlier| earlier == id)
-                && rename.from_database.is_none();
-            first
-                .then(|| self.table_before(*id, job.version).map(|(database, _)| database))
-                .flatten()
+            let is_first_rename =
+                in_order && !described.iter().take(at).any(|earlier| earlier == id);
+            if !is_first_rename || rename.from_database.is_some() {
+                return None;
+            }
+            self.table_before(*id, job.version).map(|(database, _)| database)
         });
         let target = |(at, id): (usize, &TableId)| {
             let table = self.table_at(*id, job.version)?;

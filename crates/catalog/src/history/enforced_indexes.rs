@@ -58,12 +58,12 @@ impl EnforcedHistory {
 
     /// Deletes all steps of dropped tables. For other tables, keeps the newest step at or below
     /// `below` and all later steps.
-    pub(super) fn forget(&mut self, below: SchemaVersion, is_there: impl Fn(TableId) -> bool) {
+    pub(super) fn forget(&mut self, below: SchemaVersion, table_exists: impl Fn(TableId) -> bool) {
         self.0.retain(|id, steps| {
             if let Some((&newest, _)) = steps.range(..=below).next_back() {
                 *steps = steps.split_off(&newest);
             }
-            is_there(*id)
+            table_exists(*id)
         });
     }
 

@@ -223,12 +223,12 @@ impl SchemaHistory {
             .collect();
         for version in self.tables.values().flat_map(BTreeMap::values) {
             let Some(table) = &version.value else { continue };
-            let mut of =
+            let mut parents =
                 databases(version.parent_id).map(|database| database.name.clone()).peekable();
-            if of.peek().is_none() {
+            if parents.peek().is_none() {
                 names.insert((String::new(), table.name.to_string()));
             }
-            names.extend(of.map(|database| (database, table.name.to_string())));
+            names.extend(parents.map(|database| (database, table.name.to_string())));
         }
         names
     }
@@ -248,11 +248,11 @@ impl SchemaHistory {
                 *versions = versions.split_off(&newest);
                 return true;
             }
-            let with_database = databases
+            let dropped_with_database = databases
                 .get(&version.parent_id)
                 .and_then(|database| database.get(&newest))
                 .is_some_and(|database| database.value.is_none());
-            if with_database {
+            if dropped_with_database {
                 let last = versions.range(..newest).next_back().map_or(newest, |(last, _)| *last);
                 *versions = versions.split_off(&last);
                 return true;
@@ -270,18 +270,18 @@ impl SchemaHistory {
         }
         let tables = &self.tables;
         self.enforced.forget(below, |id| tables.contains_key(&id));
-        let old = |job: &Job| job.version <= below;
-        self.recoveries.retain(|job| !old(job));
+        let is_old = |job: &Job| job.version <= below;
+        self.recoveries.retain(|job| !is_old(job));
         self.views.retain(|_, ids| {
             ids.retain(|id| tables.contains_key(id));
             !ids.is_empty()
         });
         self.early_jobs.retain(|_, jobs| {
-            jobs.retain(|early| !old(&early.job));
+            jobs.retain(|early| !is_old(&early.job));
             !jobs.is_empty()
         });
         let gone: Vec<JobId> =
-            self.jobs.iter().filter(|(_, job)| old(job)).map(|(id, _)| *id).collect();
+            self.jobs.iter().filter(|(_, job)| is_old(job)).map(|(id, _)| *id).collect();
         for id in gone {
             self.jobs.remove(&id);
             self.derived.remove(&id);
@@ -300,7 +300,7 @@ impl SchemaHistory {
     }
 
     /// Whether any known table or partition has ever had this id.
-    pub(crate) fn had_rows_under(&self, id: i64) -> bool {
+    pub(crate) fn knows_table_or_partition(&self, id: i64) -> bool {
         let mut tables =
             self.tables.values().flat_map(BTreeMap::values).filter_map(|v| v.value.as_ref());
         self.tables.contains_key(&TableId(id))
@@ -440,8 +440,9 @@ fn insert_version<T: SameContent + std::fmt::Debug>(
         (None, None) => true,
         _ => false,
     };
-    let one_parent = known.parent_id == new.parent_id || known.parent_id == 0 || new.parent_id == 0;
-    if !same || !one_parent {
+    let parents_agree =
+        known.parent_id == new.parent_id || known.parent_id == 0 || new.parent_id == 0;
+    if !same || !parents_agree {
         if version != SchemaVersion(0) {
             return Err(());
         }

@@ -65,13 +65,17 @@ struct Record {
 impl Work {
     /// Claims the next record, and decodes it. Returns false if no record is left.
     fn decode_next(&self) -> bool {
-        let next = self.records.get(self.next.fetch_add(1, Ordering::Relaxed));
-        next.map(|record| self.decode(record)).is_some()
+        let index = self.next.fetch_add(1, Ordering::Relaxed);
+        let Some(record) = self.records.get(index) else { return false };
+        self.decode(record);
+        true
     }
 
     /// Decodes a record, or waits for the thread that does so.
     fn decode<'a>(&self, record: &'a Record) -> &'a Mutex<Option<Guess>> {
-        record.guess.get_or_init(|| Mutex::new(guess(&self.plans, &record.value)))
+        record
+            .guess
+            .get_or_init(|| Mutex::new(decode_with_newest_plans(&self.plans, &record.value)))
     }
 }
 
@@ -83,7 +87,7 @@ pub(super) struct DecodedAhead {
 }
 
 impl DecodedAhead {
-    pub(super) fn if_worthwhile<'a>(
+    pub(super) fn start_if_worthwhile<'a>(
         plans: &Plans,
         payloads: impl Iterator<Item = &'a Bytes>,
     ) -> Option<Self> {
@@ -95,18 +99,18 @@ impl DecodedAhead {
             return None;
         }
         let threads = THREADS.as_ref()?;
-        Some(Self::new(plans, values).helped_by(threads))
+        Some(Self::new(plans, values).start_workers(threads))
     }
 
     fn new(plans: &Plans, values: Vec<Bytes>) -> Self {
-        let indexes = values.iter().map(place).zip(0..).collect();
+        let indexes = values.iter().map(address_and_len).zip(0..).collect();
         let records =
             values.into_iter().map(|value| Record { value, guess: OnceLock::new() }).collect();
         let work = Work { plans: Arc::clone(&plans.by_table), records, next: AtomicUsize::new(0) };
         DecodedAhead { work: Arc::new(work), indexes }
     }
 
-    fn helped_by(self, threads: &ThreadPool) -> Self {
+    fn start_workers(self, threads: &ThreadPool) -> Self {
         let work = Arc::downgrade(&self.work);
         threads.spawn_broadcast(
             move |_| while work.upgrade().is_some_and(|work| work.decode_next()) {},
@@ -124,7 +128,7 @@ impl DecodedAhead {
     }
 
     fn take_guess(&mut self, value: &Bytes) -> Option<Guess> {
-        let record = self.work.records.get(self.indexes.remove(&place(value))?)?;
+        let record = self.work.records.get(self.indexes.remove(&address_and_len(value))?)?;
         while record.guess.get().is_none() && self.work.decode_next() {}
         let guess = self.work.decode(record).lock().take();
         if self.indexes.is_empty() {
@@ -135,11 +139,11 @@ impl DecodedAhead {
     }
 }
 
-fn place(bytes: &Bytes) -> (usize, usize) {
+fn address_and_len(bytes: &Bytes) -> (usize, usize) {
     (bytes.as_ptr().addr(), bytes.len())
 }
 
-fn guess(plans: &PlansByTable, value: &[u8]) -> Option<Guess> {
+fn decode_with_newest_plans(plans: &PlansByTable, value: &[u8]) -> Option<Guess> {
     // Copy the bytes first. All records of a message share one reference count, and the threads
     // would contend on it for each text value.
     let value = PrewriteValue::decode(Bytes::copy_from_slice(value)).ok()?;
@@ -217,7 +221,7 @@ mod tests {
                 let values =
                     records.iter().filter_map(|body| body.prewrite_value.clone()).collect();
                 interpreter.ahead =
-                    DecodedAhead::new(&interpreter.plans, values).helped_by(threads);
+                    DecodedAhead::new(&interpreter.plans, values).start_workers(threads);
             }
             // A reader may skip records.
             let read = records.iter().zip(21..).filter(|(_, ts)| ts % 7 != 0);

@@ -63,7 +63,7 @@ pub(super) fn apply(
 ) -> Result<Vec<SchemaChange>, String> {
     let mut changes = Vec::new();
     let objects = &job.changed_objects;
-    let before_of = |state: &State, id| before(state, history, job, id);
+    let before_of = |state: &State, id| table_before_job(state, history, job, id);
     let described = objects.iter().filter(|o| o.kind == ObjectKind::Table).map(|o| TableId(o.id));
     let derived = history.derived(JobId(job.id)).iter().copied();
     let ids: Vec<TableId> = described.chain(derived).collect();
@@ -76,12 +76,15 @@ pub(super) fn apply(
 
     let created = job_type::creates(job.job_type);
     for object in objects.iter().filter(|o| o.kind == ObjectKind::Database) {
-        let before = match state.database(object.id) {
+        let before = if created {
             // This job creates the database. Any entry in `state` comes from a snapshot taken while
             // the job ran.
-            _ if created => None,
-            Some(database) if database.version < job.version => Some(database),
-            _ => history.database_before(object.id, job.version),
+            None
+        } else {
+            match state.database(object.id) {
+                Some(database) if database.version < job.version => Some(database),
+                _ => history.database_before(object.id, job.version),
+            }
         };
         if object.dropped {
             let tables = state.tables_of(object.id);
@@ -165,7 +168,12 @@ fn check_exchange(
 
 /// The table's definition before the job. If the stream started at a timestamp, `state` may already
 /// include the job's change. In that case, takes the older definition from `history`.
-fn before(state: &State, history: &SchemaHistory, job: &Job, id: TableId) -> Option<TableRef> {
+fn table_before_job(
+    state: &State,
+    history: &SchemaHistory,
+    job: &Job,
+    id: TableId,
+) -> Option<TableRef> {
     let is_described = || {
         job.changed_objects
             .iter()

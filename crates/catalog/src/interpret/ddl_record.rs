@@ -15,10 +15,10 @@ pub(super) const DELETE_ONLY: i32 = 1;
 
 /// How many schema versions to keep behind the current one. A row's schema version may lag by up to
 /// this many.
-pub(super) const HISTORY_BEHIND: i64 = 1024;
+pub(super) const KEPT_OLD_VERSIONS: i64 = 1024;
 /// The minimum number of DDLs between two clean-ups of old schema versions. A clean-up visits all
 /// tables, so the interval grows with their number.
-pub(super) const FORGET_EVERY: usize = 256;
+pub(super) const FORGET_EVERY_DDLS: usize = 256;
 
 impl Interpreter {
     pub(super) fn interpret_ddl(
@@ -62,7 +62,7 @@ impl Interpreter {
             )));
         }
         if job.job_type == job_type::REFRESH_META && job.done {
-            self.read_refresh(&job, commit_ts);
+            self.add_refresh_doubt(&job, commit_ts);
         }
         if !job.effective {
             return Ok(Interpreted::no_effect(format!(
@@ -109,20 +109,23 @@ impl Interpreter {
                 })?;
         self.ddl_applied = true;
         self.doubts_before_ddl = self.remarks.doubts.len();
-        self.repeatable_jobs.extend(job_type::has_two_positions(job.job_type).then_some(id));
+        if job_type::has_two_positions(job.job_type) {
+            self.repeatable_jobs.insert(id);
+        }
         self.forget_old_versions();
-        if self.has_moved(&job) {
+        let was_returned_early = self.note_job_record(&job);
+        if was_returned_early {
             return Ok(Interpreted::no_effect(format!(
                 "job {id} was applied before the first row that needed it"
             )));
         }
-        self.doubt_imports(&job, &query, commit_ts);
+        self.add_import_doubts(&job, &query, commit_ts);
         if unknown {
             let applied = self.unknown_ddl == UnknownDdlPolicy::Store;
             tracing::warn!(%commit_ts, job = %id, kind = job.job_type, query, applied, "a DDL of \
                 an unknown kind; compare the changed table in source and destination");
             if !applied {
-                self.doubt_tables_of(
+                self.add_doubts_for_job(
                     &job,
                     commit_ts,
                     DoubtCause::Skip,
@@ -145,7 +148,7 @@ impl Interpreter {
             early_index_drop: false,
         };
         if let Some(state) = &self.state {
-            session_names::complete_text(&mut ddl, state);
+            session_names::make_session_independent(&mut ddl, state);
         }
         self.check_writes_during(&job, &ddl);
         Ok(Interpreted::Event(Event::Ddl(ddl)))
@@ -155,12 +158,12 @@ impl Interpreter {
     /// of DDLs.
     fn forget_old_versions(&mut self) {
         self.ddls_since_forget += 1;
-        if self.ddls_since_forget < FORGET_EVERY.max(self.history.table_count() / 16) {
+        if self.ddls_since_forget < FORGET_EVERY_DDLS.max(self.history.table_count() / 16) {
             return;
         }
         self.ddls_since_forget = 0;
         let Some(state) = &self.state else { return };
-        self.history.forget(SchemaVersion(state.version.0 - HISTORY_BEHIND));
+        self.history.forget(SchemaVersion(state.version.0 - KEPT_OLD_VERSIONS));
         let keep = |id| state.removed(id) != Some(RemovedTable::Dropped);
         self.plans.retain(keep);
         self.selection.retain(keep);
@@ -177,7 +180,7 @@ impl Interpreter {
         if self.unknown_ddl == UnknownDdlPolicy::Skip {
             tracing::warn!(%commit_ts, %job, query, reason, "skipped a DDL whose job cannot be \
                 read; the destination lacks its change");
-            self.doubt(Doubt::about_all(
+            self.add_doubt(Doubt::about_all(
                 commit_ts,
                 DoubtCause::Skip,
                 "a DDL that cannot be read was skipped",

@@ -3,7 +3,7 @@
 use binlog_proto::store::ObjectKind;
 use bytes::Bytes;
 
-use super::ddl_record::{DELETE_ONLY, FORGET_EVERY, HISTORY_BEHIND};
+use super::ddl_record::{DELETE_ONLY, FORGET_EVERY_DDLS, KEPT_OLD_VERSIONS};
 use super::tests::{DB, database, ddl, dml, event, interpret, interpreter_at, job, table};
 use super::*;
 use crate::meta::{
@@ -223,7 +223,7 @@ fn many_ddls_need_no_more_memory_than_few() {
     }
     assert!(interpreter.tables().is_empty());
     // Each DDL adds a job and at most two table versions.
-    let bound = 3 * (HISTORY_BEHIND as usize + FORGET_EVERY + 250) + 2;
+    let bound = 3 * (KEPT_OLD_VERSIONS as usize + FORGET_EVERY_DDLS + 250) + 2;
     println!("{jobs} DDLs: at most {peak} objects held at a time");
     assert!(peak <= bound, "{peak} objects, {bound} expected");
 }

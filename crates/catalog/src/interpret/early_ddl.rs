@@ -60,7 +60,9 @@ impl Interpreter {
                     continue;
                 }
                 let Some(table) = self.current_table(commit_ts, id, version)? else { continue };
-                if self.selection.includes(&table) && self.decide(&early.job, &table, commit_ts) {
+                if self.selection.includes(&table)
+                    && self.decide_to_move(&early.job, &table, commit_ts)
+                {
                     let ddl = self.move_ddl(&early, table, start_ts, commit_ts);
                     self.check_writes_during(&early.job, &ddl);
                     return Ok(Some(ddl));
@@ -73,20 +75,21 @@ impl Interpreter {
     /// Decides whether to return a job before the row at `commit_ts`. A job cannot move if its
     /// record may lie before the stream's start or beyond the next stop. The table is then in doubt
     /// once the job is applied.
-    fn decide(&mut self, job: &Job, table: &TableRef, commit_ts: CommitTs) -> bool {
+    fn decide_to_move(&mut self, job: &Job, table: &TableRef, commit_ts: CommitTs) -> bool {
         let id = JobId(job.id);
         let after = self.early.after.unwrap_or_default().raw();
         self.early.decided.insert(id);
         // The exact commit_ts of the job's record is unknown. It lies between the job's last change
         // of the table and the job's end.
-        let (changed, ended) = match self.ended_job(id) {
+        let (last_change_ts, finished_ts) = match self.ended_job(id) {
             Some(ended) => (ended.last_change_ts, ended.finished_ts),
             None => (u64::MAX, u64::MAX),
         };
-        if ended <= after.max(commit_ts.raw()) {
+        if finished_ts <= after.max(commit_ts.raw()) {
             return false;
         }
-        let moves = after < changed && self.early.next_stop.is_none_or(|stop| stop.raw() >= ended);
+        let moves = after < last_change_ts
+            && self.early.next_stop.is_none_or(|stop| stop.raw() >= finished_ts);
         if !moves {
             let reason = "rows that were written during a DDL were applied before it";
             let mut doubt = doubt_about(table, commit_ts, DoubtCause::DdlUnderWrites, reason);
@@ -106,12 +109,12 @@ impl Interpreter {
         let job = &early.job;
         let id = table.table.id;
         // A stream that starts at a timestamp may have the job's result in its schema already.
-        let older = self
-            .history
-            .table_before(id, job.version)
-            .filter(|_| table.table.version >= job.version);
-        let before =
-            older.map_or(table.clone(), |(_, older)| TableRef { table: older, ..table.clone() });
+        let mut before = table.clone();
+        if table.table.version >= job.version
+            && let Some((_, older)) = self.history.table_before(id, job.version)
+        {
+            before.table = older;
+        }
         let after = TableRef { table: Arc::clone(&early.table), ..table };
         if let Some(state) = &mut self.state {
             state.replace_table(Arc::clone(&after.table));
@@ -142,7 +145,7 @@ impl Interpreter {
 
     /// Notes that a job's own record has arrived. Returns whether the DDL was already returned
     /// early.
-    pub(super) fn has_moved(&mut self, job: &Job) -> bool {
+    pub(super) fn note_job_record(&mut self, job: &Job) -> bool {
         let is_early = |id| {
             self.history.early_job(id, job.version).is_some_and(|early| early.job.id == job.id)
         };

@@ -25,7 +25,13 @@ fn partitioned(version: i64, partition: serde_json::Value) -> Table {
 
 /// RANGE partitions by `expression`, each with its id and its bound.
 fn ranges(version: i64, expression: &str, partitions: &[(i64, &str)]) -> Table {
-    let definition = |(id, bound): &(i64, &str)| json!({"id": id, "name": {"O": format!("p{id}"), "L": format!("p{id}")}, "less_than": [bound]});
+    let definition = |(id, bound): &(i64, &str)| {
+        json!({
+            "id": id,
+            "name": {"O": format!("p{id}"), "L": format!("p{id}")},
+            "less_than": [bound],
+        })
+    };
     let definitions: Vec<_> = partitions.iter().map(definition).collect();
     partitioned(
         version,

@@ -51,9 +51,8 @@ impl Interpreter {
         let mut changes = Vec::new();
         for id in tables {
             let Some(state) = &self.state else { continue };
-            let (Some(step), Some(table)) = (state.unconfirmed_drop(id), state.table(id)) else {
-                continue;
-            };
+            let Some(step) = state.unconfirmed_drop(id) else { continue };
+            let Some(table) = state.table(id) else { continue };
             if self.selection.includes(&table) {
                 changes.extend(self.drop_unenforced(table, step));
             }
@@ -113,9 +112,12 @@ fn statement(change: &SchemaChange) -> Option<String> {
         .iter()
         .filter(|old| !after.table.indexes.iter().any(|new| new.id == old.id));
     let clauses: Vec<String> = dropped
-        .map(|index| match index.primary {
-            true => "DROP PRIMARY KEY".to_owned(),
-            false => format!("DROP INDEX {}", backtick(&index.name)),
+        .map(|index| {
+            if index.primary {
+                "DROP PRIMARY KEY".to_owned()
+            } else {
+                format!("DROP INDEX {}", backtick(&index.name))
+            }
         })
         .collect();
     Some(format!(

@@ -77,6 +77,7 @@ struct OpenTable {
     rows: [Cursor; 3],
     kinds: ChangeKinds,
     remaining: u64,
+    /// The index of the next change, for error messages.
     at: u64,
 }
 
@@ -85,7 +86,7 @@ struct OpenTable {
 struct ChangeKinds {
     cursor: Cursor,
     /// The end offset of the current packed field, whose varints have no field keys.
-    packed: u64,
+    packed_end: u64,
 }
 
 impl LargeTransaction {
@@ -113,6 +114,7 @@ impl Interpreter {
             return Ok(InterpretedLarge::NeedVersion(version));
         }
         let wrap = |source| record_error(commit_ts, "(not known yet)", "finding its rows", source);
+        // In a `PrewriteBody`, field 5 is the prewrite value, and field 7 is the DDL job id.
         let mut value = 0..0;
         let mut is_ddl = false;
         let mut cursor = Cursor::new(Arc::clone(&payload), 0, payload.len());
@@ -128,6 +130,7 @@ impl Interpreter {
         if is_ddl || value.is_empty() {
             return Ok(InterpretedLarge::NoRows);
         }
+        // In a `PrewriteValue`, field 1 is the schema version, and field 2 is a mutation.
         let mut cursor = Cursor::new(Arc::clone(&payload), value.start, value.end);
         let mut schema_version = SchemaVersion(0);
         let mut tables = Vec::new();
@@ -158,16 +161,15 @@ impl Interpreter {
         }
         let changes = tables.iter().map(|rows| rows.count[SEQUENCE]).sum();
         let tables = tables.into_iter();
-        let open = None;
-        let decoded = 0;
+
         let large = LargeTransaction {
             start_ts,
             commit_ts,
             schema_version,
             payload,
             tables,
-            open,
-            decoded,
+            open: None,
+            decoded: 0,
             changes,
         };
         Ok(InterpretedLarge::Rows(Box::new(large)))
@@ -213,11 +215,13 @@ impl Interpreter {
                 _ => open.plan.delete(&row),
             }
             .map_err(|e| wrap(&open.table, e))?;
-            let kind = self.without_lost_rows(&open.table, &open.plan, commit_ts, kind);
-            changes.extend(kind.map(|kind| RowChange { table: open.table.clone(), kind }));
-            open.remaining = open.remaining - 1;
-            open.at = open.at + 1;
-            large.decoded = large.decoded + 1;
+            let kind = self.discard_lost_rows(&open.table, &open.plan, commit_ts, kind);
+            if let Some(kind) = kind {
+                changes.push(RowChange { table: open.table.clone(), kind });
+            }
+            open.remaining -= 1;
+            open.at += 1;
+            large.decoded += 1;
         }
         let chunk =
             Chunk { before, through: (large.decoded < large.changes).then_some(large.decoded) };
@@ -249,7 +253,7 @@ impl Interpreter {
             table,
             plan,
             rows: [cursor(INSERTED), cursor(UPDATED), cursor(DELETED)],
-            kinds: ChangeKinds { cursor: cursor(SEQUENCE), packed: 0 },
+            kinds: ChangeKinds { cursor: cursor(SEQUENCE), packed_end: 0 },
             remaining: changes,
             at: 0,
         });
@@ -284,7 +288,7 @@ impl OpenTable {
 impl ChangeKinds {
     fn next(&mut self) -> Result<i32, Error> {
         loop {
-            if self.cursor.at() < self.packed {
+            if self.cursor.at() < self.packed_end {
                 return Ok(self.cursor.varint()? as i32);
             }
             match self.cursor.field()? {
@@ -292,7 +296,7 @@ impl ChangeKinds {
                     return Ok(kind as i32);
                 }
                 Some((number, Content::Bytes(bytes))) if number == FIELDS[SEQUENCE] => {
-                    self.packed = self.cursor.at() + bytes;
+                    self.packed_end = self.cursor.at() + bytes;
                 }
                 Some((_, Content::Bytes(bytes))) => self.cursor.skip(bytes)?,
                 Some((_, Content::Number(_) | Content::Other)) => {}

@@ -14,17 +14,24 @@ pub(super) struct DecodedRows {
     pub(super) changes: Vec<ChangeKind>,
 }
 
+/// Why the rows of a mutation cannot be decoded.
+pub(super) struct InvalidRows {
+    /// Which change is invalid, for the error message.
+    pub(super) what: String,
+    pub(super) source: Error,
+}
+
 /// Decodes the rows in the order in which they were written.
 pub(super) fn decode_rows(
     plan: &Plan,
     mutation: &TableMutation,
     mut each: impl FnMut(ChangeKind),
-) -> Result<(), (String, Error)> {
+) -> Result<(), InvalidRows> {
     let mut inserted = mutation.inserted_rows.iter();
     let mut updated = mutation.updated_rows.iter();
     let mut deleted = mutation.deleted_rows.iter();
     for (at, kind) in mutation.sequence.iter().enumerate() {
-        let wrap = |e: Error| (format!("change {at}"), e);
+        let wrap = |source: Error| InvalidRows { what: format!("change {at}"), source };
         let missing = |what: &str| {
             wrap(Error::row(format!("the sequence lists more {what} rows than the record has")))
         };
@@ -49,10 +56,10 @@ pub(super) fn decode_rows(
         + mutation.deleted_ids.len()
         + mutation.deleted_pks.len();
     if left > 0 {
-        return Err((
-            format!("{} changes", mutation.sequence.len()),
-            Error::row(format!("{left} rows are missing in the sequence")),
-        ));
+        return Err(InvalidRows {
+            what: format!("{} changes", mutation.sequence.len()),
+            source: Error::row(format!("{left} rows are missing in the sequence")),
+        });
     }
     Ok(())
 }

@@ -23,7 +23,7 @@ impl Interpreter {
 
     /// Adds a doubt, unless it repeats a recent one. Duplicates would pile up if the caller never
     /// takes the remarks.
-    pub(super) fn doubt(&mut self, doubt: Doubt) {
+    pub(super) fn add_doubt(&mut self, doubt: Doubt) {
         const RECENT: usize = 8;
         let is_same = |known: &Doubt| {
             known.cause == doubt.cause
@@ -45,19 +45,17 @@ impl Interpreter {
     pub(super) fn read_notice(&mut self, notice: Notice, commit_ts: CommitTs) {
         for id in notice.imported_tables {
             let Some(table) = self.selected_table(id) else { continue };
-            self.doubt(doubt_about(&table, commit_ts, DoubtCause::Import, IMPORTED));
+            self.add_doubt(doubt_about(&table, commit_ts, DoubtCause::Import, IMPORTED));
         }
         // Ignore ids that once existed: a transaction may still commit after its table or partition
         // was dropped.
-        for id in notice
-            .unknown_tables
-            .into_iter()
-            .filter(|id| !self.omitted.has_table(*id) && !self.history.had_rows_under(*id))
-            .collect::<Vec<_>>()
-        {
+        for id in notice.unknown_tables {
+            if self.omitted.has_table(id) || self.history.knows_table_or_partition(id) {
+                continue;
+            }
             let reason =
                 format!("the capture got rows of the table id {id}, which no DDL has created");
-            self.doubt(Doubt::about_all(commit_ts, DoubtCause::Import, reason));
+            self.add_doubt(Doubt::about_all(commit_ts, DoubtCause::Import, reason));
         }
         for (id, value) in notice.sequences {
             let Some(sequence) = self.selected_table(id) else { continue };
@@ -67,7 +65,7 @@ impl Interpreter {
 
     /// Reads the binlog `SELECT SETVAL(database.name, value)`.
     pub(super) fn read_setval(&mut self, query: &str, commit_ts: CommitTs) {
-        let Some((database, name, value)) = crate::ddl_text::setval(query) else { return };
+        let Some((database, name, value)) = crate::ddl_text::parse_setval(query) else { return };
         let named = self.state.iter().flat_map(|state| state.tables_named(&name));
         let mut sequences = named.filter(|table| table.table.kind == TableKind::Sequence);
         let sequence =
@@ -84,7 +82,7 @@ impl Interpreter {
     }
 
     /// Adds a doubt for each selected table that the job describes and has not dropped.
-    pub(super) fn doubt_tables_of(
+    pub(super) fn add_doubts_for_job(
         &mut self,
         job: &Job,
         commit_ts: CommitTs,
@@ -97,40 +95,40 @@ impl Interpreter {
             else {
                 continue;
             };
-            self.doubt(doubt_about(&table, commit_ts, cause, reason));
+            self.add_doubt(doubt_about(&table, commit_ts, cause, reason));
         }
     }
 
     /// Adds doubts for the tables that a job prepares for an import, whose rows bypass the binlog.
     /// BR's statements are recognised by a leading comment: see `brComment` in
     /// <https://github.com/pingcap/tidb/blob/v6.5.0/br/pkg/gluetidb/glue.go>.
-    pub(super) fn doubt_imports(&mut self, job: &Job, query: &str, commit_ts: CommitTs) {
+    pub(super) fn add_import_doubts(&mut self, job: &Job, query: &str, commit_ts: CommitTs) {
         let is_by_br =
             [query, &job.query].iter().any(|text| text.trim_start().starts_with("/*from(br)*/"));
-        let has_mode =
+        let is_importing =
             |id| self.history.table_at(id, job.version).is_some_and(|t| is_being_imported(&t.json));
         let reason = match job.job_type {
             job_type::CREATE_TABLE | job_type::CREATE_TABLES if is_by_br => {
                 "BR has restored the table in the source, and no binlog has its rows"
             }
-            job_type::ALTER_TABLE_MODE if job.remaining_tables().any(has_mode) => IMPORTED,
+            job_type::ALTER_TABLE_MODE if job.remaining_tables().any(is_importing) => IMPORTED,
             _ => return,
         };
-        self.doubt_tables_of(job, commit_ts, DoubtCause::Import, reason);
+        self.add_doubts_for_job(job, commit_ts, DoubtCause::Import, reason);
     }
 
     /// Adds a doubt for the table of a `REFRESH_META` job. BR runs such a job after it has written
     /// a table into TiKV without a DDL.
-    pub(super) fn read_refresh(&mut self, job: &Job, commit_ts: CommitTs) {
+    pub(super) fn add_refresh_doubt(&mut self, job: &Job, commit_ts: CommitTs) {
         let own = (job.schema_name.clone(), job.table_name.clone());
         let (database, table) = job.involved_names.first().cloned().unwrap_or(own);
         let reason = "BR has restored the table from a log backup, and no binlog has its rows";
         if database.is_empty() {
-            self.doubt(Doubt::about_all(commit_ts, DoubtCause::Import, reason));
+            self.add_doubt(Doubt::about_all(commit_ts, DoubtCause::Import, reason));
         } else if !matches!(table.as_str(), "" | Doubt::ANY)
             && self.selection.includes_name(&database, &table)
         {
-            self.doubt(Doubt::new((&database, &table), commit_ts, DoubtCause::Import, reason));
+            self.add_doubt(Doubt::new((&database, &table), commit_ts, DoubtCause::Import, reason));
         }
     }
 }

@@ -43,7 +43,7 @@ fn old_image(change: &ChangeKind) -> Option<&Row> {
 impl Interpreter {
     /// Removes the images of a change that were deleted with their partition. Returns `None` if no
     /// image is left. Also records the write, and adds a doubt if the row's partition is uncertain.
-    pub(super) fn without_lost_rows(
+    pub(super) fn discard_lost_rows(
         &mut self,
         table: &TableRef,
         plan: &Plan,
@@ -53,8 +53,10 @@ impl Interpreter {
         if !table.table.partitioned {
             return Some(change);
         }
-        let partition = plan.partitioning.as_ref().zip(new_image(&change));
-        if let Some(id) = partition.and_then(|(partitioning, row)| partitioning.partition_of(row)) {
+        if let Some(partitioning) = &plan.partitioning
+            && let Some(row) = new_image(&change)
+            && let Some(id) = partitioning.partition_of(row)
+        {
             let writes = self.partition_writes.0.entry(table.table.id).or_default();
             writes.last_by_partition.insert(id, commit_ts);
         }
@@ -66,7 +68,7 @@ impl Interpreter {
         if loss.before.is_none() || is_exchange {
             let mut images = old_image(&change).into_iter().chain(new_image(&change));
             if loss.before.is_none() || images.any(|row| loss.covers(row)) {
-                self.doubt_partitions(table, &loss.job, commit_ts);
+                self.add_partition_doubts(table, &loss.job, commit_ts);
             }
             return Some(change);
         }
@@ -106,8 +108,10 @@ impl Interpreter {
                 // The row may be in an old or a new partition. Guess by the binlog's schema
                 // version, which is right for most writers.
                 writes_lost_row = plan.precedes_loss;
-                new_rows.extend((!writes_lost_row).then(|| value_of(row)));
-                self.doubt_partitions(table, &loss.job, commit_ts);
+                if !writes_lost_row {
+                    new_rows.insert(value_of(row));
+                }
+                self.add_partition_doubts(table, &loss.job, commit_ts);
             }
         }
         match (change, changes_lost_row, writes_lost_row) {
@@ -120,13 +124,13 @@ impl Interpreter {
 
     /// Adds a doubt for a partitioned table. If `job` is an exchange, also adds one for the other
     /// table.
-    fn doubt_partitions(&mut self, table: &TableRef, job: &Job, commit_ts: CommitTs) {
+    fn add_partition_doubts(&mut self, table: &TableRef, job: &Job, commit_ts: CommitTs) {
         let others = self.history.derived(JobId(job.id)).iter();
         let others: Vec<TableRef> =
             others.filter_map(|id| self.state.as_ref()?.table(*id)).collect();
         for table in others.iter().chain([table]) {
             if self.selection.includes(table) {
-                self.doubt(doubt_about(
+                self.add_doubt(doubt_about(
                     table,
                     commit_ts,
                     DoubtCause::DdlUnderWrites,
@@ -143,12 +147,12 @@ impl Interpreter {
         // while a binlog comes before the job's end. A moved job may have no end yet.
         let is_binlog =
             ddl.commit_ts.raw() < job.finished_ts || self.early.moved.contains(&JobId(job.id));
-        self.doubt_doubled_rows(job, ddl, is_binlog);
+        self.add_duplicate_row_doubt(job, ddl, is_binlog);
         for change in &ddl.changes {
             match change {
                 SchemaChange::DropPartitions { before, after } => {
                     if is_binlog && self.may_have_written_new_partitions(job, before, after) {
-                        self.doubt_partitions(after, job, ddl.commit_ts);
+                        self.add_partition_doubts(after, job, ddl.commit_ts);
                     }
                     if let Some(writes) = self.partition_writes.0.get_mut(&after.table.id) {
                         writes.last_by_partition.clear();
@@ -176,7 +180,7 @@ impl Interpreter {
         // A reader does not know the writes before its start. They may have gone into any
         // partition.
         let is_during_job = |last_write: Option<CommitTs>| {
-            last_write.max(self.early.after).is_some_and(|at| at.raw() > job.began_ts)
+            last_write.max(self.early.after).is_some_and(|at| at.raw() > job.run_start_ts)
         };
         if !is_during_job(writes.map(|writes| writes.last))
             || !self.history.took_effect_early(job, after.table.id)
@@ -191,7 +195,7 @@ impl Interpreter {
             is_during_job(writes.and_then(|writes| writes.last_by_partition.get(id).copied()))
                 && !kept.contains(id)
                 && (job.job_type == job_type::TRUNCATE_TABLE_PARTITION
-                    || partitioning.has_heir(*id, &kept))
+                    || partitioning.is_absorbed_by(*id, &kept))
         })
     }
 
@@ -201,7 +205,7 @@ impl Interpreter {
     /// During such a job, TiDB writes each row twice, and the binlog has both copies. Without a
     /// key, the destination keeps both. TiDB 6.7 even duplicates some of these rows in its own
     /// table, and a capture leaves those copies out.
-    fn doubt_doubled_rows(&mut self, job: &Job, ddl: &Ddl, is_binlog: bool) {
+    fn add_duplicate_row_doubt(&mut self, job: &Job, ddl: &Ddl, is_binlog: bool) {
         use job_type::{ALTER_TABLE_PARTITIONING, REMOVE_PARTITIONING, REORGANIZE_PARTITION};
         let changes_method = matches!(job.job_type, ALTER_TABLE_PARTITIONING | REMOVE_PARTITIONING);
         if job.job_type != REORGANIZE_PARTITION && !(is_binlog && changes_method) {
@@ -216,7 +220,7 @@ impl Interpreter {
         {
             let reason = "TiDB may have doubled the rows that were written while it reorganised \
                           the partitions";
-            self.doubt(doubt_about(table, ddl.commit_ts, DoubtCause::DdlUnderWrites, reason));
+            self.add_doubt(doubt_about(table, ddl.commit_ts, DoubtCause::DdlUnderWrites, reason));
         }
     }
 }

@@ -38,7 +38,7 @@ impl PayloadReader for binlog_disk::Spool {
 #[derive(Clone, Debug)]
 pub(super) struct Cursor {
     payload: Arc<dyn PayloadReader>,
-    /// The bytes read last, and their offset.
+    /// The bytes read last. They start at the offset `buffer_at` in the payload.
     buffer: Bytes,
     buffer_at: u64,
     at: u64,

@@ -34,7 +34,8 @@ impl Plans {
         self.by_table.0.lock().retain(|id, _| keep(*id));
     }
 
-    pub(super) fn get(
+    /// Returns the cached plan from `source` to `target`, or builds and caches it.
+    pub(super) fn get_or_build(
         &mut self,
         id: TableId,
         source: Arc<Table>,
@@ -55,7 +56,7 @@ impl Plans {
             plan.partitioning = Partitioning::new(target, target);
             plan.loss = history.partition_loss(target);
             plan.precedes_loss =
-                plan.loss.as_ref().is_some_and(|loss| loss.is_unknown_to(&plan.source));
+                plan.loss.as_ref().is_some_and(|loss| loss.has_partitions_in(&plan.source));
         }
         let plan =
             Arc::new(if self.has_virtual_values { plan.with_virtual_values() } else { plan });

@@ -104,8 +104,14 @@ fn a_table_in_import_mode_is_in_doubt() {
 fn a_table_that_br_restores_from_a_log_backup_is_in_doubt() {
     let doubts = |involved: serde_json::Value| {
         let job = json!({
-            "id": 102, "type": job_type::REFRESH_META, "schema_id": 2, "table_id": 10, "state": 6, "query": "skip",
-            "involving_schema_info": involved, "binlog": {"SchemaVersion": 4},
+            "id": 102,
+            "type": job_type::REFRESH_META,
+            "schema_id": 2,
+            "table_id": 10,
+            "state": 6,
+            "query": "skip",
+            "involving_schema_info": involved,
+            "binlog": {"SchemaVersion": 4},
         });
         let objects = crate::meta::objects_of_job(job.to_string().as_bytes()).unwrap();
         let mut interpreter = interpreter();

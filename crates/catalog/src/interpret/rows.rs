@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::Interpreter;
 use super::ahead::DecodedAhead;
-use super::mutation::{DecodedRows, decode_rows};
+use super::mutation::{DecodedRows, InvalidRows, decode_rows};
 use super::state::RemovedTable;
 use crate::meta::MAX_GLOBAL_ID;
 use crate::row::Plan;
@@ -19,8 +19,8 @@ impl Interpreter {
     /// [`Interpreter::interpret`], and never changes its results. The rows stay in memory until
     /// their record is interpreted, or until the next call.
     pub fn decode_ahead<'a>(&mut self, payloads: impl IntoIterator<Item = &'a Bytes>) {
-        self.ahead =
-            DecodedAhead::if_worthwhile(&self.plans, payloads.into_iter()).unwrap_or_default();
+        self.ahead = DecodedAhead::start_if_worthwhile(&self.plans, payloads.into_iter())
+            .unwrap_or_default();
     }
 
     pub(super) fn row_changes(
@@ -37,17 +37,18 @@ impl Interpreter {
             let rows = mutation.sequence.len() as u64;
             let Some((table, plan)) = self.plan(commit_ts, id, version, rows)? else { continue };
             let add = |kind| {
-                let kind = self.without_lost_rows(&table, &plan, commit_ts, kind);
-                changes.extend(kind.map(|kind| RowChange { table: table.clone(), kind }));
+                if let Some(kind) = self.discard_lost_rows(&table, &plan, commit_ts, kind) {
+                    changes.push(RowChange { table: table.clone(), kind });
+                }
             };
-            match decoded
-                .get_mut(at)
-                .and_then(Option::take)
-                .filter(|rows| Arc::ptr_eq(&rows.plan, &plan))
-            {
+            let decoded_ahead = decoded.get_mut(at).and_then(Option::take);
+            match decoded_ahead.filter(|rows| Arc::ptr_eq(&rows.plan, &plan)) {
                 Some(rows) => rows.changes.into_iter().for_each(add),
-                None => decode_rows(&plan, mutation, add)
-                    .map_err(|(what, source)| record_error(commit_ts, id, &table, what, source))?,
+                None => {
+                    decode_rows(&plan, mutation, add).map_err(|InvalidRows { what, source }| {
+                        record_error(commit_ts, id, &table, what, source)
+                    })?
+                }
             }
         }
         Ok(changes)
@@ -77,7 +78,7 @@ impl Interpreter {
         self.partition_writes.note_write(id, commit_ts);
         let source =
             self.history.table_of_rows(id, version).unwrap_or_else(|| Arc::clone(&table.table));
-        let plan = self.plans.get(id, source, &table.table, &self.history);
+        let plan = self.plans.get_or_build(id, source, &table.table, &self.history);
         let plan = plan.map_err(|e| record_error(commit_ts, id, &table, "schema".into(), e))?;
         Ok(Some((table, plan)))
     }

@@ -17,14 +17,13 @@ use crate::sql::{Token, TokenKind, backtick, tokens};
 use crate::{Ddl, SchemaChange, Table, TableKind, TableRef, comment_tidb_clauses};
 
 /// Makes the text of a DDL independent of its session.
-pub(super) fn complete_text(ddl: &mut Ddl, state: &State) {
+pub(super) fn make_session_independent(ddl: &mut Ddl, state: &State) {
     restore_backslashes(ddl);
     match split_batch(ddl) {
         Some(mut parts) => {
-            parts
-                .iter_mut()
-                .filter(|part| !part.query.is_empty())
-                .for_each(|part| resolve_names(part, state));
+            for part in parts.iter_mut().filter(|part| !part.query.is_empty()) {
+                resolve_names(part, state);
+            }
             join_batch(ddl, parts);
         }
         None => resolve_names(ddl, state),
@@ -91,11 +90,11 @@ fn qualified_text(ddl: &Ddl, state: &State) -> Option<String> {
             if !cursor.skip_past("like") || cursor.position() > 10 {
                 return None;
             }
-            let mut patterns: Vec<TableRef> =
+            let mut templates: Vec<TableRef> =
                 state.tables_named(&name_of(cursor.peek()?)?).collect();
-            patterns.retain(|pattern| has_same_shape(&pattern.table, &table.table));
-            patterns.sort_by_key(|pattern| (pattern.schema != table.schema, pattern.table.id));
-            vec![(cursor, patterns.into_iter().next()?)]
+            templates.retain(|template| has_same_shape(&template.table, &table.table));
+            templates.sort_by_key(|template| (template.schema != table.schema, template.table.id));
+            vec![(cursor, templates.into_iter().next()?)]
         }
         _ => return None,
     };

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use binlog_types::{CommitTs, SchemaVersion, TableId};
 
 use crate::filter::SYSTEM_SCHEMAS;
-use crate::history::Versions;
+use crate::history::{Version, Versions};
 use crate::meta::MAX_GLOBAL_ID;
 use crate::packed::PackedTable;
 use crate::{Database, SchemaHistory, Table, TableRef};
@@ -28,6 +28,7 @@ pub(super) struct State {
     tables: HashMap<TableId, (i64, Arc<PackedTable>)>,
     /// An index of the tables by the id of their database.
     by_database: BTreeSet<(i64, TableId)>,
+    /// An index of the tables by [`name_hash`].
     by_name: BTreeSet<(i64, TableId)>,
     removed: HashMap<TableId, RemovedTable>,
     /// Tables that had an index drop in progress when the stream started, with the schema version
@@ -57,13 +58,10 @@ impl State {
     fn build(history: &SchemaHistory, applies: impl Fn(SchemaVersion, u64) -> bool) -> Self {
         let mut state = State::default();
         for (_, versions) in history.databases() {
-            match newest(versions, &applies) {
-                Some((at, Some(database), _)) => {
-                    state.version = state.version.max(at);
-                    state.put_database(database);
-                }
-                Some((at, None, _)) => state.version = state.version.max(at),
-                None => {}
+            let Some((&at, entry)) = newest(versions, &applies) else { continue };
+            state.version = state.version.max(at);
+            if let Some(database) = &entry.value {
+                state.put_database(Arc::clone(database));
             }
         }
         // TiDB creates the database `mysql` without a DDL job.
@@ -87,16 +85,15 @@ impl State {
         id: TableId,
         applies: impl Fn(SchemaVersion, u64) -> bool,
     ) {
-        let Some((at, table, parent_id)) =
-            history.versions_of(id).and_then(|all| newest(all, &applies))
-        else {
-            return;
-        };
+        let Some(versions) = history.versions_of(id) else { return };
+        let Some((&at, entry)) = newest(versions, &applies) else { return };
+        let parent_id = entry.parent_id;
         self.version = self.version.max(at);
-        let has_lost_database =
+        let is_database_dropped =
             history.has_database(parent_id) && !self.databases.contains_key(&parent_id);
-        let Some(table) = table.filter(|_| !has_lost_database) else {
-            return self.drop_table(id, RemovedTable::Dropped);
+        let table = match &entry.value {
+            Some(table) if !is_database_dropped => Arc::clone(table),
+            _ => return self.drop_table(id, RemovedTable::Dropped),
         };
         if history.had_index_drops(id)
             && let Some((step, _)) = history.unenforced(&table.unpack(), &applies)
@@ -228,12 +225,10 @@ fn name_hash(name: &str) -> i64 {
     hasher.finish().cast_signed()
 }
 
-type NewestVersion<T> = (SchemaVersion, Option<Arc<T>>, i64);
-
-fn newest<T>(
-    versions: &Versions<T>,
+/// The newest entry for which `applies(version, finished_ts)` is true.
+fn newest<'a, T>(
+    versions: &'a Versions<T>,
     applies: &impl Fn(SchemaVersion, u64) -> bool,
-) -> Option<NewestVersion<T>> {
-    let mut applying = versions.iter().rev().filter(|(at, v)| applies(**at, v.finished_ts));
-    applying.next().map(|(at, v)| (*at, v.value.clone(), v.parent_id))
+) -> Option<(&'a SchemaVersion, &'a Version<T>)> {
+    versions.iter().rfind(|(at, entry)| applies(**at, entry.finished_ts))
 }

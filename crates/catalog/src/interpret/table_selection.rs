@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use binlog_types::TableId;
 
-use crate::{Table, TableRef};
+use crate::TableRef;
 
 /// Whether to decode the rows of (database, table).
 pub(super) type Predicate = Box<dyn Fn(&str, &str) -> bool + Send + Sync>;
@@ -16,31 +16,33 @@ pub(super) type Predicate = Box<dyn Fn(&str, &str) -> bool + Send + Sync>;
 pub(super) struct TableSelection {
     /// `None`: all tables are selected.
     predicate: Option<Predicate>,
-    known: HashMap<TableId, (Arc<str>, Arc<Table>, bool)>,
+    cache: HashMap<TableId, CachedAnswer>,
+}
+
+/// The answer of the predicate for one version of a table.
+struct CachedAnswer {
+    table: TableRef,
+    is_selected: bool,
 }
 
 impl TableSelection {
     pub(super) fn new(predicate: Predicate) -> Self {
-        TableSelection { predicate: Some(predicate), known: HashMap::new() }
+        TableSelection { predicate: Some(predicate), cache: HashMap::new() }
     }
 
     /// Whether the table is selected under its current name.
     pub(super) fn includes(&mut self, table: &TableRef) -> bool {
         let Some(predicate) = &self.predicate else { return true };
-        match self.known.get(&table.table.id) {
-            Some((schema, known, wanted))
-                if Arc::ptr_eq(schema, &table.schema) && Arc::ptr_eq(known, &table.table) =>
-            {
-                *wanted
-            }
-            _ => {
-                let wanted = predicate(&table.schema, &table.table.name);
-                let entry = (Arc::clone(&table.schema), Arc::clone(&table.table), wanted);
-                crate::packed::limit_cache(&mut self.known);
-                self.known.insert(table.table.id, entry);
-                wanted
-            }
+        if let Some(cached) = self.cache.get(&table.table.id)
+            && Arc::ptr_eq(&cached.table.schema, &table.schema)
+            && Arc::ptr_eq(&cached.table.table, &table.table)
+        {
+            return cached.is_selected;
         }
+        let is_selected = predicate(&table.schema, &table.table.name);
+        crate::packed::limit_cache(&mut self.cache);
+        self.cache.insert(table.table.id, CachedAnswer { table: table.clone(), is_selected });
+        is_selected
     }
 
     pub(super) fn includes_name(&self, database: &str, table: &str) -> bool {
@@ -48,7 +50,7 @@ impl TableSelection {
     }
 
     pub(super) fn retain(&mut self, keep: impl Fn(TableId) -> bool) {
-        self.known.retain(|id, _| keep(*id));
+        self.cache.retain(|id, _| keep(*id));
     }
 }
 

@@ -49,11 +49,12 @@ pub struct Job {
     /// The start_ts of the job's last known change of its table. The commit_ts of the job's record
     /// lies between this and `finished_ts`.
     pub(crate) last_change_ts: u64,
+    /// When the job ended.
     pub(crate) finished_ts: u64,
     /// When the user submitted the statement.
     pub(crate) start_ts: u64,
     /// When TiDB began to run the job. This is later than `start_ts` if the job was queued.
-    pub(crate) began_ts: u64,
+    pub(crate) run_start_ts: u64,
 }
 
 /// An object that a job created, changed or dropped.
@@ -68,7 +69,7 @@ impl Job {
     /// The timestamp at which the job began to run, if known. A snapshot at this timestamp includes
     /// all earlier jobs on the same tables, and nothing of this job.
     pub fn ran_after(&self) -> Option<u64> {
-        (self.began_ts > self.start_ts).then_some(self.began_ts)
+        (self.run_start_ts > self.start_ts).then_some(self.run_start_ts)
     }
 
     /// Parses a job.
@@ -87,7 +88,7 @@ impl Job {
     /// # Errors
     /// As [`Job::parse`].
     pub(crate) fn parse_with_objects(json: &[u8]) -> Result<(Self, Vec<SchemaObject>), Error> {
-        FullJob::of(&parse_json(json)?)?.read()
+        FullJob::of(&parse_json(json)?)?.into_job_and_objects()
     }
 
     /// The tables that the job describes and that still exist after it.
@@ -153,7 +154,7 @@ impl FullJob {
                 table_name: job.text("table_name"),
                 last_change_ts: 0,
                 start_ts: job.int("start_ts")? as u64,
-                began_ts: job.int("real_start_ts")?.max(job.int("start_ts")?) as u64,
+                run_start_ts: job.int("real_start_ts")?.max(job.int("start_ts")?) as u64,
                 finished_ts: binlog.int("finishedts")? as u64,
             },
             start_ts: job.int("start_ts")? as u64,
@@ -167,7 +168,7 @@ impl FullJob {
         })
     }
 
-    fn read(mut self) -> Result<(Job, Vec<SchemaObject>), Error> {
+    fn into_job_and_objects(mut self) -> Result<(Job, Vec<SchemaObject>), Error> {
         let objects = self.objects()?;
         let changed_objects =
             objects.iter().map(|o| ChangedObject { kind: o.kind(), id: o.id, dropped: o.dropped });

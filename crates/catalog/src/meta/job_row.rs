@@ -18,8 +18,12 @@ const DELETE_ONLY: i32 = 1;
 const WRITE_ONLY: i32 = 2;
 const DELETE_REORGANIZATION: i32 = 4;
 const PUBLIC: i64 = 5;
-/// The state of a job that has begun.
+// TiDB's states of a job. 5 is *cancelled*.
 const RUNNING: u8 = 1;
+const ROLLING_BACK: u8 = 2;
+const ROLLED_BACK: u8 = 3;
+const DONE: u8 = 4;
+const SYNCED: u8 = 6;
 
 /// A DDL job after one of its steps.
 #[derive(Clone, Debug, Deserialize)]
@@ -79,7 +83,7 @@ pub(super) struct SubJob {
 
 impl SubJob {
     pub(super) fn is_done(&self) -> bool {
-        matches!(self.state, 4 | 6)
+        matches!(self.state, DONE | SYNCED)
     }
 }
 
@@ -106,13 +110,13 @@ impl JobStep {
 
     /// Whether the job has completed. TiDB calls the two states *done* and *synced*.
     pub fn is_done(&self) -> bool {
-        matches!(self.state, 4 | 6)
+        matches!(self.state, DONE | SYNCED)
     }
 
     /// Whether readers need no later step: the job has completed, was rolled back or cancelled, or
     /// [has truncated its partitions](Self::has_truncated_partitions).
     pub fn has_ended(&self) -> bool {
-        matches!(self.state, 3..=6) || self.has_truncated_partitions()
+        matches!(self.state, ROLLED_BACK..=SYNCED) || self.has_truncated_partitions()
     }
 
     /// Whether this is a TRUNCATE PARTITION that still runs, but has replaced the partitions
@@ -120,7 +124,7 @@ impl JobStep {
     /// back.
     pub fn has_truncated_partitions(&self) -> bool {
         self.job_type == job_type::TRUNCATE_TABLE_PARTITION
-            && !matches!(self.state, 3..=6)
+            && !matches!(self.state, ROLLED_BACK..=SYNCED)
             && matches!(self.schema_state, DELETE_ONLY | DELETE_REORGANIZATION)
     }
 
@@ -143,7 +147,7 @@ impl JobStep {
             }
             _ => false,
         };
-        has_taken_effect && !matches!(self.state, 2..=6)
+        has_taken_effect && !matches!(self.state, ROLLING_BACK..=SYNCED)
     }
 
     /// Whether the job is still running, but has already made rows or columns of a selected table
@@ -174,9 +178,11 @@ impl JobStep {
     /// `table`.
     pub fn may_have_changed(&self, table: &crate::TableRef) -> bool {
         const NOT_STARTED: [u8; 2] = [0, 8];
+        if NOT_STARTED.contains(&self.state) {
+            return false;
+        }
         let is_same = |a: &str, b: &str| a.to_lowercase() == b.to_lowercase();
         match self.job_type {
-            _ if NOT_STARTED.contains(&self.state) => false,
             job_type::ADD_INDEX => false,
             // These jobs name only one of their tables, so any table may be affected.
             job_type::RENAME_TABLES | job_type::EXCHANGE_TABLE_PARTITION => true,
@@ -200,11 +206,15 @@ impl JobStep {
             serde_json::from_slice(&self.json).map_err(json_error)?;
         let mut table: Value = serde_json::from_slice(table).map_err(json_error)?;
         keep_public_parts(&mut table);
-        let result = json!({"SchemaVersion": version.0, "DBInfo": null, "TableInfo": table, "FinishedTS": 0});
-        job.extend(
-            [("state", json!(4)), ("schema_state", json!(0)), ("binlog", result)]
-                .map(|(key, value)| (key.to_owned(), value)),
-        );
+        let result = json!({
+            "SchemaVersion": version.0,
+            "DBInfo": null,
+            "TableInfo": table,
+            "FinishedTS": 0,
+        });
+        job.insert("state".to_owned(), json!(DONE));
+        job.insert("schema_state".to_owned(), json!(0));
+        job.insert("binlog".to_owned(), result);
         Self::parse(canonical_json(&job.into()))
     }
 }
@@ -259,7 +269,14 @@ mod tests {
     #[test]
     fn drop_partition_hides_its_rows_from_its_first_step_on() {
         let hides = |schema_state: i32| {
-            let job = json!({"id": 7, "type": 20, "state": 1, "schema_state": schema_state, "schema_name": "d", "table_name": "t"});
+            let job = json!({
+                "id": 7,
+                "type": 20,
+                "state": 1,
+                "schema_state": schema_state,
+                "schema_name": "d",
+                "table_name": "t",
+            });
             JobStep::parse(job.to_string().into()).unwrap().hides_data_of(&TableFilter::default())
         };
         assert_eq!([5, WRITE_ONLY, DELETE_ONLY].map(hides), [false, true, true]);

@@ -18,7 +18,7 @@ pub(super) fn lower_keys(json: &[u8]) -> Cow<'_, [u8]> {
             && !escaped
             && json.get(name.clone()).is_some_and(|n| n.iter().any(u8::is_ascii_uppercase))
         {
-            out.to_mut().get_mut(name).into_iter().for_each(<[u8]>::make_ascii_lowercase);
+            out.to_mut()[name].make_ascii_lowercase();
         }
     }
     out

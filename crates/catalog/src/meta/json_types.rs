@@ -160,10 +160,10 @@ pub(super) struct IndexInfo {
 pub(super) struct IndexPart {
     pub(super) name: Name,
     pub(super) offset: usize,
-    #[serde(default = "whole")]
+    #[serde(default = "no_prefix_length")]
     pub(super) length: i64,
 }
 
-fn whole() -> i64 {
+fn no_prefix_length() -> i64 {
     -1
 }

@@ -61,9 +61,13 @@ pub fn running_jobs_range() -> (Bytes, Bytes) {
 /// sequence's last reserved value, as decimal text.
 pub fn sequence_of_key(key: &[u8]) -> Option<i64> {
     let mut reader = Reader::new(Bytes::copy_from_slice(key.strip_prefix(b"m")?));
-    decode_bytes_key(&mut reader).ok().filter(|name| name.starts_with(DATABASE_FIELD))?;
-    reader.array().map(u64::from_be_bytes).ok().filter(|kind| *kind == HASH)?;
-    str::from_utf8(decode_bytes_key(&mut reader).ok()?.strip_prefix(b"SID:")?).ok()?.parse().ok()
+    let name = decode_bytes_key(&mut reader).ok()?;
+    let kind = reader.array().map(u64::from_be_bytes).ok()?;
+    if !name.starts_with(DATABASE_FIELD) || kind != HASH {
+        return None;
+    }
+    let field = decode_bytes_key(&mut reader).ok()?;
+    str::from_utf8(field.strip_prefix(b"SID:")?).ok()?.parse().ok()
 }
 
 /// The key of a finished DDL job.
@@ -131,9 +135,12 @@ impl MetaKey {
                 return number_after(b"Diff:", &name)
                     .map(|version| MetaKey::Diff(SchemaVersion(version)));
             }
-            HASH => decode_bytes_key(&mut reader).ok().filter(|_| reader.is_empty())?,
+            HASH => decode_bytes_key(&mut reader).ok()?,
             _ => return None,
         };
+        if !reader.is_empty() {
+            return None;
+        }
         Some(match name.as_slice() {
             JOBS => MetaKey::FinishedJob(JobId(i64::from_be_bytes(field.try_into().ok()?))),
             DATABASES => MetaKey::Database(number_after(DATABASE_FIELD, &field)?),

@@ -31,16 +31,17 @@ pub fn has_no_running_ddl(json: &[u8]) -> bool {
         field(object, name).and_then(Value::as_array).cloned().unwrap_or_default()
     };
     let parts = ["cols", "index_info", "fk_info", "constraint_info"];
-    let moving = field(&table, "partition").and_then(Value::as_object).is_some_and(|partition| {
-        ["adding_definitions", "dropping_definitions"]
-            .iter()
-            .any(|name| !list(partition, name).is_empty())
-    });
+    let changes_partitions =
+        field(&table, "partition").and_then(Value::as_object).is_some_and(|partition| {
+            ["adding_definitions", "dropping_definitions"]
+                .iter()
+                .any(|name| !list(partition, name).is_empty())
+        });
     let public = |object: &Map<String, Value>| {
         field(object, "state").and_then(Value::as_i64).unwrap_or(PUBLIC) == PUBLIC
     };
     public(&table)
-        && !moving
+        && !changes_partitions
         && parts
             .iter()
             .flat_map(|name| list(&table, name))

@@ -62,8 +62,14 @@ fn column_value(column: &Column) -> Value {
         "generated_expr_string": column.generated_expr,
         "generated_stored": column.generated_stored,
         "type": {
-            "Tp": ty.tp, "Flag": ty.flag, "Flen": ty.flen, "Decimal": ty.decimal, "Charset": ty.charset, "Collate": ty.collate,
-            "Elems": if ty.elems.is_empty() { Value::Null } else { json!(ty.elems) }, "Array": ty.array,
+            "Tp": ty.tp,
+            "Flag": ty.flag,
+            "Flen": ty.flen,
+            "Decimal": ty.decimal,
+            "Charset": ty.charset,
+            "Collate": ty.collate,
+            "Elems": if ty.elems.is_empty() { Value::Null } else { json!(ty.elems) },
+            "Array": ty.array,
         },
         "state": state(column.public),
         "comment": column.comment,
@@ -81,9 +87,13 @@ fn default_values(column: &Column, default: Option<&[u8]>) -> (Value, Value) {
 }
 
 fn index_value(index: &Index) -> Value {
-    let columns = index.columns.iter().map(
-        |c| json!({ "name": name(&c.name), "offset": c.offset, "length": c.prefix.map_or(-1, i64::from) }),
-    );
+    let columns = index.columns.iter().map(|c| {
+        json!({
+            "name": name(&c.name),
+            "offset": c.offset,
+            "length": c.prefix.map_or(-1, i64::from),
+        })
+    });
     json!({
         "id": index.id,
         "idx_name": name(&index.name),

@@ -12,7 +12,7 @@ use binlog_types::{Zone, value_for_message};
 use bytes::Bytes;
 
 use super::convert::value_of_number;
-use super::text::{name_of, plain_decimal, round_decimal, value_of_text, year_of_text};
+use super::text::{member_position, plain_decimal, round_decimal, value_of_text, year_of_text};
 use crate::codec::{CodecError, Duration, JsonBinary, decode_decimal, encode_decimal};
 use crate::{Column, ColumnType, Value, tp};
 
@@ -57,23 +57,23 @@ pub(super) fn cast(
     let ty = &new.ty;
     Ok(match ty.tp {
         _ if ty.is_integer() && ty.is_unsigned() => {
-            Value::UInt(u64::try_from(conversion.integer()?).map_err(|_| conversion.misfit())?)
+            Value::UInt(u64::try_from(conversion.integer()?).map_err(|_| conversion.fit_error())?)
         }
         _ if ty.is_integer() => {
-            Value::Int(i64::try_from(conversion.integer()?).map_err(|_| conversion.misfit())?)
+            Value::Int(i64::try_from(conversion.integer()?).map_err(|_| conversion.fit_error())?)
         }
         tp::YEAR => Value::Year(conversion.year()?),
         tp::BIT => {
             let number = conversion.integer()?;
             let bits = i64::try_from(number).map(|v| v as u64).or_else(|_| u64::try_from(number));
-            value_of_number(bits.map_err(|_| conversion.misfit())?, ty)?
+            value_of_number(bits.map_err(|_| conversion.fit_error())?, ty)?
         }
         tp::FLOAT => Value::Float(conversion.double()? as f32),
         tp::DOUBLE => Value::Double(conversion.double()?),
         tp::NEW_DECIMAL => conversion.decimal()?,
         tp::DATE | tp::NEW_DATE | tp::DATETIME | tp::TIMESTAMP => conversion.time()?,
         tp::DURATION => conversion.duration()?,
-        tp::ENUM | tp::SET => conversion.names()?,
+        tp::ENUM | tp::SET => conversion.enum_or_set()?,
         tp::JSON => conversion.json()?,
         _ if ty.is_string() => conversion.string()?,
         _ => value_of_text(&conversion.text(), ty)?,
@@ -89,7 +89,7 @@ struct Conversion<'a> {
 }
 
 impl Conversion<'_> {
-    fn misfit(&self) -> CodecError {
+    fn fit_error(&self) -> CodecError {
         let text = self.value.to_text(self.old).unwrap_or_default();
         let value = value_for_message(String::from_utf8_lossy(&text));
         CodecError::invalid(format!("{value} does not fit type {:#04x}", self.new.ty.tp))
@@ -116,7 +116,7 @@ impl Conversion<'_> {
     fn trimmed(&self) -> Result<Option<Cow<'_, str>>, CodecError> {
         match self.value {
             Value::Text(bytes) | Value::Bytes(bytes) => {
-                let text = std::str::from_utf8(bytes).map_err(|_| self.misfit())?;
+                let text = std::str::from_utf8(bytes).map_err(|_| self.fit_error())?;
                 Ok(Some(text.trim().into()))
             }
             Value::Json(json) => {
@@ -148,7 +148,7 @@ impl Conversion<'_> {
             }
             Value::Null | Value::Text(_) | Value::Bytes(_) | Value::Json(_) => {
                 let text = self.trimmed()?.unwrap_or_default();
-                plain_decimal(&text).ok_or_else(|| self.misfit())?
+                plain_decimal(&text).ok_or_else(|| self.fit_error())?
             }
         })
     }
@@ -166,20 +166,20 @@ impl Conversion<'_> {
                 let time = self
                     .in_session_zone(*kind, *packed)?
                     .rounded(0)
-                    .ok_or_else(|| self.misfit())?;
+                    .ok_or_else(|| self.fit_error())?;
                 let text: String =
                     time.text(*kind, 0).chars().filter(char::is_ascii_digit).collect();
-                text.parse().map_err(|_| self.misfit())
+                text.parse().map_err(|_| self.fit_error())
             }
             Value::Duration { nanos, .. } => {
                 let text = Duration { nanos: *nanos }.rounded(0).text(0).replace(':', "");
-                text.parse().map_err(|_| self.misfit())
+                text.parse().map_err(|_| self.fit_error())
             }
             _ => {
                 let digits = self.digits()?;
-                let rounded = round_decimal(&digits, 0).ok_or_else(|| self.misfit())?;
+                let rounded = round_decimal(&digits, 0).ok_or_else(|| self.fit_error())?;
                 let whole = rounded.strip_suffix('.').unwrap_or(&rounded);
-                whole.parse().map_err(|_| self.misfit())
+                whole.parse().map_err(|_| self.fit_error())
             }
         }
     }
@@ -189,9 +189,9 @@ impl Conversion<'_> {
             Value::Float(v) => f64::from(*v),
             Value::Double(v) => *v,
             Value::Text(_) | Value::Bytes(_) | Value::Json(_) => {
-                self.trimmed()?.unwrap_or_default().parse().map_err(|_| self.misfit())?
+                self.trimmed()?.unwrap_or_default().parse().map_err(|_| self.fit_error())?
             }
-            _ => self.digits()?.parse().map_err(|_| self.misfit())?,
+            _ => self.digits()?.parse().map_err(|_| self.fit_error())?,
         };
         let ty = &self.new.ty;
         if (0..=30).contains(&ty.decimal) {
@@ -203,11 +203,11 @@ impl Conversion<'_> {
     }
 
     fn decimal(&self) -> Result<Value, CodecError> {
-        let part = |n: i64| u8::try_from(n).map_err(|_| self.misfit());
+        let part = |n: i64| u8::try_from(n).map_err(|_| self.fit_error());
         let precision = part(self.new.ty.flen)?;
         let scale = part(self.new.ty.decimal)?;
         let digits = self.digits()?;
-        let rounded = round_decimal(&digits, usize::from(scale)).ok_or_else(|| self.misfit())?;
+        let rounded = round_decimal(&digits, usize::from(scale)).ok_or_else(|| self.fit_error())?;
         let bytes = encode_decimal(&rounded, precision, scale)?;
         Ok(Value::Decimal(decode_decimal(precision, scale, &bytes)?))
     }
@@ -218,40 +218,40 @@ impl Conversion<'_> {
             Value::Time { kind, packed, .. } => self.in_session_zone(*kind, *packed)?.year.into(),
             Value::Text(_) | Value::Bytes(_) | Value::Json(_) => {
                 let text = self.trimmed()?.unwrap_or_default();
-                year_of_text(&text).ok_or_else(|| self.misfit())?
+                year_of_text(&text).ok_or_else(|| self.fit_error())?
             }
             _ => match self.integer()? {
                 0 => 0,
                 short @ 1..=69 => short as i64 + 2000,
                 short @ 70..=99 => short as i64 + 1900,
-                long => i64::try_from(long).map_err(|_| self.misfit())?,
+                long => i64::try_from(long).map_err(|_| self.fit_error())?,
             },
         };
-        if year == 0 || (1901..=2155).contains(&year) { Ok(year) } else { Err(self.misfit()) }
+        if year == 0 || (1901..=2155).contains(&year) { Ok(year) } else { Err(self.fit_error()) }
     }
 
     /// Converts to ENUM or SET: strings by name, numbers by position.
-    fn names(&self) -> Result<Value, CodecError> {
+    fn enum_or_set(&self) -> Result<Value, CodecError> {
         let ty = &self.new.ty;
         let text = match self.value {
             Value::Int(_) | Value::UInt(_) | Value::Year(_) => {
-                let number = u64::try_from(self.integer()?).map_err(|_| self.misfit())?;
+                let number = u64::try_from(self.integer()?).map_err(|_| self.fit_error())?;
                 return value_of_number(number, ty);
             }
             _ => self.text(),
         };
-        let text = std::str::from_utf8(&text).map_err(|_| self.misfit())?;
+        let text = std::str::from_utf8(&text).map_err(|_| self.fit_error())?;
         let text = text.trim_end_matches(' ');
         if ty.tp == tp::SET {
             return value_of_text(text.as_bytes(), ty);
         }
-        match name_of(ty, text) {
+        match member_position(ty, text) {
             Some(index) => Ok(Value::Enum(index as u64 + 1)),
             // 0 is the invalid ENUM value, which reads as an empty string. Preserve it.
             None if text.is_empty() && matches!(self.value, Value::Enum(0)) => Ok(Value::Enum(0)),
             None => {
                 let number =
-                    text.parse::<u64>().ok().filter(|n| *n > 0).ok_or_else(|| self.misfit())?;
+                    text.parse::<u64>().ok().filter(|n| *n > 0).ok_or_else(|| self.fit_error())?;
                 value_of_number(number, ty)
             }
         }
@@ -265,9 +265,9 @@ impl Conversion<'_> {
             Value::UInt(v) => Json::from(*v),
             Value::Float(v) => Json::from(f64::from(*v)),
             Value::Double(v) => Json::from(*v),
-            Value::Decimal(text) => Json::from(text.parse::<f64>().map_err(|_| self.misfit())?),
+            Value::Decimal(text) => Json::from(text.parse::<f64>().map_err(|_| self.fit_error())?),
             Value::Text(bytes) | Value::Bytes(bytes) => {
-                serde_json::from_slice(bytes).map_err(|_| self.misfit())?
+                serde_json::from_slice(bytes).map_err(|_| self.fit_error())?
             }
             // TiDB prints times in JSON with microseconds.
             Value::Time { kind, packed, .. } => {
@@ -277,7 +277,7 @@ impl Conversion<'_> {
             Value::Enum(_) | Value::Set(_) => {
                 String::from_utf8_lossy(&self.text()).into_owned().into()
             }
-            Value::Null | Value::Bit(_) => return Err(self.misfit()),
+            Value::Null | Value::Bit(_) => return Err(self.fit_error()),
         };
         Ok(Value::Json(JsonBinary::try_from(&json)?))
     }
@@ -295,13 +295,13 @@ impl Conversion<'_> {
         }
         let mut bytes = self.text();
         let limited = matches!(ty.tp, tp::VARCHAR | tp::VAR_STRING | tp::STRING);
-        let most = usize::try_from(ty.flen).ok().filter(|_| limited);
+        let max_len = if limited { usize::try_from(ty.flen).ok() } else { None };
         if ty.is_bytes() {
-            bytes.truncate(most.unwrap_or(usize::MAX));
+            bytes.truncate(max_len.unwrap_or(usize::MAX));
             return value_of_text(&bytes, ty);
         }
-        if let (Some(most), Ok(text)) = (most, std::str::from_utf8(&bytes))
-            && let Some((end, _)) = text.char_indices().nth(most)
+        if let (Some(max_len), Ok(text)) = (max_len, std::str::from_utf8(&bytes))
+            && let Some((end, _)) = text.char_indices().nth(max_len)
         {
             bytes.truncate(end);
         }

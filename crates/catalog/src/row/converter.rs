@@ -33,7 +33,7 @@ struct StoredColumn {
     /// The position of the new column, if a running MODIFY COLUMN has replaced this column.
     replacement: Option<usize>,
     /// Whether a change of the value can change an entry of a unique index.
-    is_unique: bool,
+    affects_unique_index: bool,
 }
 
 /// A row change, encoded for a binlog.
@@ -77,13 +77,19 @@ impl RowConverter {
                 absent: absent_datum(column),
                 replacement: table.columns.iter().find(replaces).and_then(position),
                 // A generated column may depend on any other.
-                is_unique: unique.iter().any(|part| part.id == column.id || part.is_generated()),
+                affects_unique_index: unique
+                    .iter()
+                    .any(|part| part.id == column.id || part.is_generated()),
                 column: (*column).clone(),
             }
         });
-        let key = table.primary_key().filter(|_| table.pk_is_handle || table.is_common_handle);
+        let is_clustered = table.pk_is_handle || table.is_common_handle;
+        let key = if is_clustered { table.primary_key() } else { None };
         let key_columns = key.into_iter().flat_map(|key| &key.columns).map(|part| {
-            table.columns.get(part.offset).filter(|_| part.prefix.is_none()).and_then(position)
+            if part.prefix.is_some() {
+                return None;
+            }
+            table.columns.get(part.offset).and_then(position)
         });
         RowConverter {
             columns: columns.collect(),
@@ -112,11 +118,11 @@ impl RowConverter {
             (None, Some(new)) => (self.insert(&handle, &new), None),
             (Some(old), None) => (self.delete(&handle, &old), None),
             (Some(mut old), Some(mut new)) => {
-                let mut is_visible = false;
-                let mut is_unique = false;
+                let mut changes_visible_value = false;
+                let mut changes_unique_value = false;
                 for ((old, new), stored) in old.iter_mut().zip(&mut new).zip(&self.columns) {
-                    is_visible |= old != new && stored.column.public;
-                    is_unique |= old != new && stored.is_unique;
+                    changes_visible_value |= old != new && stored.column.public;
+                    changes_unique_value |= old != new && stored.affects_unique_index;
                     // Both halves of an update must have the same columns.
                     if old.is_none() {
                         old.clone_from(new);
@@ -124,14 +130,14 @@ impl RowConverter {
                         new.clone_from(old);
                     }
                 }
-                if !is_visible {
+                if !changes_visible_value {
                     return Ok(None);
                 }
-                let mut out = Vec::with_capacity(room_for(&old) + room_for(&new));
+                let mut out = Vec::with_capacity(estimated_len(&old) + estimated_len(&new));
                 self.encode_with_row_id(&handle, &old, &mut out);
                 self.encode_with_row_id(&handle, &new, &mut out);
-                let split =
-                    is_unique.then(|| [self.delete(&handle, &old), self.insert(&handle, &new)]);
+                let split = changes_unique_value
+                    .then(|| [self.delete(&handle, &old), self.insert(&handle, &new)]);
                 (Mutation::Update(out.into()), split)
             }
         };
@@ -190,9 +196,8 @@ impl RowConverter {
         }
         // Fill the key columns from the handle. A value in the row takes precedence, because the
         // handle then holds only a sort key.
-        for (at, datum) in
-            self.key_columns.iter().zip(handle).filter_map(|(at, datum)| Some(((*at)?, datum)))
-        {
+        for (at, datum) in self.key_columns.iter().zip(handle) {
+            let Some(at) = *at else { continue };
             let is_unsigned = !self.is_common_handle && self.columns[at].column.ty.is_unsigned();
             image[at].get_or_insert_with(|| match datum {
                 Datum::Int(number) if is_unsigned => Datum::UInt(*number as u64),
@@ -224,7 +229,7 @@ impl RowConverter {
     }
 
     fn insert(&self, handle: &[Datum], image: &Image) -> Mutation {
-        let mut out = Vec::with_capacity(room_for(image));
+        let mut out = Vec::with_capacity(estimated_len(image));
         handle.iter().for_each(|datum| datum.encode(&mut out));
         if image.iter().all(Option::is_none) {
             out.push(NO_COLUMNS);
@@ -234,7 +239,7 @@ impl RowConverter {
     }
 
     fn delete(&self, handle: &[Datum], image: &Image) -> Mutation {
-        let mut out = Vec::with_capacity(room_for(image));
+        let mut out = Vec::with_capacity(estimated_len(image));
         self.encode_with_row_id(handle, image, &mut out);
         Mutation::Delete(out.into())
     }
@@ -259,7 +264,7 @@ impl RowConverter {
 
 /// Estimates the encoded size of an image, to preallocate its buffer. Growing the buffer would cost
 /// more than the encoding.
-fn room_for(image: &Image) -> usize {
+fn estimated_len(image: &Image) -> usize {
     let len = |datum: &Option<Datum>| match datum {
         Some(Datum::Bytes(bytes)) => bytes.len(),
         Some(Datum::Json(json)) => json.body.len(),
@@ -294,7 +299,10 @@ pub(crate) fn stored_bytes(row: &Bytes, column_id: i64) -> Result<Option<Bytes>,
     }
     let mut reader = Reader::new(row.clone());
     while let Some(id) = next_id(&mut reader)? {
-        if let (Datum::Bytes(bytes), true) = (Datum::decode(&mut reader)?, id == column_id) {
+        let datum = Datum::decode(&mut reader)?;
+        if id == column_id
+            && let Datum::Bytes(bytes) = datum
+        {
             found = Some(bytes);
         }
     }

@@ -72,8 +72,10 @@ pub(crate) fn value_of_data(data: Bytes, ty: &ColumnType) -> Result<Value, Codec
 
 /// Converts a column's data to the datum that TiDB's old row format has for it.
 pub(super) fn datum_of_data(data: Bytes, ty: &ColumnType) -> Result<Datum, CodecError> {
+    if ty.is_integer() && ty.is_unsigned() {
+        return Ok(Datum::UInt(unsigned(&data)?));
+    }
     Ok(match ty.tp {
-        _ if ty.is_integer() && ty.is_unsigned() => Datum::UInt(unsigned(&data)?),
         tp::TINY | tp::SHORT | tp::INT24 | tp::LONG | tp::LONGLONG | tp::YEAR | tp::DURATION => {
             Datum::Int(signed(&data)?)
         }

@@ -28,7 +28,7 @@ impl PartitionLoss {
     }
 
     /// Whether this version of the table still has the lost partitions.
-    pub(crate) fn is_unknown_to(&self, table: &Table) -> bool {
+    pub(crate) fn has_partitions_in(&self, table: &Table) -> bool {
         table.version < self.job.version
             && partition_ids(&table.json).iter().any(|id| self.lost.contains(id))
     }

@@ -105,7 +105,7 @@ impl Partitioning {
 
     /// Whether one of the `kept` partitions takes over the value range of the dropped partition
     /// `id`.
-    pub(crate) fn has_heir(&self, id: i64, kept: &[i64]) -> bool {
+    pub(crate) fn is_absorbed_by(&self, id: i64, kept: &[i64]) -> bool {
         let mut later = self.ids.iter().skip_while(|other| **other != id);
         matches!(self.method, Method::Range(_)) && later.any(|other| kept.contains(other))
     }

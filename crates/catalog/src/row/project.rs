@@ -42,7 +42,7 @@ impl Projection {
     /// # Errors
     /// When the default of an added column does not fit its type.
     pub fn new(from: Arc<Table>, to: Arc<Table>) -> Result<Self, Error> {
-        let place = |column: &Column| {
+        let old_offset = |column: &Column| {
             let by_id = from.columns.iter().position(|c| c.id == column.id);
             let gone = |c: &Column| !to.columns.iter().any(|t| t.id == c.id && t.public);
             by_id.or_else(|| {
@@ -54,7 +54,7 @@ impl Projection {
         let mut columns = Vec::with_capacity(to.columns.len());
         let mut kept = vec![false; from.columns.len()];
         for column in &to.columns {
-            columns.push(match place(column) {
+            columns.push(match old_offset(column) {
                 Some(at) => {
                     if let Some(kept) = kept.get_mut(at) {
                         *kept = true;
@@ -80,10 +80,11 @@ impl Projection {
 
     /// Whether a type change converts from or to TIMESTAMP, so that the time zone matters.
     pub fn converts_timestamps(&self) -> bool {
-        let is_stamp = |column: Option<&Column>| column.is_some_and(|c| c.ty.tp == tp::TIMESTAMP);
+        let is_timestamp =
+            |column: Option<&Column>| column.is_some_and(|c| c.ty.tp == tp::TIMESTAMP);
         self.columns.iter().enumerate().any(|(at, origin)| {
             let Origin::Converted(from) = origin else { return false };
-            is_stamp(self.from.columns.get(*from)) != is_stamp(self.to.columns.get(at))
+            is_timestamp(self.from.columns.get(*from)) != is_timestamp(self.to.columns.get(at))
         })
     }
 

@@ -61,13 +61,13 @@ pub(crate) fn value_of_text(raw: &[u8], ty: &ColumnType) -> Result<Value, CodecE
         }
         tp::DURATION => Value::Duration { nanos: Duration::parse(text)?.nanos, fsp: ty.fsp() },
         tp::ENUM => {
-            let index = name_of(ty, text).ok_or_else(bad)?;
+            let index = member_position(ty, text).ok_or_else(bad)?;
             Value::Enum(index as u64 + 1)
         }
         tp::SET => {
             let mut mask = 0;
             for name in text.split(',').filter(|n| !n.is_empty()) {
-                mask |= 1 << name_of(ty, name).ok_or_else(bad)?;
+                mask |= 1 << member_position(ty, name).ok_or_else(bad)?;
             }
             Value::Set(mask)
         }
@@ -81,7 +81,7 @@ pub(crate) fn value_of_text(raw: &[u8], ty: &ColumnType) -> Result<Value, CodecE
 }
 
 /// The position of a member of an ENUM or SET. Ignores case, but prefers an exact match.
-pub(super) fn name_of(ty: &ColumnType, name: &str) -> Option<usize> {
+pub(super) fn member_position(ty: &ColumnType, name: &str) -> Option<usize> {
     let exact = ty.elems.iter().position(|e| e == name);
     exact.or_else(|| ty.elems.iter().position(|e| e.eq_ignore_ascii_case(name)))
 }

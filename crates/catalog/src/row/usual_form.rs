@@ -22,23 +22,28 @@ pub(super) enum UsualForm {
     Json,
     Decimal { scale: u8 },
     Time { kind: TimeKind, fsp: u8 },
-    Enum { names: u16 },
+    Enum { members: u16 },
     Other,
 }
 
 impl UsualForm {
     pub(super) fn of(ty: &ColumnType) -> Self {
         let time = |kind| Self::Time { kind, fsp: ty.fsp() };
+        if ty.array {
+            return Self::Other;
+        }
+        if ty.is_integer() {
+            return if ty.is_unsigned() { Self::UInt } else { Self::Int };
+        }
         match ty.tp {
-            _ if ty.array => Self::Other,
-            _ if ty.is_integer() && ty.is_unsigned() => Self::UInt,
-            _ if ty.is_integer() => Self::Int,
             tp::DOUBLE => Self::Double,
             tp::JSON => Self::Json,
             tp::NEW_DECIMAL => {
                 ty.decimal.try_into().map_or(Self::Other, |scale| Self::Decimal { scale })
             }
-            tp::ENUM => ty.elems.len().try_into().map_or(Self::Other, |names| Self::Enum { names }),
+            tp::ENUM => {
+                ty.elems.len().try_into().map_or(Self::Other, |members| Self::Enum { members })
+            }
             tp::DATE => time(TimeKind::Date),
             tp::DATETIME => time(TimeKind::DateTime),
             tp::TIMESTAMP => time(TimeKind::Timestamp),
@@ -85,9 +90,9 @@ impl UsualForm {
                     reader.uvarint().ok().filter(|packed| PackedTime::unpack(*packed).is_ok())?;
                 *out = Some(Value::Time { kind, packed, fsp });
             }
-            (Self::Enum { names }, UVARINT) => {
+            (Self::Enum { members }, UVARINT) => {
                 *out = Some(Value::Enum(
-                    reader.uvarint().ok().filter(|number| *number <= names.into())?,
+                    reader.uvarint().ok().filter(|number| *number <= members.into())?,
                 ))
             }
             _ => return None,

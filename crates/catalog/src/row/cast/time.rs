@@ -16,9 +16,11 @@ impl Conversion<'_> {
         packed: u64,
     ) -> Result<PackedTime, CodecError> {
         let time = PackedTime::unpack(packed)?;
-        let (TimeKind::Timestamp, Some(zone), Some(utc)) = (kind, self.zone, time.seconds()) else {
+        if kind != TimeKind::Timestamp {
             return Ok(time);
-        };
+        }
+        let Some(zone) = self.zone else { return Ok(time) };
+        let Some(utc) = time.seconds() else { return Ok(time) };
         let shown = zone
             .offset_at_utc(utc)
             .and_then(|offset| PackedTime::of_seconds(utc + offset, time.micros));
@@ -52,23 +54,25 @@ impl Conversion<'_> {
             Value::Int(_) | Value::UInt(_) => (self.time_of_digits(&self.digits()?)?, false),
             // Reject TIME values: TiDB combines them with the date of the DDL, which is unknown
             // here.
-            _ => return Err(self.misfit()),
+            _ => return Err(self.fit_error()),
         };
         let fsp = if kind == TimeKind::Date { 0 } else { ty.fsp() };
         let mut time = match self.value {
             // A DATETIME is truncated to its DATE. Strings and numbers are rounded first.
             Value::Time { .. } if kind == TimeKind::Date => time,
-            _ => time.rounded(fsp).ok_or_else(|| self.misfit())?,
+            _ => time.rounded(fsp).ok_or_else(|| self.fit_error())?,
         };
         if kind == TimeKind::Date {
             time = PackedTime { hour: 0, minute: 0, second: 0, micros: 0, ..time };
         }
-        if let (TimeKind::Timestamp, false, Some(zone), Some(clock)) =
-            (kind, in_utc, self.zone, time.seconds())
+        if kind == TimeKind::Timestamp
+            && !in_utc
+            && let Some(zone) = self.zone
+            && let Some(local_seconds) = time.seconds()
         {
             let utc = zone
-                .offset_at_local(clock)
-                .and_then(|offset| PackedTime::of_seconds(clock - offset, time.micros));
+                .offset_at_local(local_seconds)
+                .and_then(|offset| PackedTime::of_seconds(local_seconds - offset, time.micros));
             time = utc.ok_or_else(|| self.zone_error(zone))?;
         }
         Ok(Value::Time { kind, packed: time.pack(), fsp })
@@ -81,21 +85,24 @@ impl Conversion<'_> {
             return Ok(PackedTime::default());
         }
         if digits.is_empty() || !digits.bytes().all(|b| b.is_ascii_digit()) {
-            return Err(self.misfit());
+            return Err(self.fit_error());
         }
-        let wide = match digits.len() {
+        let padded = match digits.len() {
             ..=6 => format!("{digits:0>6}"),
             7..=8 => format!("{digits:0>8}"),
             9..=12 => format!("{digits:0>12}"),
             _ => format!("{digits:0>14}"),
         };
-        let long = matches!(wide.len(), 8 | 14);
-        let (year, rest) =
-            wide.split_at_checked(if long { 4 } else { 2 }).ok_or_else(|| self.misfit())?;
-        let century = match year {
-            _ if long => "",
-            short if short < "70" => "20",
-            _ => "19",
+        let has_century = matches!(padded.len(), 8 | 14);
+        let (year, rest) = padded
+            .split_at_checked(if has_century { 4 } else { 2 })
+            .ok_or_else(|| self.fit_error())?;
+        let century = if has_century {
+            ""
+        } else if year < "70" {
+            "20"
+        } else {
+            "19"
         };
         let pair = |at: usize| rest.get(at..at + 2).unwrap_or("00");
         let fraction = if fraction.is_empty() { "0" } else { fraction };
@@ -122,9 +129,10 @@ impl Conversion<'_> {
             }
             Value::Text(_) | Value::Bytes(_) | Value::Json(_) => {
                 let text = self.trimmed()?.unwrap_or_default();
-                match text.contains(':') {
-                    true => self.duration_of_text(&text)?,
-                    false => self.duration_of_digits(&text)?,
+                if text.contains(':') {
+                    self.duration_of_text(&text)?
+                } else {
+                    self.duration_of_digits(&text)?
                 }
             }
             _ => self.duration_of_digits(&self.digits()?)?,
@@ -140,21 +148,21 @@ impl Conversion<'_> {
             return Ok(parsed);
         }
         let (sign, days) = front.strip_prefix('-').map_or((1, front), |days| (-1, days));
-        let days: u32 = days.parse().map_err(|_| self.misfit())?;
+        let days: u32 = days.parse().map_err(|_| self.fit_error())?;
         let nanos = i64::from(days)
             .checked_mul(NANOS_OF_A_DAY)
             .and_then(|days| days.checked_add(parsed.nanos));
-        Ok(Duration { nanos: sign * nanos.ok_or_else(|| self.misfit())? })
+        Ok(Duration { nanos: sign * nanos.ok_or_else(|| self.fit_error())? })
     }
 
     /// Parses a duration in digits: `hhmmss`.
     fn duration_of_digits(&self, text: &str) -> Result<Duration, CodecError> {
         let (sign, digits) = text.strip_prefix('-').map_or(("", text), |rest| ("-", rest));
         let (whole, fraction) = digits.split_once('.').unwrap_or((digits, "0"));
-        let wide = format!("{whole:0>6}");
-        let at = wide.len() - 4;
-        let (hours, rest) = wide.split_at_checked(at).ok_or_else(|| self.misfit())?;
-        let (minutes, seconds) = rest.split_at_checked(2).ok_or_else(|| self.misfit())?;
+        let padded = format!("{whole:0>6}");
+        let at = padded.len() - 4;
+        let (hours, rest) = padded.split_at_checked(at).ok_or_else(|| self.fit_error())?;
+        let (minutes, seconds) = rest.split_at_checked(2).ok_or_else(|| self.fit_error())?;
         Duration::parse(&format!("{sign}{hours}:{minutes}:{seconds}.{fraction}"))
     }
 }
