@@ -8,7 +8,9 @@ use std::time::Duration;
 /// ```
 /// use std::time::Duration;
 ///
-/// let mut backoff = binlog_types::Backoff::new(Duration::from_millis(50), Duration::from_millis(300));
+/// use binlog_types::Backoff;
+///
+/// let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_millis(300));
 /// assert_eq!([(); 5].map(|()| backoff.next_pause().as_millis()), [50, 100, 200, 300, 300]);
 /// backoff.reset();
 /// assert_eq!(backoff.next_pause(), Duration::from_millis(50));

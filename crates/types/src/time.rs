@@ -68,7 +68,7 @@ pub fn parse_ts(text: &str, zone: &TimeZone) -> Result<Ts, TimeParseError> {
                 let ts = Ts::new(number.unsigned_abs());
                 let hint = "it is not a time: seconds since 1970 have 10 digits, milliseconds 13, \
                             and TSOs 18 or more";
-                return is_plausible_ts(ts).then_some(ts).ok_or_else(|| invalid(hint.to_owned()));
+                return if is_plausible_ts(ts) { Ok(ts) } else { Err(invalid(hint.to_owned())) };
             }
         };
         instant.map_err(|e| invalid(e.to_string()))?
@@ -95,11 +95,12 @@ pub fn with_date(text: &str, zone: &TimeZone, now: Ts) -> String {
         if zone_name.is_empty() { Some(zone.clone()) } else { parse_zone(zone_name.trim()).ok() };
     let is_time =
         time.contains(':') && time.bytes().all(|b| b.is_ascii_digit() || b == b':' || b == b'.');
-    let millis = i64::try_from(now.physical()).unwrap_or(i64::MAX);
-    let (true, Some(zone), Ok(now_instant)) = (is_time, zone, Timestamp::from_millisecond(millis))
-    else {
+    if !is_time {
         return text.to_owned();
-    };
+    }
+    let Some(zone) = zone else { return text.to_owned() };
+    let millis = i64::try_from(now.physical()).unwrap_or(i64::MAX);
+    let Ok(now_instant) = Timestamp::from_millisecond(millis) else { return text.to_owned() };
     let leading_zero = if time.find(':') == Some(1) { "0" } else { "" };
     let today = now_instant.to_zoned(zone.clone()).date();
     let dates = [Some(today), today.yesterday().ok()].into_iter().flatten();
@@ -252,10 +253,11 @@ fn parse_offset(text: &str) -> Option<TimeZone> {
         b'-' => (-1, &text[1..]),
         _ => return None,
     };
-    let (hours, minutes) = offset
-        .split_once(':')
-        .or(offset.split_at_checked(2).filter(|_| offset.len() == 4))
-        .unwrap_or((offset, "0"));
+    let (hours, minutes) = match offset.split_once(':') {
+        Some(parts) => parts,
+        None if offset.len() == 4 => offset.split_at_checked(2)?,
+        None => (offset, "0"),
+    };
     let hours = hours.parse::<i32>().ok()?;
     let minutes = minutes.parse::<i32>().ok()?;
     if !(0..=14).contains(&hours) || !(0..60).contains(&minutes) {
