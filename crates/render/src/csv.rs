@@ -54,7 +54,7 @@ fn write_with(out: &mut dyn Write, event: &Event, field: fn(&str) -> String) -> 
                         continue;
                     }
                     let text = |value: Option<Value>| {
-                        value.map(|v| of(&v, column, field)).unwrap_or_default()
+                        value.map(|v| value_field(&v, column, field)).unwrap_or_default()
                     };
                     let old = text(old);
                     let new = text(new);
@@ -75,7 +75,7 @@ fn head(commit_ts: CommitTs, start_ts: StartTs) -> String {
     format!("{commit_ts},{},{start_ts}", utc(commit_ts.ts()))
 }
 
-fn of(value: &Value, column: &Column, field: fn(&str) -> String) -> String {
+fn value_field(value: &Value, column: &Column, field: fn(&str) -> String) -> String {
     match value {
         Value::Null => "\\N".to_owned(),
         // Numbers need no escaping: a leading minus does not make them formulas.

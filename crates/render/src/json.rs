@@ -27,9 +27,8 @@ pub(crate) fn write(out: &mut dyn Write, event: &Event) -> io::Result<()> {
                 let table = &change.table;
                 let schema = quoted(&table.schema);
                 let name = quoted(&table.table.name);
-                let mut line = format!(
-                    r#"{head},"sequence":{sequence},"type":"{kind}","database":{schema},"table":{name}"#
-                );
+                let mut line = format!(r#"{head},"sequence":{sequence},"type":"{kind}""#);
+                let _ = write!(line, r#","database":{schema},"table":{name}"#);
                 for (name, row) in [("old", old), ("new", new)] {
                     if let Some(row) = row {
                         let _ = write!(line, r#","{name}":"#);
@@ -52,9 +51,9 @@ fn head(commit_ts: CommitTs, start_ts: StartTs) -> String {
 
 fn push_row(out: &mut String, table: &Table, row: &Row) {
     out.push('{');
-    let bound =
+    let with_values =
         table.columns.iter().zip(row).filter_map(|(column, value)| Some((column, value.as_ref()?)));
-    for (at, (column, value)) in bound.enumerate() {
+    for (at, (column, value)) in with_values.enumerate() {
         if at > 0 {
             out.push(',');
         }
@@ -121,8 +120,23 @@ mod tests {
         let line = &lines(&update())[0];
         assert_eq!(line["commit_ts"], ROW_COMMIT.to_string());
         assert_eq!((&line["type"], &line["table"]), (&json!("update"), &json!("t\"")));
-        let old = json!({"id": "7", "small": 7, "text": "", "bytes": {"hex": "00ff"}, "price": "1.50", "bits": "5"});
-        let new = json!({"id": u64::MAX.to_string(), "small": 7, "text": "a,\"b\"\n", "bytes": null, "price": "1.50", "state": "y", "bits": "5"});
+        let old = json!({
+            "id": "7",
+            "small": 7,
+            "text": "",
+            "bytes": {"hex": "00ff"},
+            "price": "1.50",
+            "bits": "5",
+        });
+        let new = json!({
+            "id": u64::MAX.to_string(),
+            "small": 7,
+            "text": "a,\"b\"\n",
+            "bytes": null,
+            "price": "1.50",
+            "state": "y",
+            "bits": "5",
+        });
         assert_eq!((&line["old"], &line["new"]), (&old, &new));
     }
 

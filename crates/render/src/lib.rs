@@ -9,11 +9,15 @@
 //! ```
 //! use std::sync::Arc;
 //!
-//! use binlog_catalog::{ChangeKind, Chunk, ColumnType, Event, RowChange, TableBuilder, TableRef, Transaction, Value};
+//! use binlog_catalog::{
+//!     ChangeKind, Chunk, ColumnType, Event, RowChange, TableBuilder, TableRef, Transaction, Value,
+//! };
 //! use binlog_render::Format;
 //! use binlog_types::{CommitTs, SchemaVersion, StartTs, TableId};
 //!
-//! let table = TableBuilder::new(TableId(1), "users", SchemaVersion(1)).column("id", ColumnType::int()).build();
+//! let table = TableBuilder::new(TableId(1), "users", SchemaVersion(1))
+//!     .column("id", ColumnType::int())
+//!     .build();
 //! let table = TableRef { schema: "shop".into(), table: Arc::new(table) };
 //! let event = Event::Transaction(Transaction {
 //!     start_ts: StartTs::new(100),

@@ -52,7 +52,7 @@ fn line(change: &RowChange) -> String {
                     literal(&new, column)
                 ));
             }
-            (Some(_), Some(_)) if !identifies(table, at) => {}
+            (Some(_), Some(_)) if !is_key_column(table, at) => {}
             (Some(value), _) | (None, Some(value)) => {
                 columns.push(format!("{} = {}", column.name, literal(&value, column)));
             }
@@ -69,7 +69,7 @@ fn line(change: &RowChange) -> String {
 }
 
 /// Whether the column is a part of the key. In a keyless table, all columns are.
-fn identifies(table: &Table, at: usize) -> bool {
+fn is_key_column(table: &Table, at: usize) -> bool {
     table.row_key().is_none_or(|key| key.columns.iter().any(|column| column.offset == at))
 }
 

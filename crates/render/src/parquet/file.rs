@@ -65,16 +65,16 @@ fn write_group<W: Write + Send>(
     while let Some(mut column) = group.next_column()? {
         match column.untyped() {
             ColumnWriter::Int32ColumnWriter(to) => {
-                write_column(to, rows, number(i32::from_be_bytes))
+                write_column(to, rows, number_decoder(i32::from_be_bytes))
             }
             ColumnWriter::Int64ColumnWriter(to) => {
-                write_column(to, rows, number(i64::from_be_bytes))
+                write_column(to, rows, number_decoder(i64::from_be_bytes))
             }
             ColumnWriter::FloatColumnWriter(to) => {
-                write_column(to, rows, number(f32::from_be_bytes))
+                write_column(to, rows, number_decoder(f32::from_be_bytes))
             }
             ColumnWriter::DoubleColumnWriter(to) => {
-                write_column(to, rows, number(f64::from_be_bytes))
+                write_column(to, rows, number_decoder(f64::from_be_bytes))
             }
             ColumnWriter::ByteArrayColumnWriter(to) => {
                 write_column(to, rows, |bytes| Some(bytes.into()))
@@ -83,7 +83,7 @@ fn write_group<W: Write + Send>(
                 write_column(to, rows, |bytes| Some(ByteArray::from(bytes).into()))
             }
             ColumnWriter::BoolColumnWriter(_) | ColumnWriter::Int96ColumnWriter(_) => {
-                Err(wrong_cell())
+                Err(cell_type_error())
             }
         }?;
         column.close()?;
@@ -103,11 +103,11 @@ fn write_column<T: DataType>(
         let mut values = Vec::with_capacity(batch.len());
         let mut levels = Vec::with_capacity(batch.len());
         for row in batch {
-            let cell = cell::read(row).map_err(|_| wrong_cell())?;
+            let cell = cell::read(row).map_err(|_| cell_type_error())?;
             // Parquet's definition level: 0 is NULL.
             levels.push(i16::from(cell.is_some()));
             if let Some(bytes) = cell {
-                values.push(decode(bytes).ok_or_else(wrong_cell)?);
+                values.push(decode(bytes).ok_or_else(cell_type_error)?);
             }
         }
         column.write_batch(&values, Some(&levels), None)?;
@@ -115,11 +115,11 @@ fn write_column<T: DataType>(
     Ok(())
 }
 
-fn number<const N: usize, T>(from_bytes: fn([u8; N]) -> T) -> impl Fn(Bytes) -> Option<T> {
+fn number_decoder<const N: usize, T>(from_bytes: fn([u8; N]) -> T) -> impl Fn(Bytes) -> Option<T> {
     move |bytes| bytes[..].try_into().ok().map(from_bytes)
 }
 
-fn wrong_cell() -> ParquetError {
+fn cell_type_error() -> ParquetError {
     ParquetError::General(
         "a value does not have the type of its column. This is a bug: please report it".to_owned(),
     )

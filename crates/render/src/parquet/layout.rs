@@ -42,7 +42,7 @@ impl Layout {
             LayoutColumn {
                 column: column.name.clone(),
                 kind,
-                name: names.name(table, &column.name, kind),
+                name: names.get_or_assign(table, &column.name, kind),
             }
         };
         Layout(columns_with_values(change).map(column).collect())

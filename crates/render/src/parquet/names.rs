@@ -55,8 +55,9 @@ struct ColumnName {
 }
 
 impl ColumnNames {
-    /// Returns the name for a column with this type. `table` is for messages.
-    pub(crate) fn name(&mut self, table: &str, column: &str, kind: Kind) -> String {
+    /// Returns the Parquet name for a column with this type, and assigns one on first use. `table`
+    /// is for messages.
+    pub(crate) fn get_or_assign(&mut self, table: &str, column: &str, kind: Kind) -> String {
         let column = column.to_ascii_lowercase();
         if let Some(known) =
             self.0.iter().find(|known| known.kind == kind && known.column == column)
@@ -112,7 +113,7 @@ mod tests {
             ("a b", Kind::Date, "a_b"),
             ("a,b", Kind::Date, "a_b__date"),
         ] {
-            assert_eq!(names.name("d/t", column, kind), expected);
+            assert_eq!(names.get_or_assign("d/t", column, kind), expected);
         }
     }
 }

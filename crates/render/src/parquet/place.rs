@@ -33,7 +33,7 @@ impl Place {
                 return Err(Error::KeyFile { place: url.to_string() });
             }
         } else {
-            fs::create_dir_all(path).map_err(failed("create the directory", path))?;
+            fs::create_dir_all(path).map_err(io_error("create the directory", path))?;
         }
         Ok(Place(Location::new(path)?))
     }
@@ -53,14 +53,14 @@ impl Place {
         let path = folder.join("lock");
         let lock = fs::create_dir_all(folder).and_then(|()| FileLock::take(&path));
         let lock = lock
-            .map_err(failed("write", &path))?
+            .map_err(io_error("write", &path))?
             .ok_or_else(|| Error::InUse { place: self.name() })?;
         Ok(Lock::File { _lock: lock })
     }
 
     /// Returns the folders at the top.
     pub(crate) fn folders(&self) -> Result<Vec<String>, Error> {
-        let mut folders = self.0.list().map_err(failed("read", self.0.path()))?.directories;
+        let mut folders = self.0.list().map_err(io_error("read", self.0.path()))?.directories;
         // A file system has `lost+found` at its top.
         folders.retain(|folder| folder != "lost+found");
         Ok(folders)
@@ -74,7 +74,7 @@ impl Place {
             // One listing needs far fewer requests than one for each folder.
             return Ok(bucket.list()?.iter().map(|object| full_name(&object.name)).collect());
         }
-        let listing = location.list().map_err(failed("read", location.path()))?;
+        let listing = location.list().map_err(io_error("read", location.path()))?;
         let mut files: Vec<String> =
             listing.files.iter().map(|(name, _)| full_name(name)).collect();
         for below in &listing.directories {
@@ -88,7 +88,7 @@ impl Place {
         let mut bytes = Vec::new();
         file.open()
             .and_then(|mut reader| reader.read_to_end(&mut bytes))
-            .map_err(failed("read", file.path()))?;
+            .map_err(io_error("read", file.path()))?;
         Ok(bytes)
     }
 
@@ -101,10 +101,10 @@ impl Place {
     ) -> Result<(), Error> {
         let path = self.0.path().join(name);
         let Some(bucket) = self.0.bucket() else {
-            return create_file(self.0.path(), name, write).map_err(failed("write", &path));
+            return create_file(self.0.path(), name, write).map_err(io_error("write", &path));
         };
         let mut object = bucket.writer(name);
-        write(&mut object).map_err(failed("write", &path))?;
+        write(&mut object).map_err(io_error("write", &path))?;
         lock.check()?;
         Ok(object.finish()?)
     }
@@ -117,7 +117,7 @@ impl Place {
         let path = self.0.path().join(name);
         fs::remove_file(&path)
             .and_then(|()| sync_folders(self.0.path(), name))
-            .map_err(failed("delete", &path))
+            .map_err(io_error("delete", &path))
     }
 }
 
@@ -130,7 +130,7 @@ impl Lock {
     }
 }
 
-fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
+fn io_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
     move |source| Error::Io { action, path: path.display().to_string(), source }
 }
 

@@ -54,6 +54,13 @@ pub(crate) struct Run {
     files: u64,
 }
 
+pub(crate) struct FinishedRun {
+    /// The number of Parquet files that the run has created.
+    pub(crate) files: u64,
+    /// The name of the place, for messages.
+    pub(crate) place: String,
+}
+
 impl Run {
     /// Locks the place, checks that the run does not conflict with earlier ones, and deletes the
     /// files of unfinished runs.
@@ -65,7 +72,7 @@ impl Run {
     ) -> Result<Self, Error> {
         check_has_no_foreign_folders(&place)?;
         let lock = place.lock(owner)?;
-        let (state_numbers, started) = own_files(&place)?;
+        let OwnFiles { state_numbers, started } = own_files(&place)?;
         let state = match state_numbers.last() {
             Some(number) => read_state(&place, *number)?,
             None => State { format: FORMAT, content, ranges: Vec::new(), columns: BTreeMap::new() },
@@ -126,9 +133,8 @@ impl Run {
         )
     }
 
-    /// Records that the run is finished. Returns the number of its files, and the name of the
-    /// place.
-    pub(crate) fn finish(self) -> Result<(u64, String), Error> {
+    /// Records that the run is finished.
+    pub(crate) fn finish(self) -> Result<FinishedRun, Error> {
         let Run { place, lock, range, mut state, state_numbers, files } = self;
         state.ranges.push(range);
         Range::join(&mut state.ranges);
@@ -146,7 +152,7 @@ impl Run {
             let missing = Range { after: before.through, through: after.after };
             tracing::warn!("{}: no run has written the changes of {missing}", place.name());
         }
-        Ok((files, place.name()))
+        Ok(FinishedRun { files, place: place.name() })
     }
 }
 
@@ -187,8 +193,16 @@ fn started_name(through: CommitTs) -> String {
     format!("{OWN_FOLDER}/started-{through}")
 }
 
-/// Returns the numbers of the states, and the ends of the ranges of started runs. Both are sorted.
-fn own_files(place: &Place) -> Result<(Vec<u64>, Vec<u64>), Error> {
+/// The files in `_reparo`.
+#[derive(Default)]
+struct OwnFiles {
+    /// The N of each `state-N.json`, sorted.
+    state_numbers: Vec<u64>,
+    /// The T of each `started-T`, sorted.
+    started: Vec<u64>,
+}
+
+fn own_files(place: &Place) -> Result<OwnFiles, Error> {
     let files = place.files(OWN_FOLDER)?;
     let numbers = |prefix: &str, suffix: &str| {
         let prefix = format!("{OWN_FOLDER}/{prefix}");
@@ -197,7 +211,7 @@ fn own_files(place: &Place) -> Result<(Vec<u64>, Vec<u64>), Error> {
         numbers.sort_unstable();
         numbers
     };
-    Ok((numbers("state-", ".json"), numbers("started-", "")))
+    Ok(OwnFiles { state_numbers: numbers("state-", ".json"), started: numbers("started-", "") })
 }
 
 /// Refuses a place that has folders, but no record of any run. The rows in such folders are
@@ -206,8 +220,8 @@ fn check_has_no_foreign_folders(place: &Place) -> Result<(), Error> {
     let (own, mut others): (Vec<_>, Vec<_>) =
         place.folders()?.into_iter().partition(|name| name == OWN_FOLDER);
     let Some(folder) = others.pop() else { return Ok(()) };
-    let (states, started) = if own.is_empty() { Default::default() } else { own_files(place)? };
-    if states.is_empty() && started.is_empty() {
+    let files = if own.is_empty() { OwnFiles::default() } else { own_files(place)? };
+    if files.state_numbers.is_empty() && files.started.is_empty() {
         return Err(Error::NotEmpty { place: place.name(), folder });
     }
     Ok(())

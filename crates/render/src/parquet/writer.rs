@@ -15,7 +15,7 @@ use crate::parquet::file;
 use crate::parquet::layout::{Layout, OTHER_VALUES};
 use crate::parquet::names::table_folder;
 use crate::parquet::place::Place;
-use crate::parquet::run::{Content, Run};
+use crate::parquet::run::{Content, FinishedRun, Run};
 use crate::parquet::spool::{self, Rows};
 
 const DAY_MILLIS: u64 = DAY_SECONDS as u64 * 1000;
@@ -129,10 +129,9 @@ impl Writer {
         for (sequence, change) in (txn.chunk.before + 1..).zip(&txn.changes) {
             self.add_row(txn, sequence, change);
             if self.memory_bytes >= self.limits.memory_bytes {
-                self.waiting
-                    .values_mut()
-                    .flatten()
-                    .try_for_each(|file| file.rows.move_to(&mut self.spool))?;
+                for file in self.waiting.values_mut().flatten() {
+                    file.rows.move_to(&mut self.spool)?;
+                }
                 self.memory_bytes = 0;
             }
             if self.spool.span().len() >= self.limits.spool_bytes
@@ -156,7 +155,7 @@ impl Writer {
                  They are NULL there, and text in the column {OTHER_VALUES}"
             );
         }
-        let (files, place) = self.run.finish()?;
+        let FinishedRun { files, place } = self.run.finish()?;
         Ok(Written { place, files, rows: self.rows })
     }
 
