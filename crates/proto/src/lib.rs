@@ -23,7 +23,14 @@ pub use wire::{Envelope, PrewriteBody, UnknownExtra, decode_extra, encode_extra,
 macro_rules! generated_module {
     ($(#[$doc:meta])* $name:ident, $package:literal) => {
         $(#[$doc])*
-        #[allow(missing_docs, unreachable_pub, unused_qualifications, clippy::all, clippy::allow_attributes_without_reason, reason = "generated code")]
+        #[allow(
+            missing_docs,
+            unreachable_pub,
+            unused_qualifications,
+            clippy::all,
+            clippy::allow_attributes_without_reason,
+            reason = "generated code"
+        )]
         pub mod $name {
             tonic::include_proto!($package);
         }

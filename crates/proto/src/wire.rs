@@ -6,8 +6,8 @@
 //! even if they are 0:
 //!
 //! ```text
-//! built for each response      08 01 | 10 start_ts | 18 commit_ts | [22 prewrite_key of the commit]
-//! copied from the store        [2a prewrite_value] [32 ddl_query] 38 ddl_job_id 40 ddl_schema_state
+//! built for each response   08 01 | 10 start_ts | 18 commit_ts | [22 prewrite_key of the commit]
+//! copied from the store     [2a prewrite_value] [32 ddl_query] 38 ddl_job_id 40 ddl_schema_state
 //! ```
 
 use bytes::{BufMut, Bytes, BytesMut};
