@@ -63,7 +63,8 @@ impl ReadLock {
     /// # Errors
     /// [`DirLockError::InUse`] if another process holds the exclusive lock.
     pub fn take(dir: &Path) -> Result<Self, DirLockError> {
-        let parent = dir.parent().filter(|_| dir.file_name().is_some_and(|name| name == "binlog"));
+        let is_binlog_dir = dir.file_name().is_some_and(|name| name == "binlog");
+        let parent = if is_binlog_dir { dir.parent() } else { None };
         for dir in [Some(dir), parent].into_iter().flatten() {
             let Ok(file) = File::open(dir.join(".lock")) else { continue };
             match FileLock::shared(file) {

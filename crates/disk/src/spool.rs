@@ -137,10 +137,10 @@ impl Span {
     /// If the read goes past the end of the span. The error's kind is never `UnexpectedEof`, which
     /// a caller could mistake for the end of its own input.
     pub fn read_at(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        if offset.saturating_add(out.len() as u64) > self.len() {
+            return Err(io::Error::other("a read goes beyond the end of a temporary file"));
+        }
         match &self.file {
-            _ if offset.saturating_add(out.len() as u64) > self.len() => {
-                Err(io::Error::other("a read goes beyond the end of a temporary file"))
-            }
             Some(file) => file.read_exact_at(out, self.start + offset).map_err(io::Error::other),
             None => Ok(()),
         }
