@@ -136,7 +136,11 @@ pub(crate) struct Job {
 
 /// The job of CREATE DATABASE.
 pub(crate) fn create_database_job(head: JobHead, database: &str) -> Job {
-    let info = json!({"SchemaVersion": head.version, "DBInfo": database_info(head.database_id, database, STATE_PUBLIC), "TableInfo": null});
+    let info = json!({
+        "SchemaVersion": head.version,
+        "DBInfo": database_info(head.database_id, database, STATE_PUBLIC),
+        "TableInfo": null,
+    });
     job(
         head,
         CREATE_DATABASE,
@@ -156,7 +160,11 @@ pub(crate) fn create_table_job(
     table_id: i64,
     def: &TableDef,
 ) -> Job {
-    let info = json!({"SchemaVersion": head.version, "DBInfo": null, "TableInfo": table_info(table_id, def, head.start_ts)});
+    let info = json!({
+        "SchemaVersion": head.version,
+        "DBInfo": null,
+        "TableInfo": table_info(table_id, def, head.start_ts),
+    });
     let query = format!(
         "CREATE TABLE {}.{} ({});",
         backtick(database),
@@ -168,7 +176,11 @@ pub(crate) fn create_table_job(
 
 /// The job of DROP DATABASE.
 pub(crate) fn drop_database_job(head: JobHead, database: &str, table_ids: &[i64]) -> Job {
-    let info = json!({"SchemaVersion": head.version, "DBInfo": database_info(head.database_id, database, STATE_NONE), "TableInfo": null});
+    let info = json!({
+        "SchemaVersion": head.version,
+        "DBInfo": database_info(head.database_id, database, STATE_NONE),
+        "TableInfo": null,
+    });
     job(
         head,
         DROP_DATABASE,
@@ -201,17 +213,44 @@ fn job(
         fields.insert("MultipleTableInfos".to_owned(), Json::Null);
     }
     let json = json!({
-        "id": head.id, "type": job_type, "schema_id": head.database_id, "table_id": table_id, "schema_name": database, "table_name": table,
-        "state": JOB_SYNCED, "warning": null, "err": null, "err_count": 0, "row_count": 0, "raw_args": raw_args, "schema_state": schema_state,
-        "snapshot_ver": 0, "real_start_ts": head.start_ts, "start_ts": head.start_ts, "dependency_id": 0, "query": query, "binlog": binlog_info,
-        "version": 1, "reorg_meta": null, "multi_schema_info": null, "priority": 0, "seq_num": head.version, "charset": "", "collate": "",
+        "id": head.id,
+        "type": job_type,
+        "schema_id": head.database_id,
+        "table_id": table_id,
+        "schema_name": database,
+        "table_name": table,
+        "state": JOB_SYNCED,
+        "warning": null,
+        "err": null,
+        "err_count": 0,
+        "row_count": 0,
+        "raw_args": raw_args,
+        "schema_state": schema_state,
+        "snapshot_ver": 0,
+        "real_start_ts": head.start_ts,
+        "start_ts": head.start_ts,
+        "dependency_id": 0,
+        "query": query,
+        "binlog": binlog_info,
+        "version": 1,
+        "reorg_meta": null,
+        "multi_schema_info": null,
+        "priority": 0,
+        "seq_num": head.version,
+        "charset": "",
+        "collate": "",
     });
     Job { json: json.to_string().into_bytes(), query, schema_state: i32::from(schema_state) }
 }
 
 fn database_info(id: i64, database: &str, state: u8) -> Json {
     json!({
-        "id": id, "db_name": name_json(database), "charset": "utf8mb4", "collate": "utf8mb4_bin", "Deprecated": {}, "state": state,
+        "id": id,
+        "db_name": name_json(database),
+        "charset": "utf8mb4",
+        "collate": "utf8mb4_bin",
+        "Deprecated": {},
+        "state": state,
         "policy_ref_info": null,
     })
 }
@@ -220,11 +259,35 @@ fn table_info(id: i64, def: &TableDef, start_ts: u64) -> Json {
     let columns: Vec<Json> =
         def.columns.iter().enumerate().map(|(offset, c)| column_info(offset, c)).collect();
     json!({
-        "id": id, "name": name_json(def.name), "charset": "utf8mb4", "collate": "utf8mb4_bin", "cols": columns, "index_info": null,
-        "constraint_info": null, "fk_info": null, "state": STATE_PUBLIC, "pk_is_handle": def.has_integer_key, "is_common_handle": false,
-        "common_handle_version": 0, "comment": "", "auto_inc_id": 0, "auto_id_cache": 0, "auto_rand_id": 0, "max_col_id": columns.len(),
-        "max_idx_id": 0, "update_timestamp": start_ts, "ShardRowIDBits": 0, "partition": null, "compression": "", "view": null,
-        "sequence": null, "Lock": null, "version": 5, "tiflash_replica": null, "is_columnar": false, "temp_table_type": 0,
+        "id": id,
+        "name": name_json(def.name),
+        "charset": "utf8mb4",
+        "collate": "utf8mb4_bin",
+        "cols": columns,
+        "index_info": null,
+        "constraint_info": null,
+        "fk_info": null,
+        "state": STATE_PUBLIC,
+        "pk_is_handle": def.has_integer_key,
+        "is_common_handle": false,
+        "common_handle_version": 0,
+        "comment": "",
+        "auto_inc_id": 0,
+        "auto_id_cache": 0,
+        "auto_rand_id": 0,
+        "max_col_id": columns.len(),
+        "max_idx_id": 0,
+        "update_timestamp": start_ts,
+        "ShardRowIDBits": 0,
+        "partition": null,
+        "compression": "",
+        "view": null,
+        "sequence": null,
+        "Lock": null,
+        "version": 5,
+        "tiflash_replica": null,
+        "is_columnar": false,
+        "temp_table_type": 0,
     })
 }
 
@@ -234,13 +297,33 @@ fn column_info(index: usize, def: &ColumnDef) -> Json {
         if is_text { ("utf8mb4", "utf8mb4_bin") } else { ("binary", "binary") };
     let enum_values = if def.enum_values.is_empty() { Json::Null } else { json!(def.enum_values) };
     json!({
-        "id": index + 1, "name": name_json(def.name), "offset": index, "origin_default": null, "origin_default_bit": null, "default": null,
-        "default_bit": null, "default_is_expr": false, "generated_expr_string": "", "generated_stored": false, "dependences": null,
+        "id": index + 1,
+        "name": name_json(def.name),
+        "offset": index,
+        "origin_default": null,
+        "origin_default_bit": null,
+        "default": null,
+        "default_bit": null,
+        "default_is_expr": false,
+        "generated_expr_string": "",
+        "generated_stored": false,
+        "dependences": null,
         "type": {
-            "Tp": def.column_type, "Flag": def.flags, "Flen": def.length, "Decimal": def.decimals, "Charset": charset, "Collate": collate,
-            "Elems": enum_values, "ElemsIsBinaryLit": null, "Array": false,
+            "Tp": def.column_type,
+            "Flag": def.flags,
+            "Flen": def.length,
+            "Decimal": def.decimals,
+            "Charset": charset,
+            "Collate": collate,
+            "Elems": enum_values,
+            "ElemsIsBinaryLit": null,
+            "Array": false,
         },
-        "state": STATE_PUBLIC, "comment": "", "hidden": false, "change_state_info": null, "version": 2,
+        "state": STATE_PUBLIC,
+        "comment": "",
+        "hidden": false,
+        "change_state_info": null,
+        "version": 2,
     })
 }
 

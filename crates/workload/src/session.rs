@@ -171,7 +171,7 @@ impl Session {
         version: SchemaVersion,
     ) -> Result<TransactionResult, Error> {
         let account = self.rng.random_range(1..=self.account_count);
-        let note = self.memo();
+        let note = self.random_memo();
         let _guards = locks.lock(&[account]).await;
         let before = account_row(executor, account)?;
         let mut after = before.clone();
@@ -201,7 +201,7 @@ impl Session {
             let row = executor
                 .model()
                 .row(table_index, handle)
-                .ok_or_else(|| missing_row(table_index, handle))?;
+                .ok_or_else(|| missing_row_error(table_index, handle))?;
             changes.push(Change::delete(table_index, handle, row));
         }
         if changes.is_empty() {
@@ -231,7 +231,7 @@ impl Session {
         Ok(TransactionResult { outcome: Outcome::Commit, rows })
     }
 
-    fn memo(&mut self) -> Value {
+    fn random_memo(&mut self) -> Value {
         match self.rng.random_range(0..4) {
             0 => Value::Null,
             _ => text(MEMOS.choose(&mut self.rng).copied().unwrap_or_default()),
@@ -240,7 +240,7 @@ impl Session {
 
     fn transfer_row(&mut self, id: i64, from: i64, to: i64, cents: i64) -> Row {
         let millis = self.rng.random_range(0..365 * 86_400_000u64);
-        let memo = self.memo();
+        let memo = self.random_memo();
         row([
             Value::Int(id),
             Value::Int(from),
@@ -274,10 +274,10 @@ pub(crate) fn opening_accounts(seed: u64, accounts: i64) -> Vec<(i64, Row)> {
 }
 
 fn account_row(executor: &Executor, account: i64) -> Result<Row, Error> {
-    executor.model().row(ACCOUNTS, account).ok_or_else(|| missing_row(ACCOUNTS, account))
+    executor.model().row(ACCOUNTS, account).ok_or_else(|| missing_row_error(ACCOUNTS, account))
 }
 
-fn missing_row(table_index: usize, handle: i64) -> Error {
+fn missing_row_error(table_index: usize, handle: i64) -> Error {
     let table = crate::schema::TABLES.get(table_index).map_or("?", |t| t.name);
     Error::InvalidCall(format!(
         "row {handle} of {table} does not exist; create the database again before the next run"

@@ -221,7 +221,8 @@ impl Workload {
         while !tasks.is_empty() {
             tokio::select! {
                 Some(result) = tasks.join_next() => {
-                    ended_sessions.push(result.map_err(|e| Error::SessionPanicked(e.to_string()))??);
+                    let result = result.map_err(|e| Error::SessionPanicked(e.to_string()))?;
+                    ended_sessions.push(result?);
                 }
                 _ = progress_timer.tick() => progress(self.counters.progress()),
             }
