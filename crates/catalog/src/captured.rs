@@ -282,15 +282,25 @@ mod tests {
         let frozen = include_str!("../../../testdata/formats/captured-tables-1.json");
         assert_eq!(CapturedTables::from_bytes(frozen.as_bytes()), Ok(changed_twice()));
         assert_eq!(changed_twice().to_bytes(), frozen.trim().as_bytes());
-        assert!(CapturedTables::from_bytes(frozen.replace(":1,", ":2,").as_bytes()).is_err());
+        let later = frozen.replace(":1,", ":2,");
+        let error = CapturedTables::from_bytes(later.as_bytes()).unwrap_err();
+        assert!(error.contains("it has version 2"), "{error}");
     }
 
     #[test]
     fn what_is_not_a_name_is_refused() {
-        for (database, table) in
-            [("a.b", "a.b"), ("a", "b"), ("~^a", "a.b"), ("a", "`a`.`b`"), ("", "a.b"), ("a", "a.")]
-        {
-            assert!(list(database, table).is_err(), "{database} {table}");
+        let bad_database = "is not the name of a database";
+        let bad_table = "is not DB.TABLE";
+        for (database, table, reason) in [
+            ("a.b", "a.b", bad_database),
+            ("a", "b", bad_table),
+            ("~^a", "a.b", bad_database),
+            ("a", "`a`.`b`", bad_table),
+            ("", "a.b", bad_database),
+            ("a", "a.", bad_table),
+        ] {
+            let error = list(database, table).unwrap_err();
+            assert!(error.contains(reason), "{database} {table}: {error}");
         }
     }
 }

@@ -308,7 +308,8 @@ mod tests {
     fn dots_in_literal_names_match_only_dots() {
         let filter = TableFilter::new(&texts(&["a.b"]), &[], &[], &[]).unwrap();
         assert!(filter.allows("a.b", "t") && !filter.allows("axb", "t"));
-        assert!(TableFilter::new(&texts(&["~("]), &[], &[], &[]).is_err());
+        let result = TableFilter::new(&texts(&["~("]), &[], &[], &[]);
+        assert!(matches!(result, Err(regex::Error::Syntax(_))), "{result:?}");
         assert!(TableFilter::default().allows("any", "thing"));
     }
 }

@@ -61,13 +61,15 @@ mod tests {
     fn groups_end_with_the_length_of_the_padding() {
         assert_eq!(encoded(b""), [0, 0, 0, 0, 0, 0, 0, 0, 247]);
         assert_eq!(encoded(b"12345678"), b"12345678\xff\0\0\0\0\0\0\0\0\xf7");
-        for bad in
-            [&b"12345678\xff"[..], b"1234567", b"1\0\0\0\0\0\0\x01\xf8", b"\0\0\0\0\0\0\0\0\x01"]
-        {
-            assert!(
-                decode_bytes_key(&mut Reader::new(bytes::Bytes::copy_from_slice(bad))).is_err(),
-                "{bad:?}"
-            );
+        for (bad, reason) in [
+            (&b"12345678\xff"[..], "the bytes end at offset 9"),
+            (&b"1234567"[..], "the bytes end at offset 0"),
+            (&b"1\0\0\0\0\0\0\x01\xf8"[..], "bad padding"),
+            (&b"\0\0\0\0\0\0\0\0\x01"[..], "bad padding"),
+        ] {
+            let mut reader = Reader::new(bytes::Bytes::copy_from_slice(bad));
+            let error = decode_bytes_key(&mut reader).unwrap_err().to_string();
+            assert!(error.contains(reason), "{bad:?}: {error}");
         }
     }
 

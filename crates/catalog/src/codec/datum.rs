@@ -208,7 +208,8 @@ mod tests {
             let mut out = Vec::new();
             datum.encode(&mut out);
             out.truncate(out.len().saturating_sub(cut));
-            prop_assert!(Datum::decode(&mut Reader::new(out.into())).is_err());
+            let result = Datum::decode(&mut Reader::new(out.into()));
+            prop_assert!(matches!(result, Err(CodecError::Truncated { .. })), "{:?}", result);
         }
     }
 

@@ -162,29 +162,38 @@ mod tests {
             let bytes = encode_decimal(text, precision, scale).unwrap();
             assert_eq!(&*decode_decimal(precision, scale, &bytes).unwrap(), text);
         }
-        for (bad, precision, scale) in [
-            ("", 5, 2),
-            ("1e5", 9, 2),
-            ("1234", 5, 2),
-            ("0.123", 5, 2),
-            (".", 5, 2),
-            ("1", 0, 0),
-            ("1", 2, 3),
+        for (bad, precision, scale, reason) in [
+            ("", 5, 2, "other characters"),
+            ("1e5", 9, 2, "other characters"),
+            ("1234", 5, 2, "too many digits before"),
+            ("0.123", 5, 2, "too many digits after"),
+            (".", 5, 2, "other characters"),
+            ("1", 0, 0, "invalid decimal type"),
+            ("1", 2, 3, "invalid decimal type"),
         ] {
-            assert!(encode_decimal(bad, precision, scale).is_err(), "{bad:?}");
+            let error = encode_decimal(bad, precision, scale).unwrap_err().to_string();
+            assert!(error.contains(reason), "{bad:?}: {error}");
         }
-        assert!(decode_decimal(9, 0, &[0xff; 4]).is_err());
-        assert!(decode_decimal(9, 0, &[0x80; 3]).is_err());
+        let error = decode_decimal(9, 0, &[0xff; 4]).unwrap_err().to_string();
+        assert!(error.contains("group of 9 digits holds"), "{error}");
+        let error = decode_decimal(9, 0, &[0x80; 3]).unwrap_err().to_string();
+        assert!(error.contains("has 4 bytes, not 3"), "{error}");
     }
 
     proptest! {
         #[test]
-        fn texts_come_back(scale in 0u8..=30, extra in 1u8..=35, digits in "[0-9]{65}", negative: bool) {
+        fn texts_come_back(
+            scale in 0u8..=30,
+            extra in 1u8..=35,
+            digits in "[0-9]{65}",
+            negative: bool
+        ) {
             let precision = scale + extra;
             let whole = digits[..usize::from(extra)].trim_start_matches('0');
             let whole = if whole.is_empty() { "0" } else { whole };
             let fraction = &digits[35..35 + usize::from(scale)];
-            let mut text = if scale == 0 { whole.to_owned() } else { format!("{whole}.{fraction}") };
+            let mut text =
+                if scale == 0 { whole.to_owned() } else { format!("{whole}.{fraction}") };
             if negative && text.bytes().any(|b| (b'1'..=b'9').contains(&b)) {
                 text.insert(0, '-');
             }

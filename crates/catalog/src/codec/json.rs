@@ -378,7 +378,8 @@ mod tests {
     #[test]
     fn an_object_cannot_be_shorter_than_its_header() {
         let bytes = Bytes::from_static(&[OBJECT, 0, 0, 0, 0, 0, 0, 0, 0]);
-        assert!(JsonBinary::decode(&mut Reader::new(bytes)).is_err());
+        let error = JsonBinary::decode(&mut Reader::new(bytes)).unwrap_err().to_string();
+        assert!(error.contains("shorter than its header"), "{error}");
     }
 
     #[test]
@@ -386,7 +387,8 @@ mod tests {
         // An array whose only value is the array itself, at offset 0.
         let body = [1, 0, 0, 0, 13, 0, 0, 0, ARRAY, 0, 0, 0, 0];
         let json = JsonBinary { type_code: ARRAY, body: Bytes::copy_from_slice(&body) };
-        assert!(json.text().is_err());
+        let error = json.text().unwrap_err().to_string();
+        assert!(error.contains("a value overlaps the entries"), "{error}");
     }
 
     proptest! {

@@ -256,7 +256,8 @@ mod tests {
             "2024-01-01 00:60:00",
             "2024-01-01 00:00:00.x",
         ] {
-            assert!(PackedTime::parse(bad).is_err(), "{bad:?}");
+            let error = PackedTime::parse(bad).unwrap_err().to_string();
+            assert!(error.contains("is not a date or datetime"), "{bad:?}: {error}");
         }
         for text in ["-838:59:59.000000", "00:00:00.000001", "12:00:00.500000"] {
             assert_eq!(Duration::parse(text).unwrap().text(6), text);

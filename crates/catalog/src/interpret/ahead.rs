@@ -201,7 +201,9 @@ mod tests {
             let results = Vec::from_iter(
                 records.iter().zip(28..).map(|(body, ts)| interpret(&mut interpreter, ts, body)),
             );
-            assert!(results[1].is_err() && interpreter.ahead.work.records.is_empty());
+            let error = results[1].as_ref().unwrap_err().to_string();
+            assert!(error.contains("unknown datum flag 0xfe"), "{error}");
+            assert!(interpreter.ahead.work.records.is_empty());
             format!("{results:?}")
         });
         assert!(plain.contains("Int(7)"), "{plain}");

@@ -215,9 +215,11 @@ fn many_ddls_need_no_more_memory_than_few() {
         let done = interpreter.schema_version().0;
         for version in done + 1..=version {
             let body = ddl(version - 1);
-            assert!(
-                matches!(event(&mut interpreter, version as u64 * 10, &body), Event::Ddl(d) if d.changes.len() == 1)
-            );
+            assert!(matches!(
+                event(&mut interpreter, version as u64 * 10, &body),
+                Event::Ddl(d)
+                    if d.changes.len() == 1
+            ));
         }
         peak = peak.max(interpreter.history().size());
     }

@@ -19,7 +19,8 @@ const BEGAN: u64 = 27;
 fn partitioned(version: i64, partition: serde_json::Value) -> Table {
     let mut json: serde_json::Value =
         serde_json::from_slice(&table(10, "t", version).json).unwrap();
-    (json["partition"], json["update_timestamp"]) = (partition, json!(version * 10 - 2));
+    json["partition"] = partition;
+    json["update_timestamp"] = json!(version * 10 - 2);
     parse_table(&json.to_string().into(), SchemaVersion(version)).unwrap()
 }
 

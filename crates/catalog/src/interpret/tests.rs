@@ -113,9 +113,11 @@ fn the_schema_follows_the_ddls_of_the_stream() {
     let mut interpreter = interpreter_at(Start::Version(SchemaVersion(1)));
     let insert = |id, v: &str| insert_row(&table(id, "t", 2), 0, &row(1, v)).unwrap();
     let Event::Ddl(create) = event(&mut interpreter, 20, &ddl(100)) else { panic!() };
-    assert!(
-        matches!(&create.changes[..], [SchemaChange::CreateTable(t)] if &*t.schema == "d" && t.table.name == "t")
-    );
+    assert!(matches!(
+        &create.changes[..],
+        [SchemaChange::CreateTable(t)]
+            if &*t.schema == "d" && t.table.name == "t"
+    ));
     // Rows get the table's name at this position, whatever their writer knew.
     let Event::Transaction(rows) = event(&mut interpreter, 21, &dml(2, 10, vec![insert(10, "a")]))
     else {
@@ -126,9 +128,11 @@ fn the_schema_follows_the_ddls_of_the_stream() {
         ("t", &ChangeKind::Insert(row(1, "a")))
     );
     let Event::Ddl(truncate) = event(&mut interpreter, 30, &ddl(101)) else { panic!() };
-    assert!(
-        matches!(&truncate.changes[..], [SchemaChange::TruncateTable { before, after }] if before.table.id.0 == 10 && after.table.id.0 == 11)
-    );
+    assert!(matches!(
+        &truncate.changes[..],
+        [SchemaChange::TruncateTable { before, after }]
+            if before.table.id.0 == 10 && after.table.id.0 == 11
+    ));
     // Rows of the truncated table are skipped and counted.
     let Event::Transaction(rows) = event(&mut interpreter, 31, &dml(2, 10, vec![insert(10, "b")]))
     else {
@@ -136,9 +140,11 @@ fn the_schema_follows_the_ddls_of_the_stream() {
     };
     assert_eq!((rows.changes.len(), interpreter.skipped_rows()), (0, 1));
     let Event::Ddl(rename) = event(&mut interpreter, 40, &ddl(102)) else { panic!() };
-    assert!(
-        matches!(&rename.changes[..], [SchemaChange::RenameTable { before, after }] if before.table.name == "t" && after.table.name == "u")
-    );
+    assert!(matches!(
+        &rename.changes[..],
+        [SchemaChange::RenameTable { before, after }]
+            if before.table.name == "t" && after.table.name == "u"
+    ));
     assert_eq!(interpreter.schema_version(), SchemaVersion(4));
     assert_eq!(
         interpreter.tables().iter().map(|t| t.table.name.as_str()).collect::<Vec<_>>(),
@@ -247,9 +253,11 @@ fn a_start_between_a_ddl_and_its_binlog_still_returns_the_change() {
         let _ = interpret(&mut interpreter, 36, &PrewriteBody::default()).unwrap();
         assert_eq!(interpreter.tables().iter().map(|t| t.table.id.0).collect::<Vec<_>>(), ids);
         let Event::Ddl(truncate) = event(&mut interpreter, 36, &ddl(101)) else { panic!() };
-        assert!(
-            matches!(&truncate.changes[..], [SchemaChange::TruncateTable { before, after }] if before.table.id.0 == 10 && after.table.id.0 == 11)
-        );
+        assert!(matches!(
+            &truncate.changes[..],
+            [SchemaChange::TruncateTable { before, after }]
+                if before.table.id.0 == 10 && after.table.id.0 == 11
+        ));
     }
 }
 

@@ -88,6 +88,7 @@ mod tests {
             (42, TableId(188), TableId(196))
         );
         assert_eq!(diff.affected, [(106, TableId(186), 0, TableId(0))]);
-        assert!(parse_diff(b"{").is_err());
+        let error = parse_diff(b"{").unwrap_err().to_string();
+        assert!(error.contains("cannot parse the schema diff"), "{error}");
     }
 }

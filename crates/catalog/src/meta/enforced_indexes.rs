@@ -138,7 +138,10 @@ mod tests {
             .map(|i| i.name)
             .collect();
         assert_eq!(names, ["PRIMARY", "v"]);
-        assert!(EnforcedIndexes::parse(b"{").is_err());
-        assert!(enforced_indexes_object(&SchemaObject { json: "{}".into(), ..object }).is_err());
+        let error = EnforcedIndexes::parse(b"{").unwrap_err().to_string();
+        assert!(error.contains("cannot parse the list of enforced indexes"), "{error}");
+        let empty = SchemaObject { json: "{}".into(), ..object };
+        let error = enforced_indexes_object(&empty).unwrap_err().to_string();
+        assert!(error.contains("cannot parse the TableInfo"), "{error}");
     }
 }

@@ -453,15 +453,16 @@ mod tests {
 
     #[test]
     fn malformed_jobs_are_errors() {
-        for bad in [
-            "",
-            "[]",
-            "{}",
-            r#"{"id":1}"#,
-            r#"{"id":"x","type":1}"#,
-            r#"{"id":1,"type":1,"binlog":3}"#,
+        for (bad, reason) in [
+            ("", "cannot parse the DDL job"),
+            ("[]", "the DDL job is not a JSON object"),
+            ("{}", "id is missing"),
+            (r#"{"id":1}"#, "type is missing"),
+            (r#"{"id":"x","type":1}"#, "id is not an integer"),
+            (r#"{"id":1,"type":1,"binlog":3}"#, "the result of a DDL job is not a JSON object"),
         ] {
-            assert!(Job::parse(bad.as_bytes()).is_err(), "{bad}");
+            let error = Job::parse(bad.as_bytes()).unwrap_err().to_string();
+            assert!(error.contains(reason), "{bad}: {error}");
         }
         assert_eq!(Job::parse(br#"{"id":1,"type":777}"#).unwrap().job_type, 255);
     }

@@ -425,23 +425,19 @@ mod tests {
                 Err(error) => panic!("{what}: {error}"),
             }
         }
-        for (value, old, new) in [
-            ("-1", &int, &unsigned),
-            ("x", &text, &int),
-            ("12:00:00", &time, &second),
-            ("20241399", &int, &date),
-            ("z", &text, &names),
-            ("99999999999", &text, &decimal),
-            ("1e400", &text, &int),
-            ("99999999999 01:00:00", &text, &time),
-            ("4000000000 01:00:00", &text, &time),
+        for (value, old, new, reason) in [
+            ("-1", &int, &unsigned, "does not fit"),
+            ("x", &text, &int, "does not fit"),
+            ("12:00:00", &time, &second, "does not fit"),
+            ("20241399", &int, &date, "is not a date"),
+            ("z", &text, &names, "does not fit"),
+            ("99999999999", &text, &decimal, "too many digits before"),
+            ("1e400", &text, &int, "does not fit"),
+            ("99999999999 01:00:00", &text, &time, "does not fit"),
+            ("4000000000 01:00:00", &text, &time, "does not fit"),
         ] {
-            assert!(
-                converted(value, old, new, None).is_err(),
-                "{value} of {:#x} in {:#x}",
-                old.tp,
-                new.tp
-            );
+            let error = converted(value, old, new, None).unwrap_err().to_string();
+            assert!(error.contains(reason), "{value} of {:#x} in {:#x}: {error}", old.tp, new.tp);
         }
     }
 

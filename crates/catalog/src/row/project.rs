@@ -236,7 +236,8 @@ mod tests {
         assert_eq!(names(projection.added().collect()), ["fresh"]);
         assert!(!projection.is_identity());
         let bad = vec![Some(Value::Int(5)), text("a"), text("no number"), None];
-        assert!(projection.row(&bad, false).is_err());
+        let error = projection.row(&bad, false).unwrap_err().to_string();
+        assert!(error.contains(r#"column n: "no number" does not fit"#), "{error}");
     }
 
     #[test]

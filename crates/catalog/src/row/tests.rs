@@ -117,12 +117,20 @@ proptest! {
         prop_assert_eq!(plan.insert(&bytes).unwrap(), ChangeKind::Insert(before.clone()));
         let Mutation::Delete(bytes) = delete_row(&table, 1, &before).unwrap() else { panic!() };
         prop_assert_eq!(plan.delete(&bytes).unwrap(), ChangeKind::Delete(before.clone()));
-        let Mutation::Update(bytes) = update_row(&table, 1, &before, &after).unwrap() else { panic!() };
+        let Mutation::Update(bytes) = update_row(&table, 1, &before, &after).unwrap() else {
+            panic!()
+        };
         prop_assert_eq!(plan.update(&bytes).unwrap(), ChangeKind::Update { before, after });
     }
 
     #[test]
-    fn damaged_rows_do_not_panic(table in keys(), row in row(), at: prop::sample::Index, byte: u8, cut: prop::sample::Index) {
+    fn damaged_rows_do_not_panic(
+        table in keys(),
+        row in row(),
+        at: prop::sample::Index,
+        byte: u8,
+        cut: prop::sample::Index
+    ) {
         let plan = plan(&table);
         let Mutation::Insert(bytes) = insert_row(&table, 1, &row).unwrap() else { panic!() };
         let mut damaged = bytes.to_vec();
@@ -230,19 +238,27 @@ fn malformed_rows_are_errors() {
         Bytes::from(out)
     };
     let once = datums(&[Datum::Int(1), Datum::Int(5)]);
-    assert!(plan.update(&once).is_err(), "no new value");
+    let error = plan.update(&once).unwrap_err().to_string();
+    assert!(error.contains("column c0 has no new value"), "{error}");
     let text = datums(&[Datum::Int(1), Datum::Bytes(Bytes::from_static(b"x"))]);
-    assert!(plan.delete(&text).is_err(), "bytes in an INT");
+    let error = plan.delete(&text).unwrap_err().to_string();
+    assert!(error.contains("found bytes in a column"), "{error}");
     let twice = datums(&[Datum::Int(1), Datum::Int(5), Datum::Int(1), Datum::Int(5)]);
-    assert!(plan.delete(&twice).is_err(), "a column twice");
+    let error = plan.delete(&twice).unwrap_err().to_string();
+    assert!(error.contains("column c0 appears twice"), "{error}");
     let no_id = datums(&[Datum::UInt(1), Datum::Int(5)]);
-    assert!(plan.delete(&no_id).is_err(), "an id that is no signed number");
+    let error = plan.delete(&no_id).unwrap_err().to_string();
+    assert!(error.contains("expected a column id"), "{error}");
     let mut huge = vec![8, 2, 2];
     put_varint(&mut huge, i64::MAX);
-    assert!(plan.delete(&huge.into()).is_err(), "a length beyond the end");
+    let error = plan.delete(&huge.into()).unwrap_err().to_string();
+    assert!(error.contains("the bytes end at offset"), "{error}");
     let enumeration = datums(&[Datum::Int(13), Datum::UInt(3)]);
-    assert!(plan.delete(&enumeration).is_err(), "a name that the ENUM lacks");
-    assert!(insert_row(&table, 0, &vec![None; 16]).is_err(), "no key");
-    assert!(insert_row(&table, 0, &vec![None]).is_err(), "too few values");
+    let error = plan.delete(&enumeration).unwrap_err().to_string();
+    assert!(error.contains("an ENUM with 2 names cannot have the value 3"), "{error}");
+    let error = insert_row(&table, 0, &vec![None; 16]).unwrap_err().to_string();
+    assert!(error.contains("column c0 is NOT NULL and has no value"), "{error}");
+    let error = insert_row(&table, 0, &vec![Some(Value::Int(1))]).unwrap_err().to_string();
+    assert!(error.contains("got 1 values for the 16 columns"), "{error}");
     assert_eq!(table.columns[0].ty.flag & flag::PRI_KEY, flag::PRI_KEY);
 }

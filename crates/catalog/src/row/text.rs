@@ -275,7 +275,8 @@ mod tests {
             (b"c", ty(tp::ENUM, 1, 0)),
             (b"\xff", ty(tp::DATE, 10, 0)),
         ] {
-            assert!(value_of_text(raw, &ty).is_err());
+            let error = value_of_text(raw, &ty).unwrap_err().to_string();
+            assert!(error.contains("does not fit type"), "{error}");
         }
     }
 }

@@ -110,14 +110,24 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_result_is_that_of_the_general_way(rest in prop::collection::vec(prop_oneof![0..13u8, any::<u8>()], 0..24)) {
-            let like = [ColumnType::decimal(4, 2).unsigned(), ColumnType::text(), ColumnType::enumeration(["a", "b"])];
-            let types = like.iter().flat_map(|like| (0..=16).chain(225..=255).map(|tp| ColumnType { tp, ..like.clone() }));
+        fn every_result_is_that_of_the_general_way(
+            rest in prop::collection::vec(prop_oneof![0..13u8, any::<u8>()], 0..24)
+        ) {
+            let like = [
+                ColumnType::decimal(4, 2).unsigned(),
+                ColumnType::text(),
+                ColumnType::enumeration(["a", "b"]),
+            ];
+            let types = like.iter().flat_map(|like| {
+                (0..=16).chain(225..=255).map(|tp| ColumnType { tp, ..like.clone() })
+            });
             for (ty, flag) in types.flat_map(|ty| (0..=10).map(move |flag| (ty.clone(), flag))) {
                 let mut general = Reader::new([&[flag], &rest[..]].concat().into());
-                let (mut usual, mut value) = (general.clone(), None);
+                let mut usual = general.clone();
+                let mut value = None;
                 if UsualForm::of(&ty).read(&mut usual, &mut value).is_some() {
-                    let expected = Datum::decode(&mut general).and_then(|datum| crate::row::value_of(datum, &ty));
+                    let expected = Datum::decode(&mut general)
+                        .and_then(|datum| crate::row::value_of(datum, &ty));
                     // As text, a NaN equals itself.
                     prop_assert_eq!(format!("{value:?}"), format!("{:?}", expected.ok()));
                     prop_assert_eq!(usual.position(), general.position());
