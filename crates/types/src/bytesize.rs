@@ -110,7 +110,7 @@ mod tests {
             assert_eq!(text.parse(), Ok(ByteSize(bytes)), "{text:?}");
         }
         for bad in ["x", "1 parsec", "-1", "1e400", "MB"] {
-            assert!(bad.parse::<ByteSize>().is_err(), "{bad:?}");
+            assert_eq!(bad.parse::<ByteSize>(), Err(ParseByteSizeError(bad.to_owned())));
         }
     }
 }

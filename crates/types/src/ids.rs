@@ -103,8 +103,16 @@ mod tests {
     #[test]
     fn node_ids_are_valid_path_segments() {
         assert_eq!(NodeId::new(" pump:8250\n").unwrap().as_str(), "pump:8250");
-        for bad in ["", "  ", "a/b", "..", "a b", "a\u{7}"] {
-            assert!(NodeId::new(bad).is_err(), "{bad:?}");
+        for (bad, reason) in [
+            ("", "it is empty"),
+            ("  ", "it is empty"),
+            ("a/b", "must not contain"),
+            ("..", "a path to a directory"),
+            ("a b", "must not contain"),
+            ("a\u{7}", "must not contain"),
+        ] {
+            let error = NodeId::new(bad).unwrap_err().to_string();
+            assert!(error.contains(reason), "{bad:?}: {error}");
         }
     }
 }

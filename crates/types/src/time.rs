@@ -414,17 +414,18 @@ mod tests {
 
     #[test]
     fn other_texts_are_not_times() {
-        for bad in [
-            "",
-            "yesterday",
-            "2019-13-01 00:00:00",
-            "2019-01-01 15:07:00 Mars/Olympus",
-            "99999999999999999999",
+        for (bad, reason) in [
+            ("", "write a TSO"),
+            ("yesterday", "write a TSO"),
+            ("2019-13-01 00:00:00", "write a TSO"),
+            ("2019-01-01 15:07:00 Mars/Olympus", "unknown time zone"),
+            ("99999999999999999999", "at most 63 bits"),
             // Too long for seconds, not 13 digits, and as TSOs in the year 1970.
-            "154635522000",
-            "15463552200000",
+            ("154635522000", "it is not a time"),
+            ("15463552200000", "it is not a time"),
         ] {
-            assert!(parse_ts(bad, &TimeZone::UTC).is_err(), "{bad:?}");
+            let error = parse_ts(bad, &TimeZone::UTC).unwrap_err().to_string();
+            assert!(error.contains(reason), "{bad:?}: {error}");
         }
     }
 
@@ -436,8 +437,11 @@ mod tests {
         for ever in ["814488", "18446744073709551615", "99999999999h"] {
             assert_eq!(parse_retention(ever).unwrap(), MAX_DURATION, "{ever}");
         }
-        for bad in ["", "0", "7d", "-1", "h", "1.5.2h"] {
-            assert!(parse_retention(bad).is_err(), "{bad:?}");
+        let error = parse_retention("0").unwrap_err().to_string();
+        assert!(error.contains("it must be above zero"), "{error}");
+        for bad in ["", "7d", "-1", "h", "1.5.2h"] {
+            let error = parse_retention(bad).unwrap_err().to_string();
+            assert!(error.contains("write 7 for 7 days"), "{bad:?}: {error}");
         }
     }
 }
