@@ -225,6 +225,7 @@ mod tests {
             prewrite_value: Some(Bytes::from_static(&[0x08])),
             ..PrewriteBody::default()
         };
-        assert!(torn.schema_version().is_err());
+        let error = torn.schema_version().unwrap_err().to_string();
+        assert!(error.contains("invalid varint"), "{error}");
     }
 }
