@@ -134,8 +134,9 @@ impl Link {
         batch_bytes: usize,
         reports: UnboundedSender<Report>,
     ) -> Result<Self, Error> {
-        let numbers = [MAX_REQUEST_BYTES, batch_bytes, settings.batch_messages.clamp(1, 1_000_000)];
-        let [request_bytes, batch_bytes, batch_messages] = numbers.map(|number| number.to_string());
+        let request_bytes = MAX_REQUEST_BYTES.to_string();
+        let batch_bytes = batch_bytes.to_string();
+        let batch_messages = settings.batch_messages.clamp(1, 1_000_000).to_string();
         let defaults = [
             ("message.max.bytes", request_bytes.as_str()),
             ("batch.size", batch_bytes.as_str()),

@@ -35,7 +35,7 @@ pub struct Producer {
     /// The unacknowledged messages, oldest first.
     messages: VecDeque<Message>,
     /// How many of `messages` librdkafka has received.
-    passed: usize,
+    in_flight: usize,
     bytes: usize,
     acknowledged: u64,
     acknowledged_at: Option<Instant>,
@@ -75,7 +75,7 @@ impl Producer {
             limit,
             reports,
             messages: VecDeque::new(),
-            passed: 0,
+            in_flight: 0,
             bytes: 0,
             acknowledged: 0,
             acknowledged_at: None,
@@ -105,7 +105,7 @@ impl Producer {
             outcome,
         });
         self.bytes += size;
-        self.pass_on();
+        self.dispatch();
     }
 
     /// How many messages [`Self::send`] has received.
@@ -130,15 +130,16 @@ impl Producer {
     /// When Kafka refuses one of them, or acknowledges none for five minutes.
     pub async fn wait_for(&mut self, count: u64) -> Result<(), Error> {
         loop {
-            self.pass_on();
-            let Some(first) = self.messages.front().filter(|_| self.acknowledged < count) else {
+            self.dispatch();
+            if self.acknowledged >= count {
                 return Ok(());
-            };
+            }
+            let Some(first) = self.messages.front() else { return Ok(()) };
             let failure = match &first.outcome {
                 Some(Err(failure)) => failure.clone(),
                 _ => match timeout_at(self.waiting_since + MAX_WAIT, self.reports.recv()).await {
                     Ok(Some(report)) => {
-                        self.note(report);
+                        self.handle_report(report);
                         continue;
                     }
                     _ => Failure::Other(format!(
@@ -163,38 +164,38 @@ impl Producer {
     }
 
     /// Processes the delivery reports, and hands librdkafka the messages that may be sent now.
-    fn pass_on(&mut self) {
+    fn dispatch(&mut self) {
         while let Ok(report) = self.reports.try_recv() {
-            self.note(report);
+            self.handle_report(report);
         }
-        let is_known = self.acknowledged_at.is_some_and(|at| at.elapsed() < MAX_PAUSE);
+        let is_known_to_broker = self.acknowledged_at.is_some_and(|at| at.elapsed() < MAX_PAUSE);
         while !self.has_failure
-            && (is_known || self.passed == 0)
+            && (is_known_to_broker || self.in_flight == 0)
             && let Some(message) =
-                self.messages.get_mut(self.passed).filter(|next| next.outcome.is_none())
+                self.messages.get_mut(self.in_flight).filter(|next| next.outcome.is_none())
         {
-            if self.passed == 0 {
+            if self.in_flight == 0 {
                 self.waiting_since = Instant::now();
             }
-            let number = self.acknowledged + self.passed as u64;
+            let number = self.acknowledged + self.in_flight as u64;
             match self.link.send(&self.topic, number, &std::mem::take(&mut message.bytes)) {
-                Ok(()) => self.passed += 1,
+                Ok(()) => self.in_flight += 1,
                 Err(failure) => message.outcome = Some(Err(failure)),
             }
         }
     }
 
-    fn note(&mut self, Report { number, outcome }: Report) {
+    fn handle_report(&mut self, Report { number, outcome }: Report) {
         self.has_failure |= outcome.is_err();
-        let place = number.checked_sub(self.acknowledged);
-        if let Some(message) = place.and_then(|place| self.messages.get_mut(place as usize)) {
+        let index = number.checked_sub(self.acknowledged);
+        if let Some(message) = index.and_then(|index| self.messages.get_mut(index as usize)) {
             message.outcome = Some(outcome);
         }
         while let Some(message) =
             self.messages.pop_front_if(|first| matches!(first.outcome, Some(Ok(()))))
         {
             self.acknowledged += 1;
-            self.passed -= 1;
+            self.in_flight -= 1;
             self.bytes -= message.size;
             self.waiting_since = Instant::now();
             self.acknowledged_at = Some(self.waiting_since);

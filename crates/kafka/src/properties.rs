@@ -54,7 +54,8 @@ impl TryFrom<Map<String, Value>> for Properties {
 
     fn try_from(table: Map<String, Value>) -> Result<Self, String> {
         let mut properties = Properties::default();
-        properties.add("", table).map(|()| properties)
+        properties.add("", table)?;
+        Ok(properties)
     }
 }
 
