@@ -32,8 +32,10 @@ pub(crate) struct Applier<'a> {
     mapper: TableMapper,
     bookmarks: BookmarkTable,
     unique_keys: UniqueKeys,
-    /// The transactions that wait for the sink, and the place after the last complete one.
-    waiting: (Vec<Event>, Option<Bookmark>),
+    /// The transactions that are not submitted yet.
+    waiting: Vec<Event>,
+    /// The bookmark after the last complete message since the previous submission.
+    waiting_end: Option<Bookmark>,
     /// The bookmark that the queue last reported as durable.
     reported: Option<Bookmark>,
     /// All transactions up to this commit_ts are durable.
@@ -64,7 +66,8 @@ impl<'a> Applier<'a> {
             mapper,
             bookmarks,
             unique_keys: UniqueKeys::default(),
-            waiting: Default::default(),
+            waiting: Vec::new(),
+            waiting_end: None,
             reported: None,
             position: checkpoint
                 .map_or(settings.initial_commit_ts, |checkpoint| checkpoint.commit_ts),
@@ -91,13 +94,15 @@ impl<'a> Applier<'a> {
             self.metrics.set_queue_sizes(batches.len(), self.queue.sink.unfinished_jobs());
             let has_room = self.queue.unfinished() == 0
                 || self.queue.unfinished() < MAX_SUBMISSIONS && self.queue.sink.has_room();
+            let is_busy = self.queue.unfinished() > 0;
+            let checkpoint_due = self.saved_at + CHECKPOINT_INTERVAL;
             tokio::select! {
                 biased;
                 () = stop.cancelled(), if !self.is_mid_transaction => break,
-                () = tokio::time::sleep_until(self.saved_at + CHECKPOINT_INTERVAL), if self.unsaved.is_some() => {
+                () = tokio::time::sleep_until(checkpoint_due), if self.unsaved.is_some() => {
                     self.save_checkpoint(false).await?;
                 }
-                finished = self.queue.wait_for_progress(), if self.queue.unfinished() > 0 => self.finish(finished)?,
+                finished = self.queue.wait_for_progress(), if is_busy => self.advance(finished)?,
                 batch = batches.recv(), if has_room => match batch {
                     Some(batch) => Box::pin(self.add_batch(batch)).await?,
                     None => break,
@@ -131,17 +136,17 @@ impl<'a> Applier<'a> {
                 Event::Transaction(txn) => {
                     self.check_unique_keys(&txn).await?;
                     let txn = self.mapper.map_transaction(txn).await?;
-                    self.waiting.0.push(Event::Transaction(Transaction {
+                    self.waiting.push(Event::Transaction(Transaction {
                         start_ts: StartTs::new(number),
                         ..txn
                     }));
                 }
                 Event::Ddl(ddl) => self.apply_ddl(ddl, offset).await?,
             }
-            self.waiting.1 = end.or(self.waiting.1);
+            self.waiting_end = end.or(self.waiting_end);
             self.is_mid_transaction = end.is_none();
         }
-        self.waiting.1 = batch.end.or(self.waiting.1);
+        self.waiting_end = batch.end.or(self.waiting_end);
         self.unsure &= !batch.has_caught_up;
         self.submit().await
     }
@@ -154,11 +159,17 @@ impl<'a> Applier<'a> {
         self.bookmarks
             .save(Bookmark { commit_ts, offset })
             .await
-            .map_err(|source| self.failed(source))?;
-        tracing::info!(%commit_ts, database = ddl.schema, statement = %binlog_database::shorten_sql(&ddl.query), "applying a DDL");
-        let unsure = !mem::replace(&mut self.has_run_ddl, true) && self.unsure;
+            .map_err(|source| self.apply_error(source))?;
+        tracing::info!(
+            %commit_ts,
+            database = ddl.schema,
+            statement = %binlog_database::shorten_sql(&ddl.query),
+            "applying a DDL"
+        );
+        let unsure = self.unsure && !self.has_run_ddl;
+        self.has_run_ddl = true;
         Box::pin(self.mapper.apply_ddl(&mut self.queue.sink, ddl, unsure)).await?;
-        self.unique_keys.check_again();
+        self.unique_keys.invalidate();
         self.position = commit_ts;
         self.metrics.count_ddl(commit_ts);
         Ok(())
@@ -181,8 +192,11 @@ impl<'a> Applier<'a> {
                 // A SQLite file gets its keys only from the source, so no operator added this one.
                 let is_file = matches!(self.settings.destination, Destination::Sqlite(_));
                 if is_file || was_listed || policy == ExtraUniqueKeys::Relax {
-                    tracing::warn!(table, key, %commit_ts, "the source does not enforce this \
-                        unique key; the destination stops enforcing it, too");
+                    tracing::warn!(
+                        table, key, %commit_ts,
+                        "the source does not enforce this unique key; the destination stops \
+                         enforcing it, too"
+                    );
                     // The table may become keyless, so its earlier rows must not be applied again.
                     self.finish_all().await?;
                     self.save_checkpoint(false).await?;
@@ -197,49 +211,55 @@ impl<'a> Applier<'a> {
     }
 
     async fn submit(&mut self) -> Result<(), Error> {
-        let (events, end) = mem::take(&mut self.waiting);
+        let events = mem::take(&mut self.waiting);
+        let end = self.waiting_end.take();
         let tally = Tally::of(&events);
         let submitted = self.queue.submit(events, end, tally).await;
-        self.finish(submitted.map(|()| Vec::new()))
+        self.advance(submitted.map(|()| Vec::new()))
     }
 
     /// Waits until all transactions so far are durable.
     async fn finish_all(&mut self) -> Result<(), Error> {
         self.submit().await?;
         let finished = self.queue.wait_until(0).await;
-        self.finish(finished)
+        self.advance(finished)
     }
 
     /// Advances the position to the queue's, and counts the `finished` submissions in the metrics.
-    fn finish(&mut self, finished: Result<Vec<Tally>, binlog_sink::Error>) -> Result<(), Error> {
+    fn advance(&mut self, finished: Result<Vec<Tally>, binlog_sink::Error>) -> Result<(), Error> {
         let durable = self.queue.durable();
         // A DDL may have moved the position further since the last report.
-        if let Some(end) = durable.filter(|_| mem::replace(&mut self.reported, durable) != durable)
+        if let Some(end) = durable
+            && durable != self.reported
         {
+            self.reported = durable;
             self.position = end.commit_ts;
             self.unsaved = Some(end);
         }
-        finished
-            .map_err(|source| self.failed(source))?
-            .iter()
-            .for_each(|tally| self.metrics.count(tally));
+        for tally in finished.map_err(|source| self.apply_error(source))? {
+            self.metrics.count(&tally);
+        }
         Ok(())
     }
 
     async fn save_checkpoint(&mut self, consistent: bool) -> Result<(), Error> {
         if let Some(bookmark) = self.unsaved.take() {
-            self.bookmarks.save(bookmark).await.map_err(|source| self.failed(source))?;
+            self.bookmarks.save(bookmark).await.map_err(|source| self.apply_error(source))?;
         }
         let checkpoint =
             Checkpoint { commit_ts: self.position, schema_version: SchemaVersion(0), consistent };
-        self.queue.sink.save_checkpoint(checkpoint).await.map_err(|source| self.failed(source))?;
+        self.queue
+            .sink
+            .save_checkpoint(checkpoint)
+            .await
+            .map_err(|source| self.apply_error(source))?;
         self.saved_at = Instant::now();
         self.has_checkpoint = true;
         self.metrics.set_checkpoint(self.position);
         Ok(())
     }
 
-    fn failed(&self, source: binlog_sink::Error) -> Error {
+    fn apply_error(&self, source: binlog_sink::Error) -> Error {
         Error::ApplyFailed { after: self.position, source }
     }
 }

@@ -42,16 +42,14 @@ impl BookmarkTable {
         table(&schema).create(&mut session).await?;
         let columns = "CAST(ts AS CHAR), CAST(next_offset AS CHAR)";
         let of_topic = format!("WHERE topic_name = {topic}");
-        let bookmark =
-            table(&schema).select(&mut session, columns, &of_topic).await?.first().and_then(
-                |row| match &row[..] {
-                    [Some(ts), Some(offset)] => Some(Bookmark {
-                        commit_ts: CommitTs::new(ts.parse().ok()?),
-                        offset: offset.parse().ok()?,
-                    }),
-                    _ => None,
-                },
-            );
+        let rows = table(&schema).select(&mut session, columns, &of_topic).await?;
+        let bookmark = rows.first().and_then(|row| match &row[..] {
+            [Some(ts), Some(offset)] => Some(Bookmark {
+                commit_ts: CommitTs::new(ts.parse().ok()?),
+                offset: offset.parse().ok()?,
+            }),
+            _ => None,
+        });
         Ok((BookmarkTable { session, schema, topic }, bookmark))
     }
 

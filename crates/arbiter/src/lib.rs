@@ -3,7 +3,7 @@
 //! This crate is internal: its items may change in any release.
 //!
 //! ```text
-//! topic ──► reader ──batches of events──► apply ──► sink ──► destination: tables, checkpoint, bookmark
+//! topic ─► reader ─batches of events─► apply ─► sink ─► destination: tables, checkpoint, bookmark
 //! ```
 //!
 //! `reader` runs in a thread of its own. It finds the checkpoint in the topic, drops the messages

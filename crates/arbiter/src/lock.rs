@@ -13,7 +13,7 @@ use crate::settings::Settings;
 const WAIT_SECONDS: u32 = 5;
 /// After this time, the server releases the lock of an arbiter whose machine has failed.
 const IDLE_SECONDS: u32 = 60;
-const KEEP_INTERVAL: Duration = Duration::from_secs(5);
+const RENEW_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(crate) enum Lock {
     Server { session: Session, name: String, topic: String },
@@ -47,7 +47,7 @@ impl Lock {
             return std::future::pending().await;
         };
         loop {
-            tokio::time::sleep(KEEP_INTERVAL).await;
+            tokio::time::sleep(RENEW_INTERVAL).await;
             match session.lock(name, WAIT_SECONDS, IDLE_SECONDS).await {
                 Ok(true) => {}
                 Ok(false) => return Error::Locked { topic: topic.clone() },

@@ -41,7 +41,9 @@ impl Tally {
         let mut tally = Tally::default();
         for event in events {
             let Event::Transaction(txn) = event else { continue };
-            tally.commits.extend(txn.chunk.through.is_none().then_some(txn.commit_ts));
+            if txn.chunk.through.is_none() {
+                tally.commits.push(txn.commit_ts);
+            }
             for change in &txn.changes {
                 match change.kind {
                     ChangeKind::Insert(_) => tally.inserts += 1,
@@ -58,7 +60,7 @@ impl Metrics {
     pub(crate) fn new(clock: ClockHandle) -> Result<Self, prometheus::Error> {
         let opts =
             |name: &str, help: &str| Opts::new(name, help).namespace("binlog").subsystem("arbiter");
-        let seconds = |name: &str, help: &str, count: usize| {
+        let histogram_opts = |name: &str, help: &str, count: usize| {
             exponential_buckets(0.000_05, 2.0, count)
                 .map(|bounds| HistogramOpts::from(opts(name, help)).buckets(bounds))
         };
@@ -74,7 +76,7 @@ impl Metrics {
                 &["type"],
             )?,
             queries: HistogramVec::new(
-                seconds(
+                histogram_opts(
                     "query_duration_time",
                     "seconds of a statement that writes rows to the destination",
                     18,
@@ -88,7 +90,7 @@ impl Metrics {
                 ),
                 &["name"],
             )?,
-            latency: Histogram::with_opts(seconds(
+            latency: Histogram::with_opts(histogram_opts(
                 "txn_latency_seconds",
                 "seconds from commit_ts until a message is applied",
                 20,
@@ -137,9 +139,10 @@ impl Metrics {
         for (kind, count) in counts {
             self.events.with_label_values(&[kind]).inc_by(count);
         }
-        let now = self.clock.unix_millis();
+        let now_millis = self.clock.unix_millis();
         for commit_ts in commits {
-            self.latency.observe(now.saturating_sub(commit_ts.ts().physical()) as f64 / 1000.0);
+            self.latency
+                .observe(now_millis.saturating_sub(commit_ts.ts().physical()) as f64 / 1000.0);
         }
     }
 

@@ -65,8 +65,9 @@ impl Reader {
         bookmark: Option<Bookmark>,
     ) -> Self {
         let known_offset = match bookmark {
-            Some(bookmark) => Some(bookmark.offset).filter(|_| bookmark.commit_ts <= checkpoint),
-            None => Some(0).filter(|_| checkpoint == settings.initial_commit_ts),
+            Some(bookmark) if bookmark.commit_ts <= checkpoint => Some(bookmark.offset),
+            None if checkpoint == settings.initial_commit_ts => Some(0),
+            _ => None,
         };
         Reader {
             decoder: Decoder::new(settings.zone.clone()),
@@ -152,7 +153,7 @@ impl Reader {
                 through: commit_ts.ts().prev().into(),
             })?;
         }
-        let mut number = self.repeats.number(offset, commit_ts, chunks.is_ddl(), &bytes);
+        let mut number = self.repeats.admit(offset, commit_ts, chunks.is_ddl(), &bytes);
         if number.is_none() {
             tracing::debug!(offset, %commit_ts, "dropped a message that is applied already");
         } else if self.settings.skipped_commits.contains(&commit_ts.raw()) {

@@ -40,7 +40,7 @@ impl Repeats {
 
     /// Records a message. Returns its index among the distinct messages with its commit_ts, or
     /// `None` if it is a repeat or already applied.
-    pub(crate) fn number(
+    pub(crate) fn admit(
         &mut self,
         offset: i64,
         commit_ts: CommitTs,
@@ -76,7 +76,7 @@ mod tests {
             bookmark.map(|(ts, offset)| Bookmark { commit_ts: CommitTs::new(ts), offset });
         let mut repeats = Repeats::new(CommitTs::new(checkpoint), bookmark);
         let number = |(offset, (ts, text)): (i64, (u64, &str))| {
-            Some((offset, repeats.number(offset, CommitTs::new(ts), false, text.as_bytes())?))
+            Some((offset, repeats.admit(offset, CommitTs::new(ts), false, text.as_bytes())?))
         };
         (0..).zip(topic).filter_map(number).collect()
     }

@@ -52,8 +52,11 @@ async fn apply_across_restarts(
                 Error::ApplyFailed { source, .. }
                 | Error::Mapping(MapperError::Sink { source, .. }),
             ) if source.may_have_lost_rows() && !stop.is_cancelled() => {
-                tracing::warn!(error = %source, "the destination may have lost changes; starting \
-                    again from the checkpoint that it has");
+                tracing::warn!(
+                    error = %source,
+                    "the destination may have lost changes; starting again from the checkpoint \
+                     that it has"
+                );
             }
             result => return result,
         }
@@ -77,12 +80,15 @@ async fn apply_topic(
     mapper.read_definitions(&settings.sink, after).await?;
     let (bookmarks, bookmark) =
         BookmarkTable::open(&settings).await.map_err(Error::DestinationUnavailable)?;
-    tracing::info!(topic = settings.topic, %after, has_checkpoint = checkpoint.is_some(), "arbiter starts");
+    tracing::info!(
+        topic = settings.topic, %after, has_checkpoint = checkpoint.is_some(),
+        "arbiter starts"
+    );
 
     let stop_reading = CancellationToken::new();
     let topic = Topic::new(Arc::clone(&settings), stop_reading.clone())?;
-    let reader =
-        Reader::new(Arc::clone(&settings), topic, after, bookmark.filter(|_| checkpoint.is_some()));
+    let bookmark = if checkpoint.is_some() { bookmark } else { None };
+    let reader = Reader::new(Arc::clone(&settings), topic, after, bookmark);
     // The runtime waits for the reader's thread, so it must end however this function ends.
     let stop_reading = stop_reading.drop_guard();
     let (sender, batches) = mpsc::channel(MAX_WAITING_BATCHES);

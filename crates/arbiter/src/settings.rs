@@ -85,8 +85,8 @@ impl Settings {
                 .iter()
                 .map(|text| parse_gap(text))
                 .collect::<Result<_, _>>()?,
-            skipped_commits: numbers("up.skip-commit-ts", &up.skip_commit_ts)?,
-            skipped_offsets: numbers("up.skip-offset", &up.skip_offset)?,
+            skipped_commits: parse_numbers("up.skip-commit-ts", &up.skip_commit_ts)?,
+            skipped_offsets: parse_numbers("up.skip-offset", &up.skip_offset)?,
             destination: match down.path.as_str() {
                 "" => Destination::MySql(server),
                 path => Destination::Sqlite(path.into()),
@@ -122,7 +122,7 @@ fn parse_gap(text: &str) -> Result<Range, String> {
     })
 }
 
-fn numbers(key: &str, values: &[Value]) -> Result<HashSet<u64>, String> {
+fn parse_numbers(key: &str, values: &[Value]) -> Result<HashSet<u64>, String> {
     let number = |value: &Value| value.as_u64().or_else(|| value.as_str()?.parse().ok());
     values
         .iter()

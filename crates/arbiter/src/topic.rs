@@ -61,7 +61,11 @@ impl Topic {
         // deadlock when it closes.
         let Some(Range { start: mut low, end }) = self.offsets()? else { return Ok(None) };
         let mut high = if commit_ts == CommitTs::ZERO { low } else { end };
-        high = known_offset.filter(|offset| *offset > 0).map_or(high, |offset| high.min(offset));
+        if let Some(offset) = known_offset
+            && offset > 0
+        {
+            high = high.min(offset);
+        }
         while high - low > 1 && !self.is_stopped() {
             let middle = low + (high - low) / 2;
             // If the probe fails, search the lower half: starting too early only costs time.

@@ -39,8 +39,10 @@ impl UniqueKeys {
     }
 
     /// Marks all tables as unchecked. Call this after a DDL.
-    pub(crate) fn check_again(&mut self) {
-        self.0.values_mut().for_each(|checked| checked.is_current = false);
+    pub(crate) fn invalidate(&mut self) {
+        for checked in self.0.values_mut() {
+            checked.is_current = false;
+        }
     }
 
     /// Returns the unique keys of `destination` that `source`, the table in a message, lacks.
