@@ -47,9 +47,7 @@ pub async fn insert_rows(
     sql.pop();
     let warning = session.write_rows(&table.schema, &table.table.name, sql).await?;
     let invalid = rows.iter().find_map(|row| layout.invalid_text_column(row));
-    Ok(
-        warning
-            .or(invalid
-                .map(|column| format!("column `{}` holds bytes that are not text", column.name))),
-    )
+    let invalid_text =
+        invalid.map(|column| format!("column `{}` holds bytes that are not text", column.name));
+    Ok(warning.or(invalid_text))
 }

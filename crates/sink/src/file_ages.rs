@@ -37,21 +37,22 @@ struct Mark {
 impl FileAges {
     /// Reads the ages from `path`. `index` is the number of the first incomplete file.
     pub(crate) fn open(path: PathBuf, retention: Duration, index: u64) -> Self {
-        let mut marks: Vec<Mark> = match fs::read(&path)
-            .and_then(|bytes| Ok(serde_json::from_slice(&bytes)?))
-        {
-            Ok(marks) => marks,
-            // The existing files have no measured age. Treat them as old, so that their
-            // modification times decide.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                vec![Mark { index, seconds: u64::MAX }]
-            }
-            Err(error) => {
-                tracing::warn!(%error, file = %path.display(), "cannot read the ages of the binlog \
-                    files; their retention begins again");
-                Vec::new()
-            }
-        };
+        let mut marks: Vec<Mark> =
+            match fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
+                Ok(marks) => marks,
+                // The existing files have no measured age. Treat them as old, so that their
+                // modification times decide.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                    vec![Mark { index, seconds: u64::MAX }]
+                }
+                Err(error) => {
+                    tracing::warn!(
+                        %error, file = %path.display(),
+                        "cannot read the ages of the binlog files; their retention begins again"
+                    );
+                    Vec::new()
+                }
+            };
         // The marks may be from another directory, whose files had higher numbers.
         for mark in &mut marks {
             mark.index = mark.index.min(index);
@@ -80,8 +81,10 @@ impl FileAges {
         let keep_from = self.keep_from();
         self.marks.retain(|mark| mark.index >= keep_from);
         if let Err(error) = self.save() {
-            tracing::warn!(%error, file = %self.path.display(), "cannot save the ages of the \
-                binlog files; trying again in a minute");
+            tracing::warn!(
+                %error, file = %self.path.display(),
+                "cannot save the ages of the binlog files; trying again in a minute"
+            );
         }
     }
 

@@ -66,10 +66,12 @@ impl FileWriter {
     pub(crate) fn sync(&mut self, checkpoint: Checkpoint) -> Result<Option<Checkpoint>, Error> {
         match self {
             FileWriter::MySql(writer) => {
-                writer.save(checkpoint).map(|()| Some(checkpoint)).map_err(Error::MySqlBinlog)
+                writer.save(checkpoint).map_err(Error::MySqlBinlog)?;
+                Ok(Some(checkpoint))
             }
             FileWriter::Directory(writer) => {
-                Ok(writer.sync(checkpoint.commit_ts).map(|()| Some(checkpoint))?)
+                writer.sync(checkpoint.commit_ts)?;
+                Ok(Some(checkpoint))
             }
             FileWriter::Bucket { writer, waiting } => {
                 // Only the last checkpoint before a stop is consistent.

@@ -68,18 +68,18 @@ impl FileSink {
             let saved_through = saved.map(|checkpoint| checkpoint.commit_ts).or(at_zero);
             let (checkpoint, writer) = match mysql {
                 Some(mut mysql) => {
-                    mysql.identity.start =
-                        saved.map_or(mysql.identity.start, |saved| saved.commit_ts);
+                    if let Some(saved) = saved {
+                        mysql.identity.start = saved.commit_ts;
+                    }
                     let writer = BinlogWriter::open(options, mysql).map_err(Error::MySqlBinlog)?;
                     (Some(writer.checkpoint()), FileWriter::MySql(Box::new(writer)))
                 }
                 None => {
                     let writer =
                         FileWriter::open(options, destination.upload.clone(), saved_through)?;
-                    (
-                        saved.or_else(|| writer.last_existing().map(checkpoint_without_savepoint)),
-                        writer,
-                    )
+                    let checkpoint =
+                        saved.or_else(|| writer.last_existing().map(checkpoint_without_savepoint));
+                    (checkpoint, writer)
                 }
             };
             // Without a savepoint, the next start could not tell damage from writes that were never
@@ -143,8 +143,8 @@ impl FileSink {
 
     pub(crate) async fn save_checkpoint(&mut self, checkpoint: Checkpoint) -> Result<(), Error> {
         let savepoint = FileCheckpoint::new(&self.destination.savepoint);
-        let retention =
-            self.destination.retention.filter(|_| Instant::now() >= self.check_retention_at);
+        let is_check_due = Instant::now() >= self.check_retention_at;
+        let retention = if is_check_due { self.destination.retention } else { None };
         if retention.is_some() {
             self.check_retention_at = Instant::now() + RETENTION_CHECK_INTERVAL;
         }
@@ -156,11 +156,13 @@ impl FileSink {
             }
             if let Some(ages) = &mut ages {
                 ages.advance(Instant::now(), writer.index());
-                if let Some(Err(error)) =
-                    retention.map(|retention| writer.delete_old_files(retention, ages.keep_from()))
+                if let Some(retention) = retention
+                    && let Err(error) = writer.delete_old_files(retention, ages.keep_from())
                 {
-                    tracing::warn!(%error, "cannot delete old binlog files; trying again in an \
-                        hour");
+                    tracing::warn!(
+                        %error,
+                        "cannot delete old binlog files; trying again in an hour"
+                    );
                 }
             }
             Ok((durable, ages))
@@ -192,7 +194,9 @@ impl FileSink {
 /// Returns a checkpoint just before the last record in the files. A later one would leave a gap
 /// that no reader could notice.
 fn checkpoint_without_savepoint(last_record: CommitTs) -> Checkpoint {
-    tracing::warn!(%last_record, "the savepoint is missing; continuing after the last record of \
-        the binlog files");
+    tracing::warn!(
+        %last_record,
+        "the savepoint is missing; continuing after the last record of the binlog files"
+    );
     Checkpoint { commit_ts: last_record.ts().prev().into(), ..NO_CHECKPOINT }
 }

@@ -15,9 +15,9 @@
 //!   so that a restart after a crash repeats only what must be repeated.
 //!
 //! ```text
-//! events ─► cut at DDLs ─► rows by table ─┬─ keyed: net changes ─► deletes, then puts ─┐
-//!                                         ├─ keyless: in order, with row progress ─────┼─► scheduler ─► N connections
-//!                                   DDL ──┴─ statements, each recorded ────────────────┘
+//!         ┌─ keyed rows: net changes ─► deletes, then puts ─┐
+//! events ─┼─ keyless rows: in order, with row progress ─────┼─► scheduler ─► N connections
+//!         └─ DDL: statements, each recorded ────────────────┘
 //! ```
 //!
 //! A job waits only for earlier jobs that share a conflict key or a table with it. Jobs for keyless

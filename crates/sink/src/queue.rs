@@ -17,17 +17,17 @@ use crate::sink::{Sink, Ticket};
 pub trait Position: Copy {
     /// Returns the position after advancing from `self` to `later`.
     #[must_use]
-    fn and(self, later: Self) -> Self;
+    fn advanced_to(self, later: Self) -> Self;
 }
 
 impl Position for CommitTs {
-    fn and(self, later: Self) -> Self {
+    fn advanced_to(self, later: Self) -> Self {
         self.max(later)
     }
 }
 
 impl Position for Checkpoint {
-    fn and(self, later: Self) -> Self {
+    fn advanced_to(self, later: Self) -> Self {
         let schema_version = self.schema_version.max(later.schema_version);
         Checkpoint {
             commit_ts: self.commit_ts.max(later.commit_ts),
@@ -39,7 +39,7 @@ impl Position for Checkpoint {
 
 /// `None` does not advance the position. It stands for events that end inside a transaction.
 impl<T: Copy> Position for Option<T> {
-    fn and(self, later: Self) -> Self {
+    fn advanced_to(self, later: Self) -> Self {
         later.or(self)
     }
 }
@@ -68,8 +68,11 @@ impl<P: Position, T> Submissions<P, T> {
     /// Advances over a part of the stream that has no events. The durable position reaches
     /// `through` once all earlier submissions are durable.
     pub fn pass(&mut self, through: P) {
-        let last = self.unfinished.back_mut().map_or(&mut self.durable, |(_, last, _)| last);
-        *last = last.and(through);
+        let last = match self.unfinished.back_mut() {
+            Some((_, position, _)) => position,
+            None => &mut self.durable,
+        };
+        *last = last.advanced_to(through);
     }
 
     /// Marks the submissions up to `ticket` as durable. Returns their `kept` values.
@@ -78,7 +81,7 @@ impl<P: Position, T> Submissions<P, T> {
         while let Some((_, through, kept)) =
             self.unfinished.pop_front_if(|(own, ..)| *own <= ticket)
         {
-            self.durable = self.durable.and(through);
+            self.durable = self.durable.advanced_to(through);
             finished.push(kept);
         }
         finished

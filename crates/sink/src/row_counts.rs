@@ -147,8 +147,10 @@ async fn count_alone(
     is_expected: impl Fn(u64) -> bool,
 ) -> Result<u64, Error> {
     let count = count_matching(session, &layout.table, &[pattern]).await?;
-    let Some(same_types) = json::same_types(layout, pattern.values).filter(|_| !is_expected(count))
-    else {
+    if is_expected(count) {
+        return Ok(count);
+    }
+    let Some(same_types) = json::same_types(layout, pattern.values) else {
         return Ok(count);
     };
     let sql = format!("{} AND {same_types}", pattern::count_any_query(layout, &[pattern]));

@@ -7,8 +7,10 @@
 //! barriers: a job can start before the previous group has finished.
 //!
 //! **Invariant:** of two jobs with overlapping claims, the later one starts after the earlier one
-//! has finished. **Invariant:** a ticket is done once all its jobs and those of all earlier tickets
-//! have finished.
+//! has finished.
+//!
+//! **Invariant:** a ticket is done once all its jobs and those of all earlier tickets have
+//! finished.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::sync::Arc;

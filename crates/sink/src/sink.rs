@@ -87,7 +87,9 @@ impl Sink {
     /// Adds the doubts and sequence values that records carry besides their events. Call this
     /// before a checkpoint passes these records.
     pub fn add_remarks(&mut self, remarks: Remarks) {
-        remarks.doubts.into_iter().for_each(|doubt| self.doubts.add(doubt));
+        for doubt in remarks.doubts {
+            self.doubts.add(doubt);
+        }
         for new in remarks.sequences {
             self.sequences.retain(|old| old.sequence.table.id != new.sequence.table.id);
             self.sequences.push(new);
@@ -113,12 +115,8 @@ impl Sink {
         mysql: Option<crate::mysql_binlog::Options>,
     ) -> Result<Self, Error> {
         let place = Place::File(destination.savepoint.with_file_name(DOUBTS_FILE));
-        Sink::new(
-            Backend::Files(Box::new(FileSink::open(destination, mysql).await?)),
-            Doubts::default(),
-            Some(place),
-        )
-        .await
+        let sink = FileSink::open(destination, mysql).await?;
+        Sink::new(Backend::Files(Box::new(sink)), Doubts::default(), Some(place)).await
     }
 
     /// Opens a sink that writes to Kafka. Of the options, it uses only those for the checkpoint.
@@ -251,7 +249,9 @@ impl Sink {
         let as_ddl =
             |event: &Event| if let Event::Ddl(ddl) = event { Some(ddl.clone()) } else { None };
         let ddls: Vec<Ddl> = events.iter().filter_map(as_ddl).collect();
-        ddls.iter().for_each(|ddl| self.add_doubts_of(ddl));
+        for ddl in &ddls {
+            self.add_doubts_of(ddl);
+        }
         let ticket = match &mut self.backend {
             Backend::MySql(sink) => sink.submit(events).await,
             Backend::Sqlite(sink) => sink.submit(events).await,
@@ -270,15 +270,19 @@ impl Sink {
         }
         let kind = self.destination_kind();
         if self.doubts.expects_repairs() {
-            unknown_rows(ddl, kind).into_iter().for_each(|doubt| self.doubts.add(doubt));
+            for doubt in unknown_rows(ddl, kind) {
+                self.doubts.add(doubt);
+            }
         }
-        conversion_doubts(ddl, kind).into_iter().for_each(|doubt| self.doubts.add(doubt));
+        for doubt in conversion_doubts(ddl, kind) {
+            self.doubts.add(doubt);
+        }
         if let Some(UncheckedExchange { partitioned, query: None }) =
             UncheckedExchange::of(ddl, kind)
         {
             self.doubts.add_misplaced_rows(&partitioned, ddl.commit_ts);
         }
-        self.doubts.expect(ddl);
+        self.doubts.ddl_submitted(ddl);
     }
 
     /// Whether the sink holds events back. Only a call of [`Sink::submit_through`] releases them,
@@ -317,7 +321,7 @@ impl Sink {
         {
             self.doubts.follow(&ddl);
             if self.unfinished_ddls.is_empty() {
-                self.doubts.expect_no_ddl();
+                self.doubts.clear_pending_names();
             }
         }
         Ok(done)
@@ -343,11 +347,11 @@ impl Sink {
     /// If the destination cannot be written.
     pub async fn save_checkpoint(&mut self, checkpoint: Checkpoint) -> Result<(), Error> {
         self.doubts.save().await?;
-        for value in self
+        let due_sequences: Vec<_> = self
             .sequences
             .extract_if(.., |value| value.commit_ts <= checkpoint.commit_ts)
-            .collect::<Vec<_>>()
-        {
+            .collect();
+        for value in due_sequences {
             if let Backend::MySql(sink) = &mut self.backend {
                 Box::pin(sink.raise_sequence(&value)).await?;
             }

@@ -91,10 +91,13 @@ impl TopicSink {
     ) -> Result<u64, Error> {
         let mut packer = self.packer.take().ok_or(Error::Stopped)?;
         let pack = move || {
-            events.into_iter().for_each(|event| packer.add(&event));
+            for event in events {
+                packer.add(&event);
+            }
             packer
         };
-        for message in self.packer.insert(blocking(pack).await?).take_finished(complete_through) {
+        let packer = self.packer.insert(blocking(pack).await?);
+        for message in packer.take_finished(complete_through) {
             self.producer.send(message.commit_ts, message.bytes);
         }
         self.tickets.push_back(self.producer.sent());

@@ -29,8 +29,8 @@ pub(super) fn alter_table(
     let label = describe_table(after);
     let auto_increment =
         AutoIncrementChange { dialect, before: &before.table, after: &after.table, label: &label };
-    let old = &auto_increment.without_it(&before.table);
-    let new = &auto_increment.without_it(&after.table);
+    let old = &auto_increment.stripped(&before.table);
+    let new = &auto_increment.stripped(&after.table);
     let diff = TableDiff::new(old, new, ddl);
     let old_indexes: Vec<&Index> = supported_indexes(old, &label, warnings).collect();
     let new_indexes: Vec<&Index> = supported_indexes(new, &label, warnings).collect();
@@ -43,8 +43,8 @@ pub(super) fn alter_table(
     let needs_hidden_key = |table| hidden_key::is_needed(dialect, table);
     let add_hidden_key = (needs_hidden_key(new) && !needs_hidden_key(old))
         .then(|| hidden_key::create_clauses().map(|clause| format!("ADD {clause}")).join(", "));
-    if let Some(add_hidden_key) =
-        add_hidden_key.as_ref().filter(|_| index_diff.old_primary.is_none())
+    if index_diff.old_primary.is_none()
+        && let Some(add_hidden_key) = &add_hidden_key
     {
         clauses.push(add_hidden_key.clone().into());
     }
@@ -102,10 +102,11 @@ pub(super) fn alter_table(
         clauses.push(options.trim_start().to_owned().into());
     }
     clauses.retain(|clause| !clause.sql.is_empty());
-    clauses
-        .iter_mut()
-        .filter(|clause| !clause.changes_rows)
-        .for_each(|clause| clause.sql = format!("{alter_table} {}", clause.sql));
+    for clause in &mut clauses {
+        if !clause.changes_rows {
+            clause.sql = format!("{alter_table} {}", clause.sql);
+        }
+    }
     clauses
 }
 

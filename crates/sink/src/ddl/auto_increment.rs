@@ -26,7 +26,7 @@ impl AutoIncrementChange<'_> {
     /// Whether the column can keep AUTO_INCREMENT throughout the change. This requires that an
     /// index starting with the column survives.
     fn is_kept(&self, id: i64) -> bool {
-        let has_it = |table: &Table| {
+        let is_auto_increment_in = |table: &Table| {
             visible_columns(table).any(|c| c.id == id && has_auto_increment(self.dialect, table, c))
         };
         let starts_with_column = |table: &Table, index: &binlog_catalog::Index| {
@@ -42,11 +42,11 @@ impl AutoIncrementChange<'_> {
                     })
                 },
             );
-        index_stays && has_it(self.before) && has_it(self.after)
+        index_stays && is_auto_increment_in(self.before) && is_auto_increment_in(self.after)
     }
 
     /// Returns the table without AUTO_INCREMENT, unless the column can keep it.
-    pub(super) fn without_it(&self, table: &Table) -> Table {
+    pub(super) fn stripped(&self, table: &Table) -> Table {
         let mut table = table.clone();
         for column in &mut table.columns {
             if column.ty.flag & flag::AUTO_INCREMENT != 0 && !self.is_kept(column.id) {
@@ -61,9 +61,9 @@ impl AutoIncrementChange<'_> {
         self.columns_to_change(self.before)
             .find(|c| has_auto_increment(self.dialect, self.before, c))
             .map(|column| {
-                let mut without_it = column.clone();
-                without_it.ty.flag &= !flag::AUTO_INCREMENT;
-                self.change_clause(self.before, &without_it, warnings)
+                let mut stripped = column.clone();
+                stripped.ty.flag &= !flag::AUTO_INCREMENT;
+                self.change_clause(self.before, &stripped, warnings)
             })
     }
 
@@ -82,9 +82,15 @@ impl AutoIncrementChange<'_> {
     }
 
     fn change_clause(&self, table: &Table, column: &Column, warnings: &mut WarnOnce) -> String {
-        let fit = Adjustments::new(self.dialect, table, column);
-        let definition =
-            column_definition(self.dialect, column, self.label, fit, DefaultFor::NewRows, warnings);
+        let adjustments = Adjustments::new(self.dialect, table, column);
+        let definition = column_definition(
+            self.dialect,
+            column,
+            self.label,
+            adjustments,
+            DefaultFor::NewRows,
+            warnings,
+        );
         format!("CHANGE COLUMN {} {definition}", backtick(&column.name))
     }
 }

@@ -27,20 +27,20 @@ pub(super) fn column_definition(
     dialect: &Dialect,
     column: &Column,
     label: &str,
-    fit: Adjustments,
+    adjustments: Adjustments,
     default: DefaultFor,
     warnings: &mut WarnOnce,
 ) -> String {
     let mut out = backtick(&column.name);
     out.push(' ');
-    out.push_str(&type_text(dialect, column, label, fit, warnings));
-    if fit.becomes_plain {
+    out.push_str(&type_text(dialect, column, label, adjustments, warnings));
+    if adjustments.becomes_plain {
         warnings.report_omission(plain_warning(label, column));
         out.push_str(if column.ty.is_not_null() { " NOT NULL" } else { " NULL" });
     } else if column.is_generated() {
         let kind = if column.generated_stored { "STORED" } else { "VIRTUAL" };
         let text = &column.generated_expr;
-        let text = if fit.needs_explicit_collation {
+        let text = if adjustments.needs_explicit_collation {
             Cow::Owned(with_explicit_collation(text))
         } else {
             Cow::Borrowed(text)
@@ -56,7 +56,7 @@ pub(super) fn column_definition(
     } else {
         out.push_str(if column.ty.is_not_null() { " NOT NULL" } else { " NULL" });
         if column.ty.flag & flag::AUTO_INCREMENT != 0 {
-            match fit.auto_increment_obstacle {
+            match adjustments.auto_increment_obstacle {
                 None => out.push_str(" AUTO_INCREMENT"),
                 Some(why) => warnings.report(format!(
                     "{label}: column `{}` does not get AUTO_INCREMENT: {why}",
@@ -64,7 +64,7 @@ pub(super) fn column_definition(
                 )),
             }
         } else {
-            out.push_str(&default_text(dialect, column, label, fit, default, warnings));
+            out.push_str(&default_text(dialect, column, label, adjustments, default, warnings));
         }
         if column.ty.flag & flag::ON_UPDATE_NOW != 0 {
             out.push_str(&format!(" ON UPDATE {}", current_timestamp(column)));
@@ -87,7 +87,7 @@ fn current_timestamp(column: &Column) -> String {
 /// the DDL adds a column that defaults to the current time. `None`: the type is not DATE, DATETIME
 /// or TIMESTAMP.
 pub(super) fn ddl_time(ddl: &Ddl, column: &Column) -> Option<Value> {
-    let millis = ddl.commit_ts.raw() >> 18;
+    let millis = ddl.commit_ts.ts().physical();
     let utc_seconds = i64::try_from(millis / 1000).ok()?;
     let kind = match column.ty.tp {
         tp::TIMESTAMP => TimeKind::Timestamp,
@@ -112,7 +112,7 @@ fn default_text(
     dialect: &Dialect,
     column: &Column,
     label: &str,
-    fit: Adjustments,
+    adjustments: Adjustments,
     default: DefaultFor,
     warnings: &mut WarnOnce,
 ) -> String {
@@ -169,12 +169,12 @@ fn default_text(
     if cannot_have_default && dialect.kind != DbKind::MariaDb {
         return String::new();
     }
-    if fit.becomes_text && !dialect.has_expression_defaults() {
+    if adjustments.becomes_text && !dialect.has_expression_defaults() {
         warn_no_expression_default(dialect, column, label, warnings);
         return String::new();
     }
     // MySQL accepts a default for a TEXT column only in the form of an expression.
-    let (open, close) = if fit.becomes_text { ("(", ")") } else { ("", "") };
+    let (open, close) = if adjustments.becomes_text { ("(", ")") } else { ("", "") };
     let mut out = format!(" DEFAULT {open}");
     if column.ty.tp == tp::BIT {
         out.push_str(&format!("b'{:b}'", bit_value(value)));
@@ -219,32 +219,34 @@ pub(crate) fn stored_type(
     column: &Column,
 ) -> binlog_catalog::ColumnType {
     let mut ty = column.ty.clone();
-    let fit = Adjustments::new(dialect, table, column);
+    let adjustments = Adjustments::new(dialect, table, column);
     if ty.tp == tp::VECTOR_FLOAT32 {
         ty.tp = tp::LONG_BLOB;
         ty.charset = table.charset.clone();
         ty.collate = table.collate.clone();
-    } else if fit.becomes_text {
+    } else if adjustments.becomes_text {
         ty.tp = if needs_medium_text(column) { tp::MEDIUM_BLOB } else { tp::BLOB };
     }
-    ty.flen = fit.widened_length.map_or(ty.flen, |length| length as i64);
+    ty.flen = adjustments.widened_length.map_or(ty.flen, |length| length as i64);
     let silent = &mut WarnOnce::silent();
-    (ty.charset, ty.collate) = match fit.keeps_charset {
-        true => dialect.collation_in_charset(&ty.charset, &ty.collate, "", silent),
-        false => dialect.charset_and_collation(&ty.charset, &ty.collate, "", silent),
+    (ty.charset, ty.collate) = if adjustments.keeps_charset {
+        dialect.collation_in_charset(&ty.charset, &ty.collate, "", silent)
+    } else {
+        dialect.charset_and_collation(&ty.charset, &ty.collate, "", silent)
     };
     ty
 }
 
 fn needs_medium_text(Column { ty, .. }: &Column) -> bool {
-    ty.flen > 65_535 / if ty.charset == "binary" { 1 } else { 4 }
+    let character_bytes = if ty.charset == "binary" { 1 } else { 4 };
+    ty.flen > 65_535 / character_bytes
 }
 
 pub(super) fn type_text(
     dialect: &Dialect,
     column: &Column,
     label: &str,
-    fit: Adjustments,
+    adjustments: Adjustments,
     warnings: &mut WarnOnce,
 ) -> String {
     let ty = &column.ty;
@@ -288,7 +290,7 @@ pub(super) fn type_text(
         tp::JSON => "JSON".to_owned(),
         tp::ENUM => with_values("ENUM"),
         tp::SET => with_values("SET"),
-        tp::VARCHAR | tp::VAR_STRING if fit.becomes_text => {
+        tp::VARCHAR | tp::VAR_STRING if adjustments.becomes_text => {
             let text = match (is_binary, needs_medium_text(column)) {
                 (true, false) => "BLOB",
                 (true, true) => "MEDIUMBLOB",
@@ -303,7 +305,7 @@ pub(super) fn type_text(
             text.to_owned()
         }
         tp::VARCHAR | tp::VAR_STRING => {
-            let length = fit.widened_length.map_or(ty.flen.max(0), |length| length as i64);
+            let length = adjustments.widened_length.map_or(ty.flen.max(0), |length| length as i64);
             if length != ty.flen.max(0) {
                 warnings.report(format!(
                     "{label}: short VARCHAR columns become longer, so that InnoDB can store them \
@@ -344,7 +346,8 @@ pub(super) fn type_text(
     let has_charset = ty.is_text() || matches!(ty.tp, tp::ENUM | tp::SET);
     if has_charset && !is_binary && !ty.charset.is_empty() {
         let label = format!("{label}, column `{}`", column.name);
-        let (charset, collate) = if fit.keeps_charset && dialect.converts_to_utf8mb4(&ty.charset) {
+        let stays_narrow = adjustments.keeps_charset && dialect.converts_to_utf8mb4(&ty.charset);
+        let (charset, collate) = if stays_narrow {
             warnings.report(format!(
                 "{label}: the column keeps character set {}, because its unique index would be too \
                  long in utf8mb4: {} replaces characters that {} lacks with `?`",

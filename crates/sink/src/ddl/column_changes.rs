@@ -78,10 +78,9 @@ impl ColumnChanges<'_, '_> {
             }
             let renamed = Column { name: format!("_binlog_rename_{}", new.id), ..(*new).clone() };
             self.change_column(&old.name, Some(old), &renamed, "");
-            present
-                .iter_mut()
-                .filter(|c| c.id == new.id)
-                .for_each(|column| column.clone_from(&renamed));
+            for column in present.iter_mut().filter(|c| c.id == new.id) {
+                column.clone_from(&renamed);
+            }
         }
     }
 
@@ -97,7 +96,7 @@ impl ColumnChanges<'_, '_> {
         let definition = self.definition(column, DefaultFor::NewRows);
         let sql = format!("CHANGE COLUMN {} {definition}{position}", backtick(present_name));
         let not_generated = |c: &&Column| !c.is_generated() && !column.is_generated();
-        let old = old.filter(|_| !self.converted.contains(&column.id));
+        let old = if self.converted.contains(&column.id) { None } else { old };
         self.converted.push(column.id);
         if let Some(old) = old.filter(not_generated)
             && self.convert_in_zone(present_name, old, column)
@@ -105,13 +104,13 @@ impl ColumnChanges<'_, '_> {
             // What is left is a change from DATETIME, which needs no zone.
             let datetime = as_datetime(if column.ty.tp == tp::TIMESTAMP { column } else { old });
             let Conversion { before, after } = conversion(self.dialect, &datetime.ty, &column.ty);
-            before.into_iter().for_each(|step| {
-                _ = self.add_conversion_step(step, present_name, Some(old), false)
-            });
+            for step in before {
+                self.add_conversion_step(step, present_name, Some(old), false);
+            }
             self.clauses.push(sql.into());
-            after.into_iter().for_each(|step| {
-                _ = self.add_conversion_step(step, &column.name, Some(old), false)
-            });
+            for step in after {
+                self.add_conversion_step(step, &column.name, Some(old), false);
+            }
             return;
         }
         let Conversion { before, after } = old
@@ -143,17 +142,15 @@ impl ColumnChanges<'_, '_> {
     /// offset changes. Returns whether it was needed.
     fn convert_in_zone(&mut self, name: &str, old: &Column, new: &Column) -> bool {
         const SHIFTED: &str = "`_binlog_shifted`";
-        let zone = self
-            .ddl
-            .zone
-            .as_ref()
-            .filter(|zone| !self.dialect.is_tidb() && !zone.transitions().is_empty());
-        let (zone, shift, datetime) =
-            match (zone, old.ty.tp == tp::TIMESTAMP, new.ty.tp == tp::TIMESTAMP) {
-                (Some(zone), true, false) => (zone, Shift::ToLocal, as_datetime(old)),
-                (Some(zone), false, true) => (zone, Shift::ToUtc, as_datetime(new)),
-                _ => return false,
-            };
+        let Some(zone) = &self.ddl.zone else { return false };
+        if self.dialect.is_tidb() || zone.transitions().is_empty() {
+            return false;
+        }
+        let (shift, datetime) = match (old.ty.tp == tp::TIMESTAMP, new.ty.tp == tp::TIMESTAMP) {
+            (true, false) => (Shift::ToLocal, as_datetime(old)),
+            (false, true) => (Shift::ToUtc, as_datetime(new)),
+            _ => return false,
+        };
         let null = if old.ty.is_not_null() { "NOT NULL" } else { "NULL" };
         let name = backtick(name);
         let order = if shift.is_forward(zone) { "DESC" } else { "ASC" };
@@ -244,12 +241,12 @@ impl ColumnChanges<'_, '_> {
     fn is_changed(&mut self, old: Option<&Column>, new: &Column) -> bool {
         let Some(old) = old else { return true };
         let renamed = Column { name: new.name.clone(), ..old.clone() };
-        let fit = Adjustments::new(self.dialect, self.before, old);
+        let adjustments = Adjustments::new(self.dialect, self.before, old);
         let before = column_definition(
             self.dialect,
             &renamed,
             self.label,
-            fit,
+            adjustments,
             DefaultFor::NewRows,
             self.warnings,
         );
@@ -263,8 +260,8 @@ impl ColumnChanges<'_, '_> {
     }
 
     fn definition(&mut self, column: &Column, default: DefaultFor) -> String {
-        let fit = Adjustments::new(self.dialect, self.after, column);
-        column_definition(self.dialect, column, self.label, fit, default, self.warnings)
+        let adjustments = Adjustments::new(self.dialect, self.after, column);
+        column_definition(self.dialect, column, self.label, adjustments, default, self.warnings)
     }
 }
 

@@ -92,7 +92,7 @@ pub(crate) fn conversion_doubts(ddl: &Ddl, destination: DbKind) -> Vec<Doubt> {
         let SchemaChange::AlterTable { before, after } = change else { continue };
         let diff = TableDiff::new(&before.table, &after.table, ddl);
         if let Some((_, column)) =
-            diff.kept.iter().find(|(old, new)| !is_equal(old, new, destination))
+            diff.kept.iter().find(|(old, new)| !converts_like_tidb(old, new, destination))
         {
             let reason = format!(
                 "the destination may convert the values of `{}` in its own way",
@@ -105,7 +105,7 @@ pub(crate) fn conversion_doubts(ddl: &Ddl, destination: DbKind) -> Vec<Doubt> {
 }
 
 /// Whether the destination has the same values as TiDB after `old` is changed to `new`.
-fn is_equal(old: &Column, new: &Column, destination: DbKind) -> bool {
+fn converts_like_tidb(old: &Column, new: &Column, destination: DbKind) -> bool {
     // Each server rounds to the digits of a `DOUBLE(10,2)` in its own way, and TiDB does not always
     // round old rows.
     let has_fixed_digits =
@@ -146,23 +146,24 @@ mod tests {
         let column = |id, ty| Column { id, ty, ..Column::default() };
         let text = column(1, ColumnType::varchar(9));
         let number = column(2, ColumnType::double());
-        assert!(is_equal(&text, &number, DbKind::MySql));
+        assert!(converts_like_tidb(&text, &number, DbKind::MySql));
         assert!(
-            !is_equal(&number, &text, DbKind::MySql) && !is_equal(&number, &text, DbKind::MariaDb)
+            !converts_like_tidb(&number, &text, DbKind::MySql)
+                && !converts_like_tidb(&number, &text, DbKind::MariaDb)
         );
-        assert!(is_equal(&number, &text, DbKind::TiDb));
+        assert!(converts_like_tidb(&number, &text, DbKind::TiDb));
         let time = |id| column(id, ColumnType { tp: tp::DURATION, ..ColumnType::default() });
         assert!(
-            is_equal(&time(1), &time(1), DbKind::MySql)
-                && !is_equal(&time(1), &time(2), DbKind::MySql)
+            converts_like_tidb(&time(1), &time(1), DbKind::MySql)
+                && !converts_like_tidb(&time(1), &time(2), DbKind::MySql)
         );
         let cents = column(3, ColumnType { flen: 10, decimal: 2, ..ColumnType::double() });
         assert!(
-            !is_equal(&number, &cents, DbKind::MariaDb)
-                && is_equal(&cents, &cents, DbKind::MariaDb)
+            !converts_like_tidb(&number, &cents, DbKind::MariaDb)
+                && converts_like_tidb(&cents, &cents, DbKind::MariaDb)
         );
         let required =
             column(2, ColumnType { tp: tp::TIMESTAMP, ..ColumnType::default() }.not_null());
-        assert!(!is_equal(&text, &required, DbKind::TiDb));
+        assert!(!converts_like_tidb(&text, &required, DbKind::TiDb));
     }
 }

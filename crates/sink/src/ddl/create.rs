@@ -24,7 +24,7 @@ pub(super) fn describe_table(table: &TableRef) -> String {
 /// which depend on both.
 pub(super) fn create_table(dialect: &Dialect, table: &TableRef, warnings: &mut WarnOnce) -> String {
     let label = describe_table(table);
-    let partitions = dialect.is_tidb().then(|| partition_clause(&table.table)).flatten();
+    let partitions = if dialect.is_tidb() { partition_clause(&table.table) } else { None };
     if table.table.partitioned && partitions.is_none() {
         warnings.report(format!("{label}: it is created without partitions"));
     }
@@ -32,8 +32,15 @@ pub(super) fn create_table(dialect: &Dialect, table: &TableRef, warnings: &mut W
     let table = &*table.table;
     let mut lines = Vec::new();
     for column in visible_columns(table) {
-        let fit = Adjustments::new(dialect, table, column);
-        lines.push(column_definition(dialect, column, &label, fit, DefaultFor::NewRows, warnings));
+        let adjustments = Adjustments::new(dialect, table, column);
+        lines.push(column_definition(
+            dialect,
+            column,
+            &label,
+            adjustments,
+            DefaultFor::NewRows,
+            warnings,
+        ));
     }
     for index in supported_indexes(table, &label, warnings) {
         let mut line = index_definition(dialect, table, index);

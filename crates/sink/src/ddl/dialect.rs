@@ -85,13 +85,13 @@ impl Dialect {
     }
 
     fn has_collation(&self, collation: &str) -> bool {
-        match self.kind {
-            DbKind::TiDb => true,
-            _ if self.collations.is_empty() => {
-                !collation.contains("_0900_") && !collation.contains("uca1400")
-            }
-            _ => self.collations.contains(collation),
+        if self.is_tidb() {
+            return true;
         }
+        if self.collations.is_empty() {
+            return !collation.contains("_0900_") && !collation.contains("uca1400");
+        }
+        self.collations.contains(collation)
     }
 
     /// Returns the character set, with a collation that compares texts by their bytes.

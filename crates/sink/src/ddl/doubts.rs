@@ -8,6 +8,7 @@ use binlog_database::names::mysql_table;
 use binlog_types::{Doubt, DoubtCause};
 
 use super::partition::{delete_dropped_rows, exchange_rows, exchanged_condition, is_unchecked};
+use crate::sql::names::Syntax;
 
 /// The doubts about the rows that a DDL adds or removes, and that a destination cannot know.
 pub(crate) fn unknown_rows(ddl: &Ddl, destination: DbKind) -> Vec<Doubt> {
@@ -15,19 +16,19 @@ pub(crate) fn unknown_rows(ddl: &Ddl, destination: DbKind) -> Vec<Doubt> {
         (DoubtCause::Definition, "the binlogs do not say which rows a partition had");
     const RECOVERED: (DoubtCause, &str) =
         (DoubtCause::MissingRows, "it was recovered, and no binlog has its rows");
-    let is_sqlite = destination == DbKind::Sqlite;
+    let syntax = Syntax::of(destination);
     let mut doubts = Vec::new();
     for change in &ddl.changes {
         let (cause, reason) = match change {
             SchemaChange::RecoverTable(_) => RECOVERED,
             _ if destination == DbKind::TiDb => continue,
             SchemaChange::DropPartitions { before, after }
-                if delete_dropped_rows(before, after, is_sqlite).is_none() =>
+                if delete_dropped_rows(before, after, syntax).is_none() =>
             {
                 PARTITION
             }
             SchemaChange::ExchangePartition { partitioned, plain }
-                if exchange_rows(partitioned, plain, &ddl.query, is_sqlite).is_none() =>
+                if exchange_rows(partitioned, plain, &ddl.query, syntax).is_none() =>
             {
                 PARTITION
             }
@@ -62,8 +63,10 @@ impl UncheckedExchange {
         if !is_unchecked(&ddl.query) {
             return None;
         }
-        let condition = exchanged_condition(partitioned, &ddl.query, false)
-            .filter(|_| destination != DbKind::Sqlite);
+        let condition = match Syntax::of(destination) {
+            Syntax::MySql => exchanged_condition(partitioned, &ddl.query, Syntax::MySql),
+            Syntax::Sqlite => None,
+        };
         let plain = mysql_table(&plain.schema, &plain.table.name);
         let query = condition.map(|condition| {
             format!("SELECT 1 FROM {plain} WHERE {condition} IS NOT TRUE LIMIT 1")

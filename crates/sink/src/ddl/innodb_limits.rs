@@ -109,8 +109,10 @@ fn keeps_charset(table: &Table, column: &Column) -> bool {
 fn value_length(column: &Column, prefix: Option<u32>) -> u64 {
     // The clamp keeps sums of lengths from overflowing. No real column reaches it.
     let declared = column.ty.flen.clamp(0, u32::MAX.into()).unsigned_abs();
+    if column.ty.is_string() {
+        return prefix.map_or(declared, u64::from);
+    }
     match column.ty.tp {
-        _ if column.ty.is_string() => prefix.map_or(declared, u64::from),
         tp::NEW_DECIMAL => declared.max(10) / 2 + 2,
         _ => 8,
     }
@@ -118,10 +120,14 @@ fn value_length(column: &Column, prefix: Option<u32>) -> u64 {
 
 /// Returns the maximum length of a character in the destination's column.
 fn max_character_bytes(dialect: &Dialect, table: &Table, column: &Column) -> u64 {
+    if !column.ty.is_text() {
+        return 1;
+    }
     let charset = column.ty.charset.to_ascii_lowercase();
+    if dialect.converts_to_utf8mb4(&charset) && !keeps_charset(table, column) {
+        return 4;
+    }
     match charset.as_str() {
-        _ if !column.ty.is_text() => 1,
-        _ if dialect.converts_to_utf8mb4(&charset) && !keeps_charset(table, column) => 4,
         "latin1" | "ascii" => 1,
         "gbk" => 2,
         "utf8" | "utf8mb3" => 3,
@@ -163,11 +169,12 @@ pub(super) fn prefix_lengths(dialect: &Dialect, table: &Table, index: &Index) ->
         share = rest / remaining_columns;
         rest -= length.min(share);
     }
-    let shorten = |(source_prefix, part): (Option<u32>, KeyPart)| match part.can_have_prefix
-        && part.bytes > share
-    {
-        true => u32::try_from(share / part.unit).ok(),
-        false => source_prefix,
+    let shorten = |(source_prefix, part): (Option<u32>, KeyPart)| {
+        if part.can_have_prefix && part.bytes > share {
+            u32::try_from(share / part.unit).ok()
+        } else {
+            source_prefix
+        }
     };
     source_prefixes.zip(parts).map(shorten).collect()
 }
@@ -187,26 +194,31 @@ fn widened_columns(dialect: &Dialect, table: &Table) -> Vec<i64> {
     let is_indexed = |c: &Column| {
         table.indexes.iter().any(|i| i.columns.iter().any(|part| part.offset == c.offset))
     };
-    let bytes = |c: &Column| match value_length(c, None) * max_character_bytes(dialect, table, c) {
-        _ if c.ty.tp == tp::JSON => MOVED_VALUE_BYTES,
-        bytes if bytes > MAX_INLINE_BYTES => MOVED_VALUE_BYTES,
-        bytes => bytes + 1,
+    let bytes = |c: &Column| {
+        let max_bytes = value_length(c, None) * max_character_bytes(dialect, table, c);
+        let can_leave_page = c.ty.tp == tp::JSON || max_bytes > MAX_INLINE_BYTES;
+        if can_leave_page { MOVED_VALUE_BYTES } else { max_bytes + 1 }
     };
     let mut total: u64 = visible_columns(table).map(bytes).sum();
-    let mut short: Vec<&Column> =
-        visible_columns(table).filter(|_| total > MAX_PAGE_BYTES).collect();
+    if total <= MAX_PAGE_BYTES {
+        return Vec::new();
+    }
+    let mut short: Vec<&Column> = visible_columns(table).collect();
     short.retain(|c| {
         matches!(c.ty.tp, tp::VARCHAR | tp::VAR_STRING)
             && bytes(c) > MOVED_VALUE_BYTES
             && !is_indexed(c)
     });
     short.sort_by_key(|c| std::cmp::Reverse(c.id));
-    let is_needed = |c: &&Column| {
-        let is_too_long = total > MAX_PAGE_BYTES;
-        total -= bytes(c) - MOVED_VALUE_BYTES;
-        is_too_long
-    };
-    short.into_iter().take_while(is_needed).map(|c| c.id).collect()
+    let mut widened = Vec::new();
+    for column in short {
+        if total <= MAX_PAGE_BYTES {
+            break;
+        }
+        total -= bytes(column) - MOVED_VALUE_BYTES;
+        widened.push(column.id);
+    }
+    widened
 }
 
 /// Whether the column must become a TEXT or BLOB, so that the row is short enough. The newest

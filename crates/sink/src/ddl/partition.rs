@@ -19,7 +19,7 @@ pub(crate) use self::definition::PartitionText;
 use self::definition::{HASH, KEY, LIST, MAXVALUE, PartitionDefinition, PartitionInfo, RANGE};
 use super::sqlite::is_wide_number;
 use super::supported_parts::visible_columns;
-use crate::sql::names::TableName;
+use crate::sql::names::{Syntax, TableName};
 
 /// The values of one or more LIST partitions.
 #[derive(Default)]
@@ -48,8 +48,7 @@ impl ListValues {
 
 impl PartitionInfo {
     /// Returns the partitioning column or expression.
-    fn partition_expression(&self, sqlite: bool) -> Option<String> {
-        let quote = if sqlite { double_quote } else { backtick };
+    fn partition_expression(&self, syntax: Syntax) -> Option<String> {
         match self.columns.as_deref().unwrap_or_default() {
             [] => {
                 let column_only = self.expr.starts_with('`')
@@ -57,30 +56,29 @@ impl PartitionInfo {
                     && !self.expr.trim_matches('`').contains(['`', ' ', '(']);
                 // SQLite accepts a column in backticks. Other expressions may use functions that it
                 // does not have.
-                (!self.expr.is_empty() && (column_only || !sqlite))
+                (!self.expr.is_empty() && (column_only || syntax == Syntax::MySql))
                     .then(|| format!("({})", self.expr))
             }
-            [column] => Some(quote(&column.original)),
+            [column] => Some(syntax.quote(&column.original)),
             _ => None,
         }
     }
 
     /// Writes the condition that finds the rows of the partition with this index.
-    fn partition_condition(&self, table: &Table, index: usize, sqlite: bool) -> Option<String> {
+    fn partition_condition(&self, table: &Table, index: usize, syntax: Syntax) -> Option<String> {
         match self.kind {
-            HASH => return self.hash_condition(table, index, sqlite),
-            KEY => return self.key_condition(table, index, sqlite),
-            _ if sqlite && self.needs_more_than_bytes(table) => return None,
+            HASH => return self.hash_condition(table, index, syntax),
+            KEY => return self.key_condition(table, index, syntax),
             _ => {}
         }
-        if let columns @ [_, _, ..] = self.columns.as_deref().unwrap_or_default() {
-            let quote = if sqlite { double_quote } else { backtick };
-            return self.tuple_condition(
-                &columns.iter().map(|c| quote(&c.original)).collect::<Vec<_>>(),
-                index,
-            );
+        if syntax == Syntax::Sqlite && self.compares_differently_in_sqlite(table) {
+            return None;
         }
-        let expression = self.partition_expression(sqlite)?;
+        if let columns @ [_, _, ..] = self.columns.as_deref().unwrap_or_default() {
+            let columns: Vec<String> = columns.iter().map(|c| syntax.quote(&c.original)).collect();
+            return self.tuple_condition(&columns, index);
+        }
+        let expression = self.partition_expression(syntax)?;
         let definition = self.definitions().get(index)?;
         match self.kind {
             RANGE => {
@@ -133,7 +131,7 @@ impl PartitionInfo {
     }
 
     /// Whether SQLite, which compares texts by their bytes, would put rows into other partitions.
-    fn needs_more_than_bytes(&self, table: &Table) -> bool {
+    fn compares_differently_in_sqlite(&self, table: &Table) -> bool {
         let names = self
             .columns
             .iter()
@@ -150,40 +148,42 @@ impl PartitionInfo {
     fn tuple_condition(&self, columns: &[String], index: usize) -> Option<String> {
         let definition = self.definitions().get(index)?;
         if self.kind == RANGE {
-            let upper = is_below(columns, definition.less_than.as_deref()?);
+            let upper = below_condition(columns, definition.less_than.as_deref()?);
             return Some(
                 match index.checked_sub(1).and_then(|previous| self.definitions().get(previous)) {
                     Some(previous) => {
                         format!(
                             "({upper} AND NOT {})",
-                            is_below(columns, previous.less_than.as_deref()?)
+                            below_condition(columns, previous.less_than.as_deref()?)
                         )
                     }
                     None => upper,
                 },
             );
         }
-        let is_default = |values: &&Vec<String>| matches!(&values[..], [value] if value.eq_ignore_ascii_case("DEFAULT"));
-        let is_listed = |definitions: &[PartitionDefinition]| {
+        let is_default =
+            |values: &&Vec<String>| values.len() == 1 && values[0].eq_ignore_ascii_case("DEFAULT");
+        let listed_condition = |definitions: &[PartitionDefinition]| {
             let tuples = definitions
                 .iter()
                 .flat_map(|d| d.in_values.iter().flatten())
                 .filter(|v| !is_default(v));
             let tuples = tuples.map(|values| {
                 let parts = columns.iter().zip(values).map(|(column, value)| {
-                    match value.eq_ignore_ascii_case("NULL") {
-                        true => format!("{column} IS NULL"),
-                        false => format!("{column} IS NOT NULL AND {column} = {value}"),
+                    if value.eq_ignore_ascii_case("NULL") {
+                        format!("{column} IS NULL")
+                    } else {
+                        format!("{column} IS NOT NULL AND {column} = {value}")
                     }
                 });
                 parts.collect::<Vec<_>>().join(" AND ")
             });
             format!("({})", tuples.chain(["1 = 0".to_owned()]).collect::<Vec<_>>().join(" OR "))
         };
-        let own = is_listed(std::slice::from_ref(definition));
+        let own = listed_condition(std::slice::from_ref(definition));
         let has_default = definition.in_values.iter().flatten().any(|values| is_default(&values));
         Some(if has_default {
-            format!("({own} OR NOT {})", is_listed(self.definitions()))
+            format!("({own} OR NOT {})", listed_condition(self.definitions()))
         } else {
             own
         })
@@ -191,10 +191,13 @@ impl PartitionInfo {
 
     /// A row belongs to HASH partition `abs(value % count)`, where `value` is signed. NULL goes to
     /// partition 0.
-    fn hash_condition(&self, table: &Table, index: usize, sqlite: bool) -> Option<String> {
-        let expression = self.partition_expression(sqlite)?;
-        let count = Some(self.num).filter(|count| *count > 0)?;
-        if !sqlite {
+    fn hash_condition(&self, table: &Table, index: usize, syntax: Syntax) -> Option<String> {
+        let expression = self.partition_expression(syntax)?;
+        let count = self.num;
+        if count == 0 {
+            return None;
+        }
+        if syntax == Syntax::MySql {
             return Some(format!(
                 "(COALESCE(ABS(MOD(CAST({expression} AS SIGNED), {count})), 0) = {index})"
             ));
@@ -210,8 +213,11 @@ impl PartitionInfo {
 
     /// For KEY, TiDB computes the CRC-32 of the values as text. `None` for strings: TiDB first
     /// converts them by the rules of their collation, which SQL cannot do.
-    fn key_condition(&self, table: &Table, index: usize, sqlite: bool) -> Option<String> {
-        let count = Some(self.num).filter(|count| *count > 0 && !sqlite)?;
+    fn key_condition(&self, table: &Table, index: usize, syntax: Syntax) -> Option<String> {
+        let count = self.num;
+        if count == 0 || syntax == Syntax::Sqlite {
+            return None;
+        }
         let named = self.columns.as_deref().unwrap_or_default();
         let columns: Vec<&Column> = if named.is_empty() {
             let key = table.primary_key()?;
@@ -238,15 +244,20 @@ impl PartitionInfo {
 
 /// Writes the condition that the columns sort before the bounds. NULL sorts first. The condition is
 /// never NULL itself.
-fn is_below(columns: &[String], bounds: &[String]) -> String {
-    columns.iter().zip(bounds).rev().fold("(1 = 0)".to_owned(), |rest, (column, bound)| match bound
-        .eq_ignore_ascii_case(MAXVALUE)
-    {
-        true => "(1 = 1)".to_owned(),
-        false => {
-            format!("({column} IS NULL OR {column} < {bound} OR {column} = {bound} AND {rest})")
-        }
-    })
+fn below_condition(columns: &[String], bounds: &[String]) -> String {
+    // Build the condition from the last column outwards. A column decides only if those before it
+    // are equal.
+    let mut condition = "(1 = 0)".to_owned();
+    for (column, bound) in columns.iter().zip(bounds).rev() {
+        condition = if bound.eq_ignore_ascii_case(MAXVALUE) {
+            "(1 = 1)".to_owned()
+        } else {
+            format!(
+                "({column} IS NULL OR {column} < {bound} OR {column} = {bound} AND {condition})"
+            )
+        };
+    }
+    condition
 }
 
 /// Writes statements that delete the rows of dropped and truncated partitions. These are the
@@ -255,7 +266,7 @@ fn is_below(columns: &[String], bounds: &[String]) -> String {
 pub(super) fn delete_dropped_rows(
     before: &TableRef,
     after: &TableRef,
-    sqlite: bool,
+    syntax: Syntax,
 ) -> Option<Vec<String>> {
     let old = PartitionInfo::of(&before.table)?;
     let new = PartitionInfo::of(&after.table)?;
@@ -268,8 +279,8 @@ pub(super) fn delete_dropped_rows(
         .map(|(index, _)| {
             Some(format!(
                 "DELETE FROM {} WHERE {}",
-                TableName::of(before).quoted(sqlite),
-                old.partition_condition(&before.table, index, sqlite)?
+                TableName::of(before).quoted(syntax),
+                old.partition_condition(&before.table, index, syntax)?
             ))
         })
         .collect()
@@ -280,7 +291,7 @@ pub(super) fn delete_dropped_rows(
 pub(super) fn exchanged_condition(
     partitioned: &TableRef,
     query: &str,
-    sqlite: bool,
+    syntax: Syntax,
 ) -> Option<String> {
     let partitions = PartitionInfo::of(&partitioned.table)?;
     let partition_name = exchanged_partition(query)?;
@@ -288,7 +299,7 @@ pub(super) fn exchanged_condition(
         .definitions()
         .iter()
         .position(|d| d.name.original.eq_ignore_ascii_case(&partition_name))?;
-    partitions.partition_condition(&partitioned.table, index, sqlite)
+    partitions.partition_condition(&partitioned.table, index, syntax)
 }
 
 /// The name after EXCHANGE PARTITION.
@@ -315,19 +326,18 @@ pub(super) fn exchange_rows(
     partitioned: &TableRef,
     plain: &TableRef,
     query: &str,
-    sqlite: bool,
+    syntax: Syntax,
 ) -> Option<Vec<String>> {
-    let condition = exchanged_condition(partitioned, query, sqlite)?;
+    let condition = exchanged_condition(partitioned, query, syntax)?;
     let temporary = format!("_binlog_exchange_{}", plain.table.id);
-    let quote = if sqlite { double_quote } else { backtick };
     let columns: Vec<String> = visible_columns(&plain.table)
         .filter(|c| !c.is_generated())
-        .map(|c| quote(&c.name))
+        .map(|c| syntax.quote(&c.name))
         .collect();
     let columns = columns.join(", ");
-    let partitioned_name = TableName::of(partitioned).quoted(sqlite);
-    let plain_name = TableName::of(plain).quoted(sqlite);
-    if sqlite {
+    let partitioned_name = TableName::of(partitioned).quoted(syntax);
+    let plain_name = TableName::of(plain).quoted(syntax);
+    if syntax == Syntax::Sqlite {
         let temporary = double_quote(&sqlite_table_name(&plain.schema, &temporary));
         // Without validation, two partitions can get the same key. The table is then in doubt.
         let insert = if is_unchecked(query) { "INSERT OR IGNORE" } else { "INSERT" };

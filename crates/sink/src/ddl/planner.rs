@@ -17,7 +17,7 @@ use super::recycle_bin::{self, BinContents};
 use super::rename::{self, Rename};
 use super::statement::{DdlStatement, PlannedSql};
 use super::{alter, create, defined_columns, partition, sqlite, unsupported_features};
-use crate::sql::names::TableName;
+use crate::sql::names::{Syntax, TableName};
 use crate::warn_once::WarnOnce;
 use crate::{Error, ErrorLocation};
 
@@ -74,7 +74,7 @@ fn plan_one(
 /// the DDL changes.
 fn needs_original_text(changes: &[SchemaChange]) -> bool {
     let recovers = changes.iter().any(|change| matches!(change, SchemaChange::RecoverTable(_)));
-    recovers || !changes.is_empty() && changes.iter().all(is_incomplete)
+    recovers || !changes.is_empty() && changes.iter().all(may_lack_details)
 }
 
 /// Whether the DDL creates a table, but has no CREATE statement. The table filter produces such a
@@ -102,7 +102,7 @@ fn adds_computed_default(ddl: &Ddl) -> bool {
 }
 
 /// Whether the table definitions may lack details of this kind of change.
-fn is_incomplete(change: &SchemaChange) -> bool {
+fn may_lack_details(change: &SchemaChange) -> bool {
     match change {
         SchemaChange::CreateTable(_)
         | SchemaChange::AlterTable { .. }
@@ -166,10 +166,14 @@ impl Planner<'_> {
         for statement in statements {
             let PlannedSql { sql, primary_key, needs_time_zone, sqlite_copy, .. } =
                 statement.into();
-            let time_zone = self.ddl.zone.clone().filter(|_| needs_time_zone);
+            let time_zone = if needs_time_zone { self.ddl.zone.clone() } else { None };
             let statement = self.new_statement(&table.schema, &table.table.name, sql);
             self.statements.push(DdlStatement { time_zone, sqlite_copy, primary_key, ..statement });
         }
+    }
+
+    fn syntax(&self) -> Syntax {
+        Syntax::of(self.dialect.kind)
     }
 
     fn is_sqlite(&self) -> bool {
@@ -227,7 +231,7 @@ impl Planner<'_> {
             }
             SchemaChange::TruncateTable { before, .. } => {
                 let verb = if self.is_sqlite() { "DELETE FROM" } else { "TRUNCATE TABLE" };
-                let sql = format!("{verb} {}", TableName::of(before).quoted(self.is_sqlite()));
+                let sql = format!("{verb} {}", TableName::of(before).quoted(self.syntax()));
                 self.push(&before.schema, &before.table.name, sql);
             }
             SchemaChange::RecoverTable(table) => match self.bin.recovery_rename(table) {
@@ -249,8 +253,7 @@ impl Planner<'_> {
                 }
             },
             SchemaChange::DropPartitions { before, after } => {
-                let Some(statements) =
-                    partition::delete_dropped_rows(before, after, self.is_sqlite())
+                let Some(statements) = partition::delete_dropped_rows(before, after, self.syntax())
                 else {
                     return self.unsupported(
                         before,
@@ -264,7 +267,7 @@ impl Planner<'_> {
             SchemaChange::ExchangePartition { partitioned, plain } => {
                 let query = &self.ddl.query;
                 let Some(statements) =
-                    partition::exchange_rows(partitioned, plain, query, self.is_sqlite())
+                    partition::exchange_rows(partitioned, plain, query, self.syntax())
                 else {
                     return self.unsupported(
                         partitioned,
@@ -395,7 +398,7 @@ impl Planner<'_> {
             }
             (TableKind::View, true) | (TableKind::Sequence, _) => return,
         };
-        let sql = format!("{verb} {}", TableName::of(table).quoted(self.is_sqlite()));
+        let sql = format!("{verb} {}", TableName::of(table).quoted(self.syntax()));
         self.push(&table.schema, &table.table.name, sql);
     }
 
@@ -413,11 +416,11 @@ impl Planner<'_> {
     }
 
     fn rename_table(&mut self, rename: &Rename) {
-        let from = rename.from.quoted(false);
-        let to = rename.to.quoted(false);
-        let statements = match self.is_sqlite() {
-            true => sqlite::rename_table(rename),
-            false => vec![format!("RENAME TABLE {from} TO {to}")],
+        let from = rename.from.quoted(Syntax::MySql);
+        let to = rename.to.quoted(Syntax::MySql);
+        let statements = match self.syntax() {
+            Syntax::Sqlite => sqlite::rename_table(rename),
+            Syntax::MySql => vec![format!("RENAME TABLE {from} TO {to}")],
         };
         for sql in statements {
             self.push(&rename.to.schema, &rename.to.table, sql);

@@ -88,7 +88,8 @@ impl BinContents {
     /// Returns the tables that have been in the bin for too long, with their names there.
     pub(crate) fn expired(&self, now: CommitTs) -> Vec<(TableId, TableName)> {
         let RecycleBin::For(retention) = self.policy else { return Vec::new() };
-        let age_millis = |dropped: &CommitTs| (now.raw() >> 18).saturating_sub(dropped.raw() >> 18);
+        let age_millis =
+            |dropped: &CommitTs| now.ts().physical().saturating_sub(dropped.ts().physical());
         let expired = self
             .dropped_at
             .iter()

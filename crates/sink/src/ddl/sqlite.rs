@@ -19,6 +19,7 @@ use super::sqlite_copy::{TableCopy, ValueSource};
 use super::statement::PlannedSql;
 use super::supported_parts::{supported_indexes, visible_columns};
 use super::table_diff::TableDiff;
+use crate::sql::names::Syntax;
 use crate::warn_once::WarnOnce;
 
 /// Whether the column's integers may be too large for SQLite, whose integers are signed 64-bit.
@@ -29,8 +30,10 @@ pub(crate) fn is_wide_number(column: &Column) -> bool {
 }
 
 fn sqlite_type(column: &Column) -> &'static str {
+    if is_wide_number(column) {
+        return "TEXT";
+    }
     match column.ty.tp {
-        _ if is_wide_number(column) => "TEXT",
         tp::TINY | tp::SHORT | tp::INT24 | tp::LONG | tp::LONGLONG | tp::YEAR | tp::BIT => {
             "INTEGER"
         }
@@ -64,8 +67,10 @@ fn sqlite_literal(column: &Column, value: &Value) -> String {
         Value::Bit(v) => v.to_string(),
         _ => String::from_utf8_lossy(&text()).into_owned(),
     };
+    if *value == Value::Null {
+        return "NULL".to_owned();
+    }
     match sqlite_type(column) {
-        _ if *value == Value::Null => "NULL".to_owned(),
         "INTEGER" | "REAL" => number(),
         "BLOB" => blob_literal(&text()),
         _ if matches!(value, Value::Bit(_)) => sqlite_text(&number()),
@@ -194,8 +199,11 @@ pub(super) fn create_table(table: &TableRef, warnings: &mut WarnOnce) -> Vec<Str
 pub(super) fn rename_table(rename: &Rename) -> Vec<String> {
     let from = &rename.from;
     let to = &rename.to;
-    let mut statements =
-        vec![format!("ALTER TABLE {} RENAME TO {}", from.quoted(true), to.quoted(true))];
+    let mut statements = vec![format!(
+        "ALTER TABLE {} RENAME TO {}",
+        from.quoted(Syntax::Sqlite),
+        to.quoted(Syntax::Sqlite)
+    )];
     for index in &rename.table.indexes {
         let old_name = index_name(&from.schema, &from.table, &index.name);
         statements.push(format!("DROP INDEX IF EXISTS {old_name}"));
@@ -283,11 +291,12 @@ fn plan_copy(
                 // NULLs.
                 let for_null =
                     (column.ty.is_not_null() && !old.ty.is_not_null()).then(|| column.zero());
-                ValueSource::Column(double_quote(&old.name), for_null)
+                ValueSource::Column { name: double_quote(&old.name), for_null }
             }
-            Some(old) => {
-                ValueSource::ConvertedColumn(double_quote(&old.name), Box::new(old.clone()))
-            }
+            Some(old) => ValueSource::ConvertedColumn {
+                name: double_quote(&old.name),
+                old: Box::new(old.clone()),
+            },
             None if column.is_generated() => ValueSource::Constant(Value::Null),
             None => match column.origin_value()? {
                 Some(value) => ValueSource::Constant(value),

@@ -20,12 +20,11 @@ pub(crate) struct TableCopy {
 /// How to get the values of a new column.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum ValueSource {
-    /// From the old column with this quoted name. If the new column is NOT NULL, the second field
-    /// replaces NULLs.
-    Column(String, Option<Value>),
-    /// From the old column with this quoted name and definition. The values must be converted to a
-    /// new type.
-    ConvertedColumn(String, Box<Column>),
+    /// From the old column with this quoted `name`. If the column becomes NOT NULL, `for_null`
+    /// replaces its NULLs.
+    Column { name: String, for_null: Option<Value> },
+    /// From the column `old` with this quoted `name`. The values must be converted to a new type.
+    ConvertedColumn { name: String, old: Box<Column> },
     /// The same value for all rows.
     Constant(Value),
 }
@@ -33,6 +32,6 @@ pub(crate) enum ValueSource {
 impl TableCopy {
     /// Whether the sink must convert values. Otherwise, one statement can copy all rows.
     pub(crate) fn converts_values(&self) -> bool {
-        self.columns.iter().any(|(_, source)| matches!(source, ValueSource::ConvertedColumn(..)))
+        self.columns.iter().any(|(_, source)| matches!(source, ValueSource::ConvertedColumn { .. }))
     }
 }

@@ -84,13 +84,12 @@ impl Planner<'_> {
     }
 
     fn with_plain_zoned_columns(&mut self, text: &str, table: &TableRef) -> String {
-        let zoned = table.table.columns.iter().filter(|column| is_zoned(&table.table, column));
         if !self.dialect.has_plain_zoned_columns {
             return text.to_owned();
         }
-        zoned.for_each(|column| {
-            self.warnings.report_omission(plain_warning(&describe_table(table), column))
-        });
+        for column in table.table.columns.iter().filter(|column| is_zoned(&table.table, column)) {
+            self.warnings.report_omission(plain_warning(&describe_table(table), column));
+        }
         as_plain_columns(text, &table.table)
     }
 

@@ -18,7 +18,8 @@ fn depends_on_zone(table: &Table, column: &Column) -> bool {
         used.ty.tp == tp::TIMESTAMP || used.offset < column.offset && depends_on_zone(table, used)
     };
     let mut used = tokens(&column.generated_expr)
-        .filter_map(|token| table.column(&token.name().filter(|_| token.text.starts_with('`'))?));
+        .filter(|token| token.text.starts_with('`'))
+        .filter_map(|token| table.column(&token.name()?));
     column.is_generated() && (column.ty.tp == tp::TIMESTAMP || used.any(uses_zone))
 }
 

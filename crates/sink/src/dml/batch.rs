@@ -30,9 +30,17 @@ pub(crate) struct Batch<'a> {
     pub(crate) keyed: Vec<KeyedTable<'a>>,
     /// Changes of all keyless tables, in the order of the stream.
     pub(crate) keyless: Vec<OrderedChange<'a>>,
-    /// Tables and columns with texts that are invalid in their character set. The server replaces
-    /// invalid characters.
-    pub(crate) invalid_text_columns: Vec<(TableRef, String, CommitTs)>,
+    pub(crate) invalid_text_columns: Vec<InvalidTextColumn>,
+}
+
+/// A column with a text that is invalid in its character set. The server replaces the invalid
+/// characters.
+#[derive(Debug)]
+pub(crate) struct InvalidTextColumn {
+    pub(crate) table: TableRef,
+    pub(crate) column: String,
+    /// The first transaction with such a text.
+    pub(crate) commit_ts: CommitTs,
 }
 
 /// Splits the transactions so that each table has a single definition within a batch. Consecutive
@@ -101,7 +109,7 @@ impl<'a> Batch<'a> {
         let mut tables: Vec<TableChanges<'a>> = Vec::new();
         let mut table_indexes: HashMap<(&'a str, &'a str), usize> = HashMap::new();
         let mut keyless: Vec<OrderedChange<'a>> = Vec::new();
-        let mut invalid_text_columns: Vec<(TableRef, String, CommitTs)> = Vec::new();
+        let mut invalid_text_columns: Vec<InvalidTextColumn> = Vec::new();
         for txn in transactions {
             let record = RecordId { commit_ts: txn.commit_ts, start_ts: txn.start_ts };
             let earlier_changes = keyless.len();
@@ -128,13 +136,13 @@ impl<'a> Batch<'a> {
                     && let Some(column) = table_changes.layout.invalid_text_column(row)
                     && !invalid_text_columns
                         .iter()
-                        .any(|(table, name, _)| *table == change.table && *name == column.name)
+                        .any(|known| known.table == change.table && known.column == column.name)
                 {
-                    invalid_text_columns.push((
-                        change.table.clone(),
-                        column.name.clone(),
-                        txn.commit_ts,
-                    ));
+                    invalid_text_columns.push(InvalidTextColumn {
+                        table: change.table.clone(),
+                        column: column.name.clone(),
+                        commit_ts: txn.commit_ts,
+                    });
                 }
                 let row = OrderedChange {
                     layout: Arc::clone(&table_changes.layout),

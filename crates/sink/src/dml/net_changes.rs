@@ -50,43 +50,53 @@ pub(crate) struct NetChanges<'a> {
     pub(crate) puts: Vec<NetChange<'a>>,
 }
 
+/// What one change does to the row with a given key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Effect {
+    Insert,
+    Update,
+    Delete,
+}
+
 impl<'a> NetChanges<'a> {
     pub(crate) fn new(layout: Arc<Layout>, rows: Vec<OrderedChange<'a>>) -> Self {
         let mut changes_by_key: HashMap<String, NetChange<'a>> = HashMap::with_capacity(rows.len());
-        let mut record_state =
-            |row: &'a Row, exists: bool, is_new: bool, only_updated: bool, commit_ts: CommitTs| {
-                let (sort_number, key) = sort_number_and_key(&layout, row);
-                let final_row = exists.then_some(row);
-                match changes_by_key.get_mut(&key) {
-                    Some(change) => {
-                        change.final_row = final_row;
-                        change.only_updated &= only_updated;
-                        change.commit_ts = commit_ts;
-                    }
-                    None => {
-                        let change = NetChange {
-                            sort_number,
-                            key_literals: key.clone(),
-                            key_row: row,
-                            final_row,
-                            is_new,
-                            only_updated,
-                            commit_ts,
-                        };
-                        changes_by_key.insert(key, change);
-                    }
+        let mut record_state = |row: &'a Row, effect: Effect, commit_ts: CommitTs| {
+            let (sort_number, key) = sort_number_and_key(&layout, row);
+            let final_row = (effect != Effect::Delete).then_some(row);
+            let is_new = effect == Effect::Insert;
+            let only_updated = effect == Effect::Update;
+            match changes_by_key.get_mut(&key) {
+                Some(change) => {
+                    change.final_row = final_row;
+                    change.only_updated &= only_updated;
+                    change.commit_ts = commit_ts;
                 }
-            };
+                None => {
+                    let change = NetChange {
+                        sort_number,
+                        key_literals: key.clone(),
+                        key_row: row,
+                        final_row,
+                        is_new,
+                        only_updated,
+                        commit_ts,
+                    };
+                    changes_by_key.insert(key, change);
+                }
+            }
+        };
         for change in rows {
             match change.kind {
-                ChangeKind::Insert(row) => record_state(row, true, true, false, change.commit_ts),
-                ChangeKind::Delete(row) => record_state(row, false, false, false, change.commit_ts),
+                ChangeKind::Insert(row) => record_state(row, Effect::Insert, change.commit_ts),
+                ChangeKind::Delete(row) => record_state(row, Effect::Delete, change.commit_ts),
                 ChangeKind::Update { before, after } => {
-                    let key_changed = !same_key(&layout, before, after);
-                    if key_changed {
-                        record_state(before, false, false, false, change.commit_ts);
+                    if same_key(&layout, before, after) {
+                        record_state(after, Effect::Update, change.commit_ts);
+                    } else {
+                        record_state(before, Effect::Delete, change.commit_ts);
+                        record_state(after, Effect::Insert, change.commit_ts);
                     }
-                    record_state(after, true, key_changed, !key_changed, change.commit_ts);
                 }
             }
         }

@@ -211,8 +211,12 @@ pub(crate) fn equal_row_condition(layout: &Layout, row: &Row) -> String {
                 Some(text) => {
                     let stored_bytes = format!("CAST(CONVERT({name} USING utf8mb4) AS BINARY)");
                     let hex = literal::hex(text.as_bytes());
-                    match literal::lossy_text(&text, column).filter(|_| layout.kind != DbKind::TiDb)
-                    {
+                    let lossy = if layout.kind == DbKind::TiDb {
+                        None
+                    } else {
+                        literal::lossy_text(&text, column)
+                    };
+                    match lossy {
                         None => out.push_str(&format!(
                             "{name} <=> {literal} AND {stored_bytes} <=> {hex}"
                         )),

@@ -4,6 +4,7 @@
 //! it.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use binlog_catalog::meta::job_type;
 use binlog_catalog::{Ddl, SchemaChange, TableKind, TableRef, doubt_about};
@@ -14,7 +15,7 @@ use serde::{Deserialize, Serialize};
 /// into one doubt about all tables.
 pub(super) const MAX_ENTRIES: usize = 5000;
 /// How long a dropped table keeps its doubts, in case FLASHBACK brings it back.
-const KEEP_DROPPED_MILLIS: u64 = 30 * 24 * 3600 * 1000;
+const DROPPED_RETENTION: Duration = Duration::from_secs(30 * 24 * 3600);
 
 /// How many repeated doubts to remember. Only those ahead of the last applied DDL matter.
 const MAX_REPEATS: usize = 1000;
@@ -71,15 +72,19 @@ impl Entry {
             && is_same(&self.doubt.database, database)
     }
 
-    fn says_the_same(&self, other: &Entry) -> bool {
+    fn is_duplicate_of(&self, other: &Entry) -> bool {
         let a = &self.doubt;
         let b = &other.doubt;
-        (a.cause, &a.table, &a.database, a.after_job) == (b.cause, &b.table, &b.database, b.after_job)
+        // Each definition of a view keeps its own entry. Duplicates are not saved, and a run after
+        // a crash would not find this one again.
+        let is_same_definition = a.cause != DoubtCause::View || a.since == b.since;
+        a.cause == b.cause
+            && a.table == b.table
+            && a.database == b.database
+            && a.after_job == b.after_job
             && self.dropped_table == other.dropped_table
             && self.is_standing == other.is_standing
-            // Each definition of a view has its own doubt. A run after a crash would not find a
-            // repeated one again.
-            && (a.cause != DoubtCause::View || a.since == b.since)
+            && is_same_definition
     }
 
     /// Returns a copy of the entry that names `table`, and has followed `ddl`.
@@ -98,22 +103,25 @@ impl Entry {
             dropped_table: Some(table.table.id.0),
             ..self.moved_to(table, ddl)
         };
+        if self.doubt.after_job == Some(ddl.job_id) && !ddl.changes.is_empty() {
+            let mut entry = self.clone();
+            entry.doubt.after_job = None;
+            return Some(vec![entry]);
+        }
         ddl.changes.iter().find_map(|change| match change {
-            _ if self.doubt.after_job == Some(ddl.job_id) => {
-                let mut entry = self.clone();
-                entry.doubt.after_job = None;
-                Some(vec![entry])
-            }
             SchemaChange::DropPartitions { after: table, .. }
             | SchemaChange::ExchangePartition { partitioned: table, .. }
                 if self.is_standing && self.is_about(table) =>
             {
-                let reason =
-                    "a DDL has removed a partition, and only TiDB knows which misplaced rows were \
-                     in it";
-                let doubt =
-                    |table| Entry::new(doubt_about(table, ddl.commit_ts, DoubtCause::MisplacedRows, reason));
-                Some(change.tables().into_iter().map(doubt).chain([self.moved_to(table, ddl)]).collect())
+                let reason = "a DDL has removed a partition, and only TiDB knows which misplaced \
+                              rows were in it";
+                let cause = DoubtCause::MisplacedRows;
+                let mut entries = Vec::new();
+                for changed in change.tables() {
+                    entries.push(Entry::new(doubt_about(changed, ddl.commit_ts, cause, reason)));
+                }
+                entries.push(self.moved_to(table, ddl));
+                Some(entries)
             }
             SchemaChange::RenameTable { before, after } if self.is_about(before) => {
                 Some(vec![self.moved_to(after, ddl)])
@@ -132,8 +140,11 @@ impl Entry {
             // TRUNCATE ends the doubts about rows. Those about the definition stay, and so do
             // skips, because the skipped event may have been a DDL.
             SchemaChange::TruncateTable { before, after } if self.is_about(before) => {
-                let stays = matches!(self.doubt.cause, DoubtCause::Definition | DoubtCause::Skip);
-                Some(stays.then(|| self.moved_to(after, ddl)).into_iter().chain([dropped(before)]).collect())
+                if matches!(self.doubt.cause, DoubtCause::Definition | DoubtCause::Skip) {
+                    Some(vec![self.moved_to(after, ddl), dropped(before)])
+                } else {
+                    Some(vec![dropped(before)])
+                }
             }
             SchemaChange::RecoverTable(table) if self.dropped_table == Some(table.table.id.0) => {
                 Some(vec![self.moved_to(table, ddl)])
@@ -150,13 +161,11 @@ impl Entry {
 
 impl List {
     pub(super) fn add(&mut self, doubt: Doubt) {
-        let doubt = match self.entries.len() {
-            ..MAX_ENTRIES => doubt,
-            _ => Doubt::about_all(
-                doubt.since,
-                DoubtCause::Other,
-                "more tables are in doubt than the list can name",
-            ),
+        let doubt = if self.entries.len() < MAX_ENTRIES {
+            doubt
+        } else {
+            let reason = "more tables are in doubt than the list can name";
+            Doubt::about_all(doubt.since, DoubtCause::Other, reason)
         };
         self.add_entry(Entry::new(doubt));
     }
@@ -182,11 +191,13 @@ impl List {
     /// Adds an entry. Of two duplicates, the earlier one is listed, and the later one goes to
     /// `repeats`.
     fn add_entry(&mut self, mut entry: Entry) {
-        let Some(known) = self.entries.iter_mut().find(|known| known.says_the_same(&entry)) else {
+        let Some(known) = self.entries.iter_mut().find(|known| known.is_duplicate_of(&entry))
+        else {
             if entry.is_current() {
                 tracing::warn!("a table is in doubt: {}", entry.doubt);
             }
-            return self.entries.push(entry);
+            self.entries.push(entry);
+            return;
         };
         if entry.followed_through < known.doubt.since {
             std::mem::swap(known, &mut entry);
@@ -200,23 +211,21 @@ impl List {
     /// Moves or ends the entries that `ddl` affects, and expires those of long-dropped tables.
     pub(super) fn follow(&mut self, ddl: &Ddl) {
         let mut changed = Vec::new();
+        let now_millis = ddl.commit_ts.ts().physical();
         self.entries.retain(|entry| {
-            let age = ddl
-                .commit_ts
-                .ts()
-                .physical()
-                .saturating_sub(entry.followed_through.ts().physical());
-            let after =
-                (entry.followed_through < ddl.commit_ts).then(|| entry.after(ddl)).flatten();
-            let stays =
-                after.is_none() && (entry.dropped_table.is_none() || age < KEEP_DROPPED_MILLIS);
-            changed.extend(after.into_iter().flatten());
-            stays
+            if entry.followed_through < ddl.commit_ts
+                && let Some(replacements) = entry.after(ddl)
+            {
+                changed.extend(replacements);
+                return false;
+            }
+            let age_millis = now_millis.saturating_sub(entry.followed_through.ts().physical());
+            entry.dropped_table.is_none() || Duration::from_millis(age_millis) < DROPPED_RETENTION
         });
         for entry in changed {
             if entry.doubt.since == ddl.commit_ts {
                 self.add_entry(entry);
-            } else if !self.entries.iter().any(|known| known.says_the_same(&entry)) {
+            } else if !self.entries.iter().any(|known| known.is_duplicate_of(&entry)) {
                 self.entries.push(entry);
             }
         }

@@ -36,7 +36,7 @@ struct Shared {
     latest: Mutex<BTreeMap<String, CommitTs>>,
     /// The new names of tables that may lack rows, while the DDLs that give these names are not
     /// durable. Until then, `list` has only the old names.
-    coming_names: Mutex<BTreeSet<String>>,
+    pending_names: Mutex<BTreeSet<String>>,
     expects_repairs: bool,
     /// The tables in which a DELETE by key has found no row, and the commit_ts of the last such
     /// DELETE.
@@ -44,6 +44,13 @@ struct Shared {
     omissions: Mutex<BTreeSet<String>>,
     /// Where the list is saved, and its last saved version. `None` if the list is only in memory.
     saved: tokio::sync::Mutex<Option<(Place, List)>>,
+}
+
+/// How many copies of a keyless row a statement should have changed, and how many it found.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Copies {
+    pub(crate) expected: u64,
+    pub(crate) found: u64,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -65,7 +72,7 @@ impl Doubts {
         &self,
         location: &ErrorLocation,
         action: &'static str,
-        (expected, found): (u64, u64),
+        Copies { expected, found }: Copies,
         sql: &str,
     ) -> Result<(), Error> {
         if found == expected {
@@ -87,7 +94,7 @@ impl Doubts {
 
     /// Records that a DELETE by key found no row. This alone is not a doubt: after a crash, the
     /// DELETE may be a repeat.
-    pub(crate) fn suspect(&self, location: &ErrorLocation) {
+    pub(crate) fn add_suspect(&self, location: &ErrorLocation) {
         if self.expects_repairs() {
             lock(&self.0.suspects)
                 .insert((location.schema.to_string(), location.table.clone()), location.commit_ts);
@@ -109,12 +116,12 @@ impl Doubts {
     pub(crate) fn may_lack_rows(&self, database: &str, table: &str) -> bool {
         let has_doubt = lock(&self.0.list).explains_missing_rows(database, table);
         has_doubt
-            || lock(&self.0.coming_names).contains(&format!("{database}.{table}").to_lowercase())
+            || lock(&self.0.pending_names).contains(&format!("{database}.{table}").to_lowercase())
     }
 
     /// Lets [`Doubts::may_lack_rows`] know the table names that a submitted DDL introduces. Later
     /// rows may be applied before [`Doubts::follow`] sees the DDL.
-    pub(crate) fn expect(&self, ddl: &Ddl) {
+    pub(crate) fn ddl_submitted(&self, ddl: &Ddl) {
         for change in &ddl.changes {
             let lacks_rows = match change {
                 SchemaChange::RenameTable { .. } | SchemaChange::ExchangePartition { .. } => change
@@ -132,14 +139,14 @@ impl Doubts {
                     .tables()
                     .into_iter()
                     .map(|table| format!("{}.{}", table.schema, table.table.name));
-                lock(&self.0.coming_names).extend(names.map(|name| name.to_lowercase()));
+                lock(&self.0.pending_names).extend(names.map(|name| name.to_lowercase()));
             }
         }
     }
 
     /// Forgets the names from submitted DDLs. Call this once [`Doubts::follow`] has seen them all.
-    pub(crate) fn expect_no_ddl(&self) {
-        lock(&self.0.coming_names).clear();
+    pub(crate) fn clear_pending_names(&self) {
+        lock(&self.0.pending_names).clear();
     }
 
     /// Notes that an exchange has put rows into a partition of `table` where their values do not
@@ -184,12 +191,15 @@ impl Doubts {
     /// If the destination or the file cannot be written.
     pub async fn save(&self) -> Result<(), Error> {
         let Some((place, saved)) = &mut *self.0.saved.lock().await else { return Ok(()) };
-        let changed =
-            Some(lock(&self.0.list)).filter(|list| **list != *saved).map(|list| list.clone());
-        if let Some(list) = changed {
-            Box::pin(place.write(&list)).await?;
-            *saved = list;
-        }
+        let list = {
+            let current = lock(&self.0.list);
+            if *current == *saved {
+                return Ok(());
+            }
+            current.clone()
+        };
+        Box::pin(place.write(&list)).await?;
+        *saved = list;
         Ok(())
     }
 

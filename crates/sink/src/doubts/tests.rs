@@ -190,15 +190,15 @@ fn a_row_may_be_missing_in_a_table_whose_values_are_in_doubt() {
             table: name.to_owned(),
             commit_ts: CommitTs::new(30),
         };
-        doubts.check_copies(&location, "delete", (1, 0), "DELETE")
+        doubts.check_copies(&location, "delete", Copies { expected: 1, found: 0 }, "DELETE")
     };
     let doubts = doubting("a", DoubtCause::Conversion);
     finds_no_row(&doubts, "a").unwrap();
     assert!(matches!(finds_no_row(&doubts, "b"), Err(Error::RowNotFound { .. })));
-    doubts.expect(&ddl(20, vec![rename(1, "a", "b")]));
+    doubts.ddl_submitted(&ddl(20, vec![rename(1, "a", "b")]));
     finds_no_row(&doubts, "b").unwrap();
     let into_filter = ddl(20, vec![SchemaChange::CreateTable(table(3, "c"))]);
-    doubts.expect(&Ddl { job_type: job_type::RENAME_TABLE, ..into_filter });
+    doubts.ddl_submitted(&Ddl { job_type: job_type::RENAME_TABLE, ..into_filter });
     finds_no_row(&doubts, "c").unwrap();
 }
 
@@ -209,7 +209,7 @@ fn a_missing_row_makes_a_new_doubt_after_misplaced_rows_were_trusted() {
     assert!(doubts.trust("d.a"));
     let location =
         ErrorLocation { schema: "d".into(), table: "a".to_owned(), commit_ts: CommitTs::new(30) };
-    doubts.check_copies(&location, "delete", (1, 0), "DELETE").unwrap();
+    doubts.check_copies(&location, "delete", Copies { expected: 1, found: 0 }, "DELETE").unwrap();
     assert_eq!(names(&doubts), ["d.a"]);
 }
 

@@ -32,8 +32,10 @@ impl MySqlSink {
         if !may_help || unfinished.failed_attempts >= MAX_ATTEMPTS {
             return Err(error);
         }
-        tracing::warn!(%error, "the destination no longer has a column: reading its table \
-            definitions again");
+        tracing::warn!(
+            %error,
+            "the destination no longer has a column: reading its table definitions again"
+        );
         unfinished.failed_attempts += 1;
         unfinished.must_repeat = true;
         Ok(())

@@ -16,7 +16,9 @@ use binlog_types::{CommitTs, DoubtCause, RecordId, TableId};
 use crate::ddl::doubts::UncheckedExchange;
 use crate::ddl::recycle_bin::BinContents;
 use crate::ddl::scope::DdlScope;
-use crate::dml::batch::{Batch, KeyedTable, same_definition, split_at_table_changes};
+use crate::dml::batch::{
+    Batch, InvalidTextColumn, KeyedTable, same_definition, split_at_table_changes,
+};
 use crate::mysql::session::columns::DestinationColumns;
 use crate::mysql::session::free_connections;
 use crate::mysql::session::server::Server;
@@ -35,7 +37,7 @@ use crate::mysql::work::transactions::{merge_into_transaction, plan_keyless};
 use crate::position::{RowProgress, record_of};
 use crate::schedule::Claim;
 use crate::sql::layout::Layout;
-use crate::sql::names::TableName;
+use crate::sql::names::{Syntax, TableName};
 use crate::warn_once::WarnOnce;
 use crate::{Checkpoint, Doubts, Error, ErrorLocation, SinkOptions};
 
@@ -101,7 +103,10 @@ impl MySqlSink {
             .unwrap_or_default();
         let pipeline =
             open_pipeline(destination, &options, &instance, saved_state.as_ref(), &doubts, 0);
-        tracing::info!(destination = %destination, server = server.version, dialect = server.dialect.name(), "opened the destination");
+        tracing::info!(
+            destination = %destination, server = server.version, dialect = server.dialect.name(),
+            "opened the destination"
+        );
         Ok(MySqlSink {
             destination: destination.clone(),
             destination_columns: DestinationColumns::new(options.skip_missing_columns),
@@ -166,7 +171,7 @@ impl MySqlSink {
         &mut self,
         SequenceValue { sequence, value, .. }: &SequenceValue,
     ) -> Result<(), Error> {
-        let name = TableName::of(sequence).quoted(false);
+        let name = TableName::of(sequence).quoted(Syntax::MySql);
         if !self.server.dialect.kind.has_sequences() {
             return Ok(());
         }
@@ -281,17 +286,19 @@ impl MySqlSink {
         if earlier_intent.is_some_and(|intent| intent.is_done) {
             return Ok(());
         }
-        if ddl.job_type == job_type::CREATE_TABLES {
+        if ddl.job_type == job_type::CREATE_TABLES
+            && let Some(intent) = &mut earlier_intent
+        {
             // Start over: an earlier release may have run the statements in another order. They are
             // idempotent.
-            earlier_intent.iter_mut().for_each(|intent| intent.finished_statements = 0);
+            intent.finished_statements = 0;
         }
         // After a restart, an early index drop may be emitted again, ahead of a different record.
         // Skip it if a later DDL of the table has finished, because the index name may now refer to
         // a new index.
         let is_outdated = |change: &SchemaChange| {
-            matches!((change, &self.saved_state), (SchemaChange::AlterTable { before, .. }, Some(state))
-                if state.done_ddls.has_later_ddl_of(before, record))
+            let SchemaChange::AlterTable { before, .. } = change else { return false };
+            self.saved_state.as_ref().is_some_and(|s| s.done_ddls.has_later_ddl_of(before, record))
         };
         if ddl.early_index_drop && ddl.changes.iter().all(is_outdated) {
             return Ok(());
@@ -301,9 +308,9 @@ impl MySqlSink {
         let dialect = &self.server.dialect;
         let statements =
             crate::ddl::plan(dialect, ddl, &self.recycle_bin, may_have_run, &mut self.warnings)?;
-        self.warnings
-            .take_omissions()
-            .for_each(|text| self.main_connection.doubts.add_omission(text));
+        for text in self.warnings.take_omissions() {
+            self.main_connection.doubts.add_omission(text);
+        }
         let mut scope = DdlScope::of(ddl, dialect.kind);
         for change in &ddl.changes {
             for name in self.recycle_bin.apply(change, ddl.commit_ts) {
@@ -339,7 +346,7 @@ impl MySqlSink {
     /// Plans to drop the tables that have been in the recycle bin for too long.
     fn drop_expired(&mut self, now: CommitTs, jobs: &mut Vec<PlannedJob>) {
         for (id, name) in self.recycle_bin.expired(now) {
-            let sql = Arc::new(format!("DROP TABLE IF EXISTS {}", name.quoted(false)));
+            let sql = Arc::new(format!("DROP TABLE IF EXISTS {}", name.quoted(Syntax::MySql)));
             let schema = Arc::clone(&name.schema);
             let table = name.table.to_string();
             let location = ErrorLocation { schema, table, commit_ts: now };
@@ -382,18 +389,14 @@ impl MySqlSink {
             }
         };
         let batch = Batch::new(transactions, self.earlier_progress(), is_applied, layout_of)?;
-        for (table, column, commit_ts) in &batch.invalid_text_columns {
+        for InvalidTextColumn { table, column, commit_ts } in &batch.invalid_text_columns {
             let reason = format!(
                 "column `{column}` holds bytes that are not text in its character set: {} stores \
                  \u{fffd} in their place",
                 self.server.dialect.name()
             );
-            self.main_connection.doubts.add(doubt_about(
-                table,
-                *commit_ts,
-                DoubtCause::Value,
-                reason,
-            ));
+            let doubt = doubt_about(table, *commit_ts, DoubtCause::Value, reason);
+            self.main_connection.doubts.add(doubt);
         }
         let row_count: usize = batch.keyed.iter().map(row_count).sum();
         // Spread a small batch across all connections. Use longer statements for a large batch.

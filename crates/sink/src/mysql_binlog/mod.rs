@@ -20,10 +20,10 @@ use binlog_catalog::{Ddl, Event, SchemaChange, TableKind, Transaction};
 use binlog_formats::files::WriterOptions;
 use binlog_formats::mysql_binlog::event::Query;
 use binlog_formats::mysql_binlog::{Point, Uuid, Writer};
-use binlog_types::{CommitTs, SchemaVersion, StartTs, Zone};
+use binlog_types::{CommitTs, RecordId, SchemaVersion, Zone};
 use tokio::sync::watch;
 
-use self::rows::RowEvents;
+use self::rows::RowEncoder;
 pub use self::state::Identity;
 use self::state::{DdlState, State};
 pub use crate::ddl::numbering::Numbering;
@@ -32,6 +32,7 @@ use crate::ddl::recycle_bin::{BinContents, RecycleBin};
 pub use crate::ddl::shown::Definitions;
 use crate::error::Error;
 use crate::position::Checkpoint;
+use crate::sql::names::Syntax;
 use crate::warn_once::WarnOnce;
 
 /// How to write the files.
@@ -83,8 +84,8 @@ pub(crate) struct BinlogWriter {
     /// DDL.
     ddl_states: VecDeque<(CommitTs, DdlState)>,
     /// The transaction whose group is begun, but not committed.
-    transaction: Option<(CommitTs, StartTs)>,
-    rows: RowEvents,
+    open_transaction: Option<RecordId>,
+    rows: RowEncoder,
     warnings: WarnOnce,
 }
 
@@ -97,7 +98,9 @@ impl BinlogWriter {
         let uuids = state.uuids();
         // Derive a server id in 2^30..2^31 from the first UUID. Some clients read the id as a
         // signed number, and operators give small ids to their own servers.
-        let server_id = uuids[0].1.as_fields().0 >> 2 | 1 << 30;
+        let (_, first_uuid) = uuids[0];
+        let (first_32_bits, ..) = first_uuid.as_fields();
+        let server_id = (first_32_bits >> 2) | (1 << 30);
         let files = Writer::open(
             WriterOptions { max_file_bytes: options.max_file_bytes, ..files },
             server_id,
@@ -109,20 +112,25 @@ impl BinlogWriter {
         });
         let checkpoint = state.checkpoint;
         let start = state.start();
-        let (ddl_states, transaction, rows, warnings) = Default::default();
         let mut writer = BinlogWriter {
             files,
             dir,
             options,
             state,
             uuids,
-            ddl_states,
-            transaction,
-            rows,
-            warnings,
+            ddl_states: VecDeque::new(),
+            open_transaction: None,
+            rows: RowEncoder::default(),
+            warnings: WarnOnce::default(),
         };
-        tracing::info!(server_uuid = %writer.uuid_at(checkpoint), initial_commit_ts = %start, mysql_numbering = %numbering, "opened MySQL's binlog");
-        writer.publish(checkpoint).map(|()| writer)
+        tracing::info!(
+            server_uuid = %writer.uuid_at(checkpoint),
+            initial_commit_ts = %start,
+            mysql_numbering = %numbering,
+            "opened MySQL's binlog"
+        );
+        writer.publish(checkpoint)?;
+        Ok(writer)
     }
 
     pub(crate) fn checkpoint(&self) -> Checkpoint {
@@ -146,24 +154,26 @@ impl BinlogWriter {
     pub(crate) fn add_break(&mut self, since: CommitTs, what: String) -> io::Result<()> {
         let written = self.files.end().commit_ts;
         let late = format!("{what} at {since}, too late");
-        if self
+        let is_recorded = self
             .state
             .breaks
             .iter()
-            .any(|known| (known.0, &known.1) == (since, &what) || known.1 == late)
-        {
+            .any(|(at, text)| (*at == since && *text == what) || *text == late);
+        if is_recorded {
             return Ok(());
         }
         // If the files have already passed `since`, they differ from those of a drainer that
         // learned of the break in time. So a late break must give a different UUID.
-        self.state.breaks.insert(if since > written {
-            (since, what)
+        if since > written {
+            self.state.breaks.insert((since, what));
         } else {
-            (written.ts().next().into(), late)
-        });
+            self.state.breaks.insert((written.ts().next().into(), late));
+        }
         self.uuids = self.state.uuids();
-        tracing::warn!(%since, server_uuid = %self.uuid_at(CommitTs::MAX), "the stream lacks \
-            changes, so it gets a new UUID");
+        tracing::warn!(
+            %since, server_uuid = %self.uuid_at(CommitTs::MAX),
+            "the stream lacks changes, so it gets a new UUID"
+        );
         self.state.save(&self.dir)
     }
 
@@ -178,25 +188,31 @@ impl BinlogWriter {
 
     fn append_rows(&mut self, transaction: &Transaction) -> io::Result<()> {
         let Transaction { commit_ts, start_ts, chunk, .. } = *transaction;
-        if self.transaction != Some((commit_ts, start_ts)) && !transaction.changes.is_empty() {
+        let record = RecordId { commit_ts, start_ts };
+        if self.open_transaction != Some(record) && !transaction.changes.is_empty() {
             self.commit()?;
             self.files.begin(self.uuid_at(commit_ts), commit_ts)?;
-            self.transaction = Some((commit_ts, start_ts));
+            self.open_transaction = Some(record);
         }
-        let may_change = commit_ts <= self.options.accepts_doubts_through;
-        self.rows.write(&mut self.files, &self.options.definitions.0, transaction, may_change)?;
-        if chunk.through.is_none() { self.commit() } else { Ok(()) }
+        let replace_unstorable_chars = commit_ts <= self.options.accepts_doubts_through;
+        let dialect = &self.options.definitions.0;
+        self.rows.write(&mut self.files, dialect, transaction, replace_unstorable_chars)?;
+        let is_last_chunk = chunk.through.is_none();
+        if is_last_chunk { self.commit() } else { Ok(()) }
     }
 
     /// Commits the group of the open transaction, if there is one.
     fn commit(&mut self) -> io::Result<()> {
-        self.transaction.take().map_or(Ok(()), |_| self.files.commit())
+        if self.open_transaction.take().is_some() {
+            self.files.commit()?;
+        }
+        Ok(())
     }
 
     fn append_ddl(&mut self, mut ddl: Ddl) -> Result<(), Error> {
         self.commit().map_err(Error::MySqlBinlog)?;
         let mut state = self.ddl_states.back().map_or(&self.state.ddl, |(_, state)| state).clone();
-        self.prepare(&mut ddl, &mut state);
+        self.adapt_for_replicas(&mut ddl, &mut state);
         let mut bin = BinContents::new(
             self.options.recycle_bin.clone(),
             state.recycle_bin.iter().map(String::as_str),
@@ -209,10 +225,11 @@ impl BinlogWriter {
                 .statement(uuid, ddl.commit_ts, query, changes_rows)
                 .map_err(Error::MySqlBinlog)
         };
-        for (id, name) in bin.expired(ddl.commit_ts).into_iter().filter(|_| !ddl.early_index_drop) {
+        let expired = if ddl.early_index_drop { Vec::new() } else { bin.expired(ddl.commit_ts) };
+        for (id, name) in expired {
             write(Query {
                 database: &name.schema,
-                sql: &format!("DROP TABLE IF EXISTS {}", name.quoted(false)),
+                sql: &format!("DROP TABLE IF EXISTS {}", name.quoted(Syntax::MySql)),
                 time_zone: None,
             })?;
             bin.forget(id);
@@ -220,9 +237,9 @@ impl BinlogWriter {
         for statement in plan(&self.options.definitions.0, &ddl, &bin, false, &mut self.warnings)? {
             let database = &*statement.location.schema;
             let time_zone = statement.time_zone.as_ref().map(Zone::name);
-            split_statements(&statement.sql)
-                .into_iter()
-                .try_for_each(|sql| write(Query { database, sql, time_zone }))?;
+            for sql in split_statements(&statement.sql) {
+                write(Query { database, sql, time_zone })?;
+            }
         }
         for change in &ddl.changes {
             bin.apply(change, ddl.commit_ts);
@@ -234,7 +251,7 @@ impl BinlogWriter {
     /// Removes the changes that would stop a replica: views, whose text is in TiDB's dialect, and
     /// early index drops that were already written. Also evicts the changed tables from the cache
     /// of table maps.
-    fn prepare(&mut self, ddl: &mut Ddl, state: &mut DdlState) {
+    fn adapt_for_replicas(&mut self, ddl: &mut Ddl, state: &mut DdlState) {
         ddl.changes.retain_mut(|change| {
             for table in change.tables() {
                 self.rows.forget(table);
@@ -252,6 +269,8 @@ impl BinlogWriter {
                 && ddl.early_index_drop
             {
                 let stays = |id| after.table.indexes.iter().any(|index| index.id == id);
+                // The planner drops each index that only `before` has. So remove an index from
+                // `before` if `insert` shows that it was dropped already.
                 Arc::make_mut(&mut before.table).indexes.retain(|index| {
                     stays(index.id) || state.dropped_indexes.insert((after.table.id.0, index.id))
                 });
@@ -264,7 +283,7 @@ impl BinlogWriter {
     /// event is at or below `complete_through`.
     pub(crate) fn publish(&mut self, complete_through: CommitTs) -> io::Result<()> {
         // The filter may have removed the last chunk of a transaction.
-        if self.transaction.is_some_and(|(commit_ts, _)| commit_ts <= complete_through) {
+        if self.open_transaction.is_some_and(|open| open.commit_ts <= complete_through) {
             self.commit()?;
         }
         self.files.sync(complete_through)?;

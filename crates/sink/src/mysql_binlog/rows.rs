@@ -22,10 +22,20 @@ const EVENT_BYTES: usize = 64 << 10;
 
 /// Encodes row events, and caches the table map of each table.
 #[derive(Debug, Default)]
-pub(super) struct RowEvents {
+pub(super) struct RowEncoder {
     tables: HashMap<TableId, MappedTable>,
-    /// The body of the unfinished event, and the start of one for the next row.
-    buffers: [Vec<u8>; 2],
+    /// The body of the unfinished event.
+    body: Vec<u8>,
+    /// The table id and column bitmaps that an event needs for the current row.
+    header: Vec<u8>,
+}
+
+/// Which image of a change a row is.
+#[derive(Clone, Copy)]
+enum Side {
+    Before,
+    /// The progress identifies the change, and seeds its placeholders.
+    After(RowProgress),
 }
 
 #[derive(Debug)]
@@ -35,11 +45,11 @@ struct MappedTable {
     has_latin1: bool,
 }
 
-fn is_same(a: &TableRef, b: &TableRef) -> bool {
+fn is_same_table(a: &TableRef, b: &TableRef) -> bool {
     Arc::ptr_eq(&a.table, &b.table) && a.schema == b.schema
 }
 
-impl RowEvents {
+impl RowEncoder {
     pub(super) fn forget(&mut self, table: &TableRef) {
         self.tables.remove(&table.table.id);
     }
@@ -51,24 +61,25 @@ impl RowEvents {
         writer: &mut Writer,
         dialect: &Dialect,
         transaction: &Transaction,
-        may_change: bool,
+        replace_unstorable_chars: bool,
     ) -> io::Result<()> {
         let record = RecordId { commit_ts: transaction.commit_ts, start_ts: transaction.start_ts };
         let mut progress = RowProgress { record, applied_changes: transaction.chunk.before };
-        for changes in transaction.changes.chunk_by(|a, b| is_same(&a.table, &b.table)) {
+        for changes in transaction.changes.chunk_by(|a, b| is_same_table(&a.table, &b.table)) {
             let Some(RowChange { table, .. }) = changes.first() else { continue };
             binlog_catalog::packed::limit_cache(&mut self.tables);
             let mapped = self
                 .tables
                 .entry(table.table.id)
                 .or_insert_with(|| MappedTable::new(dialect, table));
-            if !is_same(&mapped.layout.table, table) {
+            if !is_same_table(&mapped.layout.table, table) {
                 *mapped = MappedTable::new(dialect, table);
             }
-            let [body, start] = &mut self.buffers;
+            let body = &mut self.body;
+            let header = &mut self.header;
             let mut open_kind = 0;
             // The after images of the keyless updates in the unfinished event.
-            let mut results = HashSet::new();
+            let mut updated_rows = HashSet::new();
             for change in changes {
                 progress.applied_changes += 1;
                 let (kind, before, after) = match &change.kind {
@@ -79,28 +90,33 @@ impl RowEvents {
                     ChangeKind::Delete(row) => (kind::DELETE_ROWS, Some(row), None),
                 };
                 let images = [
-                    before.map(|row| mapped.image(row, None)),
-                    after.map(|row| mapped.image(row, Some(progress))),
+                    before.map(|row| mapped.full_image(row, Side::Before)),
+                    after.map(|row| mapped.full_image(row, Side::After(progress))),
                 ];
-                start.clear();
-                mapped.map.put_rows_start(start, images.iter().flatten().map(AsRef::as_ref));
+                header.clear();
+                mapped.map.put_rows_start(header, images.iter().flatten().map(AsRef::as_ref));
                 // A replica looks up all keyless rows of an event in one pass, so it would miss a
                 // second update of a row. Such an update must start a new event.
-                let keyless = before.zip(after).filter(|_| mapped.layout.key_offsets.is_none());
-                let changes_again =
-                    keyless.is_some_and(|(before, _)| results.contains(&mapped.bytes_of(before)));
+                let is_keyless = mapped.layout.key_offsets.is_none();
+                let keyless_update = if is_keyless { before.zip(after) } else { None };
+                let changes_again = keyless_update
+                    .is_some_and(|(before, _)| updated_rows.contains(&mapped.bytes_of(before)));
                 if kind != open_kind
                     || changes_again
                     || body.len() >= EVENT_BYTES
-                    || !body.starts_with(start)
+                    || !body.starts_with(header)
                 {
-                    mapped.finish_event(writer, std::mem::replace(&mut open_kind, kind), body)?;
-                    body.extend_from_slice(start);
-                    results.clear();
+                    mapped.finish_event(writer, open_kind, body)?;
+                    open_kind = kind;
+                    body.extend_from_slice(header);
+                    updated_rows.clear();
                 }
-                results.extend(keyless.map(|(_, after)| mapped.bytes_of(after)));
+                if let Some((_, after)) = keyless_update {
+                    updated_rows.insert(mapped.bytes_of(after));
+                }
                 for image in images.iter().flatten() {
-                    mapped.map.put_row(body, image, may_change).map_err(|offset| {
+                    let encoded = mapped.map.put_row(body, image, replace_unstorable_chars);
+                    encoded.map_err(|offset| {
                         let at = mapped.layout.location_at(record.commit_ts);
                         let column = &table.table.columns[offset].name;
                         io::Error::other(format!(
@@ -131,7 +147,8 @@ impl MappedTable {
     /// Encodes a row, so that equal rows can be found in a set.
     fn bytes_of(&self, row: &Row) -> Option<Vec<u8>> {
         let mut bytes = Vec::new();
-        self.map.put_row(&mut bytes, row, true).ok().map(|()| bytes)
+        self.map.put_row(&mut bytes, row, true).ok()?;
+        Some(bytes)
     }
 
     fn finish_event(&self, writer: &mut Writer, kind: u8, body: &mut Vec<u8>) -> io::Result<()> {
@@ -145,7 +162,7 @@ impl MappedTable {
 
     /// Fills in the values that a row lacks, because most clients need full images. Also converts
     /// latin1 bytes to UTF-8.
-    fn image<'a>(&self, row: &'a Row, written: Option<RowProgress>) -> Cow<'a, Row> {
+    fn full_image<'a>(&self, row: &'a Row, side: Side) -> Cow<'a, Row> {
         if !self.has_latin1 && row.iter().all(Option::is_some) {
             return Cow::Borrowed(row);
         }
@@ -153,10 +170,14 @@ impl MappedTable {
         let table = &self.layout.table.table;
         // Without a key, a replica finds the row by all values of the before image. An invented
         // value would make that search fail.
-        let may_add =
-            written.is_some() || layout.key_offsets.is_some() && layout.has_key_values(row);
-        let mut row = written
-            .map_or_else(|| row.clone(), |progress| with_placeholders(layout, row, progress));
+        let may_fill = match side {
+            Side::Before => layout.key_offsets.is_some() && layout.has_key_values(row),
+            Side::After(_) => true,
+        };
+        let mut row = match side {
+            Side::Before => row.clone(),
+            Side::After(progress) => with_placeholders(layout, row, progress),
+        };
         let is_indexed = |column: &Column| {
             table
                 .indexes
@@ -177,11 +198,11 @@ impl MappedTable {
                     && (column.generated_stored
                         || column.ty.is_not_null()
                         || is_indexed(column)) => {}
-                None if may_add && column.is_generated() => *value = Some(Value::Null),
-                None if may_add => {
-                    let other =
+                None if may_fill && column.is_generated() => *value = Some(Value::Null),
+                None if may_fill => {
+                    let fallback =
                         || if column.ty.is_not_null() { column.zero() } else { Value::Null };
-                    *value = Some(column.origin_value().ok().flatten().unwrap_or_else(other));
+                    *value = Some(column.origin_value().ok().flatten().unwrap_or_else(fallback));
                 }
                 _ => {}
             }

@@ -86,7 +86,8 @@ impl State {
                     identity,
                     ..State::default()
                 };
-                return state.save(dir).map(|()| state);
+                state.save(dir)?;
+                return Ok(state);
             }
             Ok(bytes) => Self::parse(&bytes).or_else(refuse)?,
         };
@@ -141,12 +142,14 @@ impl State {
             format!("{} {start} {} {settings}", self.numbering(), *captures == Some(true)),
         );
         let mut hash = Sha256::new();
-        let next = |(since, text): &(CommitTs, String)| {
+        let mut uuids = Vec::new();
+        for (since, text) in std::iter::once(&first).chain(&self.breaks) {
             hash.update(format!("{since} {text}\n"));
             let digest = hash.clone().finalize();
-            (*since, Uuid::from_bytes(std::array::from_fn(|index| digest[index])))
-        };
-        [&first].into_iter().chain(&self.breaks).map(next).collect()
+            let uuid = Uuid::from_bytes(std::array::from_fn(|index| digest[index]));
+            uuids.push((*since, uuid));
+        }
+        uuids
     }
 }
 

@@ -23,10 +23,12 @@ fn has_types(layout: &Layout) -> bool {
 /// Returns `sql` in a form that only servers with a JSON type run. It must not contain a user's
 /// text.
 fn if_has_types(layout: &Layout, sql: &str) -> String {
-    match layout.is_portable {
-        true => format!("/*!50700 {sql} */"),
-        false if has_types(layout) => sql.to_owned(),
-        false => String::new(),
+    if layout.is_portable {
+        format!("/*!50700 {sql} */")
+    } else if has_types(layout) {
+        sql.to_owned()
+    } else {
+        String::new()
     }
 }
 
@@ -109,23 +111,26 @@ pub(crate) fn value(layout: &Layout, json: &JsonBinary) -> String {
 /// Writes the condition that the column `name` has this value. A row that came from a dump has lost
 /// the types inside its JSON, and matches, too.
 pub(crate) fn condition(layout: &Layout, name: &str, json: &JsonBinary) -> String {
-    let is_equal = format!("{name} <=> {}", parsed(layout, &value(layout, json)));
+    let equality = format!("{name} <=> {}", parsed(layout, &value(layout, json)));
     if is_plain(layout, json) {
-        return is_equal;
+        return equality;
     }
     let found = parsed(
         layout,
         &format!("{}{name}{}", if_has_types(layout, "CAST("), if_has_types(layout, " AS CHAR)")),
     );
-    format!("({is_equal} OR {found} <=> {})", parsed(layout, &text_literal(layout, json)))
+    format!("({equality} OR {found} <=> {})", parsed(layout, &text_literal(layout, json)))
 }
 
 /// Writes the condition that the JSON in a row has the same types as in `row`. Servers take `1` and
 /// `1.0` as equal, so [`condition`] alone can find another row of a keyless table. `None`: there is
 /// nothing to tell apart.
 pub(crate) fn same_types(layout: &Layout, row: &Row) -> Option<String> {
+    if !has_types(layout) {
+        return None;
+    }
     let mut conditions = Vec::new();
-    for &offset in layout.written_columns.iter().filter(|_| has_types(layout)) {
+    for &offset in &layout.written_columns {
         let (Some(Some(Value::Json(json))), Some(column)) =
             (row.get(offset), layout.column(offset))
         else {

@@ -1,9 +1,31 @@
-//! The name of a table, as the key of maps.
+//! The name of a table, as the key of maps and quoted for statements.
 
 use std::sync::Arc;
 
 use binlog_catalog::TableRef;
-use binlog_database::names::{mysql_table, sqlite_table};
+use binlog_database::DbKind;
+use binlog_database::names::{backtick, double_quote, mysql_table, sqlite_table};
+
+/// The SQL syntax of a destination. MariaDB and TiDB use MySQL's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Syntax {
+    MySql,
+    Sqlite,
+}
+
+impl Syntax {
+    pub(crate) fn of(kind: DbKind) -> Self {
+        if kind == DbKind::Sqlite { Syntax::Sqlite } else { Syntax::MySql }
+    }
+
+    /// Quotes an identifier.
+    pub(crate) fn quote(self, name: &str) -> String {
+        match self {
+            Syntax::MySql => backtick(name),
+            Syntax::Sqlite => double_quote(name),
+        }
+    }
+}
 
 /// Full name of a table.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -18,11 +40,10 @@ impl TableName {
     }
 
     /// Returns the name for a statement in SQLite or MySQL.
-    pub(crate) fn quoted(&self, sqlite: bool) -> String {
-        if sqlite {
-            sqlite_table(&self.schema, &self.table)
-        } else {
-            mysql_table(&self.schema, &self.table)
+    pub(crate) fn quoted(&self, syntax: Syntax) -> String {
+        match syntax {
+            Syntax::MySql => mysql_table(&self.schema, &self.table),
+            Syntax::Sqlite => sqlite_table(&self.schema, &self.table),
         }
     }
 }

@@ -38,10 +38,10 @@ impl RowPattern<'_> {
     /// Writes the condition in the MySQL dialect.
     pub(crate) fn mysql_condition(&self, layout: &Layout) -> String {
         let mut parts = Vec::new();
-        parts.extend(
-            Some(statement::equal_row_condition(layout, self.values))
-                .filter(|text| !text.is_empty()),
-        );
+        let same_values = statement::equal_row_condition(layout, self.values);
+        if !same_values.is_empty() {
+            parts.push(same_values);
+        }
         for digest in self.digests {
             let Some(column) = layout.column(digest.column_offset) else { continue };
             let name = backtick(&column.name);
@@ -142,7 +142,9 @@ pub fn only_keys(table: &Table, rows: &[&Row]) -> Vec<Row> {
     let key = table.key_columns().unwrap_or_default();
     let only_key = |row: &&Row| -> Row {
         let values = row.iter().enumerate();
-        values.map(|(offset, value)| value.clone().filter(|_| key.contains(&offset))).collect()
+        values
+            .map(|(offset, value)| if key.contains(&offset) { value.clone() } else { None })
+            .collect()
     };
     rows.iter().map(only_key).collect()
 }

@@ -114,24 +114,26 @@ pub fn render_ddl_sql(ddl: &Ddl, dialect: SqlDialect) -> Vec<String> {
                 if let Some(schema) = &statement.default_schema {
                     lines.push(format!("USE {};", binlog_database::names::backtick(schema)));
                 }
-                let zone = statement.time_zone.as_ref().map(|zone| literal::text(zone.name()));
-                lines.extend(zone.iter().map(|name| format!("SET time_zone = {name};")));
-                let modes = Some(statement.sql_modes.join(",")).filter(|modes| !modes.is_empty());
-                lines.extend(
-                    modes
-                        .iter()
-                        .map(|modes| format!("SET sql_mode = CONCAT(@@sql_mode, ',{modes}');")),
-                );
+                if let Some(zone) = &statement.time_zone {
+                    lines.push(format!("SET time_zone = {};", literal::text(zone.name())));
+                }
+                let modes = statement.sql_modes.join(",");
+                if !modes.is_empty() {
+                    lines.push(format!("SET sql_mode = CONCAT(@@sql_mode, ',{modes}');"));
+                }
                 let sql = if is_tidb {
                     uncomment_tidb_clauses(&statement.sql)
                 } else {
                     statement.sql.to_string()
                 };
                 lines.push(format!("{};", sql.trim().trim_end_matches(';')));
-                lines.extend(modes.map(|_| {
-                    "SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES';".to_owned()
-                }));
-                lines.extend(zone.map(|_| "SET time_zone = '+00:00';".to_owned()));
+                if !modes.is_empty() {
+                    let reset = "SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES';";
+                    lines.push(reset.to_owned());
+                }
+                if statement.time_zone.is_some() {
+                    lines.push("SET time_zone = '+00:00';".to_owned());
+                }
             }
             lines
         }

@@ -14,8 +14,7 @@ use crate::{Checkpoint, Error};
 const MAX_REQUESTS: usize = 2;
 
 enum Request {
-    /// Events, and tables that a later event will recover.
-    Apply(Vec<Event>, Vec<TableId>),
+    Apply { events: Vec<Event>, expected_recoveries: Vec<TableId> },
     SaveCheckpoint(Checkpoint, oneshot::Sender<Result<(), Error>>),
 }
 
@@ -45,8 +44,8 @@ impl SqliteActor {
             while let Some(request) = request_receiver.recv().await {
                 match request {
                     // After an error, do not apply later events.
-                    Request::Apply(..) if failed => {}
-                    Request::Apply(events, expected_recoveries) => {
+                    Request::Apply { .. } if failed => {}
+                    Request::Apply { events, expected_recoveries } => {
                         sink.expect_recovery(expected_recoveries);
                         let result = Box::pin(sink.apply(&events)).await;
                         failed = result.is_err();
@@ -92,7 +91,8 @@ impl SqliteActor {
     }
 
     pub(crate) async fn submit(&mut self, events: Vec<Event>) -> Result<u64, Error> {
-        let request = Request::Apply(events, std::mem::take(&mut self.expected_recoveries));
+        let expected_recoveries = std::mem::take(&mut self.expected_recoveries);
+        let request = Request::Apply { events, expected_recoveries };
         self.requests.send(request).await.map_err(|_| Error::Stopped)?;
         self.last_ticket += 1;
         Ok(self.last_ticket)

@@ -29,12 +29,11 @@ pub(super) async fn copy_rows(
     let sql = format!("{insert_into} SELECT {} FROM {}", sources.join(","), copy.old_table);
     let mut query = sqlx::query(AssertSqlSafe(sql.clone()));
     for (column, source) in &copy.columns {
-        query = match source {
-            ValueSource::Column(_, Some(value)) | ValueSource::Constant(value) => {
-                bind(query, Some(value), column)
-            }
-            ValueSource::Column(_, None) | ValueSource::ConvertedColumn(..) => query,
-        };
+        if let ValueSource::Column { for_null: Some(value), .. } | ValueSource::Constant(value) =
+            source
+        {
+            query = bind(query, Some(value), column);
+        }
     }
     let result = query.execute(connection).await;
     result.map(drop).map_err(|source| Error::statement(location, &sql, source))
@@ -42,8 +41,9 @@ pub(super) async fn copy_rows(
 
 fn select_expression(source: &ValueSource) -> String {
     match source {
-        ValueSource::Column(name, None) | ValueSource::ConvertedColumn(name, _) => name.clone(),
-        ValueSource::Column(name, Some(_)) => format!("coalesce({name},?)"),
+        ValueSource::Column { name, for_null: None }
+        | ValueSource::ConvertedColumn { name, .. } => name.clone(),
+        ValueSource::Column { name, for_null: Some(_) } => format!("coalesce({name},?)"),
         ValueSource::Constant(_) => "?".to_owned(),
     }
 }
@@ -59,7 +59,7 @@ async fn convert_rows(
         .columns
         .iter()
         .filter_map(|(_, source)| match source {
-            ValueSource::Column(name, _) | ValueSource::ConvertedColumn(name, _) => {
+            ValueSource::Column { name, .. } | ValueSource::ConvertedColumn { name, .. } => {
                 Some(name.as_str())
             }
             ValueSource::Constant(_) => None,
@@ -102,10 +102,10 @@ async fn convert_rows(
                 value_index += 1;
                 let stored = StoredValue::of(row, value_index).map_err(with_statement)?;
                 query = match (source, stored) {
-                    (ValueSource::Column(_, for_null), StoredValue::Null) => {
+                    (ValueSource::Column { for_null, .. }, StoredValue::Null) => {
                         bind(query, for_null.as_ref(), column)
                     }
-                    (ValueSource::ConvertedColumn(_, old), stored) => {
+                    (ValueSource::ConvertedColumn { old, .. }, stored) => {
                         bind(query, Some(&convert(stored, old, column, copy, location)?), column)
                     }
                     (_, stored) => stored.bind(query),

@@ -16,7 +16,7 @@ use crate::dml::copy_counts::{CopyCount, net_copy_counts};
 use crate::dml::net_changes::NetChange;
 use crate::dml::ordered_change::OrderedChange;
 use crate::dml::placeholder::with_placeholders;
-use crate::doubts::Doubts;
+use crate::doubts::{Copies, Doubts};
 use crate::sql::layout::Layout;
 use crate::sql::pattern::RowPattern;
 
@@ -69,7 +69,8 @@ async fn insert_or_delete_copies(
     let (condition, columns) = row_condition(layout, row, copies);
     let sql = format!("DELETE FROM {} WHERE {condition}", quoted_table(layout));
     let deleted = execute(connection, layout, count.commit_ts, &sql, &[(&columns, row)]).await?;
-    doubts.check_copies(&layout.location_at(count.commit_ts), "delete", (copies, deleted), &sql)
+    let location = layout.location_at(count.commit_ts);
+    doubts.check_copies(&location, "delete", Copies { expected: copies, found: deleted }, &sql)
 }
 
 fn quoted_table(layout: &Layout) -> String {
@@ -228,7 +229,7 @@ async fn apply_one_by_one(
             doubts.check_copies(
                 &layout.location_at(change.commit_ts),
                 action,
-                (1, changed_rows),
+                Copies { expected: 1, found: changed_rows },
                 &sql,
             )?;
         } else if changed_rows == 0

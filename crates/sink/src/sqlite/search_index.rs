@@ -26,11 +26,9 @@ pub(super) async fn create(
     for change in changes {
         if let ChangeKind::Delete(row) | ChangeKind::Update { before: row, .. } = change.kind {
             let table = &change.layout.table;
-            searches
-                .entry((&table.schema, &table.table.name))
-                .or_insert((&change.layout, Vec::new()))
-                .1
-                .push(row);
+            let name = (&table.schema, &table.table.name);
+            let (_, rows) = searches.entry(name).or_insert((&change.layout, Vec::new()));
+            rows.push(row);
         }
     }
     let mut names = Vec::new();
@@ -38,17 +36,11 @@ pub(super) async fn create(
         searches.iter().filter(|(_, (_, rows))| rows.len() >= MIN_SEARCHES)
     {
         let name = format!("_tidb_binlog_search_{}", names.len());
-        let columns = telling_columns(layout, rows);
+        let columns = most_selective_columns(layout, rows);
         if !columns.is_empty() {
-            run(
-                connection,
-                format!(
-                    "CREATE INDEX {name} ON {} ({})",
-                    sqlite_table(database, table),
-                    columns.join(",")
-                ),
-            )
-            .await?;
+            let table = sqlite_table(database, table);
+            let sql = format!("CREATE INDEX {name} ON {table} ({})", columns.join(","));
+            run(connection, sql).await?;
             names.push(name);
         }
     }
@@ -67,7 +59,7 @@ pub(super) async fn remove(
 
 /// Returns the quoted names of the most selective columns, preferring those with short values. One
 /// column is enough if all its values differ.
-fn telling_columns(layout: &Layout, rows: &[&Row]) -> Vec<String> {
+fn most_selective_columns(layout: &Layout, rows: &[&Row]) -> Vec<String> {
     let mut columns = Vec::new();
     for offset in layout.columns_with_value(rows[0]) {
         let text = |row: &&Row| {
@@ -76,10 +68,13 @@ fn telling_columns(layout: &Layout, rows: &[&Row]) -> Vec<String> {
             text
         };
         let values: HashSet<String> = rows.iter().map(text).collect();
-        columns.push((rows.len() - values.len(), values.iter().map(String::len).max(), offset));
+        let duplicates = rows.len() - values.len();
+        let max_length = values.iter().map(String::len).max();
+        columns.push((duplicates, max_length, offset));
     }
     columns.sort_unstable();
-    columns.truncate(if matches!(columns.first(), Some((0, ..))) { 1 } else { MAX_COLUMNS });
+    let best_is_unique = matches!(columns.first(), Some((0, ..)));
+    columns.truncate(if best_is_unique { 1 } else { MAX_COLUMNS });
     columns
         .iter()
         .filter_map(|(.., offset)| Some(double_quote(&layout.column(*offset)?.name)))

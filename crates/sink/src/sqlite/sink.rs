@@ -24,6 +24,7 @@ use crate::dml::batch::{Batch, split_at_table_changes};
 use crate::doubts::Doubts;
 use crate::position::RowProgress;
 use crate::sql::layout::Layout;
+use crate::sql::names::Syntax;
 use crate::warn_once::WarnOnce;
 use crate::{Checkpoint, Error, ErrorLocation, RecycleBin, SinkOptions};
 
@@ -159,7 +160,7 @@ impl SqliteSink {
 
     async fn apply_ddl(&mut self, ddl: &Ddl) -> Result<(), Error> {
         for (id, name) in self.recycle_bin.expired(ddl.commit_ts) {
-            let sql = format!("DROP TABLE IF EXISTS {}", name.quoted(true));
+            let sql = format!("DROP TABLE IF EXISTS {}", name.quoted(Syntax::Sqlite));
             let result = sqlx::raw_sql(AssertSqlSafe(sql)).execute(&mut self.connection).await;
             result.map_err(Error::cannot("empty the recycle bin"))?;
             self.recycle_bin.forget(id);

@@ -205,18 +205,19 @@ impl TableMapper {
         ddl: &Ddl,
     ) -> Result<Option<String>, Error> {
         let Some((from, to)) = statement.moved_from_unnamed_database() else { return Ok(None) };
-        let to = (to.0.unwrap_or_default(), to.1);
+        let to_database = to.0.unwrap_or_default();
+        let to_table = to.1;
         let position = ddl.commit_ts.ts().prev().into();
         let databases = self.session.databases_with_table(&from).await;
         let databases =
             databases.map_err(|source| Error::Sink { position, source: source.into() })?;
         match databases.as_slice() {
-            [database] if !database.eq_ignore_ascii_case(&to.0) => Ok(Some(format!(
+            [database] if !database.eq_ignore_ascii_case(&to_database) => Ok(Some(format!(
                 "RENAME TABLE {}.{} TO {}.{}",
                 backtick(database),
                 backtick(&from),
-                backtick(&to.0),
-                backtick(&to.1)
+                backtick(&to_database),
+                backtick(&to_table)
             ))),
             [_, _, ..] => Err(Error::DdlFailed {
                 commit_ts: ddl.commit_ts,

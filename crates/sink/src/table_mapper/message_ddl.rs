@@ -90,10 +90,10 @@ impl TableMapper {
         if self.session.is_sqlite() {
             let before = self.describe(table, ddl.commit_ts).await?;
             let mut keyless = Table::clone(&before.table);
-            keyless
-                .indexes
-                .iter_mut()
-                .for_each(|index| (index.primary, index.unique) = (false, false));
+            for index in &mut keyless.indexes {
+                index.primary = false;
+                index.unique = false;
+            }
             let after = TableRef { table: Arc::new(keyless), ..before.clone() };
             self.destination_tables
                 .insert((table.schema.to_string(), table.table.name.clone()), after.clone());

@@ -183,8 +183,10 @@ impl TableMapper {
         })?;
         let table = described.ok_or_else(missing)?;
         if table.key_columns().is_none() {
-            tracing::warn!(table = %format!("{}.{}", name.0, name.1), "the table has no key, so \
-                its rows are applied one after the other, which is slower");
+            tracing::warn!(
+                table = %format!("{}.{}", name.0, name.1),
+                "the table has no key, so its rows are applied one after the other, which is slower"
+            );
         }
         let table = TableRef { schema: file_table.schema.clone(), table: Arc::new(table) };
         self.destination_tables.insert(name, table.clone());

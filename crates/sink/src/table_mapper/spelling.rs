@@ -15,7 +15,8 @@ pub(super) async fn respell(session: &mut Session, query: &str) -> Result<String
     if session.is_tidb() || session.is_sqlite() {
         return Ok(query.to_owned());
     }
-    let databases = names(session, "SELECT schema_name FROM information_schema.schemata").await?;
+    let databases =
+        fetch_names(session, "SELECT schema_name FROM information_schema.schemata").await?;
     let mut text = rename_databases(query, |name| other_spelling(&databases, name));
     let statement = Statement::parse(&text);
     let is_creation = Verb::of(statement.text) == Some(Verb::Create);
@@ -36,7 +37,7 @@ pub(super) async fn respell(session: &mut Session, query: &str) -> Result<String
         start = place.start + 1;
         // A second mention is the new name in a rename.
         if !seen.contains(&name)
-            && let Some(spelling) = other_spelling(&names(session, &sql).await?, &table)
+            && let Some(spelling) = other_spelling(&fetch_names(session, &sql).await?, &table)
         {
             text.replace_range(place, &backtick(&spelling));
         }
@@ -45,7 +46,7 @@ pub(super) async fn respell(session: &mut Session, query: &str) -> Result<String
     Ok(text)
 }
 
-async fn names(session: &mut Session, sql: &str) -> Result<Vec<String>, Error> {
+async fn fetch_names(session: &mut Session, sql: &str) -> Result<Vec<String>, Error> {
     Ok(session.fetch_texts(sql).await?.into_iter().flatten().flatten().collect())
 }
 

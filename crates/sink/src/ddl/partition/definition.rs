@@ -72,9 +72,10 @@ pub(crate) struct PartitionText {
 
 impl PartitionText {
     pub(crate) fn of(table: &Table) -> Vec<Self> {
-        let Some(info) = PartitionInfo::of(table).filter(|_| table.partitioned) else {
+        if !table.partitioned {
             return Vec::new();
-        };
+        }
+        let Some(info) = PartitionInfo::of(table) else { return Vec::new() };
         let text = |definition: &PartitionDefinition| {
             let listed = definition.in_values.iter().flatten().flatten();
             let values: Vec<&str> =
@@ -96,7 +97,10 @@ impl PartitionText {
 /// The JSON has each value as SQL: see `AppendPartitionDefs` in
 /// <https://github.com/pingcap/tidb/blob/ad01574a71b3/ddl/partition.go>.
 pub(crate) fn partition_clause(table: &Table) -> Option<String> {
-    let info = PartitionInfo::of(table).filter(|_| table.partitioned)?;
+    if !table.partitioned {
+        return None;
+    }
+    let info = PartitionInfo::of(table)?;
     let columns: Vec<String> =
         info.columns.iter().flatten().map(|name| backtick(&name.original)).collect();
     let method = match info.kind {

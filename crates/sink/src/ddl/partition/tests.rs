@@ -31,7 +31,7 @@ fn rows_of_ranges_and_lists() {
     let before = of(&[p0, p1.clone(), p2]);
     let after = of(&[definition(9, "p0", "\"10\""), p1]);
     assert_eq!(
-        delete_dropped_rows(&before, &after, false).unwrap(),
+        delete_dropped_rows(&before, &after, Syntax::MySql).unwrap(),
         [
             "DELETE FROM `d`.`p` WHERE ((`d`) IS NULL OR (`d`) < 10)",
             "DELETE FROM `d`.`p` WHERE ((`d`) >= 20)"
@@ -40,7 +40,7 @@ fn rows_of_ranges_and_lists() {
     let list = r#"{"partition":{"type":3,"expr":"","columns":[{"O":"c","L":"c"}],"definitions":[{"id":1,"name":{"O":"a","L":"a"},"in_values":[["1"],["NULL"]]}]}}"#;
     let none = r#"{"partition":{"type":3,"definitions":[]}}"#;
     assert_eq!(
-        delete_dropped_rows(&table(list), &table(none), true).unwrap(),
+        delete_dropped_rows(&table(list), &table(none), Syntax::Sqlite).unwrap(),
         ["DELETE FROM \"d.p\" WHERE (\"c\" IN (1) OR \"c\" IS NULL)"]
     );
 }
@@ -54,10 +54,10 @@ fn sqlite_does_not_guess_the_rows_of_a_collation() {
             json: json.into(),
             ..TableBuilder::new(TableId(1), "p", SchemaVersion(1)).column("b", ty).build()
         };
-        let condition = |sqlite| {
-            PartitionInfo::of(&table).unwrap().partition_condition(&table, 0, sqlite).is_some()
+        let condition = |syntax| {
+            PartitionInfo::of(&table).unwrap().partition_condition(&table, 0, syntax).is_some()
         };
-        assert_eq!((condition(false), condition(true)), (true, is_known));
+        assert_eq!((condition(Syntax::MySql), condition(Syntax::Sqlite)), (true, is_known));
     }
 }
 
@@ -82,23 +82,26 @@ fn rows_of_a_default_hash_or_key_partition() {
         };
         (numbered(2), numbered(3))
     };
-    let rows = |head: &str, sqlite| {
+    let rows = |head: &str, syntax| {
         let (before, after) = truncated(head);
-        delete_dropped_rows(&before, &after, sqlite)
+        delete_dropped_rows(&before, &after, syntax)
             .map(|s| s.join(";").split_once(" WHERE ").unwrap().1.to_owned())
     };
     let hash = r#""type":2,"num":2,"expr":"`a`""#;
-    assert_eq!(rows(hash, false).unwrap(), "(COALESCE(ABS(MOD(CAST((`a`) AS SIGNED), 2)), 0) = 1)");
-    assert_eq!(rows(hash, true).unwrap(), "(coalesce(abs((`a`) % 2), 0) = 1)");
-    assert_eq!(rows(r#""type":2,"num":2,"expr":"year(`b`)""#, true), None);
+    assert_eq!(
+        rows(hash, Syntax::MySql).unwrap(),
+        "(COALESCE(ABS(MOD(CAST((`a`) AS SIGNED), 2)), 0) = 1)"
+    );
+    assert_eq!(rows(hash, Syntax::Sqlite).unwrap(), "(coalesce(abs((`a`) % 2), 0) = 1)");
+    assert_eq!(rows(r#""type":2,"num":2,"expr":"year(`b`)""#, Syntax::Sqlite), None);
     let key = |column: &str| format!(r#""type":4,"num":2,"expr":"","columns":[{}]"#, name(column));
     assert_eq!(
-        rows(&key("a"), false).unwrap(),
+        rows(&key("a"), Syntax::MySql).unwrap(),
         "(MOD(CRC32(CONCAT(COALESCE(CAST(`a` + 0 AS CHAR), CHAR(0)))), 2) = 1)"
     );
-    assert_eq!((rows(&key("a"), true), rows(&key("b"), false)), (None, None));
+    assert_eq!((rows(&key("a"), Syntax::Sqlite), rows(&key("b"), Syntax::MySql)), (None, None));
     assert_eq!(
-        rows(r#""type":3,"expr":"`a`""#, false).unwrap(),
+        rows(r#""type":3,"expr":"`a`""#, Syntax::MySql).unwrap(),
         "((`a`) NOT IN (1) OR (`a`) IS NULL)"
     );
 }

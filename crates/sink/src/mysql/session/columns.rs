@@ -35,7 +35,7 @@ struct TableColumns {
     /// When the sink noticed that columns of the source are missing.
     missing_since: Option<Instant>,
     /// Whether the sink has seen rows of the table.
-    has_rows: bool,
+    has_seen_rows: bool,
 }
 
 impl TableColumns {
@@ -149,8 +149,8 @@ impl DestinationColumns {
             .tables_by_schema
             .get_mut(&table.schema)
             .and_then(|tables| tables.get_mut(&table.table.name));
-        let Some(columns) = known.filter(|columns| !columns.has_rows) else { return };
-        columns.has_rows = true;
+        let Some(columns) = known.filter(|columns| !columns.has_seen_rows) else { return };
+        columns.has_seen_rows = true;
         let is_computed =
             |c: &&Column| columns.is_writable.get(&c.name.to_lowercase()) == Some(&false);
         let zoned =
@@ -221,7 +221,9 @@ impl DestinationColumns {
                     }
                 }
                 SchemaChange::RenameTable { before, after } if !may_be_applied => {
-                    renamed.extend(self.remove(before).map(|columns| (after, columns)));
+                    if let Some(columns) = self.remove(before) {
+                        renamed.push((after, columns));
+                    }
                 }
                 SchemaChange::DropTable(table) if !may_be_applied => {
                     self.insert(table, TableColumns::default())
@@ -322,14 +324,18 @@ async fn read_columns(
         }
     }
     if skip_missing_columns && !missing.is_empty() {
-        tracing::warn!(schema, table = name, columns = ?missing, "the destination lacks columns: \
-            their values are skipped");
+        tracing::warn!(
+            schema, table = name, columns = ?missing,
+            "the destination lacks columns: their values are skipped"
+        );
         columns.missing_since = Some(Instant::now());
     }
     if !too_small.is_empty() {
-        tracing::warn!(schema, table = name, columns = ?too_small, "columns are smaller in the \
-            destination than in the source: longer values will be cut, or refused if sql-mode is \
-            strict");
+        tracing::warn!(
+            schema, table = name, columns = ?too_small,
+            "columns are smaller in the destination than in the source: longer values will be cut, \
+             or refused if sql-mode is strict"
+        );
     }
     Ok(columns)
 }

@@ -41,8 +41,8 @@ pub(crate) fn is_narrower(destination: &DestinationType, source: &Column) -> boo
         tp::DATETIME | tp::TIMESTAMP | tp::DURATION
             if matches!(name, "datetime" | "timestamp" | "time") =>
         {
-            let date_only = name == "time" && ty.tp != tp::DURATION;
-            date_only || first_number.unwrap_or(0) < i64::from(ty.fsp())
+            let loses_date = name == "time" && ty.tp != tp::DURATION;
+            loses_date || first_number.unwrap_or(0) < i64::from(ty.fsp())
         }
         tp::ENUM | tp::SET if matches!(name, "enum" | "set") => {
             // The sink writes ENUM and SET values as numbers, so the destination must have the same

@@ -51,7 +51,9 @@ pub(crate) async fn create_mark_table(
 pub(crate) async fn delete_marks(connection: &mut Connection, marks: LoopbackMarks) {
     let sql = format!("delete from {} where channel_id = {}", mark_table(), marks.channel);
     if let Err(error) = connection.execute(&sql).await {
-        tracing::warn!(%error, "cannot delete this channel's rows from the mark table of \
-            loopback-control");
+        tracing::warn!(
+            %error,
+            "cannot delete this channel's rows from the mark table of loopback-control"
+        );
     }
 }

@@ -7,7 +7,10 @@ use crate::Checkpoint;
 
 /// SQL that builds the JSON of a drainer's checkpoint from the row. So all other code handles only
 /// that format.
-const AS_TEXT: &str = r#"concat('{"consistent":', if(status = 0, 'true', 'false'), ',"commitTS":', ts, ',"ts-map":{},"schema-version":0}')"#;
+const AS_TEXT: &str = concat!(
+    r#"concat('{"consistent":', if(status = 0, 'true', 'false'), "#,
+    r#"',"commitTS":', ts, ',"ts-map":{},"schema-version":0}')"#
+);
 
 pub(super) const COLUMNS: &str =
     "topic_name VARCHAR(255) PRIMARY KEY, ts BIGINT NOT NULL, status INT NOT NULL";

@@ -70,9 +70,9 @@ impl<'a> OpenStatement<'a> {
     }
 
     /// Records that a row was appended to the SQL. False: the row has no conflict key.
-    fn row_appended(&mut self, layout: &Layout, change: &'a NetChange<'a>) -> bool {
+    fn record_row(&mut self, layout: &Layout, change: &'a NetChange<'a>) -> bool {
         self.last_change = change;
-        self.rows = self.rows + 1;
+        self.rows += 1;
         let row = change.final_row.unwrap_or(change.key_row);
         let is_written = change.final_row.is_some();
         layout.unique_keys.push_conflict_keys(
@@ -196,8 +196,10 @@ impl StatementWriter<'_> {
                 keys.push(&mut sql, layout, delete.key_row);
                 (OpenStatement::new(sql, Vec::new(), delete), keys)
             });
-            statement.deleted_rows += u64::from(!delete.is_new && !self.gets_net_changes);
-            all_have_keys &= statement.row_appended(layout, delete);
+            if !delete.is_new && !self.gets_net_changes {
+                statement.deleted_rows += 1;
+            }
+            all_have_keys &= statement.record_row(layout, delete);
         }
         jobs.extend(self.finish_delete(layout, open)?);
         Ok(all_have_keys)
@@ -246,7 +248,7 @@ impl StatementWriter<'_> {
                 statement.sql.push(',');
             }
             statement.sql.push_str(&values);
-            all_have_keys &= statement.row_appended(layout, put);
+            all_have_keys &= statement.record_row(layout, put);
         }
         jobs.extend(self.finish_put(layout, open, mode)?);
         Ok(all_have_keys)
@@ -327,37 +329,34 @@ impl StatementWriter<'_> {
                 statement::insert_row("INSERT", layout, row)
             )
         };
-        let (sql, if_no_row_changed, delete_conflicting_rows) = match change.kind {
+        let mut if_no_row_changed = None;
+        let mut delete_conflicting_rows = None;
+        let sql = match change.kind {
             ChangeKind::Insert(row) => {
                 let row = with_placeholders(layout, row, change.progress_after);
-                match layout.has_extra_columns {
-                    true => {
-                        (upsert(&row), None, statement::delete_conflicting_rows(layout, &row, &row))
-                    }
-                    false => (statement::insert_row("REPLACE", layout, &row), None, None),
+                if layout.has_extra_columns {
+                    delete_conflicting_rows =
+                        statement::delete_conflicting_rows(layout, &row, &row);
+                    upsert(&row)
+                } else {
+                    statement::insert_row("REPLACE", layout, &row)
                 }
             }
-            ChangeKind::Delete(row) => (
-                format!("DELETE FROM {table} WHERE {}", self.row_condition(layout, row)),
-                None,
-                None,
-            ),
+            ChangeKind::Delete(row) => {
+                format!("DELETE FROM {table} WHERE {}", self.row_condition(layout, row))
+            }
             ChangeKind::Update { before, after } => {
-                let assignments = statement::assignments(layout, after);
-                let condition = self.row_condition(layout, before);
-                let update = format!("UPDATE {table} SET {assignments} WHERE {condition}");
                 if layout.has_key_values(before) {
                     // If the sink repeats this update after a crash, a later change may have
                     // deleted the row or changed its key. In that case, insert the row. The sink
                     // will repeat the later change, too.
-                    (
-                        update,
-                        Some(upsert(after)),
-                        statement::delete_conflicting_rows(layout, before, after),
-                    )
-                } else {
-                    (update, None, None)
+                    if_no_row_changed = Some(upsert(after));
+                    delete_conflicting_rows =
+                        statement::delete_conflicting_rows(layout, before, after);
                 }
+                let assignments = statement::assignments(layout, after);
+                let condition = self.row_condition(layout, before);
+                format!("UPDATE {table} SET {assignments} WHERE {condition}")
             }
         };
         let with_comment = |sql: String| Arc::new(format!("{}{sql}", self.run_comment));

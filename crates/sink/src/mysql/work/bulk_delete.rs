@@ -18,6 +18,7 @@ use sqlx::Row as _;
 use crate::ErrorLocation;
 use crate::dml::copy_counts::CopyCount;
 use crate::dml::statement;
+use crate::doubts::Copies;
 use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::work::row_statement::{Limits, RowError};
 use crate::sql::json;
@@ -124,11 +125,11 @@ impl BulkDelete {
 
     /// Deletes the rows. Must run in a transaction.
     pub(crate) async fn run(&self, connection: &mut Connection) -> Result<(), RowError> {
-        let mut rows_without_rest = Vec::new();
+        let mut fully_deleted_rows = Vec::new();
         let mut expected = 0;
         for (row, found) in self.rows.iter().zip(self.count_copies(connection).await?) {
             if found == row.copies {
-                rows_without_rest.push(row);
+                fully_deleted_rows.push(row);
                 expected += found;
                 continue;
             }
@@ -138,18 +139,19 @@ impl BulkDelete {
             // inside its JSON.
             let is_missing = found < *copies && order.is_empty();
             let deleted = if is_missing { found } else { self.delete(connection, &sql).await? };
+            let copies = Copies { expected: row.copies, found: deleted };
             connection
                 .doubts
-                .check_copies(&row.location, "delete", (row.copies, deleted), &sql)
+                .check_copies(&row.location, "delete", copies, &sql)
                 .map_err(RowError::Permanent)?;
         }
-        if !rows_without_rest.is_empty() {
-            let condition = self.any_row_condition(&rows_without_rest);
+        if !fully_deleted_rows.is_empty() {
+            let condition = self.any_row_condition(&fully_deleted_rows);
             let sql = format!("DELETE FROM {} WHERE {condition}", self.table);
             let deleted = self.delete(connection, &sql).await?;
             connection
                 .doubts
-                .check_copies(&self.location, "delete", (expected, deleted), &sql)
+                .check_copies(&self.location, "delete", Copies { expected, found: deleted }, &sql)
                 .map_err(RowError::Permanent)?;
         }
         Ok(())
@@ -212,7 +214,9 @@ pub(crate) fn prefilter(layout: &Layout, rows: &[&CopyCount<'_>], max_columns: u
             Some(text)
         };
         let literals: Option<BTreeSet<String>> = rows.iter().map(|row| literal(row.row)).collect();
-        columns.extend(literals.map(|literals| (*offset, literals)));
+        if let Some(literals) = literals {
+            columns.push((*offset, literals));
+        }
     }
     columns.sort_by_key(|(offset, literals)| (Reverse(literals.len()), *offset));
     columns.truncate(max_columns);

@@ -3,6 +3,7 @@
 
 use binlog_catalog::{SchemaChange, TableKind, doubt_about};
 use binlog_database::connection::Retries;
+use binlog_database::describe::HIDDEN_KEY;
 use binlog_database::error_class::{
     ALREADY_DONE, ErrorClass, MISSING_OBJECT, MULTIPLE_PRIMARY_KEYS, classify, server_code,
 };
@@ -112,7 +113,7 @@ impl DdlRun {
     }
 
     /// Puts the tables of the DDL in doubt.
-    fn doubt(&self, connection: &Connection, reason: &str) {
+    fn put_in_doubt(&self, connection: &Connection, reason: &str) {
         let tables = self.changes.iter().flat_map(|change| match change {
             SchemaChange::RenameTable { before, .. } => vec![before],
             change => change.tables(),
@@ -153,17 +154,20 @@ impl DdlRun {
         let with_statement = |source| Error::statement(&statement.location, &statement.sql, source);
         let mut retries = Retries::default();
         let mut refusals = Refusals::default();
-        let marked = MarkedDdl::new(&statement.sql, &self.changes, self.record.commit_ts)
-            .filter(|_| self.is_for_tidb);
+        let marked = if self.is_for_tidb {
+            MarkedDdl::new(&statement.sql, &self.changes, self.record.commit_ts)
+        } else {
+            None
+        };
         let mut sql = marked.as_ref().map_or(statement.sql.as_str(), |marked| &marked.sql);
         let ignoring_duplicates = sql.replacen("; INSERT INTO ", "; INSERT IGNORE INTO ", 1);
         loop {
-            if let Some(marked) = marked.as_ref().filter(|_| unsure) {
+            if unsure && let Some(marked) = &marked {
                 match marked.has_run(connection).await {
                     Ok(true) => return Ok(true),
                     Ok(false) => {}
                     Err(error) if classify(&error) == ErrorClass::Permanent => {
-                        self.doubt(
+                        self.put_in_doubt(
                             connection,
                             "the destination does not say whether a DDL has run twice",
                         );
@@ -180,7 +184,9 @@ impl DdlRun {
             if result.is_ok() && !statement.sql_modes.is_empty() {
                 result = connection.add_sql_modes(&statement.sql_modes).await;
             }
-            if let Some(schema) = statement.default_schema.as_ref().filter(|_| result.is_ok()) {
+            if result.is_ok()
+                && let Some(schema) = &statement.default_schema
+            {
                 result = connection
                     .execute(&format!("USE {}", binlog_database::names::backtick(schema)))
                     .await;
@@ -195,8 +201,7 @@ impl DdlRun {
                 && let Some(added) = &statement.primary_key
             {
                 let key_columns = read_primary_key(connection, &statement.location).await?;
-                if matches!(&key_columns[..], [name] if name == binlog_database::describe::HIDDEN_KEY)
-                {
+                if matches!(&key_columns[..], [name] if name == HIDDEN_KEY) {
                     sql = &added.replace_hidden_key;
                     continue;
                 }
@@ -224,9 +229,11 @@ impl DdlRun {
                 return Ok(false);
             }
             if code_in(&MISSING_OBJECT) && !statement.fallback.is_empty() {
-                tracing::warn!(location = %statement.location, statement = statement.sql, %error, "creating \
-                    a table from its definition, without constraints, expression indexes and \
-                    TiDB's table options");
+                tracing::warn!(
+                    location = %statement.location, statement = statement.sql, %error,
+                    "creating a table from its definition, without constraints, expression indexes \
+                     and TiDB's table options"
+                );
                 // Reconnect, to reset the time zone, SQL mode and default database.
                 connection.close_session().await;
                 let mut have_all_run = true;
@@ -238,22 +245,27 @@ impl DdlRun {
             }
             let may_have_nothing_to_do = unsure || statement.required_table.is_some();
             if code_in(&ALREADY_DONE) || (may_have_nothing_to_do && code_in(&MISSING_OBJECT)) {
-                tracing::warn!(location = %statement.location, statement = statement.sql, %error, "skipped a DDL that is already done");
+                tracing::warn!(
+                    location = %statement.location, statement = statement.sql, %error,
+                    "skipped a DDL that is already done"
+                );
                 return Ok(false);
             }
             // Without its strict mode, TiDB converts values that MySQL refuses in any mode.
             if code_in(&INVALID_JSON) && self.has_table_in_doubt(connection) {
-                self.doubt(
+                self.put_in_doubt(
                     connection,
                     "a DDL was skipped, because the destination cannot convert the values",
                 );
                 return Ok(false);
             }
             if self.skip_missing_objects && code_in(&MISSING_OBJECT) {
-                tracing::warn!(location = %statement.location, statement = statement.sql, %error, "skipped \
-                    a DDL: the destination does not have the object that it changes");
+                tracing::warn!(
+                    location = %statement.location, statement = statement.sql, %error,
+                    "skipped a DDL: the destination does not have the object that it changes"
+                );
                 connection.report_not_applied(NotApplied::Ddl);
-                self.doubt(
+                self.put_in_doubt(
                     connection,
                     "a DDL was skipped, because the destination does not have the object that it \
                      changes",
@@ -262,8 +274,10 @@ impl DdlRun {
             }
             if classify(&error) == ErrorClass::Permanent {
                 if statement.skip_if_refused {
-                    tracing::warn!(location = %statement.location, statement = self.query, %error, "skipped \
-                        a DDL that the server does not support");
+                    tracing::warn!(
+                        location = %statement.location, statement = self.query, %error,
+                        "skipped a DDL that the server does not support"
+                    );
                     let location = &statement.location;
                     let why = server_message_without_values(&error.to_string()).to_string();
                     connection.doubts.add_omission(format!(
@@ -286,7 +300,7 @@ impl DdlRun {
                 return Err(with_statement(error));
             }
             unsure |= classify(&error) == ErrorClass::ConnectionLost;
-            if refusals.is_lasting(&error) {
+            if refusals.record_and_check(&error) {
                 let commit_ts = statement.location.commit_ts;
                 tracing::error!(
                     location = %statement.location, statement = statement.sql, %error,
@@ -319,8 +333,8 @@ impl Refusals {
     const UNKNOWN_ERROR: u32 = 1105;
     const LASTING_COUNT: u32 = 4;
 
-    /// Returns true once, when the same error has come several times in a row.
-    fn is_lasting(&mut self, error: &sqlx::Error) -> bool {
+    /// Counts an error. Returns true once, when the same error has come several times in a row.
+    fn record_and_check(&mut self, error: &sqlx::Error) -> bool {
         let message = error.to_string();
         self.count = if message == self.message { self.count + 1 } else { 1 };
         self.message = message;

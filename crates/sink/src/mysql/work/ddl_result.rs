@@ -98,7 +98,7 @@ impl Destination<'_> {
             let Some(found) = found.get(&column.name.to_lowercase()) else {
                 return Ok(Some(format!("lacks the column `{}`", column.name)));
             };
-            if let Some(part) = found.other_part(&self.table.table, column) {
+            if let Some(part) = found.differing_property(&self.table.table, column) {
                 return Ok(Some(format!("has another {part} for the column `{}`", column.name)));
             }
         }
@@ -169,8 +169,8 @@ impl Destination<'_> {
                 return Ok(Some(format!("lacks the partition `{name}`")));
             };
             let has_expression = !partition.expression.is_empty();
-            if meaning(values) != meaning(&partition.values)
-                || has_expression && meaning(expression) != meaning(&partition.expression)
+            if normalized(values) != normalized(&partition.values)
+                || has_expression && normalized(expression) != normalized(&partition.expression)
             {
                 return Ok(Some(format!("has other values in the partition `{name}`")));
             }
@@ -203,15 +203,13 @@ impl FoundColumn {
     ];
 
     /// Names the first property that differs from the source's column.
-    fn other_part(&self, table: &Table, column: &Column) -> Option<&'static str> {
+    fn differing_property(&self, table: &Table, column: &Column) -> Option<&'static str> {
         let ty = &column.ty;
         let has_members = matches!(ty.tp, tp::ENUM | tp::SET);
         // Compare only string defaults. They depend on how the DDL is parsed, and the server
         // reformats all others.
-        let text_default = column
-            .default
-            .as_deref()
-            .filter(|_| (ty.is_text() || has_members) && !column.default_is_expr);
+        let has_text_default = (ty.is_text() || has_members) && !column.default_is_expr;
+        let text_default = if has_text_default { column.default.as_deref() } else { None };
         // The sink makes such a column a plain one.
         let became_plain = is_zoned(table, column) && self.expression.is_empty();
         [
@@ -231,7 +229,7 @@ impl FoundColumn {
             ),
             (
                 "expression",
-                !became_plain && meaning(&self.expression) != meaning(&column.generated_expr),
+                !became_plain && normalized(&self.expression) != normalized(&column.generated_expr),
             ),
             ("comment", self.comment != column.comment),
         ]
@@ -258,7 +256,7 @@ impl FoundColumn {
 
 /// Reduces an expression to the tokens that matter in a comparison. Versions of TiDB differ in
 /// parentheses, quotes, letter case and the character set prefixes of strings.
-fn meaning(expression: &str) -> Vec<String> {
+fn normalized(expression: &str) -> Vec<String> {
     let part = |token: Token<'_>| match token.kind {
         TokenKind::Text => Some(format!("'{}'", unquoted_text(token.text))),
         TokenKind::Symbol('(' | ')' | ',') => None,
@@ -274,7 +272,7 @@ mod tests {
 
     use super::*;
 
-    fn other_part(change: impl FnOnce(&mut FoundColumn)) -> Option<&'static str> {
+    fn differing_property(change: impl FnOnce(&mut FoundColumn)) -> Option<&'static str> {
         let column = Column {
             ty: ColumnType::enumeration([r"a\b", "it's"]),
             generated_expr: r"replace(`path`, _utf8mb4'\\', _utf8mb4'/')".to_owned(),
@@ -290,24 +288,26 @@ mod tests {
             comment: String::new(),
         };
         change(&mut found);
-        found.other_part(&Table::default(), &column)
+        found.differing_property(&Table::default(), &column)
     }
 
     #[test]
     fn another_meaning_counts_and_another_spelling_does_not() {
-        assert_eq!(other_part(|_| ()), None);
+        assert_eq!(differing_property(|_| ()), None);
         assert_eq!(
-            other_part(|found| found.column_type = r"enum('a\\b','it''s')".to_owned()),
+            differing_property(|found| found.column_type = r"enum('a\\b','it''s')".to_owned()),
             None
         );
         assert_eq!(
-            other_part(|found| found.column_type = "enum('a\u{8}','it''s')".to_owned()),
+            differing_property(|found| found.column_type = "enum('a\u{8}','it''s')".to_owned()),
             Some("list of values")
         );
         assert_eq!(
-            other_part(|found| found.expression = r"replace(`path`, '\\\\', '/')".to_owned()),
+            differing_property(
+                |found| found.expression = r"replace(`path`, '\\\\', '/')".to_owned()
+            ),
             Some("expression")
         );
-        assert_eq!(other_part(|found| found.is_not_null = true), Some("rule for NULL"));
+        assert_eq!(differing_property(|found| found.is_not_null = true), Some("rule for NULL"));
     }
 }

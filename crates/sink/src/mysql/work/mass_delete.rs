@@ -14,6 +14,7 @@ use super::bulk_delete::{MAX_ROWS, prefilter};
 use super::row_statement::{Limits, RowError};
 use crate::ErrorLocation;
 use crate::dml::copy_counts::CopyCount;
+use crate::doubts::Copies;
 use crate::mysql::session::sink_connection::Connection;
 use crate::sql::fingerprints::Fingerprints;
 use crate::sql::layout::Layout;
@@ -25,10 +26,16 @@ const MAX_BYTES: usize = 8 << 20;
 const MAX_REINSERTED: u64 = 100;
 
 #[derive(Debug)]
+struct RowToDelete {
+    row: Row,
+    copies: u64,
+    commit_ts: CommitTs,
+}
+
+#[derive(Debug)]
 pub(crate) struct MassDelete {
     layout: Arc<Layout>,
-    /// Each row with the number of copies to delete.
-    rows: Vec<(Row, u64, CommitTs)>,
+    rows: Vec<RowToDelete>,
     fingerprints: Fingerprints,
     pub(crate) limits: Limits,
 }
@@ -60,7 +67,11 @@ impl MassDelete {
         }
         let rows = rows
             .iter()
-            .map(|row| (row.row.clone(), row.difference.unsigned_abs(), row.commit_ts))
+            .map(|count| RowToDelete {
+                row: count.row.clone(),
+                copies: count.difference.unsigned_abs(),
+                commit_ts: count.commit_ts,
+            })
             .collect();
         vec![MassDelete { layout: Arc::clone(layout), rows, fingerprints, limits }]
     }
@@ -88,17 +99,19 @@ impl MassDelete {
         let max_surplus = if can_reinsert { MAX_REINSERTED } else { 0 };
         let mut deleted = Vec::new();
         let mut rest = Vec::new();
-        for ((row, copies, commit_ts), found) in self.rows.iter().zip(counts) {
+        for (RowToDelete { row, copies, commit_ts }, found) in self.rows.iter().zip(counts) {
             let found =
                 found.filter(|found| (*copies..=copies + max_surplus).contains(found)).unwrap_or(0);
             deleted.push(found);
             let difference = found.cast_signed() - copies.cast_signed();
-            rest.extend((difference != 0).then(|| CopyCount {
-                layout: Arc::clone(layout),
-                row,
-                difference,
-                commit_ts: *commit_ts,
-            }));
+            if difference != 0 {
+                rest.push(CopyCount {
+                    layout: Arc::clone(layout),
+                    row,
+                    difference,
+                    commit_ts: *commit_ts,
+                });
+            }
         }
         let expected = deleted.iter().sum();
         if expected > 0 {
@@ -110,7 +123,7 @@ impl MassDelete {
                 connection.execute_search(&sql).await.map_err(RowError::sql(&location, &sql))?;
             connection
                 .doubts
-                .check_copies(&location, "delete", (expected, found), &sql)
+                .check_copies(&location, "delete", Copies { expected, found }, &sql)
                 .map_err(RowError::Permanent)?;
         }
         rest.sort_by_key(|count| count.difference > 0);
@@ -119,6 +132,6 @@ impl MassDelete {
 
     /// The location of the last row.
     pub(crate) fn location(&self) -> ErrorLocation {
-        self.layout.location_at(self.rows.last().map_or(CommitTs::ZERO, |row| row.2))
+        self.layout.location_at(self.rows.last().map_or(CommitTs::ZERO, |row| row.commit_ts))
     }
 }

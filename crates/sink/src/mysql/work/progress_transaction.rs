@@ -16,6 +16,7 @@ use binlog_types::CommitTs;
 use crate::dml::copy_counts::{CopyCount, net_copy_counts};
 use crate::dml::ordered_change::OrderedChange;
 use crate::dml::statement;
+use crate::doubts::Copies;
 use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::tables::sink_tables::SinkTables;
 use crate::mysql::work::bulk_delete::{BulkDelete, PlannedDelete, plan_deletes};
@@ -36,12 +37,11 @@ pub(crate) const MAX_KEYLESS_BYTES: usize = 32 << 20;
 /// A step of a [`ProgressTransaction`].
 #[derive(Debug)]
 pub(crate) enum TxnPart {
-    /// Any statement. `expected_rows` holds the verb for error messages, and the number of rows
-    /// that the statement must change. `None`: the count is not checked.
+    /// Any statement. With `expected_rows`, the number of changed rows is checked.
     Sql {
         sql: Arc<String>,
         location: ErrorLocation,
-        expected_rows: Option<(&'static str, u64)>,
+        expected_rows: Option<ExpectedRows>,
     },
     /// A change of one row that another drainer may have applied.
     Unsure {
@@ -54,6 +54,21 @@ pub(crate) enum TxnPart {
     SingleRow(SingleRowStatement),
     BulkDelete(BulkDelete),
     MassDelete(Box<MassDelete>),
+}
+
+/// The number of rows that a statement must change.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ExpectedRows {
+    /// The verb for error messages.
+    action: &'static str,
+    count: u64,
+}
+
+/// A failed attempt to run a [`ProgressTransaction`].
+struct FailedAttempt {
+    error: RowError,
+    /// If the COMMIT was sent, the transaction may have taken effect.
+    commit_sent: bool,
 }
 
 #[derive(Debug)]
@@ -75,7 +90,7 @@ impl ProgressTransaction {
         let mut retries = Retries::default();
         let mut overwrite_duplicates = false;
         loop {
-            let Err((error, commit_sent)) =
+            let Err(FailedAttempt { error, commit_sent }) =
                 self.run_once(connection, sink_tables, overwrite_duplicates).await
             else {
                 self.record_progress(sink_tables);
@@ -126,15 +141,14 @@ impl ProgressTransaction {
         }
     }
 
-    /// Runs the transaction once. The flag in the error says whether the COMMIT was sent.
-    /// `overwrite_duplicates`: an INSERT overwrites existing rows.
+    /// Runs the transaction once. With `overwrite_duplicates`, an INSERT overwrites existing rows.
     async fn run_once(
         &self,
         connection: &mut Connection,
         sink_tables: Option<&SinkTables>,
         overwrite_duplicates: bool,
-    ) -> Result<(), (RowError, bool)> {
-        let before_commit = |error| (error, false);
+    ) -> Result<(), FailedAttempt> {
+        let before_commit = |error| FailedAttempt { error, commit_sent: false };
         let begun =
             connection.begin().await.map_err(RowError::sql(&self.location, "START TRANSACTION"));
         begun.map_err(before_commit)?;
@@ -158,7 +172,7 @@ impl ProgressTransaction {
             }
         }
         let committed = connection.commit().await.map_err(RowError::sql(&self.location, "COMMIT"));
-        committed.map_err(|error| (error, true))
+        committed.map_err(|error| FailedAttempt { error, commit_sent: true })
     }
 }
 
@@ -188,10 +202,10 @@ impl TxnPart {
                 }
                 let found = result.map_err(RowError::sql(location, sql))?;
                 connection.doubt_changed_value(location).await;
-                if let Some((action, expected)) = *expected_rows {
+                if let Some(ExpectedRows { action, count: expected }) = *expected_rows {
                     connection
                         .doubts
-                        .check_copies(location, action, (expected, found), sql)
+                        .check_copies(location, action, Copies { expected, found }, sql)
                         .map_err(RowError::Permanent)?;
                 }
             }
@@ -202,8 +216,11 @@ impl TxnPart {
                 };
                 connection.doubt_changed_value(location).await;
                 if changed_rows == 0 {
-                    tracing::warn!(%location, action, statement = shorten_sql(sql), "skipped a \
-                        change: another drainer most likely applied it before it was killed");
+                    tracing::warn!(
+                        %location, action, statement = shorten_sql(sql),
+                        "skipped a change: another drainer most likely applied it before it was \
+                         killed"
+                    );
                     connection.report_not_applied(NotApplied::Row);
                 }
             }
@@ -228,7 +245,8 @@ impl TxnPart {
             TxnPart::SingleRow(statement) => statement.apply(connection, true).await?,
             TxnPart::BulkDelete(bulk) => bulk.run(connection).await?,
             TxnPart::MassDelete(mass) => {
-                let rest = plan_net_changes(&mass.run(connection).await?, mass.limits, false);
+                let counts = mass.run(connection).await?;
+                let rest = plan_net_changes(&counts, mass.limits, Search::ByValues);
                 for part in rest {
                     Box::pin(part.run(connection, overwrite_duplicates)).await?;
                 }
@@ -250,7 +268,7 @@ pub(crate) fn plan_parts(
         chunk.split_at(chunk.partition_point(|row| row.commit_ts <= limits.unsure_through));
     // Another drainer may have applied some of these changes. Apply them one by one, to find out
     // which.
-    let mut parts = plan_one_by_one(unsure, limits, true);
+    let mut parts = plan_one_by_one(unsure, limits, Applied::Maybe);
     // Net changes turn an update into a DELETE and an INSERT, which would lose the values of
     // destination-only columns. So if a table has both such columns and updates, apply its changes
     // one by one.
@@ -261,10 +279,10 @@ pub(crate) fn plan_parts(
         certain.iter().filter(is_unsafe_update).map(|row| Arc::as_ptr(&row.layout)).collect();
     let (one_by_one, certain): (Vec<_>, Vec<_>) =
         certain.iter().partition(|row| updated_layouts.contains(&Arc::as_ptr(&row.layout)));
-    parts.extend(plan_one_by_one(one_by_one, limits, false));
+    parts.extend(plan_one_by_one(one_by_one, limits, Applied::No));
     parts.extend(match net_copy_counts(certain.iter().copied()) {
-        Some(counts) => plan_net_changes(&counts, limits, true),
-        None => plan_one_by_one(certain, limits, false),
+        Some(counts) => plan_net_changes(&counts, limits, Search::FingerprintsFirst),
+        None => plan_one_by_one(certain, limits, Applied::No),
     });
     for part in &parts {
         if let TxnPart::Sql { sql, location, .. } | TxnPart::Unsure { sql, location, .. } = part {
@@ -331,12 +349,15 @@ impl PartsBuilder {
     }
 }
 
+/// How to find the rows to delete.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Search {
+    FingerprintsFirst,
+    ByValues,
+}
+
 /// Plans deletes and then inserts.
-fn plan_net_changes(
-    counts: &[CopyCount<'_>],
-    limits: Limits,
-    uses_fingerprints: bool,
-) -> Vec<TxnPart> {
+fn plan_net_changes(counts: &[CopyCount<'_>], limits: Limits, search: Search) -> Vec<TxnPart> {
     let mut parts = PartsBuilder::default();
     let (removed, added) = counts.split_at(counts.partition_point(|count| count.difference < 0));
     let mut tables: Vec<(&Arc<Layout>, Vec<&CopyCount<'_>>)> = Vec::new();
@@ -347,8 +368,9 @@ fn plan_net_changes(
         }
     }
     for (layout, mut rows) in tables {
-        if uses_fingerprints {
-            for mass in MassDelete::plan(layout, &std::mem::take(&mut rows), limits, &mut rows) {
+        if search == Search::FingerprintsFirst {
+            let all_rows = std::mem::take(&mut rows);
+            for mass in MassDelete::plan(layout, &all_rows, limits, &mut rows) {
                 parts.push(TxnPart::MassDelete(Box::new(mass)));
             }
         }
@@ -362,7 +384,7 @@ fn plan_net_changes(
                     parts.push(TxnPart::Sql {
                         sql,
                         location,
-                        expected_rows: Some(("delete", copies)),
+                        expected_rows: Some(ExpectedRows { action: "delete", count: copies }),
                     });
                 }
             }
@@ -376,18 +398,24 @@ fn plan_net_changes(
     parts.finish()
 }
 
-/// Plans the changes one by one, in their order. `unsure`: another drainer may have applied some of
-/// them.
+/// Whether another drainer has already applied a change.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Applied {
+    Maybe,
+    No,
+}
+
+/// Plans the changes one by one, in their order.
 fn plan_one_by_one<'r, 'a: 'r>(
     rows: impl IntoIterator<Item = &'r OrderedChange<'a>>,
     limits: Limits,
-    unsure: bool,
+    applied: Applied,
 ) -> Vec<TxnPart> {
     let mut parts = PartsBuilder::default();
     for row in rows {
         let layout = &row.layout;
         let (sql, action) = match row.kind {
-            ChangeKind::Insert(values) if unsure => {
+            ChangeKind::Insert(values) if applied == Applied::Maybe => {
                 (statement::insert_row("INSERT", layout, values), "insert")
             }
             ChangeKind::Insert(values) => {
@@ -406,10 +434,10 @@ fn plan_one_by_one<'r, 'a: 'r>(
         };
         let sql = Arc::new(sql);
         let location = layout.location_at(row.commit_ts);
-        parts.push(if unsure {
+        parts.push(if applied == Applied::Maybe {
             TxnPart::Unsure { sql, location, action }
         } else {
-            TxnPart::Sql { sql, location, expected_rows: Some((action, 1)) }
+            TxnPart::Sql { sql, location, expected_rows: Some(ExpectedRows { action, count: 1 }) }
         });
     }
     parts.finish()

@@ -122,7 +122,7 @@ impl RowStatement {
         }
         connection.doubt_changed_value(&self.location).await;
         if result.as_ref().is_ok_and(|found| *found < self.deleted_rows) {
-            connection.doubts.suspect(&self.location);
+            connection.doubts.add_suspect(&self.location);
         }
         result.map(drop).map_err(|source| Error::statement(&self.location, &sql, source))
     }
@@ -180,8 +180,11 @@ impl SingleRowStatement {
         }
         connection.doubt_changed_value(&self.location).await;
         if self.logs_displaced_rows && displaces {
-            tracing::warn!(location = %self.location, "a row has replaced one with the same unique \
-                value, which a filter has kept from being changed");
+            tracing::warn!(
+                location = %self.location,
+                "a row has replaced one with the same unique value, which a filter has kept from \
+                 being changed"
+            );
         }
         result.map_err(RowError::sql(&self.location, sql))
     }
