@@ -1,19 +1,20 @@
 //! Stores records that the pump captures from TiKV, in place of binlogs that TiDB sends.
 //!
-//! Captured records are complete and in order, and the capture says up to which commit_ts none is
-//! missing. So they go into the column family `log` at once, without the write-ahead log, and
-//! readers see them as soon as the watermark has passed.
+//! Captured records are complete and in order, and the capture reports the commit_ts up to which it
+//! has delivered all of them. So they go into the column family `log` at once, without the
+//! write-ahead log, and readers see them as soon as the watermark has passed.
 //!
 //! # Crashes
 //!
 //! A crash loses the records that were only in memory. The pump then captures them again. A record
-//! depends only on what TiKV has, so readers that have seen the lost ones get the same.
+//! depends only on what TiKV has, so the second capture yields the same records that readers have
+//! already seen.
 //!
 //! There are two watermarks:
 //!
-//! - Readers see the one in memory.
-//! - The stored one follows when its records are in a file (`write/flusher.rs`). The store opens
-//!   with it.
+//! - Readers see the watermark in memory.
+//! - The stored watermark advances once the records are flushed (`write/flusher.rs`). After a
+//!   restart, the store begins there.
 //!
 //! So after a crash, a reader may be ahead of the store. It gets new records once the capture has
 //! passed its position.
@@ -21,15 +22,16 @@
 //! **Invariant:** a captured store has every record at or below its stored watermark, or names a
 //! gap.
 //!
-//! **Invariant:** readers see nothing above the watermark, and [`CaptureWriter::begin`] deletes it.
+//! **Invariant:** readers see no record above the watermark. [`CaptureWriter::begin`] deletes such
+//! records.
 //!
 //! **Invariant:** TiKV keeps the versions above the stored watermark, or the pump records a gap.
 //! The pump ensures this with a service safe point.
 //!
 //! # The switch
 //!
-//! A new store is one of binlogs. It can be switched to captured records before it has received
-//! anything. Earlier versions refuse a store with captured records.
+//! A new store expects binlogs. It can be switched to captured records only while it is empty.
+//! Earlier versions refuse a store with captured records.
 
 use binlog_types::{CommitTs, Fragment, Range, RecordId, StartTs};
 
@@ -54,7 +56,7 @@ pub(crate) fn check_switch(shared: &Shared) -> Result<(), Error> {
     Ok(())
 }
 
-/// Stores that the records above `after` come from the capture. The writer must have ended.
+/// Durably marks the store as captured from `after` on. The writer thread must have ended.
 pub(crate) fn switch(shared: &Shared, db: &Db, after: CommitTs) -> Result<(), Error> {
     let mut batch = db.batch(1 << 10);
     shared.identity.put_captured_after(after, &mut batch);
@@ -93,7 +95,7 @@ struct LastFragment {
 pub struct CaptureWriter {
     store: Store,
     complete_through: CommitTs,
-    /// `None`: nothing was written above `complete_through`.
+    /// The last fragment written above `complete_through`, if any.
     last: Option<LastFragment>,
 }
 
@@ -122,11 +124,11 @@ impl CaptureWriter {
         self.complete_through
     }
 
-    /// Writes the next records, in order of (commit_ts, start_ts). Then lets readers see all
-    /// records at or below `complete_through`: there must be no others.
+    /// Writes the next records, in order of (commit_ts, start_ts). Then advances the watermark to
+    /// `complete_through`. No later call may add a record at or below that commit_ts.
     ///
-    /// A large record may continue in the next call. Its fragments but the last must have payloads
-    /// of the same length.
+    /// A large record may continue in the next call. All its fragments except the last must have
+    /// payloads of the same length.
     ///
     /// # Errors
     /// [`Error::Invalid`] if the order is wrong; then nothing is written. [`Error::Poisoned`] if a

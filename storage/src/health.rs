@@ -22,8 +22,8 @@ impl Health {
         }
     }
 
-    /// Makes the store refuse all further writes. Returns the error for them, which has the first
-    /// reason.
+    /// Makes the store refuse all further writes. Returns the error that these writes get, which
+    /// always describes the first failure.
     pub(crate) fn poison(&self, error: &Error) -> Error {
         let mut is_first_failure = false;
         let reason = self.reason.get_or_init(|| {

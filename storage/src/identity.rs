@@ -48,7 +48,7 @@ pub(crate) fn captured_after(db: &Db) -> Result<Option<CommitTs>, Error> {
 }
 
 impl StoreIdentity {
-    /// The identity of a temporary store with a part of another one.
+    /// Creates the identity of a temporary store that holds data exported from another store.
     pub(crate) fn of_copy(
         cluster_id: ClusterId,
         node_id: NodeId,
@@ -114,7 +114,8 @@ impl StoreIdentity {
         );
     }
 
-    /// Adds the entries to `batch` which say that the records lack some tables.
+    /// Adds the description of the captured tables to `batch`, and sets the feature
+    /// [`meta::SOME_TABLES`].
     pub(crate) fn put_captured_tables(&self, description: &[u8], batch: &mut Batch<'_>) {
         let stamp = StoreIdentity { lacks_tables: true, ..self.clone() }.stamp();
         batch.put(Cf::Meta, meta::STAMP, &checked::encode(&stamp.encode()));
@@ -155,7 +156,8 @@ impl StoreIdentity {
                 written under another node id; it now belongs to the new one");
             identity.node_id = options.node_id.clone();
         }
-        // Write all entries again, so that the copy of `meta` also has those of earlier versions.
+        // Write all entries again, because earlier versions did not write them to the copy of
+        // `meta`.
         let mut cursor = db.cursor(Cf::Meta, &[], None, ReadPattern::FewEntries);
         while let Some((key, value)) = cursor.entry()? {
             batch.put(Cf::Meta, key, value);
@@ -188,7 +190,8 @@ fn decode_text(body: &[u8]) -> Result<String, crate::format::FormatError> {
     Ok(String::from_utf8_lossy(body).into_owned())
 }
 
-/// If the stamp has a later format, tells which version can open the store.
+/// Extends an [`Error::NewerFormat`] with the version that last wrote the store. Returns other
+/// errors unchanged.
 fn name_newer_version(error: Error, db: &Db, dir: &Path) -> Error {
     let Error::NewerFormat { found, supported, .. } = error else { return error };
     let position = match read_meta(db, meta::WRITTEN_BY, decode_text) {

@@ -12,12 +12,16 @@
 //!
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! # let dir = tempfile::tempdir()?;
-//! # let (key, payload, extra) = ("key".into(), "rows".into(), "".into());
+//! # let key = "key".into();
+//! # let payload = "rows".into();
+//! # let extra = "".into();
 //! let options = Options::new(ClusterId(1), NodeId::new("pump-1")?, SystemClock::handle());
 //! let store = Store::open(dir.path(), options)?;
 //!
-//! let (start_ts, commit_ts) = (StartTs::new(100), CommitTs::new(105));
-//! store.write(Write::Prewrite(Prewrite { start_ts, schema_version: SchemaVersion(1), ddl: false, key, payload }))?;
+//! let start_ts = StartTs::new(100);
+//! let commit_ts = CommitTs::new(105);
+//! let schema_version = SchemaVersion(1);
+//! store.write(Write::Prewrite(Prewrite { start_ts, schema_version, ddl: false, key, payload }))?;
 //! store.write(Write::Commit(Commit { start_ts, commit_ts, extra }))?;
 //!
 //! // The watermark moves to a timestamp of the oracle if all earlier transactions have an outcome.
@@ -25,7 +29,8 @@
 //! # while store.watermark() < commit_ts {
 //! #     std::thread::yield_now();
 //! # }
-//! let records = store.scan(Range { after: CommitTs::ZERO, through: commit_ts })?.next_batch(1 << 20)?;
+//! let mut scan = store.scan(Range { after: CommitTs::ZERO, through: commit_ts })?;
+//! let records = scan.next_batch(1 << 20)?;
 //! assert_eq!(records[0].payload, "rows");
 //! # Ok(())
 //! # }

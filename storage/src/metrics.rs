@@ -22,7 +22,7 @@ macro_rules! counters {
 counters! {
     /// Synced batches.
     batches,
-    /// Bytes of these batches.
+    /// Bytes of the synced batches.
     batch_bytes,
     /// Completed writes, whether they succeeded or failed.
     writes,
@@ -36,7 +36,7 @@ counters! {
     late_commits,
     /// Records written into `log`.
     settled_records,
-    /// Bytes of these records.
+    /// Bytes of the records written into `log`.
     settled_bytes,
     /// Commits whose prewrites had not arrived when readers passed their commit_ts.
     missing_prewrites,

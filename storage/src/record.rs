@@ -117,7 +117,7 @@ pub struct SchemaEntry {
     pub value: Bytes,
 }
 
-/// Names one version of a schema object. Sorts by version, then by kind and id.
+/// Identifies one version of a schema object. Sorts by version, then by kind and id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[allow(missing_docs, reason = "see SchemaEntry")]
 pub struct SchemaId {
@@ -127,7 +127,7 @@ pub struct SchemaId {
 }
 
 impl SchemaEntry {
-    /// The name of this entry.
+    /// The id of this entry.
     pub fn schema_id(&self) -> SchemaId {
         SchemaId { schema_version: self.schema_version, kind: self.kind, id: self.id }
     }

@@ -15,8 +15,8 @@ use crate::rocks::{Batch, Cf, Durability, ReadPattern};
 use crate::shared::Shared;
 use crate::{Error, identity};
 
-/// After this many bytes of schema objects, the store flushes. Otherwise only records would make it
-/// do so.
+/// The store flushes after this many bytes of schema objects. Without this limit, only new records
+/// would trigger a flush.
 const FLUSH_BYTES: usize = 32 << 20;
 
 /// Describes the position of a schema object, for error messages.
@@ -32,7 +32,8 @@ fn write_synced(shared: &Shared, db: &crate::rocks::Db, batch: Batch<'_>) -> Res
     db.write(batch, Durability::Synced).map_err(|error| shared.health.poison(&error))
 }
 
-/// Returns whether the caller should flush the store.
+/// Stores `entries` durably, and marks the history as complete through `up_to`. Returns whether the
+/// caller should flush the store.
 pub(crate) fn put(
     shared: &Shared,
     entries: Vec<SchemaEntry>,
@@ -68,7 +69,7 @@ pub(crate) fn put(
         *unflushed_bytes += batch.bytes();
         write_synced(shared, &db, batch)?;
     }
-    // Whoever sees the new version must also find its entries.
+    // Update the index first: a reader that sees the new version must also find its entries.
     if let Some(ids) = &mut *shared.schema_ids.lock() {
         ids.extend(entries.iter().map(SchemaEntry::schema_id));
     }
@@ -78,8 +79,8 @@ pub(crate) fn put(
     Ok(needs_flush)
 }
 
-/// The keys are sorted by object, but readers ask by version. So the first call builds an index in
-/// memory.
+/// Returns the ids of the entries above the version `after`, in order. The keys are sorted by
+/// object, but readers ask by version. So the first call builds an index in memory.
 pub(crate) fn ids(shared: &Shared, after: SchemaVersion) -> Result<Vec<SchemaId>, Error> {
     shared.db()?;
     let mut index = shared.schema_ids.lock();

@@ -48,7 +48,7 @@ pub(crate) struct Shared {
     pub(crate) counters: Counters,
     /// Serializes changes to schema objects, and counts their bytes since they last caused a flush.
     pub(crate) schema_lock: Mutex<usize>,
-    /// All schema objects. `None`: nobody has asked for them yet.
+    /// An index of all schema objects by version. It is built on first use.
     pub(crate) schema_ids: Mutex<Option<std::collections::BTreeSet<crate::record::SchemaId>>>,
     /// Serializes GC and changes to the stored gaps.
     pub(crate) gc_lock: Mutex<()>,
@@ -68,7 +68,8 @@ pub(crate) struct Shared {
     safe_point: Arc<AtomicU64>,
     /// `None` once the store is closed.
     db: RwLock<Option<Arc<Db>>>,
-    /// The directory of a temporary store. It comes after `db`, so that it is deleted last.
+    /// The directory of a temporary store. This field is declared after `db`, so that the directory
+    /// outlives the database.
     pub(crate) temporary_dir: Option<tempfile::TempDir>,
 }
 
@@ -134,7 +135,7 @@ impl Shared {
     }
 
     /// Closes the database. Waits for reads that are under way, so that the directory can be opened
-    /// again. If they take too long, the last of them closes it.
+    /// again. After a timeout, this returns, and the database closes when the last read ends.
     pub(crate) fn close_db(&self) {
         let Some(db) = self.db.write().take() else { return };
         for _ in (0..CLOSE_POLLS).take_while(|_| Arc::strong_count(&db) > 1) {

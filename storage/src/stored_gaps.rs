@@ -20,8 +20,8 @@ pub(crate) struct StoredGaps {
     pub(crate) of_other_pump: Vec<Range>,
     /// Ranges that could not be captured from TiKV.
     pub(crate) not_captured: Vec<Range>,
-    /// The range before the first record, if the write-ahead log has lost an entry: it may have
-    /// raised the safe point. This gap is not stored.
+    /// The range before the first record, if the write-ahead log has lost an entry. The lost writes
+    /// may have raised the safe point, so GC may have purged this range. This gap is not stored.
     pub(crate) may_be_purged: Option<Range>,
 }
 

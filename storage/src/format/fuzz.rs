@@ -7,8 +7,8 @@ use binlog_types::{CommitTs, Range, SchemaVersion, StartTs};
 
 use super::{bundle, checked, checksum, keys, marker, meta, packed, record};
 
-/// Decodes the bytes as each kind of key and value: as they are, and with the checksums that each
-/// kind needs.
+/// Decodes the bytes as each kind of key and value: first unchanged, and then with a valid
+/// checksum, so that the decoders get past their checks.
 fn value(data: &[u8]) {
     decode(data);
     let number = |at: usize| {
@@ -16,8 +16,8 @@ fn value(data: &[u8]) {
             .and_then(|rest| rest.first_chunk())
             .map_or(0, |n| u32::from_be_bytes(*n) as usize)
     };
-    // The offset of the checksum, and the end of what it covers: of most values, of a bundle, and
-    // of a record.
+    // Each pair is the offset of a checksum, and the end of the bytes that it covers. The pairs are
+    // for most values, for a bundle, and for a record.
     for (at, end) in [(4, data.len()), (4, 12 + number(8)), (8, 32 + number(28))] {
         if (at + 4..=data.len()).contains(&end) {
             let mut sealed = data.to_vec();

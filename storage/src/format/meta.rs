@@ -1,5 +1,5 @@
 //! Encodes the entries of the column family `meta`, which describe the store itself. The store
-//! reads the [`Stamp`] first, to see whether this version can read the rest.
+//! reads the [`Stamp`] first, to see whether this version can read the other entries.
 
 use binlog_types::{CommitTs, Range, StoreUuid};
 
@@ -20,7 +20,7 @@ pub(crate) const FORMAT: u32 = 3;
 pub(crate) const CAPTURED: u64 = 1;
 
 /// Required feature: the records lack some tables, see [`CAPTURED_TABLES`]. Earlier versions would
-/// show these as unchanged.
+/// report the missing tables as unchanged.
 pub(crate) const SOME_TABLES: u64 = 2;
 /// The required features that this version knows.
 pub(crate) const KNOWN_FEATURES: u64 = CAPTURED | SOME_TABLES;

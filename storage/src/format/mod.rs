@@ -1,6 +1,9 @@
 //! Encodes and decodes the keys and values of the store. No other module depends on the byte
 //! layout.
 //!
+//! `keys` encodes all keys, and each kind of value has a file of its own, as in the table
+//! below. The decoders share the bounds checks of `reader`.
+//!
 //! Every value starts with a format version. A reader refuses versions that it does not know.
 //! Within one format, a later version can put an *extension* after the fixed header, which older
 //! readers skip. All integers are big-endian.

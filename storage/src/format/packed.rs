@@ -74,7 +74,7 @@ impl Compressor {
 fn compress(context: &mut CCtx<'static>, raw: &[u8], out: &mut Vec<u8>) -> u8 {
     let start = out.len();
     out.reserve(zstd_safe::compress_bound(raw.len()));
-    // With a cursor, zstd writes into the spare room, which need not be zeroed first.
+    // With a cursor, zstd writes into the vector's spare capacity, which need not be zeroed first.
     let mut end = std::io::Cursor::new(&mut *out);
     end.set_position(start as u64);
     match context.compress2(&mut end, raw) {
@@ -117,7 +117,7 @@ pub(crate) fn unpack(value: &[u8]) -> Result<Cow<'_, [u8]>, FormatError> {
     let body = match codec {
         UNCOMPRESSED => Cow::Borrowed(r.0),
         ZSTD if length <= MAX_BODY_LEN => {
-            // Compare the two lengths before allocating one.
+            // Check the header's length against the zstd frame's before allocating the buffer.
             if !matches!(zstd_safe::get_frame_content_size(r.0), Ok(Some(size)) if size == length as u64)
             {
                 return Err(FormatError::Corrupt("its length is not the one in its header"));

@@ -40,8 +40,8 @@ pub enum OldCommitAction {
 #[derive(Debug, PartialEq, Eq)]
 pub enum RollbackAction {
     DeletePrewrite(PrewriteLocation),
-    /// The outcome is lost, and stays so. TiDB also reports a rollback when it does not know
-    /// whether its commit succeeded, and TiKV can no longer confirm it.
+    /// The outcome was declared lost, and the gap stays. TiDB also reports a rollback when it does
+    /// not know whether its commit succeeded, and TiKV can no longer confirm it.
     KeepGap,
     NoPrewrite,
 }

@@ -2,7 +2,8 @@
 //! records.
 //!
 //! This is a state machine without I/O and without a clock. The writer passes it each binlog, and
-//! gets the action to take.
+//! gets the action to take. `arrivals` handles the binlogs, `actions` defines the results, and
+//! `queries` has the lookups. This file holds the state, and advances the watermark.
 //!
 //! # Why the watermark is right
 //!
@@ -98,7 +99,7 @@ pub struct Pairing {
     ahead: usize,
     max_commit_ts: CommitTs,
     next_number: u64,
-    /// Prewrites with smaller numbers may have been acknowledged.
+    /// Prewrites with an arrival number below this may have been acknowledged.
     acknowledged_below: u64,
     unresolved: HashMap<StartTs, UnresolvedPrewrite>,
     /// The prewrites in order of arrival, with their numbers. Some of them may be resolved already.
@@ -113,13 +114,13 @@ pub struct Pairing {
     passed: HashMap<StartTs, CommitTs>,
     /// The contents of `passed` at the time when the last flush began.
     passed_before_flush: HashMap<StartTs, CommitTs>,
-    /// The largest start_ts that was ever in the three maps above. Newer transactions cannot be in
-    /// them.
+    /// The largest start_ts that was ever in `waiting_starts` or `passed`. A lookup of a newer
+    /// transaction can skip the maps.
     max_start_ts: StartTs,
     gap_commits: BTreeMap<RecordId, GapCommit>,
     gap_commit_starts: HashMap<StartTs, CommitTs>,
     lost_outcomes: BTreeMap<StartTs, LostOutcome>,
-    /// Prewrites with smaller numbers were recovered when the store was opened.
+    /// Prewrites with an arrival number below this were recovered when the store was opened.
     recovered_below: u64,
     /// Whether recovered prewrites still wait for the first timestamp from the oracle.
     awaits_first_offer: bool,
@@ -215,7 +216,7 @@ impl Pairing {
         self.insert_gap_commit(RecordId { commit_ts, start_ts }, gap_commit);
     }
 
-    /// Advances the watermark past at most about `max_bytes` of records. Returns `None` if it
+    /// Advances the watermark, but stops after about `max_bytes` of records. Returns `None` if it
     /// cannot move.
     ///
     /// Call this only after all writes so far are synced, and repeat it until it returns `None`.

@@ -1,5 +1,9 @@
 //! Reads the store: ranges of records (`scan`), single timestamps (`lookup`), ranges with missing
 //! records (`gaps`), and everything, to find corrupt data (`verify`).
+//!
+//! Most records come from the column family `log`. A read-only store cannot write recovered records
+//! there, so it lists them in `recovered_records`, and `prewrite_reader` fetches their payloads. A
+//! scan allocates its payloads from an `arena`.
 
 pub(crate) mod arena;
 pub(crate) mod gaps;

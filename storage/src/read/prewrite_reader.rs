@@ -13,8 +13,8 @@ use crate::format::{FormatError, marker, packed};
 use crate::rocks::{Cf, Db};
 
 /// How many decompressed bundles to cache. A bundle has the small prewrites of a batch.
-/// Transactions that arrive together often commit together, so the next one is often in the same
-/// bundle.
+/// Transactions that arrive together often commit together, so the next prewrite is often in the
+/// same bundle.
 const MAX_CACHED_BUNDLES: usize = 8;
 
 /// Reads prewrites, and caches the most recently read bundles.

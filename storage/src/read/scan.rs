@@ -145,8 +145,9 @@ impl Scan {
                 .map(|fragment| fragment.payload.len() as u64)
                 .sum());
         }
-        // Search for the last fragment: double its number, then bisect. A backward seek would be
-        // shorter, but it reads blocks of other records, so damage there would hide this record.
+        // Search for the last fragment: double the fragment number, then bisect. A backward seek
+        // would be simpler, but it reads blocks of other records, so damage there would hide this
+        // record.
         let mut present = 0;
         let mut absent = u32::MAX;
         while absent - present > 1 {

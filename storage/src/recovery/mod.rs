@@ -9,6 +9,9 @@
 //!    then writes these records into `log` again, with the same keys and values.
 //! 3. Add the prewrites without a marker as unresolved. Their arrival times are unknown. So until
 //!    they are resolved, the watermark cannot advance past their smallest start_ts.
+//! `prewrites` and `markers` read the stored entries, and this file matches them. If entries are
+//! corrupt, `salvage` determines how far the store is still readable.
+//!
 //!
 //! Some entries need care:
 //!

@@ -46,8 +46,8 @@ pub(crate) struct Unreadable {
 }
 
 impl Unreadable {
-    /// Describes a corrupt entry of this transaction. Fails with `error` if it does not indicate
-    /// corruption.
+    /// Describes a corrupt entry of this transaction. If `error` is not caused by corruption,
+    /// returns it as `Err`.
     pub(crate) fn of(start_ts: StartTs, kind: UnreadableKind, error: Error) -> Result<Self, Error> {
         match error {
             // The store's format has already been checked, so a single entry that claims a newer
@@ -164,7 +164,8 @@ pub(crate) fn before_first_record(
     Ok(before_first.fold(watermark, CommitTs::min))
 }
 
-/// The corrupt ranges of the damage that the database has found.
+/// Converts the damage that [`Db::open_read_only`] has found into corrupt ranges. Damage without
+/// data loss gets an empty range.
 pub(crate) fn ranges_of(
     damage: DamageReport,
     readable_through: CommitTs,

@@ -10,8 +10,8 @@ pub(crate) enum Cf {
     Log,
     Schema,
     Meta,
-    /// [`Batch::put`] writes each entry of `meta` here, too. Without these few entries, no record
-    /// can be read.
+    /// A copy of `meta`, which [`Batch::put`] keeps up to date. If the few entries of `meta` were
+    /// lost, no record could be read.
     MetaCopy,
 }
 

@@ -19,7 +19,8 @@ pub(super) fn db_error(action: &'static str, dir: &Path) -> impl Fn(rocksdb::Err
         if message.contains("While lock file") || message.contains("lock hold by current process") {
             return Error::Locked { dir: dir.to_owned() };
         }
-        // A reader has an empty file in place of one with a damaged end, in a temporary directory.
+        // A read-only database replaces an SST file with a damaged trailer by an empty file in a
+        // temporary directory. Report the original file.
         if let Some((_, file)) = message.split_once(" and file system 0 sstable: ") {
             let file = dir.join(Path::new(file).file_name().unwrap_or_default());
             let problem = format!("the end of {} is damaged or missing", file.display());

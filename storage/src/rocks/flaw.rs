@@ -1,5 +1,5 @@
-//! A flaw in a file of the database, and how to mend it: in place for a pump, in a copy for a
-//! reader.
+//! Describes and repairs damage in the files of a database. A writable database is repaired in
+//! place, and a read-only one in a temporary copy.
 
 use std::fmt;
 use std::fs::{self, File, OpenOptions};
@@ -23,13 +23,13 @@ pub(super) struct Flaw {
 pub(super) enum FlawKind {
     /// The rest of the file was never synced, and a power failure has lost some of its sectors.
     TornEnd,
-    /// The bit with this number in the byte at the offset has flipped.
+    /// One bit of the byte at `offset` has flipped. The value is the bit's index, 0 to 7.
     FlippedBit(usize),
-    /// An entry that may have been durable is lost. So the rest of the file and these later files
-    /// are of no use.
+    /// An entry that may have been durable is lost. So neither the entries after it nor
+    /// `later_files` can be replayed.
     LostEntry { later_files: Vec<PathBuf> },
-    /// The end of a sorted file has damage that cannot be corrected. RocksDB must not open the
-    /// file, so a reader gets an empty one.
+    /// The trailer of an SST file has damage that cannot be corrected. RocksDB must not open the
+    /// file, so a read-only database gets an empty file in its place.
     DamagedTrailer,
 }
 
@@ -79,8 +79,9 @@ impl Flaw {
         Ok(file)
     }
 
-    /// Saves the bytes that are cut off. A disk that has lost a synced sector at the end of a file
-    /// leaves the same ones.
+    /// Backs up the bytes that the repair will truncate, and returns the path of the backup. The
+    /// bytes may have been durable after all: a synced sector that the disk has lost at the end of
+    /// a file looks like a torn write.
     fn save_end(&self) -> Result<PathBuf, Error> {
         let Flaw { path, offset, .. } = self;
         let copy = path

@@ -48,7 +48,8 @@ fn files() -> &'static [(PathBuf, Vec<u8>)] {
     })
 }
 
-/// The first byte says which file the others replace.
+/// Opens a store with one file replaced. The first byte of `data` selects the file, and the
+/// remaining bytes are its content.
 fn store_files(data: &[u8]) {
     let Some((number, bytes)) = data.split_first() else { return };
     let (replaced, _) = &files()[usize::from(*number) % files().len()];

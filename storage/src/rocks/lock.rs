@@ -1,7 +1,7 @@
-//! Keeps a second writer away from a database, also before RocksDB has opened it.
+//! Locks a database against a second writer, before RocksDB takes its own lock.
 //!
-//! The store mends files before it opens them. The last write of a running store looks like one
-//! that a power failure has interrupted, so a second writer would cut it off.
+//! The store mends files before it opens them. The last write of a running store can look like a
+//! torn write, so a second writer would truncate it.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -18,7 +18,7 @@ const OUR_FILE: &str = ".writer.lock";
 /// RocksDB locks this file with `fcntl`.
 const ROCKSDB_FILE: &str = "LOCK";
 
-/// The right to change the files of a database.
+/// An exclusive lock on the files of a database.
 #[derive(Debug)]
 pub(super) struct WriterLock {
     _lock: FileLock,
@@ -37,9 +37,11 @@ impl WriterLock {
         }
     }
 
-    /// Takes RocksDB's own lock, which is the only one that earlier releases have. Drop the file
-    /// before RocksDB opens the database: closing it ends every `fcntl` lock that this process has
-    /// on it. `None`: there is no database yet.
+    /// Takes RocksDB's own lock, because earlier releases take no other. Returns the locked file,
+    /// or `None` if there is no database yet.
+    ///
+    /// Drop the file before RocksDB opens the database. Closing a file releases all `fcntl` locks
+    /// of this process on that file, including RocksDB's.
     pub(super) fn exclude_earlier_releases(&self, dir: &Path) -> Result<Option<File>, Error> {
         let path = dir.join(ROCKSDB_FILE);
         let file = match OpenOptions::new().write(true).open(&path) {

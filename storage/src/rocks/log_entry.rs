@@ -1,4 +1,4 @@
-//! An entry of a write-ahead log or a MANIFEST.
+//! Parses and verifies an entry of a write-ahead log or a MANIFEST, and corrects single-bit errors.
 //!
 //! Such a file consists of blocks. A block has entries, each with a header: checksum (4 bytes),
 //! length (2), type (1).
@@ -10,7 +10,8 @@ const POLYNOMIAL: u32 = 0x82f6_3b78;
 
 pub(super) struct Entry<'a> {
     checksum: u32,
-    /// The type, and the rest of the block. The checksum covers the type and the content.
+    /// The bytes from the entry's type to the end of the block. The checksum covers the type and
+    /// the content.
     rest: &'a [u8],
     length: usize,
     /// The offset in the block at which the entry claims to end.
@@ -18,7 +19,8 @@ pub(super) struct Entry<'a> {
 }
 
 impl<'a> Entry<'a> {
-    /// `None`: the block has no room for a header there.
+    /// Parses the header at the offset `at`. Returns `None` if the block ends before the header
+    /// does.
     pub(super) fn at(block: &'a [u8], at: usize) -> Option<Self> {
         let &[a, b, c, d, low, high, _] = block.get(at..)?.first_chunk::<HEADER_BYTES>()?;
         let length = usize::from(u16::from_le_bytes([low, high]));
@@ -37,10 +39,10 @@ impl<'a> Entry<'a> {
             && self.covered().is_some_and(|covered| crc32c::crc32c(covered) == self.checksum)
     }
 
-    /// Whether the type is one that a store has ever written. RocksDB never returns from some
-    /// others.
+    /// Whether any version of the store writes entries of this type. Some other types make RocksDB
+    /// hang.
     pub(super) fn has_known_type(&self) -> bool {
-        // None yet, the four kinds of fragments, and the name of a compression.
+        // 0 is unwritten space, 1 to 4 are the kinds of fragments, and 9 sets the compression.
         matches!(self.rest.first(), Some(0..=4 | 9))
     }
 
@@ -53,22 +55,23 @@ impl<'a> Entry<'a> {
         })
     }
 
+    /// The bytes that the checksum covers. `None` if the entry's length exceeds the block.
     fn covered(&self) -> Option<&[u8]> {
         self.rest.get(..=self.length)
     }
 }
 
-/// If a single bit of the damaged entry at `at` has flipped, flips it back. Returns its number in
-/// the block.
+/// If a single bit of the damaged entry at `at` has flipped, flips it back. Returns the bit's
+/// offset in the block.
 ///
-/// In a block, each single bit changes the checksum in another way, and no two bits together do the
-/// same. Larger damage passes for one bit in at most 1 of 16,000 cases. The store's own checksums
-/// then still refuse the values.
+/// Within a block, each single-bit error changes the CRC in a unique way, which no two-bit error
+/// can imitate. Larger damage is mistaken for a single-bit error in at most 1 of 16,000 cases. The
+/// store's own checksums then still detect the corrupt values.
 pub(super) fn correct_bit(block: &mut [u8], at: usize) -> Option<usize> {
     let entry = Entry::at(block, at)?;
     let in_content = entry.covered().and_then(|covered| {
         let difference = crc32c::crc32c(covered) ^ entry.checksum;
-        // How the last bit changes the checksum, how the one before it does, and so on.
+        // For each bit, from the last to the first: the change of the CRC if that bit flips.
         let effects =
             std::iter::successors(Some(POLYNOMIAL), |e| Some((e >> 1) ^ (POLYNOMIAL * (e & 1))));
         let from_end = effects.take(8 * covered.len()).position(|effect| effect == difference)?;

@@ -2,10 +2,10 @@
 //!
 //! RocksDB cannot tell a write that a power failure has interrupted from damage to durable bytes:
 //!
-//! - If a flipped bit raises a length near the end of a file, it drops all later entries without an
-//!   error.
-//! - If a flipped bit changes the type of an entry, it may drop the whole file, or never return.
-//! - If a power failure leaves zeros in an entry that was never synced, it refuses to open the
+//! - If a flipped bit raises a length near the end of a file, RocksDB drops all later entries
+//!   without an error.
+//! - If a flipped bit changes the type of an entry, RocksDB may drop the whole file, or hang.
+//! - If a power failure leaves zeros in an entry that was never synced, RocksDB refuses to open the
 //!   database.
 
 use std::fs::{self, File};
@@ -20,15 +20,15 @@ use crate::Error;
 
 /// A disk writes a sector completely or not at all.
 const SECTOR_BYTES: usize = 512;
-/// As a length: the whole file.
+/// A length limit that includes the whole file.
 const WHOLE: u64 = u64::MAX;
 
-/// Ends each synced write. RocksDB begins the next write only after the sync. So if an entry
-/// follows this mark, all bytes before it were durable.
+/// The bytes that the store appends to each synced write. RocksDB begins the next write only after
+/// the sync. So if an entry follows this mark, all bytes up to the mark were durable.
 pub(super) const SYNC_MARK: &[u8] = b"synced";
 
-/// Returns the flaws in the files of a database. A file that merely ends early has none: RocksDB
-/// handles that, and another process may be writing it.
+/// Returns the flaws in the files of a database. A truncated last entry is not a flaw: RocksDB
+/// handles it, and another process may still be writing the file.
 ///
 /// # Errors
 /// [`Error::Corrupt`] if an entry of the MANIFEST is lost.
@@ -43,8 +43,8 @@ pub(super) fn find_flaws(dir: &Path) -> Result<Vec<Flaw>, Error> {
     Ok(flaws)
 }
 
-/// The MANIFEST that the file CURRENT names, even with a flipped bit. RocksDB reports other damage
-/// of CURRENT itself.
+/// Returns the MANIFEST that the file CURRENT names. Tolerates one flipped bit in the name, and
+/// adds it to `flaws`. RocksDB reports other damage of CURRENT itself.
 fn current_manifest(dir: &Path, flaws: &mut Vec<Flaw>) -> Result<Option<PathBuf>, Error> {
     let path = dir.join("CURRENT");
     let mut text = fs::read(&path).unwrap_or_default();
@@ -64,6 +64,8 @@ fn current_manifest(dir: &Path, flaws: &mut Vec<Flaw>) -> Result<Option<PathBuf>
     }))
 }
 
+/// Adds the flaws of `files` to `flaws`, up to the first lost entry. The files must be in the order
+/// in which they were written. `mark` is [`SYNC_MARK`], or empty for the MANIFEST.
 fn check_files(files: &[PathBuf], mark: &[u8], flaws: &mut Vec<Flaw>) -> Result<(), Error> {
     for (index, path) in files.iter().enumerate() {
         // A running pump may append to the file, so both searches must end at the same place.
@@ -97,13 +99,12 @@ enum Damage {
     EndsEarly,
     /// A sector has only zeros in place of the entry.
     LostSector,
-    /// No crash can leave these bytes.
+    /// The bytes are corrupt in a way that no crash can cause.
     Changed,
 }
 
 impl Damage {
-    /// What is wrong with the damaged entry at `at`. `None`: the block has no room for an entry
-    /// there.
+    /// Classifies the damaged entry at the offset `at`. Returns `None` at the end of the block.
     fn of(block: &[u8], at: usize) -> Option<Self> {
         let entry = Entry::at(block, at)?;
         let sector_is_lost = |sector: usize| {
@@ -141,10 +142,10 @@ fn first_damage(
     })
 }
 
-/// Whether a write whose sync has returned ends within these offsets.
+/// Whether a write that is known to be synced ends within `offsets`.
 ///
 /// The MANIFEST has no `mark`. RocksDB syncs it after each change, and a flush has two entries. So
-/// there, any entry counts that is not the last one.
+/// in the MANIFEST, every intact entry except the last counts as synced.
 fn has_synced_write(path: &Path, offsets: Range<u64>, mark: &[u8]) -> Result<bool, Error> {
     let found = find_in_blocks(path, offsets.end, |start, block| {
         let first = usize::try_from((offsets.start + 1).saturating_sub(start)).ok()?;

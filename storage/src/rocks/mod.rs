@@ -1,4 +1,10 @@
 //! Wraps RocksDB for the store. Only this folder uses the `rocksdb` crate.
+//!
+//! [`Db`] opens the database with the options in `settings`, or through `read_only`. Before RocksDB
+//! reads any file, `log_files` and `log_entry` check the write-ahead logs and the MANIFEST, and
+//! `trailer` checks the SST files (the *sorted files*). `flaw` repairs the damage that they find,
+//! while `lock` keeps other writers out. `cursor` iterates over entries, and `sorted_file` exports
+//! and imports standalone SST files.
 
 mod column_family;
 mod cursor;
@@ -46,12 +52,14 @@ pub(crate) struct Db {
     db: DB,
     options: Options,
     dir: PathBuf,
-    /// Whether `meta` is damaged. Only a read-only database sets this.
+    /// Whether reads of `meta` go to its copy, because `meta` is damaged. Only a read-only database
+    /// sets this.
     reads_meta_copy: bool,
-    /// The directory that a read-only database reads in place of `dir`. It comes after `db`, so
-    /// that it is deleted last.
+    /// The directory that a read-only database reads in place of `dir`. This field is declared
+    /// after `db`, so that the directory outlives the database.
     _mended_copy: Option<TempDir>,
-    /// `None`: the database is read-only. It comes after `db`, so that it ends last.
+    /// The lock of a writable database. This field is declared after `db`, so that the lock
+    /// outlives the database.
     _lock: Option<WriterLock>,
 }
 
@@ -68,8 +76,8 @@ impl Db {
         let rocksdb_lock = lock.exclude_earlier_releases(dir)?;
         let mut flaws = find_flaws(dir)?;
         if flaws.iter().any(Flaw::makes_file_unsafe) {
-            // A power failure can leave such a file before it is part of the database. RocksDB
-            // deletes it without reading it.
+            // A power failure can leave a damaged SST file that the MANIFEST does not list yet.
+            // That is harmless, because RocksDB deletes the file without reading it.
             let (db, _) = Db::open_read_only(dir, settings)?;
             let files = db.db.live_files().map_err(db_error("list its files", dir))?;
             let is_live = |path: &Path| {
@@ -99,8 +107,8 @@ impl Db {
         let Ok(logs) = log_files::write_ahead_logs(&self.dir) else { return false };
         let logged: u64 =
             logs.iter().filter_map(|log| log.metadata().ok()).map(|log| log.len()).sum();
-        // Each prewrite is written twice more: as itself, and as a record. A disk may also lack
-        // inodes.
+        // Recovery writes each logged prewrite twice: to an SST file, and as a record. The
+        // temporary file tests that the disk has a free inode.
         free_bytes > 2 * logged && tempfile::tempfile_in(&self.dir).is_ok()
     }
 
@@ -207,8 +215,8 @@ impl Db {
         Ok(below.map(|file| file.size as u64).sum())
     }
 
-    /// The first and the last key of each file, in no order. They come from the MANIFEST, so a
-    /// damaged file has them, too.
+    /// The first and the last key of each file, in no order. The keys come from the MANIFEST, so
+    /// they are known even for a damaged file.
     pub(crate) fn file_bounds(&self, cf: Cf) -> Result<impl Iterator<Item = Vec<u8>>, Error> {
         let mut files = self.db.live_files().map_err(db_error("list its files", &self.dir))?;
         files.retain(|file| file.column_family_name == cf.name());
@@ -227,7 +235,8 @@ impl Db {
     }
 }
 
-/// Returns the flaws of a database that RocksDB would miss, or would not survive.
+/// Returns the flaws of a database that RocksDB would overlook, or on which it would fail, hang or
+/// crash.
 fn find_flaws(dir: &Path) -> Result<Vec<Flaw>, Error> {
     let mut flaws = log_files::find_flaws(dir)?;
     for path in log_files::list(dir, |name| name.ends_with(".sst"))? {

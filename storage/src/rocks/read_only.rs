@@ -1,4 +1,4 @@
-//! Opens a database only for reading, and reads around its damage.
+//! Opens a database only for reading, even if some of its files are damaged.
 
 use std::path::Path;
 
@@ -13,10 +13,10 @@ use crate::Error;
 /// What [`Db::open_read_only`] has found.
 #[derive(Debug, Default)]
 pub(crate) struct DamageReport {
-    /// Damage that costs no data.
+    /// Descriptions of the damage that caused no data loss.
     pub(crate) harmless: Vec<String>,
     /// The first lost entry of the write-ahead log. The database lacks all writes from there on,
-    /// except those in files.
+    /// except those that were flushed.
     pub(crate) lost_writes: Option<String>,
     /// Whether a flush has begun after the lost entry. Some column families then have later writes
     /// than others.
@@ -82,7 +82,8 @@ impl Db {
         Ok((db, report))
     }
 
-    /// Reads `meta` from its copy if only that is intact. Returns the error of the other one.
+    /// Switches reads of `meta` to its copy if only the copy is intact. If just one of the two is
+    /// damaged, returns a description of the damage.
     fn choose_meta(&mut self) -> Option<String> {
         let error = match (self.count_entries(Cf::Meta), self.count_entries(Cf::MetaCopy)) {
             (Ok(_), Err(error)) => error,

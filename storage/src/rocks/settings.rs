@@ -129,7 +129,8 @@ impl DbSettings {
                     "block_based_table_factory={index_type=kBinarySearchWithFirstKey}",
                 )
                 .expect("RocksDB has this option");
-            // This must come last: the copy above would not keep the filter alive.
+            // This must come last: `get_options_from_string` returns a copy of the options, which
+            // would not keep the filter alive.
             let safe_point = Arc::clone(&self.safe_point);
             options.set_compaction_filter("binlog-safe-point", move |_level, key, _value| {
                 match LogKey::commit_ts_of(key) {

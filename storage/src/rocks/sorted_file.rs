@@ -1,4 +1,4 @@
-//! Writes entries to a file outside of any database, and adds such a file to a database.
+//! Writes a standalone SST file, and ingests such a file into a database.
 
 use std::path::Path;
 
@@ -12,7 +12,8 @@ use crate::Error;
 /// Appends an entry. Its key must be above all earlier ones.
 pub(crate) type Put<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> Result<(), Error>;
 
-/// Writes the entries that `fill` puts, at least one, with the options of the column family `log`.
+/// Writes an SST file with the options of the column family `log`. `fill` supplies the entries, and
+/// must supply at least one.
 pub(crate) fn write_sorted_file<T>(
     path: &Path,
     settings: &DbSettings,

@@ -1,8 +1,8 @@
-//! Checks the end of a sorted file before RocksDB opens the file.
+//! Checks the trailer of an SST file before RocksDB opens the file.
 //!
-//! A sorted file ends with three parts: its properties, a block that says where these are, and a
-//! footer. Each has a checksum. But RocksDB parses the properties before it verifies theirs. If
-//! they are damaged, it may read outside of its buffer.
+//! The trailer has three parts: the properties block, the metaindex block that points to it, and
+//! the footer. Each part has a checksum, but RocksDB parses the properties before it verifies them.
+//! With damaged properties, RocksDB may read out of bounds.
 
 use std::fs::File;
 use std::io;
@@ -13,10 +13,10 @@ use twox_hash::XxHash3_64;
 
 use super::flaw::{Flaw, FlawKind};
 
-/// The three parts take about 1.2 KiB.
+/// How much to read from the end of a file. A trailer takes about 1.2 KiB.
 const MAX_BYTES: u64 = 8 << 10;
 /// The footer: the kind of checksum (1 byte), a constant (4), the checksum (4), a salt for all
-/// checksums of the file (4), the size of the block before it (4), padding (24), the version of the
+/// checksums of the file (4), the size of the metaindex block (4), padding (24), the version of the
 /// format (4), and [`MAGIC`] (8).
 const FOOTER_BYTES: usize = 53;
 const MAGIC: u64 = 0x88e2_41b7_85f4_cff7;
@@ -27,9 +27,9 @@ const PROPERTIES_KEY: &[u8] = b"rocksdb.properties";
 
 /// Returns the flaw of the sorted file at `path`.
 ///
-/// A file has none if it cannot be read, or does not end with [`MAGIC`]. A running pump may be
-/// writing or deleting it. Otherwise RocksDB reports the error, and only to the reads that need
-/// this file.
+/// Returns `None` also if the file cannot be read, or does not end with [`MAGIC`], because a
+/// running pump may be writing or deleting it. If such a file is damaged, RocksDB fails only the
+/// reads that need it.
 pub(super) fn find_flaw(path: &Path) -> Option<Flaw> {
     let mut trailer = Trailer::read(path).ok()?;
     if !trailer.is_finished() || trailer.verify().is_some() {
@@ -58,21 +58,21 @@ impl Trailer {
         Ok(Trailer { offset, bytes })
     }
 
-    /// Whether the file ends with [`MAGIC`], even with a flipped bit.
+    /// Whether the file ends with [`MAGIC`], allowing for one flipped bit.
     fn is_finished(&self) -> bool {
         self.bytes
             .last_chunk()
             .is_some_and(|magic| (u64::from_le_bytes(*magic) ^ MAGIC).count_ones() <= 1)
     }
 
-    /// `None`: a checksum does not match.
+    /// Whether the checksums of all three parts match.
     fn verify(&self) -> Option<()> {
         let (at, size, salt) = self.find_properties()?;
         self.block(at, size, salt).map(drop)
     }
 
-    /// The place and the size of the properties, and the salt. `None`: a checksum on the way there
-    /// does not match.
+    /// Locates the properties block. Returns `None` if the footer or the metaindex block is
+    /// corrupt.
     fn find_properties(&self) -> Option<(usize, usize, u32)> {
         let footer_at = self.bytes.len().checked_sub(FOOTER_BYTES)?;
         let mut footer = *self.bytes.last_chunk::<FOOTER_BYTES>()?;
@@ -90,15 +90,15 @@ impl Trailer {
         Some((offset.checked_sub(self.offset)?.try_into().ok()?, size.try_into().ok()?, salt))
     }
 
-    /// The content of a block. `None`: its checksum does not match.
+    /// Returns the content of a block, or `None` if its checksum does not match.
     fn block(&self, at: usize, size: usize, salt: u32) -> Option<&[u8]> {
         let covered = self.bytes.get(at..)?.get(..=size)?;
         (self.checksum(covered, at, salt)? == u32_at(&self.bytes, at + covered.len())?)
             .then(|| &covered[..size])
     }
 
-    /// RocksDB's checksum `kXXH3`, as in the formats since 6. It also depends on the place in the
-    /// file.
+    /// Computes RocksDB's checksum `kXXH3`. Since format version 6, the checksum also depends on
+    /// the block's offset in the file.
     fn checksum(&self, covered: &[u8], at: usize, salt: u32) -> Option<u32> {
         let (last, others) = covered.split_last()?;
         let hash =
@@ -107,10 +107,11 @@ impl Trailer {
         Some(hash.wrapping_add(salt ^ (offset as u32).wrapping_add((offset >> 32) as u32)))
     }
 
-    /// The number in the file of each bit that alone would make the checksums match.
+    /// Tries flipping each bit, and returns those that make all checksums match, as bit offsets in
+    /// the file.
     ///
-    /// The checksum is a hash of 32 bits, and the properties have about 8,000 bits. So for one
-    /// flipped bit in 500,000, a second one fits by chance.
+    /// The checksum is a hash of 32 bits, and the properties have about 8,000 bits. So in 1 of
+    /// 500,000 cases, a wrong bit also matches by chance.
     fn suspect_bits(&mut self) -> Vec<u64> {
         let first_bit = 8 * self.offset;
         let bits = (0..8 * self.bytes.len()).filter(|bit| {
@@ -127,7 +128,7 @@ fn u32_at(bytes: &[u8], at: usize) -> Option<u32> {
     bytes.get(at..)?.first_chunk().copied().map(u32::from_le_bytes)
 }
 
-/// A number with seven bits in each byte, and the bytes after it.
+/// Decodes a varint. Also returns the bytes after it.
 fn varint(bytes: &[u8]) -> Option<(u64, &[u8])> {
     let mut rest = bytes.iter();
     let number = binlog_types::varint::read(|| rest.next().copied().ok_or(())).ok()??;

@@ -19,8 +19,8 @@ impl Store {
         self.shared().stored_watermark()
     }
 
-    /// Makes a new store a store of the captured records above `after`, and closes it. This cannot
-    /// be undone.
+    /// Switches an empty store from binlogs to captured records, which begin above `after`. Then
+    /// closes the store. This cannot be undone.
     ///
     /// # Errors
     /// [`Error::Invalid`] if the store has received binlogs or timestamps. [`Error::Captured`] if
@@ -36,7 +36,8 @@ impl Store {
         switched
     }
 
-    /// What [`Store::set_captured_tables`] has stored. `None`: the records have all tables.
+    /// Returns the description that [`Store::set_captured_tables`] has stored, or `None` if all
+    /// tables are captured.
     ///
     /// # Errors
     /// [`Error::Corrupt`], [`Error::Internal`], [`Error::Closed`].
@@ -48,8 +49,8 @@ impl Store {
         )
     }
 
-    /// Stores the caller's description of the tables that the captured records have. From then on,
-    /// versions without this method refuse the store.
+    /// Stores the caller's description of which tables are captured. From then on, versions without
+    /// this method refuse the store.
     ///
     /// # Errors
     /// [`Error::Poisoned`], [`Error::ReadOnly`], [`Error::Closed`].

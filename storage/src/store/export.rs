@@ -22,7 +22,7 @@ use crate::{Error, Scan, SchemaEntry, Tuning};
 
 const BATCH_BYTES: usize = 1 << 20;
 
-/// Which store some exported records come from.
+/// Identifies the store from which records were exported.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Origin {
     /// See [`Store::cluster_id`].
@@ -78,7 +78,7 @@ impl Store {
 
     /// Writes the first records of `range` to a new file in RocksDB's format. Stops after about
     /// `max_bytes`, counted before compression, but never inside a commit_ts. Returns the range
-    /// that the file covers; `None` if there are no records, and no file.
+    /// that the file covers; if there are no records, writes no file and returns `None`.
     ///
     /// # Errors
     /// As [`Store::scan`] and [`Scan::next_batch`]; [`Error::NoSpace`].
@@ -117,7 +117,8 @@ impl Store {
         })
     }
 
-    /// The first part of `range` with about `max_bytes`. `None`: the range has no records.
+    /// Returns the prefix of `range` that holds about `max_bytes`, or `None` if the range has no
+    /// records.
     fn first_part(&self, range: Range, max_bytes: usize) -> Result<Option<Range>, Error> {
         let mut scan = self.scan(range)?;
         let mut bytes = 0;
@@ -134,7 +135,7 @@ impl Store {
     }
 
     /// Makes a read-only store in `dir` that has a schema history, but no records: all are purged
-    /// up to `watermark`. It stands for a store of which only exported files are left.
+    /// up to `watermark`. Use it in place of a lost store whose exported files still exist.
     ///
     /// # Errors
     /// [`Error::NoSpace`], [`Error::Internal`].

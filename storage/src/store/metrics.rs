@@ -73,8 +73,8 @@ impl Store {
         self.shared().health.reason()
     }
 
-    /// Whether the store refuses writes because of a full disk, and can be opened again with this
-    /// much free space.
+    /// Whether the store refuses writes because the disk was full, and `free_bytes` is enough to
+    /// reopen it.
     pub fn can_recover_with(&self, free_bytes: u64) -> bool {
         self.shared().health.is_out_of_space()
             && self.shared().db().is_ok_and(|db| db.has_room_to_recover(free_bytes))

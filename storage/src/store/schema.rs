@@ -32,8 +32,8 @@ impl Store {
         Ok(entries)
     }
 
-    /// Names the entries of [`Store::schema`], so that a caller can read them one by one. Only the
-    /// first call reads the whole history.
+    /// Returns the ids of the entries of [`Store::schema`], so that a caller can read them one by
+    /// one. Only the first call reads the whole history.
     ///
     /// # Errors
     /// [`Error::Corrupt`], [`Error::Internal`], [`Error::Closed`].

@@ -44,7 +44,8 @@ pub(crate) struct LogWriter {
     deletions: Vec<DeleteAfterFlush>,
     prewrite_reader: PrewriteReader,
     value_buffer: Vec<u8>,
-    /// The next batch is probably about as large as the last ones. A batch that grows is copied.
+    /// The bytes to preallocate for the next batch, estimated from the last ones. This avoids a
+    /// reallocation.
     batch_capacity: usize,
 }
 
@@ -54,7 +55,7 @@ pub(crate) struct LogWriter {
 /// record in the files of `log` is complete, the files have every record with its commit_ts.
 /// `recovery::salvage` relies on this.
 const BATCH_BYTES: usize = 1 << 20;
-/// With room for the record that fills it.
+/// The bytes to preallocate for a full batch, whose last record ends beyond [`BATCH_BYTES`].
 const FULL_BATCH_BYTES: usize = BATCH_BYTES + BATCH_BYTES / 8;
 
 /// A function that the log writer calls between two batches, so that small writes need not wait for
