@@ -86,7 +86,8 @@ mod tests {
         let expected = [("sasl.password", "secret"), ("linger.ms", "7"), ("log.queue", "true")];
         assert_eq!(found, expected.into_iter().collect());
         assert!(!format!("{found:?}").contains("secret"));
-        assert!(from_value::<Properties>(json!({"a": {"b": 1}, "a.b": 2})).is_err());
-        assert!(from_value::<Properties>(json!({"a": [1]})).is_err());
+        let refusal = |table| from_value::<Properties>(table).unwrap_err().to_string();
+        assert!(refusal(json!({"a": {"b": 1}, "a.b": 2})).contains("a.b is given twice"));
+        assert!(refusal(json!({"a": [1]})).contains("a must be a text, a number"));
     }
 }

@@ -113,11 +113,10 @@ async fn a_killed_broker_gets_each_message_once(broker: &mut KafkaBroker) {
     producer.wait_for(100).await.unwrap();
     broker.kill9();
     sent.extend(send(&mut producer, &[1000; 100]));
-    assert!(
-        tokio::time::timeout(Duration::from_millis(300), producer.wait_for(u64::MAX))
-            .await
-            .is_err()
-    );
+    let patience = Duration::from_millis(300);
+    if let Ok(result) = tokio::time::timeout(patience, producer.wait_for(u64::MAX)).await {
+        panic!("the producer must wait for the broker, but returned {result:?}");
+    }
     assert!(producer.acknowledged() <= 2000);
     broker.restart().unwrap();
     producer.wait_for(u64::MAX).await.unwrap();
