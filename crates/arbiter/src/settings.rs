@@ -194,14 +194,15 @@ mod tests {
     #[test]
     fn invalid_settings_are_refused() {
         assert!(load(&[]).unwrap_err().contains("up.topic not config"));
-        for flag in [
-            "-up.topic=a b",
-            "-down.worker-count=0",
-            "-up.accept-gap=5",
-            "-up.skip-offset=x",
-            "-addr=x",
+        for (flag, reason) in [
+            ("-up.topic=a b", "invalid up.topic"),
+            ("-down.worker-count=0", "must be at least 1"),
+            ("-up.accept-gap=5", "invalid up.accept-gap"),
+            ("-up.skip-offset=x", "is not a number"),
+            ("-addr=x", "invalid addr"),
         ] {
-            assert!(load(&["-up.topic=t", flag]).is_err(), "{flag}");
+            let error = load(&["-up.topic=t", flag]).unwrap_err();
+            assert!(error.contains(reason), "{flag}: {error}");
         }
     }
 
