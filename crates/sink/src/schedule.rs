@@ -322,10 +322,12 @@ mod tests {
         let name = (0..2u8, 0..3u8).prop_map(|(s, t)| table(s, t));
         let names = proptest::collection::vec(name.clone(), 1..3);
         prop_oneof![
-            20 => (name, proptest::collection::vec(0..6u64, 1..4)).prop_map(|(n, k)| Claim::Rows(n, k)),
+            20 => (name, proptest::collection::vec(0..6u64, 1..4))
+                .prop_map(|(n, k)| Claim::Rows(n, k)),
             4 => names.clone().prop_map(Claim::KeylessTables),
             3 => names.clone().prop_map(Claim::Tables),
-            2 => (0..2u8, names).prop_map(|(s, t)| Claim::Schemas(vec![Arc::from(format!("d{s}"))], t)),
+            2 => (0..2u8, names)
+                .prop_map(|(s, t)| Claim::Schemas(vec![Arc::from(format!("d{s}"))], t)),
             1 => Just(Claim::Everything),
         ]
     }
@@ -381,7 +383,8 @@ mod tests {
                 if pick % 2 == 0 && let Some((id, ())) = scheduler.take_ready_job() {
                     let at = id as usize - 1;
                     for (earlier, (claim, _)) in (1..).zip(&all[..at]) {
-                        prop_assert!(ended.contains(&earlier) || !overlap(claim, &all[at].0), "{id} ran before {earlier}");
+                        let may_run = ended.contains(&earlier) || !overlap(claim, &all[at].0);
+                        prop_assert!(may_run, "{id} ran before {earlier}");
                     }
                     running.push(id);
                 } else if !running.is_empty() {
@@ -398,7 +401,9 @@ mod tests {
                 }
             }
             prop_assert_eq!(scheduler.last_done_ticket(), last);
-            prop_assert!(scheduler.tables.iter().all(|t| t.unfinished_jobs.is_empty() && t.last_job_by_key.is_empty()));
+            for state in &scheduler.tables {
+                prop_assert!(state.unfinished_jobs.is_empty() && state.last_job_by_key.is_empty());
+            }
         }
     }
 

@@ -126,7 +126,15 @@ mod tests {
         let text = fs::read_to_string(&path).unwrap();
         for bit in 0..binlog_testdisk::bits(&path) {
             binlog_testdisk::flip_bit(&path, bit);
-            assert!(file.load().ok().is_none_or(|loaded| loaded == Some(saved)), "bit {bit}");
+            match file.load() {
+                Ok(loaded) => assert_eq!(loaded, Some(saved), "bit {bit}"),
+                Err(Error::ChangedSavepoint { .. } | Error::InvalidSavepoint { .. }) => {}
+                // The file is no longer UTF-8.
+                Err(Error::SavepointIo { source, .. }) => {
+                    assert_eq!(source.kind(), ErrorKind::InvalidData, "bit {bit}")
+                }
+                Err(error) => panic!("bit {bit}: {error}"),
+            }
             binlog_testdisk::flip_bit(&path, bit);
         }
         let edited = text.replace("470641", "7");

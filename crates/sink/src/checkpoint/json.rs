@@ -84,7 +84,7 @@ mod tests {
     #[test]
     fn a_zero_commit_ts_means_no_checkpoint() {
         assert_eq!(parse_checkpoint(r#"{"commitTS":0,"ts-map":{}}"#).unwrap().0, None);
-        assert!(parse_checkpoint("").is_err());
-        assert!(parse_checkpoint(r#"{"commitTS":-1}"#).is_err());
+        assert!(parse_checkpoint("").unwrap_err().contains("EOF while parsing"));
+        assert_eq!(parse_checkpoint(r#"{"commitTS":-1}"#).unwrap_err(), "commitTS is negative");
     }
 }

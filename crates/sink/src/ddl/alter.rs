@@ -189,8 +189,10 @@ mod tests {
     fn existing_rows_get_the_first_default_of_a_new_column() {
         let clauses = alter("", 5, |t| {
             let mut c = t.columns[1].clone();
-            (c.id, c.name, c.default, c.origin_default) =
-                (9, "c".into(), Some(b"2".to_vec()), Some(b"1".to_vec()));
+            c.id = 9;
+            c.name = "c".into();
+            c.default = Some(b"2".to_vec());
+            c.origin_default = Some(b"1".to_vec());
             t.columns.push(c);
         });
         assert_eq!(
@@ -225,7 +227,9 @@ mod tests {
     fn current_date_is_a_default_expression() {
         let clauses = alter("", 5, |t| {
             let mut c = t.columns[1].clone();
-            (c.id, c.name, c.ty) = (9, "c".into(), ColumnType::date());
+            c.id = 9;
+            c.name = "c".into();
+            c.ty = ColumnType::date();
             c.default = Some(b"CURRENT_DATE".to_vec());
             c.origin_default = Some(b"CURRENT_DATE".to_vec());
             t.columns.push(c);

@@ -6,6 +6,13 @@ use binlog_types::{JobId, SchemaVersion, TableId};
 use super::ddl::touches_no_rows;
 use super::*;
 
+/// Whether an INSERT has succeeded. Panics on any error other than a duplicate key.
+fn has_no_duplicate<T>(inserted: Result<T, impl std::fmt::Display>) -> bool {
+    let Err(error) = inserted else { return true };
+    assert!(error.to_string().contains("Duplicate entry"), "{error}");
+    false
+}
+
 async fn mapper(server: &SqlServer) -> TableMapper {
     mapper_of(server, false).await
 }
@@ -83,9 +90,9 @@ async fn keys_that_differ_in_the_source_differ_in_the_destination() {
             };
             for table in ["plain", "named"] {
                 add(table, "('a'), ('A')").unwrap();
-                assert_eq!(add(table, "('a ')").is_ok(), compares_bytes, "{table}");
+                assert_eq!(has_no_duplicate(add(table, "('a ')")), compares_bytes, "{table}");
             }
-            assert_eq!(add("ci", "('a'), ('A'), ('a ')").is_ok(), compares_bytes);
+            assert_eq!(has_no_duplicate(add("ci", "('a'), ('A'), ('a ')")), compares_bytes);
         }
     }
 }
@@ -112,7 +119,8 @@ async fn partitions_that_the_destination_lacks_do_not_stop_the_restore() {
         assert_eq!(server.sql("SELECT a FROM d.t").unwrap(), "11\n");
         // Rows would change places.
         let exchange = ddl("use `d`; ALTER TABLE t EXCHANGE PARTITION gone WITH TABLE plain");
-        assert!(mapper.run_ddl(&exchange, false).await.is_err());
+        let refused = mapper.run_ddl(&exchange, false).await.unwrap_err();
+        assert!(refused.to_string().contains("Unknown partition 'gone'"), "{refused}");
     }
 }
 

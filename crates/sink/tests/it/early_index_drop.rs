@@ -147,13 +147,13 @@ async fn early_index_drops_are_repeated_after_a_crash() {
 fn moved(event: &Event, by: u64) -> Event {
     match event.clone() {
         Event::Transaction(mut txn) => {
-            (txn.start_ts, txn.commit_ts) =
-                (StartTs::new(txn.start_ts.raw() + by), CommitTs::new(txn.commit_ts.raw() + by));
+            txn.start_ts = StartTs::new(txn.start_ts.raw() + by);
+            txn.commit_ts = CommitTs::new(txn.commit_ts.raw() + by);
             Event::Transaction(txn)
         }
         Event::Ddl(mut ddl) => {
-            (ddl.start_ts, ddl.commit_ts) =
-                (StartTs::new(ddl.start_ts.raw() + by), CommitTs::new(ddl.commit_ts.raw() + by));
+            ddl.start_ts = StartTs::new(ddl.start_ts.raw() + by);
+            ddl.commit_ts = CommitTs::new(ddl.commit_ts.raw() + by);
             Event::Ddl(ddl)
         }
     }

@@ -109,7 +109,8 @@ async fn a_table_without_a_key_has_a_hidden_one_where_the_server_asks_for_it() {
         let server = Mysql::start_with(&[setting]).unwrap();
         let ours = counting();
         let mut loaded = (*ours.table).clone();
-        (loaded.id, loaded.name) = (binlog_types::TableId(2), "loaded".into());
+        loaded.id = binlog_types::TableId(2);
+        loaded.name = "loaded".into();
         loaded.columns[0].ty.flag &= !flag::AUTO_INCREMENT;
         let loaded = in_db(loaded);
         let is_given = setting.contains("generate");

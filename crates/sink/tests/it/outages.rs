@@ -83,7 +83,9 @@ async fn a_new_connection_ends_the_statement_of_the_old_one() {
         };
         tokio::select! {
             // Unlike SLEEP, this does not notice a closed connection.
-            result = session.execute("DO BENCHMARK(100000000000, MD5('a'))") => panic!("{result:?}"),
+            result = session.execute("DO BENCHMARK(100000000000, MD5('a'))") => {
+                panic!("{result:?}")
+            }
             started = tokio::time::timeout(Duration::from_secs(60), started) => started.unwrap(),
         }
         session.abandon_statement();

@@ -39,8 +39,10 @@ async fn columns_are_added_dropped_moved_and_changed() {
         table.columns[1].name = "b".into();
         table.columns[2].name = "a".into();
         let mut c = table.columns[2].clone();
-        (c.id, c.name, c.origin_default, c.default) =
-            (9, "c".into(), Some(b"old".to_vec()), Some(b"new".to_vec()));
+        c.id = 9;
+        c.name = "c".into();
+        c.origin_default = Some(b"old".to_vec());
+        c.default = Some(b"new".to_vec());
         table.columns.insert(0, c);
         for (at, column) in table.columns.iter_mut().enumerate() {
             column.offset = at;

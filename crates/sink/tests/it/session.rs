@@ -105,7 +105,8 @@ async fn a_checkpoint_may_be_on_another_server() {
     assert!(
         elsewhere.sql("SELECT checkPoint FROM my_binlog.cp").unwrap().contains("\"commitTS\":7")
     );
-    assert!(rows.sql("SELECT checkPoint FROM my_binlog.cp").is_err());
+    let error = rows.sql("SELECT checkPoint FROM my_binlog.cp").unwrap_err();
+    assert!(error.to_string().contains("'my_binlog.cp' doesn't exist"), "{error}");
 }
 
 /// The copy in the destination corrects the checkpoint only after lost commits.
@@ -265,5 +266,8 @@ async fn a_server_with_only_old_ciphers_is_reached_unless_tls_is_demanded() {
         .close()
         .await;
     destination.tls.ssl_ca = authority.ca().display().to_string();
-    assert!(binlog_database::Session::open(&Destination::MySql(destination)).await.is_err());
+    let error = binlog_database::Session::open(&Destination::MySql(destination)).await.unwrap_err();
+    // sqlx reports a failed TLS handshake as invalid data.
+    let sqlx::Error::Io(cause) = error.cause() else { panic!("{error}") };
+    assert_eq!(cause.kind(), std::io::ErrorKind::InvalidData, "{error}");
 }
