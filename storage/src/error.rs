@@ -64,7 +64,8 @@ pub enum Error {
     /// back. The store refuses prewrites, but accepts commits and rollbacks.
     #[error(
         "the store refuses prewrites, because {transactions} transactions wait for the outcome of \
-         transaction {oldest}, whose prewrite arrived {} s ago; check that the pump reaches TiKV", age.as_secs()
+         transaction {oldest}, whose prewrite arrived {} s ago; check that the pump reaches TiKV",
+         age.as_secs()
     )]
     WatermarkStuck {
         /// The start_ts of the oldest unresolved prewrite.

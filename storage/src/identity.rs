@@ -69,7 +69,7 @@ impl StoreIdentity {
     /// Reads the identity of an existing store.
     pub(crate) fn read(db: &Db, dir: &Path) -> Result<Self, Error> {
         let stamp = read_meta(db, meta::STAMP, meta::Stamp::decode)
-            .map_err(|error| name_newer_version(error, db, dir))?
+            .map_err(|error| with_writer_version(error, db, dir))?
             .ok_or_else(|| Error::NotAStore { dir: dir.to_owned() })?;
         let incarnation = read_meta(db, meta::INCARNATION, meta::decode_number)?.unwrap_or(0);
         let node_id = read_meta(db, meta::NODE_ID, decode_text)?.ok_or_else(|| Error::Corrupt {
@@ -93,11 +93,17 @@ impl StoreIdentity {
 
     /// The stamp of a store with this identity, in the newest format.
     fn stamp(&self) -> meta::Stamp {
+        let mut required_features = 0;
+        if self.captured_after.is_some() {
+            required_features |= meta::CAPTURED;
+        }
+        if self.lacks_tables {
+            required_features |= meta::SOME_TABLES;
+        }
         meta::Stamp {
             format: meta::FORMAT,
             ignorable_features: 0,
-            required_features: self.captured_after.map_or(0, |_| meta::CAPTURED)
-                | if self.lacks_tables { meta::SOME_TABLES } else { 0 },
+            required_features,
             uuid: self.uuid,
             cluster_id: self.cluster_id.0,
         }
@@ -128,21 +134,15 @@ impl StoreIdentity {
         let mut batch = db.batch(256);
         let mut identity = match StoreIdentity::read(db, dir) {
             Ok(identity) => identity,
-            Err(Error::NotAStore { .. }) => {
-                let cluster_id = options.cluster_id;
-                let node_id = options.node_id.clone();
-                let uuid = random_uuid()?;
-                let incarnation = 0;
-                StoreIdentity {
-                    cluster_id,
-                    node_id,
-                    uuid,
-                    incarnation,
-                    captured_after: None,
-                    format: 0,
-                    lacks_tables: false,
-                }
-            }
+            Err(Error::NotAStore { .. }) => StoreIdentity {
+                cluster_id: options.cluster_id,
+                node_id: options.node_id.clone(),
+                uuid: random_uuid()?,
+                incarnation: 0,
+                captured_after: None,
+                format: 0,
+                lacks_tables: false,
+            },
             Err(error) => return Err(error),
         };
         if identity.cluster_id != options.cluster_id {
@@ -192,7 +192,7 @@ fn decode_text(body: &[u8]) -> Result<String, crate::format::FormatError> {
 
 /// Extends an [`Error::NewerFormat`] with the version that last wrote the store. Returns other
 /// errors unchanged.
-fn name_newer_version(error: Error, db: &Db, dir: &Path) -> Error {
+fn with_writer_version(error: Error, db: &Db, dir: &Path) -> Error {
     let Error::NewerFormat { found, supported, .. } = error else { return error };
     let position = match read_meta(db, meta::WRITTEN_BY, decode_text) {
         Ok(Some(version)) => {

@@ -88,11 +88,12 @@ pub(crate) fn ids(shared: &Shared, after: SchemaVersion) -> Result<Vec<SchemaId>
         Some(ids) => ids,
         none => {
             let mut ids = Vec::new();
-            let note = |key: &SchemaKey| {
+            // The filter collects the keys and accepts none, so that no value is copied.
+            let collect_id = |key: &SchemaKey| {
                 ids.push(SchemaId { schema_version: key.version, kind: key.kind, id: key.id });
                 false
             };
-            visit(shared, None, note, None, drop)?;
+            visit(shared, None, collect_id, None, drop)?;
             none.insert(BTreeSet::from_iter(ids))
         }
     };
@@ -167,7 +168,9 @@ pub(crate) fn gc(
     if !deleted.is_empty() {
         write_synced(shared, &db, batch)?;
         if let Some(ids) = &mut *shared.schema_ids.lock() {
-            deleted.iter().for_each(|id| _ = ids.remove(id));
+            for id in &deleted {
+                ids.remove(id);
+            }
         }
         shared.counters.collected_schema_entries.add(deleted.len());
     }

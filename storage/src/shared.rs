@@ -25,7 +25,7 @@ use crate::{Error, Tuning};
 const WARNING_INTERVAL: Duration = Duration::from_secs(1);
 /// How far a commit may be above the oracle's last known timestamp without a log message. A small
 /// lead is normal: a commit can arrive before the pump fetches the next timestamp.
-const MAX_MILLIS_AHEAD: u64 = 60_000;
+const MAX_LEAD: Duration = Duration::from_secs(60);
 const CLOSE_POLL_INTERVAL: Duration = Duration::from_millis(1);
 const CLOSE_POLLS: u32 = 10_000;
 
@@ -138,7 +138,10 @@ impl Shared {
     /// again. After a timeout, this returns, and the database closes when the last read ends.
     pub(crate) fn close_db(&self) {
         let Some(db) = self.db.write().take() else { return };
-        for _ in (0..CLOSE_POLLS).take_while(|_| Arc::strong_count(&db) > 1) {
+        for _ in 0..CLOSE_POLLS {
+            if Arc::strong_count(&db) == 1 {
+                break;
+            }
             std::thread::sleep(CLOSE_POLL_INTERVAL);
         }
     }
@@ -168,7 +171,8 @@ impl Shared {
     pub(crate) fn report_late_commit(&self, error: &Error) {
         self.counters.late_commits.add(1);
         if self.take_due_warning(&self.last_late_warning) {
-            tracing::error!(%error, late_commits = self.counters.late_commits.get(), "a commit arrived too late");
+            let late_commits = self.counters.late_commits.get();
+            tracing::error!(%error, late_commits, "a commit arrived too late");
         }
     }
 
@@ -181,15 +185,16 @@ impl Shared {
         oracle_ts: CommitTs,
     ) {
         let millis = commit_ts.ts().physical().saturating_sub(oracle_ts.ts().physical());
+        let lead = Duration::from_millis(millis);
         if oracle_ts > CommitTs::ZERO
-            && millis > MAX_MILLIS_AHEAD
+            && lead > MAX_LEAD
             && self.take_due_warning(&self.last_ahead_warning)
         {
             tracing::error!(
                 %start_ts, %commit_ts, %oracle_ts,
                 "a commit is {} s ahead of the oracle's last known timestamp; drainers receive it \
                  when that time comes. If PD can be reached, a client makes up timestamps",
-                millis / 1000
+                lead.as_secs()
             );
         }
     }

@@ -169,8 +169,8 @@ pub(crate) fn decode_directory(value: &[u8]) -> Result<BundleContents<'_>, Forma
     let length_unit = if format == 1 { size_of::<u64>() } else { 1 };
     let length = usize::try_from(r.u32()?).ok().and_then(|count| count.checked_mul(length_unit));
     r.bytes(extension)?;
-    let mut directory =
-        Reader(r.bytes(length.ok_or(FormatError::Corrupt("its directory is too long"))?)?);
+    let length = length.ok_or(FormatError::Corrupt("its directory is too long"))?;
+    let mut directory = Reader(r.bytes(length)?);
     let body = r.0;
     if checksum(&value[..4], &value[8..value.len() - body.len()]) != stored_checksum {
         return Err(FormatError::Corrupt("the directory's checksum does not match"));
@@ -202,20 +202,20 @@ pub(crate) fn decode_directory(value: &[u8]) -> Result<BundleContents<'_>, Forma
 impl BundleContents<'_> {
     /// Decompresses the body and verifies its checksum.
     pub(crate) fn unpack(&self) -> Result<UnpackedBody, FormatError> {
-        let packed =
+        let decompressed =
             if self.body.is_empty() { Vec::new() } else { packed::unpack(self.body)?.into_owned() };
-        let mut body = Bytes::from(packed);
+        let mut body = Bytes::from(decompressed);
         let mut take = |length: usize| {
-            (length <= body.len())
-                .then(|| body.split_to(length))
-                .ok_or(FormatError::Corrupt("it ends too early"))
+            if length > body.len() {
+                return Err(FormatError::Corrupt("it ends too early"));
+            }
+            Ok(body.split_to(length))
         };
         let mut unpacked = UnpackedBody::default();
         for start_ts in &self.prewrites {
             let length = Reader(&take(size_of::<u32>())?).u32()?;
-            unpacked
-                .prewrites
-                .push((*start_ts, take(usize::try_from(length).unwrap_or(usize::MAX))?));
+            let record = take(usize::try_from(length).unwrap_or(usize::MAX))?;
+            unpacked.prewrites.push((*start_ts, record));
         }
         for commit in &self.commits {
             unpacked.extras.push(take(commit.extra_len)?);

@@ -41,7 +41,9 @@ fn decode(data: &[u8]) {
         let _ = (meta::Stamp::decode(body), meta::decode_ranges(body), meta::decode_number(body));
     }
     if let Ok(body) = bundle::decode_directory(data).and_then(|contents| contents.unpack()) {
-        body.prewrites.iter().for_each(|(_, prewrite)| drop(record::decode(prewrite)));
+        for (_, prewrite) in &body.prewrites {
+            let _ = record::decode(prewrite);
+        }
     }
 }
 

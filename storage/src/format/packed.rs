@@ -118,8 +118,8 @@ pub(crate) fn unpack(value: &[u8]) -> Result<Cow<'_, [u8]>, FormatError> {
         UNCOMPRESSED => Cow::Borrowed(r.0),
         ZSTD if length <= MAX_BODY_LEN => {
             // Check the header's length against the zstd frame's before allocating the buffer.
-            if !matches!(zstd_safe::get_frame_content_size(r.0), Ok(Some(size)) if size == length as u64)
-            {
+            let frame_size = zstd_safe::get_frame_content_size(r.0);
+            if !matches!(frame_size, Ok(Some(size)) if size == length as u64) {
                 return Err(FormatError::Corrupt("its length is not the one in its header"));
             }
             let mut out = vec![0; length];

@@ -60,13 +60,13 @@ impl Pairing {
             });
         }
         cache_payload(&mut info, &mut self.cached_bytes, self.cached_bytes_limit);
-        let arrival_number = self.next_number;
+        let arrival_number = self.next_arrival_number;
         self.arrivals.push_back((arrival_number, start_ts));
         self.unresolved.insert(
             start_ts,
-            UnresolvedPrewrite { arrival_number, arrived: now, info, rolled_back: false },
+            UnresolvedPrewrite { arrival_number, arrived_at: now, info, rolled_back: false },
         );
-        self.next_number += 1;
+        self.next_arrival_number += 1;
         Ok(PrewriteAction::Store)
     }
 

@@ -38,7 +38,7 @@
 pub(crate) mod actions;
 mod arrivals;
 mod candidates;
-mod queries;
+pub(crate) mod queries;
 pub(crate) mod record;
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
@@ -56,7 +56,8 @@ use crate::format::location::{MarkerLocation, PrewriteLocation};
 #[derive(Debug)]
 struct UnresolvedPrewrite {
     arrival_number: u64,
-    arrived: Duration,
+    /// The time of arrival, by the monotonic clock.
+    arrived_at: Duration,
     info: PrewriteInfo,
     /// Whether the client has reported a rollback that nobody has confirmed yet.
     rolled_back: bool,
@@ -96,9 +97,9 @@ pub struct Pairing {
     /// The largest timestamp that the oracle is known to have issued.
     oracle_ts: CommitTs,
     /// The number of commits above `oracle_ts`.
-    ahead: usize,
+    commits_ahead: usize,
     max_commit_ts: CommitTs,
-    next_number: u64,
+    next_arrival_number: u64,
     /// Prewrites with an arrival number below this may have been acknowledged.
     acknowledged_below: u64,
     unresolved: HashMap<StartTs, UnresolvedPrewrite>,
@@ -137,9 +138,9 @@ impl Pairing {
         Pairing {
             watermark,
             oracle_ts: oracle_ts.max(watermark),
-            ahead: 0,
+            commits_ahead: 0,
             max_commit_ts: watermark,
-            next_number: 0,
+            next_arrival_number: 0,
             acknowledged_below: 0,
             unresolved: HashMap::new(),
             arrivals: VecDeque::new(),
@@ -161,17 +162,17 @@ impl Pairing {
 
     /// Marks all prewrites so far as acknowledged. Call this before the writer acknowledges them.
     pub fn mark_acknowledged(&mut self) {
-        self.acknowledged_below = self.next_number;
+        self.acknowledged_below = self.next_arrival_number;
     }
 
     /// Adds a timestamp that the oracle issued before this call. All transactions whose prewrites
     /// are not acknowledged yet will commit above this timestamp.
     pub fn offer(&mut self, ts: CommitTs) {
         if ts > self.oracle_ts {
-            if self.ahead > 0 {
+            if self.commits_ahead > 0 {
                 let after = Bound::Excluded(RecordId::last_at(self.oracle_ts));
                 let through = Bound::Included(RecordId::last_at(ts));
-                self.ahead -= self.waiting.range((after, through)).count();
+                self.commits_ahead -= self.waiting.range((after, through)).count();
             }
             self.oracle_ts = ts;
         }
@@ -199,7 +200,7 @@ impl Pairing {
     /// Marks all prewrites so far as recovered: an earlier process may have acknowledged them, and
     /// their arrival times are unknown. Call this once recovery has added all unresolved prewrites.
     pub fn mark_prewrites_recovered(&mut self) {
-        self.recovered_below = self.next_number;
+        self.recovered_below = self.next_arrival_number;
         self.awaits_first_offer = !self.unresolved.is_empty();
         self.mark_acknowledged();
     }
@@ -330,9 +331,9 @@ impl Pairing {
             // The watermark may stop here. This matters only until the first call of
             // [`Pairing::offer`]: later, there is a candidate at `oracle_ts`, and `add` ignores
             // smaller ones.
-            self.candidates.add(self.next_number, commit_ts);
+            self.candidates.add(self.next_arrival_number, commit_ts);
         } else {
-            self.ahead += 1;
+            self.commits_ahead += 1;
         }
     }
 

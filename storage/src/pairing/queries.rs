@@ -10,6 +10,14 @@ use super::{Pairing, UnresolvedPrewrite};
 use crate::Unresolved;
 use crate::format::location::{MarkerLocation, PrewriteLocation};
 
+/// The result of [`Pairing::find_commit`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FoundCommit {
+    pub(crate) commit_ts: CommitTs,
+    /// Where the commit marker is. `None` if the record is in `log`, and needs no marker.
+    pub(crate) marker_location: Option<MarkerLocation>,
+}
+
 impl Pairing {
     pub fn watermark(&self) -> CommitTs {
         self.watermark
@@ -31,7 +39,7 @@ impl Pairing {
 
     /// The number of commits above the last timestamp that the oracle is known to have issued.
     pub fn commits_ahead(&self) -> usize {
-        self.ahead
+        self.commits_ahead
     }
 
     pub(crate) fn unresolved_count(&self) -> usize {
@@ -63,30 +71,25 @@ impl Pairing {
             RecordKind::MissingPrewrite | RecordKind::Fake => None,
         };
         let gap_commit = || {
-            Some(
-                self.gap_commits
-                    .get(&id(self.gap_commit_starts.get(&start_ts)?))?
-                    .prewrite_location,
-            )
+            let commit_ts = self.gap_commit_starts.get(&start_ts)?;
+            Some(self.gap_commits.get(&id(commit_ts))?.prewrite_location)
         };
         let unresolved = self.unresolved.get(&start_ts).map(|unresolved| unresolved.info.location);
         let lost = || self.lost_outcomes.get(&start_ts).map(|lost| lost.info.location);
         unresolved.or_else(waiting).or_else(gap_commit).or_else(lost)
     }
 
-    /// The commit_ts of a transaction, and where its commit marker is. Records in `log` need no
-    /// marker.
-    pub(crate) fn find_commit(
-        &self,
-        start_ts: StartTs,
-    ) -> Option<(CommitTs, Option<MarkerLocation>)> {
+    /// Looks up the commit of a transaction that is still tracked.
+    pub(crate) fn find_commit(&self, start_ts: StartTs) -> Option<FoundCommit> {
         if let Some(&commit_ts) = self.gap_commit_starts.get(&start_ts) {
             let gap_commit = self.gap_commits.get(&RecordId { commit_ts, start_ts })?;
-            return Some((commit_ts, Some(gap_commit.marker_location)));
+            let marker_location = Some(gap_commit.marker_location);
+            return Some(FoundCommit { commit_ts, marker_location });
         }
         let commit_ts = self.commit_ts_of(start_ts)?;
         let waiting = self.waiting.get(&RecordId { commit_ts, start_ts });
-        Some((commit_ts, waiting.map(|waiting| waiting.marker_location)))
+        let marker_location = waiting.map(|waiting| waiting.marker_location);
+        Some(FoundCommit { commit_ts, marker_location })
     }
 
     /// The number of transactions above the watermark, committed or not.
@@ -127,7 +130,7 @@ impl Pairing {
         Unresolved {
             start_ts,
             has_key: prewrite.info.has_key,
-            age: now.saturating_sub(prewrite.arrived),
+            age: now.saturating_sub(prewrite.arrived_at),
             recovered: prewrite.arrival_number < self.recovered_below,
             rolled_back: prewrite.rolled_back,
         }
@@ -162,9 +165,13 @@ impl Pairing {
                 Some(last) if last.range.through == previous_ts && last.reason == reason => {
                     last.range.through = *commit_ts;
                 }
-                _ if is_full => break,
-                _ => gaps
-                    .push(Gap { range: Range { after: previous_ts, through: *commit_ts }, reason }),
+                _ => {
+                    if is_full {
+                        break;
+                    }
+                    let range = Range { after: previous_ts, through: *commit_ts };
+                    gaps.push(Gap { range, reason });
+                }
             }
         }
         gaps

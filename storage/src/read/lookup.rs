@@ -4,6 +4,7 @@ use binlog_types::{CommitTs, Fragment, Range, StartTs, Ts};
 use bytes::{Bytes, BytesMut};
 
 use crate::format::record;
+use crate::pairing::queries::FoundCommit;
 use crate::read::prewrite_reader::{self, PrewriteReader};
 use crate::read::scan::Scan;
 use crate::record::LookupResult;
@@ -26,9 +27,9 @@ pub(crate) fn lookup(shared: &Arc<Shared>, ts: Ts) -> Result<Vec<LookupResult>, 
     let db = shared.db()?;
     let start_ts = StartTs::from(ts);
     let found_commit = shared.pairing.lock().find_commit(start_ts);
-    if let Some((prewrite, payload_complete)) = read_prewrite(shared, &db, start_ts)? {
-        let commit_ts = found_commit.map(|(commit_ts, _)| commit_ts);
-        return Ok(vec![LookupResult::Prewrite { prewrite, commit_ts, payload_complete }]);
+    let known_commit_ts = found_commit.map(|commit| commit.commit_ts);
+    if let Some(prewrite) = read_prewrite(shared, &db, start_ts, known_commit_ts)? {
+        return Ok(vec![prewrite]);
     }
     let commit_result = |start_ts, commit_ts, marker_location| {
         let extra = match marker_location {
@@ -39,7 +40,7 @@ pub(crate) fn lookup(shared: &Arc<Shared>, ts: Ts) -> Result<Vec<LookupResult>, 
         };
         Ok(vec![LookupResult::Commit(Commit { start_ts, commit_ts, extra })])
     };
-    if let Some((commit_ts, marker_location)) = found_commit {
+    if let Some(FoundCommit { commit_ts, marker_location }) = found_commit {
         // If the watermark has passed the transaction, its record is in the column family `log`.
         let record = records_at(shared, commit_ts, Some(start_ts))?;
         if !record.is_empty() {
@@ -98,12 +99,13 @@ pub(crate) fn primary_key(shared: &Shared, start_ts: StartTs) -> Result<Option<B
     if is_unresolved() { key.map(Some) } else { Ok(None) }
 }
 
-/// Reads a prewrite, and says whether its payload is complete.
+/// Reads a prewrite. Truncates its payload after about [`MAX_LOOKUP_BYTES`].
 fn read_prewrite(
     shared: &Shared,
     db: &Db,
     start_ts: StartTs,
-) -> Result<Option<(Prewrite, bool)>, Error> {
+    commit_ts: Option<CommitTs>,
+) -> Result<Option<LookupResult>, Error> {
     let Some(location) = shared.pairing.lock().prewrite_location(start_ts) else { return Ok(None) };
     let mut prewrite: Option<Prewrite> = None;
     let mut payload = BytesMut::new();
@@ -113,10 +115,8 @@ fn read_prewrite(
             payload_complete = false;
             break;
         }
-        let fragment_record = record::decode(
-            &PrewriteReader::default().read_fragment(db, start_ts, location, fragment)?,
-        )
-        .map_err(|error| {
+        let value = PrewriteReader::default().read_fragment(db, start_ts, location, fragment)?;
+        let fragment_record = record::decode(&value).map_err(|error| {
             error.with_position(|| prewrite_reader::position(start_ts, location, fragment))
         })?;
         payload.extend_from_slice(&fragment_record.payload);
@@ -128,6 +128,7 @@ fn read_prewrite(
             payload: Bytes::new(),
         });
     }
-    Ok(prewrite
-        .map(|prewrite| (Prewrite { payload: payload.freeze(), ..prewrite }, payload_complete)))
+    let Some(mut prewrite) = prewrite else { return Ok(None) };
+    prewrite.payload = payload.freeze();
+    Ok(Some(LookupResult::Prewrite { prewrite, commit_ts, payload_complete }))
 }

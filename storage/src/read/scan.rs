@@ -67,8 +67,15 @@ impl Scan {
     /// A scan that has already ended at `through`.
     pub(crate) fn empty(shared: Arc<Shared>, through: CommitTs) -> Self {
         let next_key = LogKey::first_fragment_of(RecordId::last_at(through));
-        let (buffered, arena) = Default::default();
-        Scan { shared, through, complete_through: through, next_key, buffered, arena, at_end: true }
+        Scan {
+            shared,
+            through,
+            complete_through: through,
+            next_key,
+            buffered: VecDeque::new(),
+            arena: Arena::default(),
+            at_end: true,
+        }
     }
 
     /// Returns the next fragments: up to about `max_bytes`, but at least one. An empty batch ends
@@ -200,13 +207,12 @@ impl Scan {
             // The scan reads all fragments of a recovered record at once. So if `next_key` points
             // into the middle of a record, that record comes from `log`.
             let at_record_start = self.next_key.fragment == 0;
-            let recovered = shared.recovered_records.as_ref().filter(|_| at_record_start).and_then(
-                |recovered_records| {
-                    let record =
-                        recovered_records.first_between(self.next_key.record(), search_through)?;
-                    Some((recovered_records, record))
-                },
-            );
+            let recovered = if at_record_start && let Some(records) = &shared.recovered_records {
+                let first = records.first_between(self.next_key.record(), search_through);
+                first.map(|record| (records, record))
+            } else {
+                None
+            };
             if recovered.is_none() && found.is_none() {
                 self.check_record_complete()?;
                 self.at_end = true;
@@ -252,16 +258,14 @@ impl Scan {
     }
 
     fn check_no_fragment_missing(&self, key: &LogKey) -> Result<(), Error> {
-        let is_next =
-            if self.next_key.fragment > 0 { *key == self.next_key } else { key.fragment == 0 };
-        if is_next {
-            return Ok(());
+        let is_within_record = self.next_key.fragment > 0;
+        if is_within_record && *key != self.next_key {
+            return Err(self.missing_fragment_error(&self.next_key));
         }
-        Err(self.missing_fragment_error(if self.next_key.fragment > 0 {
-            &self.next_key
-        } else {
-            key
-        }))
+        if !is_within_record && key.fragment != 0 {
+            return Err(self.missing_fragment_error(key));
+        }
+        Ok(())
     }
 
     fn check_record_complete(&self) -> Result<(), Error> {

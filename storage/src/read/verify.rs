@@ -42,27 +42,22 @@ pub(crate) fn verify(shared: &Shared, gaps: Vec<Gap>) -> Result<VerifyReport, Er
         }
         .verify()?;
     }
-    let recovered = recovered_records.into_iter().flat_map(|recovered_records| {
-        recovered_records
-            .records_through(range.through)
-            .map(move |finished| (recovered_records, finished))
-    });
-    for (recovered_records, finished) in recovered {
-        match recovered_records.fragments(&db, finished) {
-            Ok(fragments) => {
-                report.records += 1;
-                report.bytes +=
-                    fragments.iter().map(|fragment| fragment.payload.len() as u64).sum::<u64>();
+    if let Some(recovered_records) = recovered_records {
+        for finished in recovered_records.records_through(range.through) {
+            match recovered_records.fragments(&db, finished) {
+                Ok(fragments) => {
+                    report.records += 1;
+                    report.bytes +=
+                        fragments.iter().map(|fragment| fragment.payload.len() as u64).sum::<u64>();
+                }
+                Err(error) => report.add_corrupt(range_at(finished.commit_ts), error.to_string()),
             }
-            Err(error) => report.add_corrupt(range_at(finished.commit_ts), error.to_string()),
         }
     }
     report.corrupt_ranges.sort_by_key(|corrupt| corrupt.range.after);
-    report.corrupt_ranges.extend(
-        recovered_records
-            .into_iter()
-            .flat_map(|recovered_records| recovered_records.corrupt_ranges.clone()),
-    );
+    if let Some(recovered_records) = recovered_records {
+        report.corrupt_ranges.extend_from_slice(&recovered_records.corrupt_ranges);
+    }
     verify_unresolved(shared, &db, &mut report);
     for (cf, name) in [(Cf::Schema, "schema"), (Cf::Meta, "meta")] {
         verify_checked_values(&db, cf, name, &mut report);
@@ -102,7 +97,7 @@ fn verify_checked_values(db: &Db, cf: Cf, name: &str, report: &mut VerifyReport)
     let range = Range { after: CommitTs::ZERO, through: CommitTs::MAX };
     let mut cursor = db.cursor(cf, &[], None, ReadPattern::Everything);
     loop {
-        let entry = match cursor.entry() {
+        let decode_error = match cursor.entry() {
             Ok(None) => return,
             Ok(Some((key, value))) => checked::decode(value).err().map(|error| {
                 let position = || match SchemaKey::decode(key) {
@@ -119,7 +114,7 @@ fn verify_checked_values(db: &Db, cf: Cf, name: &str, report: &mut VerifyReport)
                 return;
             }
         };
-        if let Some(error) = entry {
+        if let Some(error) = decode_error {
             report.corrupt_ranges.push(CorruptRange { range, problem: error.to_string() });
         }
         cursor.advance();
@@ -234,8 +229,10 @@ impl LogVerifier<'_> {
             );
             return;
         }
-        self.payload_bytes =
-            if is_expected { self.payload_bytes } else { 0 } + payload.len() as u64;
+        if !is_expected {
+            self.payload_bytes = 0;
+        }
+        self.payload_bytes += payload.len() as u64;
         if header.last {
             self.expected_key = None;
             self.report.records += 1;

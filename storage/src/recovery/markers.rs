@@ -176,18 +176,21 @@ impl MarkerReader<'_, '_, '_> {
         unpacked: &Result<UnpackedBody, FormatError>,
     ) -> Result<(), Error> {
         let CommitEntry { start_ts, commit_ts, extra_len } = commit;
-        let extra = match unpacked {
-            _ if extra_len == 0 => Bytes::new(),
-            Ok(unpacked) => unpacked.extras.get(index).cloned().unwrap_or_default(),
-            Err(error) => {
-                let position =
-                    || prewrite_reader::position(start_ts, PrewriteLocation::Bundle(id), 0);
-                let error = error.clone().with_position(position);
-                return (self.on_unreadable)(Unreadable::of(
-                    start_ts,
-                    UnreadableKind::Marker,
-                    error,
-                )?);
+        let extra = if extra_len == 0 {
+            Bytes::new()
+        } else {
+            match unpacked {
+                Ok(unpacked) => unpacked.extras.get(index).cloned().unwrap_or_default(),
+                Err(error) => {
+                    let position =
+                        || prewrite_reader::position(start_ts, PrewriteLocation::Bundle(id), 0);
+                    let error = error.clone().with_position(position);
+                    return (self.on_unreadable)(Unreadable::of(
+                        start_ts,
+                        UnreadableKind::Marker,
+                        error,
+                    )?);
+                }
             }
         };
         let marker = Marker { commit_ts, kind: MarkerKind::Commit, extra };

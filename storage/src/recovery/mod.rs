@@ -9,9 +9,9 @@
 //!    then writes these records into `log` again, with the same keys and values.
 //! 3. Add the prewrites without a marker as unresolved. Their arrival times are unknown. So until
 //!    they are resolved, the watermark cannot advance past their smallest start_ts.
+//!
 //! `prewrites` and `markers` read the stored entries, and this file matches them. If entries are
 //! corrupt, `salvage` determines how far the store is still readable.
-//!
 //!
 //! Some entries need care:
 //!
@@ -82,27 +82,27 @@ pub(crate) fn recover(
             let location = prewrite.map_or(PrewriteLocation::NONE, |found| found.info.location);
             pairing.add_late_commit(start_ts, marker.commit_ts, location);
         } else {
-            let kind = match prewrite {
-                _ if marker.kind == MarkerKind::Fake => RecordKind::Fake,
-                Some(mut found) => {
-                    if !found.is_complete {
-                        let position = format!("pending start_ts {start_ts}");
-                        let error = Error::Corrupt {
-                            position,
-                            problem: "its last fragment is missing".to_owned(),
-                        };
-                        // Include the missing fragment in the count, so that readers fail instead
-                        // of getting a truncated record.
-                        on_unreadable(Unreadable::of(
-                            start_ts,
-                            UnreadableKind::CommittedPrewrite,
-                            error,
-                        )?)?;
-                        found.count_fragment();
-                    }
-                    RecordKind::Transaction(found.info)
+            let kind = if marker.kind == MarkerKind::Fake {
+                RecordKind::Fake
+            } else if let Some(mut found) = prewrite {
+                if !found.is_complete {
+                    let position = format!("pending start_ts {start_ts}");
+                    let error = Error::Corrupt {
+                        position,
+                        problem: "its last fragment is missing".to_owned(),
+                    };
+                    // Include the missing fragment in the count, so that readers fail instead
+                    // of getting a truncated record.
+                    on_unreadable(Unreadable::of(
+                        start_ts,
+                        UnreadableKind::CommittedPrewrite,
+                        error,
+                    )?)?;
+                    found.count_fragment();
                 }
-                None => RecordKind::MissingPrewrite,
+                RecordKind::Transaction(found.info)
+            } else {
+                RecordKind::MissingPrewrite
             };
             let Marker { commit_ts, extra, .. } = marker;
             let extra = (!extra_is_long).then_some(extra);

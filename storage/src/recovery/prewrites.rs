@@ -83,14 +83,14 @@ pub(super) fn read(
             Ok(Some(entry)) => entry,
             Ok(None) => return Ok(prewrites),
             Err(error) => {
-                on_unreadable(Unreadable::of_unknown(UnreadableKind::Prewrites, error)?)?;
+                on_unreadable(Unreadable::of_unknown(UnreadableKind::UnknownPrewrites, error)?)?;
                 return Ok(prewrites);
             }
         };
         match PendingKey::decode(key) {
             Err(error) => {
                 let error = error.with_position(|| format!("pending key {key:02x?}"));
-                on_unreadable(Unreadable::of_unknown(UnreadableKind::Prewrites, error)?)?;
+                on_unreadable(Unreadable::of_unknown(UnreadableKind::UnknownPrewrites, error)?)?;
             }
             Ok(key) => {
                 if let Err(error) = add_fragment(&mut prewrites, key, value) {

@@ -28,7 +28,7 @@ pub(crate) enum UnreadableKind {
     /// One or more markers.
     Marker,
     /// An unknown number of prewrites.
-    Prewrites,
+    UnknownPrewrites,
     /// A bundle: one entry with an unknown number of prewrites and markers.
     Bundle,
     /// A fragment of a prewrite.
@@ -115,7 +115,7 @@ pub(crate) fn readable_through(
             files_complete_through.max(found.start_ts.ts().into())
         }
         // The watermark never passes an unresolved prewrite, so nothing at or below it is missing.
-        UnreadableKind::Prewrites => files_complete_through.max(stored_watermark),
+        UnreadableKind::UnknownPrewrites => files_complete_through.max(stored_watermark),
         UnreadableKind::Prewrite | UnreadableKind::CommittedPrewrite => CommitTs::MAX,
     };
     let readable_through = unreadable
@@ -126,7 +126,7 @@ pub(crate) fn readable_through(
     let corrupt_range = |found: Unreadable| {
         let (after, consequence) = match found.kind {
             UnreadableKind::Marker => (readable_up_to(&found), "its commit_ts is unknown"),
-            UnreadableKind::Prewrites | UnreadableKind::Bundle => {
+            UnreadableKind::UnknownPrewrites | UnreadableKind::Bundle => {
                 (readable_up_to(&found), "it is unknown which transactions it contained")
             }
             UnreadableKind::Prewrite => (
@@ -166,7 +166,7 @@ pub(crate) fn before_first_record(
 
 /// Converts the damage that [`Db::open_read_only`] has found into corrupt ranges. Damage without
 /// data loss gets an empty range.
-pub(crate) fn ranges_of(
+pub(crate) fn corrupt_ranges_of(
     damage: DamageReport,
     readable_through: CommitTs,
 ) -> impl Iterator<Item = CorruptRange> {

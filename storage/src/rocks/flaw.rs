@@ -58,7 +58,7 @@ impl Flaw {
         matches!(self.kind, FlawKind::LostEntry { .. } | FlawKind::DamagedTrailer)
     }
 
-    pub(super) fn makes_file_unsafe(&self) -> bool {
+    pub(super) fn is_damaged_trailer(&self) -> bool {
         self.kind == FlawKind::DamagedTrailer
     }
 
@@ -82,7 +82,7 @@ impl Flaw {
     /// Backs up the bytes that the repair will truncate, and returns the path of the backup. The
     /// bytes may have been durable after all: a synced sector that the disk has lost at the end of
     /// a file looks like a torn write.
-    fn save_end(&self) -> Result<PathBuf, Error> {
+    fn back_up_torn_end(&self) -> Result<PathBuf, Error> {
         let Flaw { path, offset, .. } = self;
         let copy = path
             .with_file_name(format!("cut-off-{}", path.file_name().unwrap_or_default().display()));
@@ -104,9 +104,11 @@ pub(super) fn mend_in_place(dir: &Path, flaws: &[Flaw]) -> Result<(), Error> {
     }
     for flaw in flaws {
         if flaw.kind == FlawKind::TornEnd {
-            let copy = flaw.save_end()?;
-            tracing::warn!(file = %flaw.path.display(), flaw.offset, copy = %copy.display(), "cutting \
-                off writes that a power failure has interrupted");
+            let copy = flaw.back_up_torn_end()?;
+            tracing::warn!(
+                file = %flaw.path.display(), flaw.offset, copy = %copy.display(),
+                "cutting off writes that a power failure has interrupted"
+            );
         } else {
             tracing::error!(%flaw, "correcting a flipped bit. Nothing is lost, but check the disk \
                 and the memory of this machine");
@@ -121,26 +123,28 @@ pub(super) fn mend_in_place(dir: &Path, flaws: &[Flaw]) -> Result<(), Error> {
 pub(super) fn mend_in_copy(dir: &Path, flaws: &[Flaw]) -> Result<TempDir, Error> {
     let parent = std::env::temp_dir();
     let copy = binlog_disk::private_temp_dir(&parent, ".tmp").map_err(file_error(&parent))?;
-    let is_useless = |path: &PathBuf| {
-        flaws.iter().any(
-            |flaw| matches!(&flaw.kind, FlawKind::LostEntry { later_files } if later_files.contains(path)),
-        )
+    let follows_lost_entry = |path: &PathBuf| {
+        flaws.iter().any(|flaw| match &flaw.kind {
+            FlawKind::LostEntry { later_files } => later_files.contains(path),
+            _ => false,
+        })
     };
     for entry in fs::read_dir(dir).map_err(file_error(dir))? {
         let entry = entry.map_err(file_error(dir))?;
         let from = entry.path();
         let to = copy.path().join(entry.file_name());
         let mut own_flaws = flaws.iter().filter(|flaw| flaw.path == from).peekable();
-        if own_flaws.peek().is_some_and(|flaw| flaw.makes_file_unsafe()) {
+        if own_flaws.peek().is_some_and(|flaw| flaw.is_damaged_trailer()) {
             File::create(&to).map_err(file_error(&to))?;
         } else if own_flaws.peek().is_some() {
             // `fs::copy` would also copy the permissions, and the file may be read-only.
-            let copied =
-                File::open(&from).and_then(|mut from| io::copy(&mut from, &mut File::create(&to)?));
-            copied
-                .and_then(|_| own_flaws.try_for_each(|flaw| flaw.mend(&to).map(drop)))
+            File::open(&from)
+                .and_then(|mut from| io::copy(&mut from, &mut File::create(&to)?))
                 .map_err(file_error(&to))?;
-        } else if !is_useless(&from) {
+            for flaw in own_flaws {
+                flaw.mend(&to).map_err(file_error(&to))?;
+            }
+        } else if !follows_lost_entry(&from) {
             std::path::absolute(from)
                 .and_then(|from| symlink(from, &to))
                 .map_err(file_error(&to))?;

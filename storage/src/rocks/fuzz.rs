@@ -54,10 +54,9 @@ fn store_files(data: &[u8]) {
     let Some((number, bytes)) = data.split_first() else { return };
     let (replaced, _) = &files()[usize::from(*number) % files().len()];
     drive::with_file(&replaced.to_string_lossy(), bytes, |dir: &Path| {
-        files()
-            .iter()
-            .filter(|(name, _)| name != replaced)
-            .for_each(|(name, bytes)| fs::write(dir.join(name), bytes).unwrap());
+        for (name, bytes) in files().iter().filter(|(name, _)| name != replaced) {
+            fs::write(dir.join(name), bytes).unwrap();
+        }
         let _ = Store::open_read_only(dir).and_then(|store| store.verify());
     });
 }
@@ -79,7 +78,9 @@ fn export() -> &'static Export {
     static EXPORT: OnceLock<Export> = OnceLock::new();
     EXPORT.get_or_init(|| {
         let dir = tempfile::tempdir().unwrap();
-        files().iter().for_each(|(name, bytes)| fs::write(dir.path().join(name), bytes).unwrap());
+        for (name, bytes) in files() {
+            fs::write(dir.path().join(name), bytes).unwrap();
+        }
         let store = Store::open_read_only(dir.path()).unwrap();
         let path = dir.path().join("segment");
         let all = Range { after: CommitTs::ZERO, through: store.watermark() };

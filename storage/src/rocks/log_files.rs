@@ -21,7 +21,7 @@ use crate::Error;
 /// A disk writes a sector completely or not at all.
 const SECTOR_BYTES: usize = 512;
 /// A length limit that includes the whole file.
-const WHOLE: u64 = u64::MAX;
+const WHOLE_FILE: u64 = u64::MAX;
 
 /// The bytes that the store appends to each synced write. RocksDB begins the next write only after
 /// the sync. So if an entry follows this mark, all bytes up to the mark were durable.
@@ -56,12 +56,16 @@ fn current_manifest(dir: &Path, flaws: &mut Vec<Flaw>) -> Result<Option<PathBuf>
     if let Some(manifest) = named_by(&text) {
         return Ok(Some(manifest));
     }
-    Ok((0..8 * text.len()).find_map(|bit| {
+    for bit in 0..8 * text.len() {
         text[bit / 8] ^= 1 << (bit % 8);
         let manifest = named_by(&text);
         text[bit / 8] ^= 1 << (bit % 8);
-        manifest.inspect(|_| flaws.push(Flaw::flipped_bit(&path, bit as u64)))
-    }))
+        if manifest.is_some() {
+            flaws.push(Flaw::flipped_bit(&path, bit as u64));
+            return Ok(manifest);
+        }
+    }
+    Ok(None)
 }
 
 /// Adds the flaws of `files` to `flaws`, up to the first lost entry. The files must be in the order
@@ -69,14 +73,16 @@ fn current_manifest(dir: &Path, flaws: &mut Vec<Flaw>) -> Result<Option<PathBuf>
 fn check_files(files: &[PathBuf], mark: &[u8], flaws: &mut Vec<Flaw>) -> Result<(), Error> {
     for (index, path) in files.iter().enumerate() {
         // A running pump may append to the file, so both searches must end at the same place.
-        let len = fs::metadata(path).map_or(WHOLE, |metadata| metadata.len());
+        let len = fs::metadata(path).map_or(WHOLE_FILE, |metadata| metadata.len());
         let Some((offset, damage)) = first_damage(path, len, flaws)? else { continue };
         let later_files = &files[index + 1..];
         let mut was_durable =
-            damage == Damage::Changed || has_synced_write(path, offset..len, mark)?;
+            damage == Damage::Corrupt || has_synced_write(path, offset..len, mark)?;
         // A sync covers the earlier files, too.
-        for later in later_files.iter().filter(|_| damage != Damage::EndsEarly) {
-            was_durable = was_durable || has_synced_write(later, 0..WHOLE, mark)?;
+        if damage != Damage::EndsEarly {
+            for later in later_files {
+                was_durable = was_durable || has_synced_write(later, 0..WHOLE_FILE, mark)?;
+            }
         }
         if was_durable {
             flaws.push(Flaw {
@@ -100,7 +106,7 @@ enum Damage {
     /// A sector has only zeros in place of the entry.
     LostSector,
     /// The bytes are corrupt in a way that no crash can cause.
-    Changed,
+    Corrupt,
 }
 
 impl Damage {
@@ -112,13 +118,13 @@ impl Damage {
             block[at.max(sector * SECTOR_BYTES)..end].iter().all(|byte| *byte == 0)
         };
         Some(if entry.end > BLOCK_BYTES || !entry.has_known_type() || entry.has_wrong_length() {
-            Damage::Changed
+            Damage::Corrupt
         } else if entry.end > block.len() {
             Damage::EndsEarly
         } else if (at / SECTOR_BYTES..entry.end.div_ceil(SECTOR_BYTES)).any(sector_is_lost) {
             Damage::LostSector
         } else {
-            Damage::Changed
+            Damage::Corrupt
         })
     }
 }
@@ -132,11 +138,14 @@ fn first_damage(
 ) -> Result<Option<(u64, Damage)>, Error> {
     find_in_blocks(path, len, |start, block| {
         loop {
-            let at = intact_bytes(block);
+            let at = intact_prefix_len(block);
             let damage = Damage::of(block, at)?;
-            match (damage == Damage::Changed).then(|| correct_bit(block, at)).flatten() {
-                Some(bit) => flaws.push(Flaw::flipped_bit(path, 8 * start + bit as u64)),
-                None => return Some((start + at as u64, damage)),
+            if damage == Damage::Corrupt
+                && let Some(bit) = correct_bit(block, at)
+            {
+                flaws.push(Flaw::flipped_bit(path, 8 * start + bit as u64));
+            } else {
+                return Some((start + at as u64, damage));
             }
         }
     })
@@ -150,17 +159,17 @@ fn has_synced_write(path: &Path, offsets: Range<u64>, mark: &[u8]) -> Result<boo
     let found = find_in_blocks(path, offsets.end, |start, block| {
         let first = usize::try_from((offsets.start + 1).saturating_sub(start)).ok()?;
         (first..block.len()).find(|at| {
-            let counts = |entry: Entry<'_>| {
+            let proves_sync = |entry: Entry<'_>| {
                 entry.is_intact() && (!mark.is_empty() || start + (entry.end as u64) < offsets.end)
             };
-            block[..*at].ends_with(mark) && Entry::at(block, *at).is_some_and(counts)
+            block[..*at].ends_with(mark) && Entry::at(block, *at).is_some_and(proves_sync)
         })
     })?;
     Ok(found.is_some())
 }
 
 /// The length of the intact entries at the start of a block.
-fn intact_bytes(block: &[u8]) -> usize {
+fn intact_prefix_len(block: &[u8]) -> usize {
     let mut at = 0;
     while let Some(entry) = Entry::at(block, at).filter(Entry::is_intact) {
         at = entry.end;
@@ -204,7 +213,9 @@ pub(super) fn list(dir: &Path, is_wanted: impl Fn(&str) -> bool) -> Result<Vec<P
     let mut paths = Vec::new();
     for entry in fs::read_dir(dir).map_err(file_error(dir))? {
         let entry = entry.map_err(file_error(dir))?;
-        paths.extend(entry.file_name().to_str().is_some_and(&is_wanted).then(|| entry.path()));
+        if entry.file_name().to_str().is_some_and(&is_wanted) {
+            paths.push(entry.path());
+        }
     }
     paths.sort_by_key(|path| (path.as_os_str().len(), path.clone()));
     Ok(paths)

@@ -75,7 +75,7 @@ impl Db {
         let lock = WriterLock::take(dir)?;
         let rocksdb_lock = lock.exclude_earlier_releases(dir)?;
         let mut flaws = find_flaws(dir)?;
-        if flaws.iter().any(Flaw::makes_file_unsafe) {
+        if flaws.iter().any(Flaw::is_damaged_trailer) {
             // A power failure can leave a damaged SST file that the MANIFEST does not list yet.
             // That is harmless, because RocksDB deletes the file without reading it.
             let (db, _) = Db::open_read_only(dir, settings)?;
@@ -83,7 +83,7 @@ impl Db {
             let is_live = |path: &Path| {
                 files.iter().any(|file| path.ends_with(file.name.trim_start_matches('/')))
             };
-            flaws.retain(|flaw| !flaw.makes_file_unsafe() || is_live(&flaw.path));
+            flaws.retain(|flaw| !flaw.is_damaged_trailer() || is_live(&flaw.path));
         }
         flaw::mend_in_place(dir, &flaws)?;
         drop(rocksdb_lock);
@@ -105,11 +105,11 @@ impl Db {
     /// much free space.
     pub(crate) fn has_room_to_recover(&self, free_bytes: u64) -> bool {
         let Ok(logs) = log_files::write_ahead_logs(&self.dir) else { return false };
-        let logged: u64 =
+        let wal_bytes: u64 =
             logs.iter().filter_map(|log| log.metadata().ok()).map(|log| log.len()).sum();
         // Recovery writes each logged prewrite twice: to an SST file, and as a record. The
         // temporary file tests that the disk has a free inode.
-        free_bytes > 2 * logged && tempfile::tempfile_in(&self.dir).is_ok()
+        free_bytes > 2 * wal_bytes && tempfile::tempfile_in(&self.dir).is_ok()
     }
 
     fn family(&self, cf: Cf) -> &ColumnFamily {

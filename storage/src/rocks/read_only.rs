@@ -35,13 +35,13 @@ impl Db {
         }
         let flaws = find_flaws(dir)?;
         let mended_copy =
-            (!flaws.is_empty()).then(|| flaw::mend_in_copy(dir, &flaws)).transpose()?;
-        let files = mended_copy.as_ref().map_or(dir, |copy| copy.path());
+            if flaws.is_empty() { None } else { Some(flaw::mend_in_copy(dir, &flaws)?) };
+        let read_dir = mended_copy.as_ref().map_or(dir, |copy| copy.path());
         let mut options = settings.db_options();
         options.create_if_missing(false);
         options.create_missing_column_families(false);
         let open = |options: &Options| {
-            open(files, settings, options).map_err(db_error("open its files for reading", dir))
+            open(read_dir, settings, options).map_err(db_error("open its files for reading", dir))
         };
         let db = match open(&options) {
             // If RocksDB cannot parse a sorted file, it may only say that the MANIFEST "may be
@@ -78,7 +78,9 @@ impl Db {
                 }
             }
         }
-        report.harmless.extend(db.choose_meta());
+        if let Some(damage) = db.choose_meta() {
+            report.harmless.push(damage);
+        }
         Ok((db, report))
     }
 
@@ -108,12 +110,12 @@ impl Db {
     }
 }
 
-fn open(files: &Path, settings: &DbSettings, options: &Options) -> Result<DB, rocksdb::Error> {
-    let existing = DB::list_cf(options, files)?;
+fn open(dir: &Path, settings: &DbSettings, options: &Options) -> Result<DB, rocksdb::Error> {
+    let existing = DB::list_cf(options, dir)?;
     let families = Cf::ALL
         .into_iter()
         // Old stores have no column family `bundle`, and a read-only database cannot create it.
         .filter(|cf| *cf != Cf::Bundle || existing.iter().any(|name| name == cf.name()))
         .map(|cf| (cf.name(), settings.family_options(cf)));
-    DB::open_cf_with_opts_for_read_only(options, files, families, false)
+    DB::open_cf_with_opts_for_read_only(options, dir, families, false)
 }

@@ -32,7 +32,7 @@ const PROPERTIES_KEY: &[u8] = b"rocksdb.properties";
 /// reads that need it.
 pub(super) fn find_flaw(path: &Path) -> Option<Flaw> {
     let mut trailer = Trailer::read(path).ok()?;
-    if !trailer.is_finished() || trailer.verify().is_some() {
+    if !trailer.is_finished() || trailer.is_intact() {
         return None;
     }
     Some(match trailer.suspect_bits()[..] {
@@ -46,6 +46,14 @@ pub(super) fn find_flaw(path: &Path) -> Option<Flaw> {
 struct Trailer {
     offset: u64,
     bytes: Vec<u8>,
+}
+
+/// Where the properties are, and what is needed to verify them.
+struct PropertiesBlock {
+    /// The offset in [`Trailer::bytes`].
+    at: usize,
+    size: usize,
+    salt: u32,
 }
 
 impl Trailer {
@@ -66,35 +74,38 @@ impl Trailer {
     }
 
     /// Whether the checksums of all three parts match.
-    fn verify(&self) -> Option<()> {
-        let (at, size, salt) = self.find_properties()?;
-        self.block(at, size, salt).map(drop)
+    fn is_intact(&self) -> bool {
+        let Some(PropertiesBlock { at, size, salt }) = self.find_properties() else { return false };
+        self.block(at, size, salt).is_some()
     }
 
     /// Locates the properties block. Returns `None` if the footer or the metaindex block is
     /// corrupt.
-    fn find_properties(&self) -> Option<(usize, usize, u32)> {
+    fn find_properties(&self) -> Option<PropertiesBlock> {
         let footer_at = self.bytes.len().checked_sub(FOOTER_BYTES)?;
         let mut footer = *self.bytes.last_chunk::<FOOTER_BYTES>()?;
         let stored = u32_at(&footer, 5)?;
         let salt = u32_at(&footer, 9)?;
         let size = u32_at(&footer, 13)? as usize;
         footer[5..9].fill(0);
-        (self.checksum(&footer, footer_at, salt)? == stored).then_some(())?;
-
-        let places =
-            self.block(footer_at.checked_sub(size.checked_add(BLOCK_SUFFIX_BYTES)?)?, size, salt)?;
-        let key_at = places.windows(PROPERTIES_KEY.len()).position(|key| key == PROPERTIES_KEY)?;
-        let (offset, rest) = varint(&places[key_at + PROPERTIES_KEY.len()..])?;
+        if self.checksum(&footer, footer_at, salt)? != stored {
+            return None;
+        }
+        let metaindex_at = footer_at.checked_sub(size.checked_add(BLOCK_SUFFIX_BYTES)?)?;
+        let metaindex = self.block(metaindex_at, size, salt)?;
+        let key_at =
+            metaindex.windows(PROPERTIES_KEY.len()).position(|key| key == PROPERTIES_KEY)?;
+        let (offset, rest) = varint(&metaindex[key_at + PROPERTIES_KEY.len()..])?;
         let (size, _) = varint(rest)?;
-        Some((offset.checked_sub(self.offset)?.try_into().ok()?, size.try_into().ok()?, salt))
+        let at = offset.checked_sub(self.offset)?.try_into().ok()?;
+        Some(PropertiesBlock { at, size: size.try_into().ok()?, salt })
     }
 
     /// Returns the content of a block, or `None` if its checksum does not match.
     fn block(&self, at: usize, size: usize, salt: u32) -> Option<&[u8]> {
         let covered = self.bytes.get(at..)?.get(..=size)?;
-        (self.checksum(covered, at, salt)? == u32_at(&self.bytes, at + covered.len())?)
-            .then(|| &covered[..size])
+        let stored = u32_at(&self.bytes, at + covered.len())?;
+        (self.checksum(covered, at, salt)? == stored).then(|| &covered[..size])
     }
 
     /// Computes RocksDB's checksum `kXXH3`. Since format version 6, the checksum also depends on
@@ -116,7 +127,7 @@ impl Trailer {
         let first_bit = 8 * self.offset;
         let bits = (0..8 * self.bytes.len()).filter(|bit| {
             self.bytes[bit / 8] ^= 1 << (bit % 8);
-            let is_intact = self.verify().is_some();
+            let is_intact = self.is_intact();
             self.bytes[bit / 8] ^= 1 << (bit % 8);
             is_intact
         });
@@ -149,12 +160,12 @@ mod tests {
         let value: Vec<u8> = (0..2 * MAX_BYTES).map(|_| rand::random()).collect();
         write_sorted_file(&path, &DbSettings::small(), |put| put(b"key", &value)).unwrap();
         let mut trailer = Trailer::read(&path).unwrap();
-        assert!(trailer.offset > 0 && trailer.is_finished() && trailer.verify().is_some());
+        assert!(trailer.offset > 0 && trailer.is_finished() && trailer.is_intact());
         let end = 8 * trailer.bytes.len();
         let mut wrong_suspects = 0;
         for bit in (end - 8 * 900..end).rev().step_by(37) {
             trailer.bytes[bit / 8] ^= 1 << (bit % 8);
-            assert!(trailer.is_finished() && trailer.verify().is_none(), "bit {bit}");
+            assert!(trailer.is_finished() && !trailer.is_intact(), "bit {bit}");
             let suspects = trailer.suspect_bits();
             assert!(
                 suspects.contains(&(8 * trailer.offset + bit as u64)),
@@ -176,7 +187,7 @@ mod tests {
         let path = dir.path().join("file");
         write_sorted_file(&path, &DbSettings::small(), |put| put(b"key", b"value")).unwrap();
         let mut trailer = Trailer::read(&path).unwrap();
-        let (at, size, salt) = trailer.find_properties().unwrap();
+        let PropertiesBlock { at, size, salt } = trailer.find_properties().unwrap();
         // Change the properties until two different flips give the same checksum.
         let shared_checksum = (0..u32::MAX).find_map(|attempt| {
             trailer.bytes[at..][..4].copy_from_slice(&attempt.to_le_bytes());

@@ -83,8 +83,11 @@ impl Store {
         complete_through: CommitTs,
     ) -> Result<(), Error> {
         let (sender, receiver) = std::sync::mpsc::sync_channel(1);
-        let command =
-            crate::write::queue::WriterCommand::Captured(fragments, complete_through, sender);
+        let command = crate::write::queue::WriterCommand::Captured {
+            fragments,
+            complete_through,
+            reply: sender,
+        };
         self.shared().queue.push(command).map_err(|_| Error::Closed)?;
         // If there is no reply, the writer thread has ended.
         receiver.recv().unwrap_or_else(|_| self.shared().health.check().and(Err(Error::Closed)))

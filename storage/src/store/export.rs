@@ -56,7 +56,7 @@ impl ImportedRecords {
             let problem = "it has the records of another store or range".to_owned();
             return Err(Error::Corrupt { position: "the start of the file".to_owned(), problem });
         }
-        Ok(ImportedRecords { shared: read_only(db, dir, origin, range, SchemaVersion(0)) })
+        Ok(ImportedRecords { shared: read_only_state(db, dir, origin, range, SchemaVersion(0)) })
     }
 
     /// Reads `range`, up to the end of the file.
@@ -153,7 +153,7 @@ impl Store {
             batch.put(Cf::Schema, &key.encode(), &checked::encode(&entry.value));
         }
         db.write(batch, Durability::Logged)?;
-        let shared = read_only(
+        let shared = read_only_state(
             db,
             dir,
             origin,
@@ -178,7 +178,7 @@ fn settings() -> DbSettings {
 }
 
 /// The state of a read-only store with the records of `range`.
-fn read_only(
+fn read_only_state(
     db: Db,
     dir: TempDir,
     origin: Origin,

@@ -53,8 +53,10 @@ fn create_dir(dir: &Path) -> io::Result<()> {
 
 /// Finds out why RocksDB cannot open a database for writing.
 fn explain_open_error(error: Error, dir: &Path, settings: &DbSettings) -> Error {
-    let is_unexplained = matches!(error, Error::Internal { .. } | Error::Corrupt { .. });
-    let Some(Ok((db, damage))) = is_unexplained.then(|| Db::open_read_only(dir, settings)) else {
+    if !matches!(error, Error::Internal { .. } | Error::Corrupt { .. }) {
+        return error;
+    }
+    let Ok((db, damage)) = Db::open_read_only(dir, settings) else {
         return error;
     };
     // A later format may have more column families. RocksDB then opens the database only for
@@ -63,13 +65,16 @@ fn explain_open_error(error: Error, dir: &Path, settings: &DbSettings) -> Error 
         return newer;
     }
     drop(db);
-    let corrupt_wal = damage.lost_writes.and_then(|message| {
-        Some(Error::CorruptWal {
-            message,
-            readable_through: Store::open_read_only(dir).ok()?.watermark(),
-        })
-    });
-    corrupt_wal.unwrap_or(error)
+    let Some(message) = damage.lost_writes else { return error };
+    let Ok(store) = Store::open_read_only(dir) else { return error };
+    Error::CorruptWal { message, readable_through: store.watermark() }
+}
+
+/// What a read-only store does with prewrites that have no outcome.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum IfUnresolved {
+    HoldWatermark,
+    ReportGap,
 }
 
 impl Store {
@@ -158,7 +163,7 @@ impl Store {
     /// # Errors
     /// [`Error::NotAStore`], [`Error::NewerFormat`], [`Error::Corrupt`], [`Error::Internal`].
     pub fn open_read_only(dir: &Path) -> Result<Self, Error> {
-        Self::open_for_reading(dir, false)
+        Self::open_for_reading(dir, IfUnresolved::HoldWatermark)
     }
 
     /// Like [`Store::open_read_only`], for a pump that will never start again. Prewrites without an
@@ -168,10 +173,10 @@ impl Store {
     /// # Errors
     /// As [`Store::open_read_only`].
     pub fn open_abandoned(dir: &Path) -> Result<Self, Error> {
-        Self::open_for_reading(dir, true)
+        Self::open_for_reading(dir, IfUnresolved::ReportGap)
     }
 
-    fn open_for_reading(dir: &Path, is_abandoned: bool) -> Result<Self, Error> {
+    fn open_for_reading(dir: &Path, if_unresolved: IfUnresolved) -> Result<Self, Error> {
         let tuning = Tuning::default();
         let safe_point = Arc::new(AtomicU64::new(0));
         // The age limit is unused, because a read-only database rewrites no files.
@@ -201,7 +206,7 @@ impl Store {
             },
         )?;
         drop(batch);
-        if is_abandoned {
+        if if_unresolved == IfUnresolved::ReportGap {
             let newest = pairing.newest_candidate();
             for prewrite in pairing.unresolved(usize::MAX, clock.monotonic()) {
                 pairing.lose_outcome(prewrite.start_ts, newest);
@@ -231,10 +236,14 @@ impl Store {
         if damage.lost_writes.is_some() {
             let through =
                 salvage::before_first_record(&db, &recovered_records, pairing.watermark())?;
-            stored_gaps.may_be_purged =
-                Some(Range { after: stored_safe_point, through }).filter(|gap| !gap.is_empty());
+            let gap = Range { after: stored_safe_point, through };
+            if !gap.is_empty() {
+                stored_gaps.may_be_purged = Some(gap);
+            }
         }
-        recovered_records.corrupt_ranges.extend(salvage::ranges_of(damage, pairing.watermark()));
+        recovered_records
+            .corrupt_ranges
+            .extend(salvage::corrupt_ranges_of(damage, pairing.watermark()));
         let schema_version = stored_schema_version(&db)?;
         let shared = Shared::new(
             db,

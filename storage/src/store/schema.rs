@@ -19,7 +19,8 @@ impl Store {
     /// which case nothing is stored. [`Error::Corrupt`], [`Error::Poisoned`] if the write fails,
     /// [`Error::ReadOnly`], [`Error::Closed`].
     pub fn put_schema(&self, entries: Vec<SchemaEntry>, up_to: SchemaVersion) -> Result<(), Error> {
-        if schema::put(self.shared(), entries, up_to)? { self.flush() } else { Ok(()) }
+        let needs_flush = schema::put(self.shared(), entries, up_to)?;
+        if needs_flush { self.flush() } else { Ok(()) }
     }
 
     /// All schema objects with a version above `after`, sorted by (version, kind, id).

@@ -92,9 +92,6 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
         let pairing = shared.pairing.lock();
         let ahead_before = pairing.commits_ahead();
         buffers.bundle_builder.clear();
-        let prewrite_bytes = 0;
-        let duplicates = 0;
-        let must_sync = false;
         BatchBuilder {
             shared,
             db,
@@ -103,9 +100,9 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
             buffers,
             open_bundle: None,
             ahead_before,
-            prewrite_bytes,
-            duplicates,
-            must_sync,
+            prewrite_bytes: 0,
+            duplicates: 0,
+            must_sync: false,
         }
     }
 
@@ -239,7 +236,7 @@ impl<'a, 'db> BatchBuilder<'a, 'db> {
     /// is full.
     fn bundle_with_room(&mut self) -> BundleId {
         let is_full = self.buffers.bundle_builder.bytes() >= MAX_BUNDLE_BYTES;
-        if let Some(id) = self.open_bundle.take_if(|_| is_full) {
+        if is_full && let Some(id) = self.open_bundle.take() {
             self.prewrite_bytes += put_bundle(self.shared, id, self.buffers, &mut self.batch);
         }
         *self.open_bundle.get_or_insert_with(|| self.shared.bundles.lock().begin())
@@ -461,12 +458,13 @@ fn count_fragments(prewrite: &Prewrite, fragment_bytes: usize) -> Result<u32, Er
         )));
     }
     let count = payload.len().div_ceil(fragment_bytes.max(1)).max(1);
-    u32::try_from(count).ok().filter(|_| count <= MAX_FRAGMENTS).ok_or_else(|| {
-        Error::invalid(format!(
+    match u32::try_from(count) {
+        Ok(fragments) if count <= MAX_FRAGMENTS => Ok(fragments),
+        _ => Err(Error::invalid(format!(
             "transaction {start_ts}: its payload is too long ({} bytes)",
             payload.len()
-        ))
-    })
+        ))),
+    }
 }
 
 /// Timestamps are positive and have at most 63 bits, because etcd, MySQL and Go clients store them

@@ -27,8 +27,12 @@ use crate::{Error, Prewrite, Write};
 
 pub(crate) enum BatchEntry {
     Write(PendingAck, Write),
-    /// A large prewrite, and the number of its fragments that are already written.
-    PartlyWritten(PendingAck, Prewrite, u32),
+    /// A large prewrite whose first fragments are already written.
+    PartlyWritten {
+        ack: PendingAck,
+        prewrite: Prewrite,
+        written_fragments: u32,
+    },
 }
 
 pub(crate) struct Committer {
@@ -81,7 +85,7 @@ impl Committer {
                 .map_err(|error| self.shared.health.poison(&error)),
             Err(error) => {
                 for entry in entries.drain(..) {
-                    let (BatchEntry::Write(ack, _) | BatchEntry::PartlyWritten(ack, ..)) = entry;
+                    let (BatchEntry::Write(ack, _) | BatchEntry::PartlyWritten { ack, .. }) = entry;
                     results.push(ack, Err(error.clone()));
                 }
                 Err(error)
@@ -95,9 +99,9 @@ impl Committer {
         result
     }
 
-    /// Writes all fragments of a large prewrite except the last one. Returns the prewrite, and the
-    /// number of written fragments.
-    pub(crate) fn write_fragments(&mut self, prewrite: Prewrite) -> Result<(Prewrite, u32), Error> {
+    /// Writes all fragments of a large prewrite except the last one. Returns the number of written
+    /// fragments.
+    pub(crate) fn write_fragments(&mut self, prewrite: &Prewrite) -> Result<u32, Error> {
         self.shared.health.check()?;
         let db = Arc::clone(&self.db);
         let shared = Arc::clone(&self.shared);
@@ -105,13 +109,13 @@ impl Committer {
             let builder = BatchBuilder::new(&shared, &db, &mut self.buffers, 0);
             if builder.knows(prewrite.start_ts) {
                 // A repeated prewrite is rare. Let `commit_batch` compare it with the earlier one.
-                return Ok((prewrite, 0));
+                return Ok(0);
             }
-            builder.check_large(&prewrite)?
+            builder.check_large(prewrite)?
         };
         let write_fragment = |committer: &mut Self, fragment| {
             let mut builder = BatchBuilder::new(&shared, &db, &mut committer.buffers, 64 << 10);
-            builder.put_fragment(&prewrite, fragment, fragments);
+            builder.put_fragment(prewrite, fragment, fragments);
             let BuiltBatch { batch, prewrite_bytes, .. } = builder.finish();
             committer.prewrite_bytes += prewrite_bytes;
             // The sync of the last fragment covers all fragments, so do not sync here.
@@ -122,7 +126,7 @@ impl Committer {
         for fragment in 0..fragments.saturating_sub(1) {
             write_fragment(self, fragment).map_err(|error| shared.health.poison(&error))?;
         }
-        Ok((prewrite, fragments.saturating_sub(1)))
+        Ok(fragments.saturating_sub(1))
     }
 
     /// Commits the small writes that have arrived while the writer handles a large one. Defers
@@ -141,7 +145,9 @@ impl Committer {
             };
             for (ack, write) in group {
                 if Some(start_ts_of(&write)) == current || self.must_wait(&write) {
-                    self.deferred.extend(WriteGroup::of_one(ack, write).map(WriterCommand::Writes));
+                    if let Some(group) = WriteGroup::of_one(ack, write) {
+                        self.deferred.push_back(WriterCommand::Writes(group));
+                    }
                     continue;
                 }
                 bytes += write_size(&write);
@@ -177,8 +183,8 @@ impl Committer {
         for entry in entries.drain(..) {
             match entry {
                 BatchEntry::Write(ack, write) => results.push(ack, builder.add_write(write)),
-                BatchEntry::PartlyWritten(ack, prewrite, written) => {
-                    results.push(ack, builder.add_prewrite(prewrite, written));
+                BatchEntry::PartlyWritten { ack, prewrite, written_fragments } => {
+                    results.push(ack, builder.add_prewrite(prewrite, written_fragments));
                 }
             }
         }

@@ -17,8 +17,12 @@ use crate::write::acks::WriteGroup;
 pub(crate) enum WriterCommand {
     /// Store these writes.
     Writes(WriteGroup),
-    /// Store captured records, advance the watermark to this commit_ts, and send the result.
-    Captured(Vec<Fragment>, CommitTs, SyncSender<Result<(), Error>>),
+    /// Store captured records, advance the watermark to `complete_through`, and send the result.
+    Captured {
+        fragments: Vec<Fragment>,
+        complete_through: CommitTs,
+        reply: SyncSender<Result<(), Error>>,
+    },
     /// Try to advance the watermark, because a timestamp was offered.
     Advance,
     /// Forget the gaps at or below this commit_ts, the new safe point.
@@ -59,7 +63,7 @@ impl Queue {
             // Do not interrupt the wait for more writes: the next batch advances the watermark
             // anyway.
             WriterCommand::Advance => state.wake_at_writes == Some(1),
-            WriterCommand::Captured(..)
+            WriterCommand::Captured { .. }
             | WriterCommand::ForgetGaps(_)
             | WriterCommand::Flush(_) => true,
         };
@@ -79,7 +83,7 @@ impl Queue {
     /// decides how long.
     pub(crate) fn take(&self, group_wait: &mut GroupCommitWait) -> VecDeque<WriterCommand> {
         let mut state = self.state.lock();
-        let (in_flight, max_wait) = group_wait.plan_wait(state.writes);
+        let WaitPlan { in_flight, max_wait } = group_wait.plan_wait(state.writes);
         while state.commands.is_empty() && !state.is_closed {
             state.wake_at_writes = Some(1);
             self.ready.wait(&mut state);
@@ -132,24 +136,32 @@ pub(crate) struct GroupCommitWait {
     batches_to_skip: u32,
 }
 
+/// How many writes the writer waits for, and how long.
+#[derive(Debug, PartialEq, Eq)]
+struct WaitPlan {
+    /// The number of writes in the last batch, plus those that have arrived since.
+    in_flight: usize,
+    /// The timeout of the wait, or `None` to take the batch at once.
+    max_wait: Option<Duration>,
+}
+
 impl GroupCommitWait {
     const MAX_WAIT: Duration = Duration::from_millis(4);
 
-    /// Returns the number of writes in flight, and how long to wait for that many to be queued
-    /// (`None`: do not wait). The count is the size of the last batch plus the `queued` writes that
-    /// have arrived since.
-    fn plan_wait(&mut self, queued: usize) -> (usize, Option<Duration>) {
+    /// Plans the wait before the next batch. `queued` is the number of writes in the queue.
+    fn plan_wait(&mut self, queued: usize) -> WaitPlan {
         let in_flight = self.last_batch_writes + queued;
         if in_flight < 2 {
-            return (in_flight, None);
+            return WaitPlan { in_flight, max_wait: None };
         }
         if self.batches_to_skip > 0 {
             self.batches_to_skip -= 1;
-            return (in_flight, None);
+            return WaitPlan { in_flight, max_wait: None };
         }
         // The more writes share a sync, the longer it pays to wait.
         let syncs = u32::try_from(in_flight / 10).unwrap_or(u32::MAX).clamp(2, 6);
-        (in_flight, Some((syncs * self.last_sync_duration).min(Self::MAX_WAIT)))
+        let max_wait = (syncs * self.last_sync_duration).min(Self::MAX_WAIT);
+        WaitPlan { in_flight, max_wait: Some(max_wait) }
     }
 
     fn record_wait(&mut self, all_arrived: bool) {
@@ -183,20 +195,21 @@ mod tests {
             last_sync_duration,
             ..GroupCommitWait::default()
         };
-        assert_eq!(group_wait(0).plan_wait(1), (1, None));
-        assert_eq!(group_wait(3).plan_wait(2), (5, Some(2 * last_sync_duration)));
-        assert_eq!(group_wait(30).plan_wait(10), (40, Some(4 * last_sync_duration)));
-        assert_eq!(group_wait(900).plan_wait(100), (1000, Some(6 * last_sync_duration)));
+        let plan = |in_flight, max_wait| WaitPlan { in_flight, max_wait };
+        assert_eq!(group_wait(0).plan_wait(1), plan(1, None));
+        assert_eq!(group_wait(3).plan_wait(2), plan(5, Some(2 * last_sync_duration)));
+        assert_eq!(group_wait(30).plan_wait(10), plan(40, Some(4 * last_sync_duration)));
+        assert_eq!(group_wait(900).plan_wait(100), plan(1000, Some(6 * last_sync_duration)));
         assert_eq!(
             GroupCommitWait { last_sync_duration: 100 * last_sync_duration, ..group_wait(9) }
                 .plan_wait(1)
-                .1,
+                .max_wait,
             Some(GroupCommitWait::MAX_WAIT)
         );
         let mut group_wait = group_wait(9);
         let mut waits = 0;
         for _ in 0..1000 {
-            if group_wait.plan_wait(1).1.is_some() {
+            if group_wait.plan_wait(1).max_wait.is_some() {
                 waits += 1;
                 group_wait.record_wait(false);
             }

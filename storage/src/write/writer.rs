@@ -43,7 +43,7 @@ pub(crate) struct Writer {
     log_writer: LogWriter,
     flusher: Flusher,
     /// When the flusher last began a cycle.
-    last_flush: Duration,
+    last_flush_at: Duration,
     group_wait: GroupCommitWait,
 }
 
@@ -55,9 +55,9 @@ impl Writer {
         flusher: Flusher,
     ) -> Self {
         let committer = Committer::new(Arc::clone(&shared), Arc::clone(&db));
-        let last_flush = shared.clock.monotonic();
+        let last_flush_at = shared.clock.monotonic();
         let group_wait = GroupCommitWait::default();
-        Writer { shared, db, committer, log_writer, flusher, last_flush, group_wait }
+        Writer { shared, db, committer, log_writer, flusher, last_flush_at, group_wait }
     }
 
     /// Runs until the queue is closed. If the thread panics, for example in a callback, this
@@ -77,7 +77,7 @@ impl Writer {
             }
             for command in commands {
                 // Dropping the other commands delivers an error to their callers.
-                if let WriterCommand::Flush(reply) | WriterCommand::Captured(_, _, reply) = command
+                if let WriterCommand::Flush(reply) | WriterCommand::Captured { reply, .. } = command
                 {
                     let _ = reply.send(Err(error.clone()));
                 }
@@ -120,7 +120,7 @@ impl Writer {
                             }
                         }
                     }
-                    WriterCommand::Captured(fragments, complete_through, reply) => {
+                    WriterCommand::Captured { fragments, complete_through, reply } => {
                         let result = self.write_captured(&fragments, complete_through);
                         let _ = reply.send(result.map_err(|error| shared.health.poison(&error)));
                     }
@@ -151,11 +151,14 @@ impl Writer {
 
     /// Stores a large prewrite one fragment at a time.
     fn write_large(&mut self, ack: PendingAck, prewrite: Prewrite) {
-        match self.committer.write_fragments(prewrite) {
-            Ok((prewrite, written)) => {
-                self.commit_batch(&mut vec![BatchEntry::PartlyWritten(ack, prewrite, written)])
+        match self.committer.write_fragments(&prewrite) {
+            Ok(written_fragments) => {
+                let entry = BatchEntry::PartlyWritten { ack, prewrite, written_fragments };
+                self.commit_batch(&mut vec![entry]);
             }
             Err(error) => {
+                // Free the payload before the caller gives its memory to another request.
+                drop(prewrite);
                 let mut results = Results::default();
                 results.push(ack, Err(error));
                 results.deliver(&self.shared.counters);
@@ -168,7 +171,7 @@ impl Writer {
         if !entries.is_empty() && self.committer.commit_batch(entries).is_ok() {
             self.group_wait.last_sync_duration = self.committer.last_sync_duration;
             self.poison_on_error(Self::advance);
-            self.poison_on_error(Self::flush_if_full);
+            self.poison_on_error(Self::flush_if_due);
         }
     }
 
@@ -216,7 +219,7 @@ impl Writer {
                 // open the directory for reading.
                 self.committer.store_watermark(Durability::Logged)?;
             }
-            self.flush_if_full()?;
+            self.flush_if_due()?;
         }
     }
 
@@ -232,11 +235,11 @@ impl Writer {
         self.shared.counters.settled_bytes.add(stats.bytes);
         self.shared.counters.payload_bytes.add(stats.bytes);
         self.shared.publish_watermark(complete_through);
-        self.flush_if_full()
+        self.flush_if_due()
     }
 
     /// Starts a flush cycle if one is due. Waits if the flusher is two files behind.
-    fn flush_if_full(&mut self) -> Result<(), Error> {
+    fn flush_if_due(&mut self) -> Result<(), Error> {
         let tuning = &self.shared.tuning;
         let has_bytes_for = |files: usize| {
             self.log_writer.log_bytes >= files * tuning.log_file_bytes
@@ -247,7 +250,7 @@ impl Writer {
         let is_captured = self.shared.is_captured();
         let now = self.shared.clock.monotonic();
         let is_overdue =
-            is_captured && now.saturating_sub(self.last_flush) >= tuning.captured_flush_interval;
+            is_captured && now.saturating_sub(self.last_flush_at) >= tuning.captured_flush_interval;
         if !many_watermarks && !has_bytes_for(1) && !is_overdue {
             return Ok(());
         }
@@ -273,7 +276,7 @@ impl Writer {
         // Store the watermark before the flusher deletes prewrites. Otherwise a commit that a
         // client repeats after a crash would look like a commit without a prewrite.
         self.committer.store_watermark(Durability::Logged)?;
-        self.last_flush = now;
+        self.last_flush_at = now;
         let captured_through = is_captured.then(|| self.shared.watermark());
         self.flusher.start_cycle(Cycle { deletions, flush_others, captured_through });
         Ok(())
