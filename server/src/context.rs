@@ -39,7 +39,8 @@ pub(crate) struct Context {
     pub(crate) history: History,
     pub(crate) archive: ArchiveControl,
     pub(crate) registry: Registry,
-    /// Read through this what decides whether binlogs are still needed.
+    /// Restores entries that the registry has lost. Read drainers and the hold through this copy
+    /// when deciding whether binlogs are still needed.
     pub(crate) registry_copy: RegistryCopy,
     pub(crate) time: TimeSource,
     pub(crate) run_time: Mutex<RunTime>,
@@ -189,7 +190,8 @@ impl fmt::Display for DiskShortage {
     }
 }
 
-/// What background tasks read for [`crate::reporting::report`].
+/// The latest values that background tasks have sampled, so that [`crate::reporting::report`] does
+/// not block.
 #[derive(Debug, Default)]
 pub(crate) struct Samples {
     pub(crate) store: Sample<StoreReport>,

@@ -6,7 +6,7 @@
 //! DATA-DIR/.node        the node's name
 //! DATA-DIR/binlog/      the store
 //! DATA-DIR/archive/     temporary copies of objects of the archive
-//! DATA-DIR/kv/, value/  the files of a pump of the Go version ("the original"), if one ran here before
+//! DATA-DIR/kv/, value/  the files of a pump of the Go version ("the original"), if one ran here
 //! ```
 //!
 //! The original cannot read `binlog/`. If it ran here while our pump is only paused, drainers would
@@ -82,8 +82,8 @@ impl DataDir {
         self.path.join("binlog")
     }
 
-    /// Returns the directory for temporary copies of archived objects, without those of the last
-    /// run.
+    /// Returns the directory for temporary copies of archived objects. Creates it if needed, and
+    /// deletes the copies that the last run has left.
     pub(crate) fn empty_archive_cache(&self) -> Result<PathBuf, Error> {
         let path = self.path.join("archive");
         let entries = fs::create_dir_all(&path).and_then(|()| fs::read_dir(&path));

@@ -1,4 +1,4 @@
-//! The parts without I/O that `testing/simulation` runs. Nothing else may use them from here.
+//! Exports the parts of the resolver that do no I/O. Only `testing/simulation` may use this module.
 //!
 //! This module is internal: its items may change in any release.
 

@@ -8,11 +8,11 @@
 //! drainer ◄──PullBinlogs, Scan── grpc ◄─────────────────── storage
 //! ```
 //!
-//! The storage engine is synchronous and has its own threads. This crate adds the rest, in one
-//! folder for each job:
+//! The storage engine is synchronous and has its own threads. This crate builds the server around
+//! it, with one folder for each job:
 //!
 //! - `run` starts and stops all parts. Read it first, for the order of the steps.
-//! - `settings` checks what the user has written.
+//! - `settings` declares and validates the configuration.
 //! - `membership` joins and leaves the cluster.
 //! - `serving` answers gRPC and HTTP.
 //! - `writing` gets changes into the store, and lets the watermark advance.

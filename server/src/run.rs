@@ -80,7 +80,7 @@ pub struct Pump {
     tasks: JoinSet<()>,
     /// Keeps the data directory locked until the pump has stopped.
     data_dir: DataDir,
-    /// For the restart after a full disk.
+    /// The configuration with which the pump restarts after a full disk.
     config: Config,
 }
 
@@ -261,8 +261,8 @@ impl Pump {
         let context = &self.context;
         self.tasks.spawn(registrar::hold_name(context.clone(), lease));
         self.tasks.spawn(report::run(context.clone()));
-        // Start this before `register`, which may wait until every drainer is notified. Drainers
-        // that know this pump earlier already wait for its watermark, so it has to advance.
+        // Start this before `register`, which may wait until every drainer is notified. Meanwhile,
+        // the drainers that already know this pump wait for its watermark to advance.
         self.tasks.spawn(timestamps::run(context.clone()));
         if let (Some(settings), Some(pd)) = (context.settings.capture, pd.clone()) {
             let runtime = Handle::current();
@@ -326,7 +326,7 @@ impl Pump {
         while self.serve(shutdown).await == Next::Restart {
             tracing::warn!("the disk has room again; the pump restarts to accept writes");
             let config = self.config.clone();
-            // This error is the failed write, which the store has logged.
+            // Ignore the error: it repeats the failed write, which the store has already logged.
             let _ = self.stop().await;
             self = match Box::pin(start_unless_shutdown(config, shutdown)).await {
                 Err(Error::Interrupted) => return Ok(()),

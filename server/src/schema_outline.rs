@@ -14,12 +14,13 @@ use prost::Message as _;
 const TABLE: u8 = ObjectKind::Table as u8;
 const JOB: u8 = ObjectKind::Job as u8;
 
-/// The stored schema objects without their JSON, in order. A reader's start visits all of them, so
-/// they lie side by side.
+/// A cache of the stored schema objects without their JSON, sorted by version. It is a vector,
+/// because every new reader iterates over all objects.
 #[derive(Debug, Default)]
 pub(crate) struct SchemaOutline(Mutex<Vec<(SchemaId, Summary)>>);
 
-/// The default stands for an entry that cannot be decoded.
+/// The fields of a schema object that decide whether a reader gets it. The default stands for an
+/// entry that cannot be decoded.
 #[derive(Debug, Default)]
 struct Summary {
     is_readable: bool,
@@ -39,7 +40,7 @@ pub(crate) struct Wanted {
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Chosen {
-    /// In order.
+    /// The objects to send, sorted.
     pub(crate) objects: Vec<SchemaId>,
     pub(crate) omitted_tables: Vec<i64>,
     pub(crate) omitted_jobs: Vec<i64>,
@@ -48,8 +49,8 @@ pub(crate) struct Chosen {
 type Entry<'a> = &'a (SchemaId, Summary);
 
 impl SchemaOutline {
-    /// Reads the objects that are new, so that the next reader need not wait for that. It stops
-    /// early if `is_stopped`.
+    /// Loads new objects into the cache, so that the next reader need not wait for them. Returns
+    /// early once `is_stopped` is true.
     pub(crate) fn prepare(
         &self,
         store: &Store,
@@ -59,7 +60,7 @@ impl SchemaOutline {
         for ids in store.schema_ids(SchemaVersion(last))?.chunks(1000).take_while(|_| !is_stopped())
         {
             let mut known = self.0.lock();
-            // A reader may have added some in the meantime.
+            // A reader may have cached some of these objects in the meantime.
             let new = known.last().map_or(0, |(last, _)| ids.partition_point(|id| id <= last));
             for id in &ids[new..] {
                 known.extend(read(store, *id)?);
@@ -68,6 +69,8 @@ impl SchemaOutline {
         Ok(())
     }
 
+    /// Selects the objects for a reader. First updates the cache, because objects may have been
+    /// added or deleted at any version.
     pub(crate) fn choose(&self, store: &Store, wanted: &Wanted) -> Result<Chosen, Error> {
         let mut known = self.0.lock();
         let ids = store.schema_ids(wanted.after)?;
@@ -91,7 +94,7 @@ impl SchemaOutline {
         Ok(Chosen { objects: without_superseded(&entries, wanted.base), ..chosen })
     }
 
-    /// Forgets what GC has deleted.
+    /// Removes the objects that GC has deleted from the cache.
     pub(crate) fn forget_deleted(&self, store: &Store) -> Result<(), Error> {
         let mut known = self.0.lock();
         let ids = store.schema_ids(SchemaVersion(-1))?;
@@ -100,7 +103,7 @@ impl SchemaOutline {
     }
 }
 
-/// `None` if GC has deleted the object.
+/// Reads the summary of an object from the store. Returns `None` if GC has deleted the object.
 fn read(store: &Store, id: SchemaId) -> Result<Option<(SchemaId, Summary)>, Error> {
     let Some(entry) = store.schema_entry(id)? else { return Ok(None) };
     let summary = SchemaObject::decode(entry.value).map(|object| {
@@ -111,8 +114,9 @@ fn read(store: &Store, id: SchemaId) -> Result<Option<(SchemaId, Summary)>, Erro
     Ok(Some((id, summary.unwrap_or_default())))
 }
 
-/// Leaves out the tables that never had a selected name, unless a DDL has changed them together
-/// with an object that stays. Also leaves out the jobs of versions of which nothing else stays.
+/// Omits the tables that never had a name which `tables` selects, unless a DDL ties them to a table
+/// that is kept. Also omits the DDL jobs that changed only omitted tables. Lists the omitted ids in
+/// `chosen`.
 fn without_other_tables<'a>(
     entries: &[Entry<'a>],
     tables: &TableFilter,
@@ -135,7 +139,8 @@ fn without_other_tables<'a>(
     let tables_of = |version: &'_ [Entry<'a>]| {
         Vec::from_iter(version.iter().filter(|(id, _)| id.kind == TABLE).map(|(id, _)| id.id))
     };
-    // An exchange of a partition ties tables together. It always drops an id.
+    // EXCHANGE PARTITION ties two tables together, and always drops a table id. So in a version
+    // with a drop, keep all tables if one is kept.
     for version in versions().filter(|version| version.iter().any(|(_, object)| object.dropped)) {
         let ids = tables_of(version);
         if ids.iter().any(|id| kept.contains(id)) {
@@ -159,8 +164,8 @@ fn without_other_tables<'a>(
     rest
 }
 
-/// Of the versions before the reader's start, keeps only the last one of each object, and neither
-/// jobs nor dropped objects.
+/// Omits the entries that are obsolete at the reader's start: earlier jobs, objects that were
+/// dropped by then, and versions that were replaced by then.
 fn without_superseded(
     entries: &[Entry<'_>],
     (version, ts): (SchemaVersion, CommitTs),
@@ -172,7 +177,7 @@ fn without_superseded(
         let schema_version = id.schema_version.0;
         let finished_ts = summary.finished_ts;
         let object = SchemaObject { kind, schema_version, finished_ts, ..SchemaObject::default() };
-        // The reader gets an unreadable entry, and with it an error that names it.
+        // Keep an unreadable entry, so that the reader gets an error that names the entry.
         let is_old = has_start && summary.is_readable && precedes_start(&object, version, ts);
         let is_superseded =
             id.kind == JOB || next_is_old.insert((id.kind, id.id), is_old) == Some(true);

@@ -37,8 +37,8 @@ pub(crate) async fn connect_to_cluster(settings: &Settings) -> Result<ClusterAcc
     Ok(ClusterAccess { cluster: pd.cluster_id(), registry, embedded: None, pd: Some(pd) })
 }
 
-/// Connects to PD. When a whole cluster starts, PD may start later than the pumps. So this tries
-/// for as long as the pump of TiDB Binlog's Go version.
+/// Connects to PD. When a whole cluster starts, PD may start later than the pumps. So this retries
+/// for as long as the Go version of TiDB Binlog does.
 async fn connect_to_pd(settings: &Settings) -> Result<PdClient, Error> {
     let mut attempts = 1;
     loop {

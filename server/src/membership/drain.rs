@@ -17,8 +17,8 @@ const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// The maximum number of unresolved transactions listed in the status and in the log.
 const MAX_LISTED_TRANSACTIONS: usize = 10;
 
-/// Waits until all transactions of this pump have ended and every drainer that is not offline has
-/// read them, and the archive has them. Waits at most for `drain-timeout`.
+/// Waits until all transactions of this pump have ended, every drainer that is not offline has read
+/// them, and the archive has them. Waits at most for `drain-timeout`.
 pub(crate) async fn wait_until_drained(context: &SharedContext) -> DrainResult {
     *context.drain.status.lock() = Some(DrainStatus::default());
     let time_limit = async {

@@ -1,4 +1,5 @@
-//! How far a pump that goes offline is, and how others wait for it or cancel it.
+//! The progress of a drain, in which a closing pump waits for drainers. Other tasks can read the
+//! progress, or abort the drain.
 
 use parking_lot::Mutex;
 use serde::Serialize;
@@ -16,8 +17,8 @@ pub(crate) struct DrainStatus {
     pub(super) until: u64,
     /// The drainers that have not read up to `until`.
     pub(crate) drainers: Vec<LaggingDrainer>,
-    /// Why the drainers' checkpoints cannot be read, or that the archive is behind. Otherwise
-    /// empty.
+    /// A message if the drainers' checkpoints cannot be read, or if the archive is behind.
+    /// Otherwise empty.
     pub(super) error: String,
 }
 

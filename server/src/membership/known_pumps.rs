@@ -25,8 +25,9 @@ const INTRODUCTION_TIMEOUT: Duration = Duration::from_secs(3);
 /// The gRPC metadata key of a `Hello` that asks its receiver to call [`record_now`].
 pub(crate) const NEW_PUMP_KEY: &str = "binlog-new-pump";
 
-/// Lets this new pump and the others record each other, before it takes its first binlog. Otherwise
-/// the store of a pump that is killed before its next poll would look complete.
+/// Makes this new pump and the other pumps record each other's names. Call this before accepting
+/// the first binlog. Otherwise, if a pump is killed before its next poll, its store would seem to
+/// hold all binlogs of the cluster.
 pub(super) async fn introduce(context: &SharedContext) {
     record_now(context).await;
     let mut others = context.registry.list_readable(NodeKind::Pump).await.unwrap_or_default();
@@ -48,7 +49,7 @@ async fn greet(context: &SharedContext, host: &str) -> Result<(), String> {
     client.hello(hello).await.map(drop).map_err(|status| status.message().to_owned())
 }
 
-/// Reads the registry once. If that fails, the next poll makes up for it.
+/// Records the other pumps at once. An error is only logged, because the next poll retries.
 pub(crate) async fn record_now(context: &SharedContext) {
     if let Err(error) = record_pumps(context, false).await {
         tracing::debug!(%error, "cannot record the other pumps of the cluster");
@@ -82,7 +83,8 @@ pub(crate) async fn run(context: SharedContext) {
     }
 }
 
-/// Returns `false` if the oracle does not answer.
+/// Updates the store's list of pumps from the registry. Returns `false` if the oracle does not
+/// answer.
 async fn record_pumps(context: &SharedContext, renews_times: bool) -> Result<bool, Error> {
     let turn = Arc::clone(&context.known_pumps_turn).lock_owned().await;
     let nodes = context
@@ -99,7 +101,8 @@ async fn record_pumps(context: &SharedContext, renews_times: bool) -> Result<boo
     let history = context.history.clone();
     let own_id = context.node.id().clone();
     let written = tokio::task::spawn_blocking(move || {
-        // The write goes on if the caller is cancelled.
+        // Hold the lock in this closure, because the write continues even if the caller is
+        // cancelled.
         let _turn = turn;
         let bytes = store.get_meta(KnownPumps::STORE_KEY)?;
         let mut pumps = bytes.as_deref().and_then(KnownPumps::from_bytes).unwrap_or_default();

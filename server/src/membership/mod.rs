@@ -1,4 +1,10 @@
 //! The pump as a node of its cluster: how it joins, keeps its entry in the registry, and leaves.
+//!
+//! At startup, `cluster_access` connects to PD or the embedded cluster, and `oracle` provides
+//! timestamps. `registrar` registers the pump, notifies drainers through `node_channel`, and sends
+//! heartbeats. `registry_copy` and `known_pumps` save facts about the other nodes in the store.
+//! Before the pump goes offline, `drain` waits for the drainers, and reports its progress in
+//! `drain_status`.
 
 pub(crate) mod cluster_access;
 pub(crate) mod drain;

@@ -1,5 +1,5 @@
-//! Remembers the other nodes and the hold in the store, and puts them back if the registry loses
-//! them.
+//! Backs up the registry's entries for the other nodes and for the GC hold in the store, and
+//! restores them if the registry loses them.
 //!
 //! Without this, GC and a pump that goes offline would not wait for a drainer that is down when
 //! etcd loses its data.
@@ -13,8 +13,8 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 const META: &str = "registry-copy";
-/// How often the copy is saved if only positions change. With an older position, the pump keeps
-/// more.
+/// How often the copy is saved if only positions change. A stale position is safe: it only makes
+/// the pump keep more binlogs.
 const SAVE_INTERVAL: Duration = Duration::from_secs(300);
 
 /// What this pump has last read from the registry. Cheap to clone.
@@ -22,7 +22,7 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(300);
 pub(crate) struct RegistryCopy {
     registry: Registry,
     store: Store,
-    /// Receivers wake when more than the timestamps of nodes change.
+    /// The current copy. Receivers are not notified if only the timestamps of nodes change.
     entries: watch::Sender<Entries>,
 }
 
@@ -58,12 +58,12 @@ impl RegistryCopy {
         })
     }
 
-    /// Lists the nodes of a kind, with those that the registry has lost.
+    /// Lists the nodes of a kind, including those that the registry has lost.
     pub(crate) async fn nodes(&self, kind: NodeKind) -> Result<Listing, Error> {
         let mut known = self.entries.borrow().clone();
         let listing = self.registry.listing_with(kind, known.nodes(kind)).await?;
-        // This pump must not put its own entry back. It may have gone offline since, and then has
-        // to notify the drainers.
+        // This pump must not restore its own entry. It may have gone offline since, and then has to
+        // notify the drainers.
         let is_own =
             |node: &NodeStatus| kind == NodeKind::Pump && node.node_id == self.store.node_id();
         let others =
@@ -76,12 +76,13 @@ impl RegistryCopy {
         Ok(listing)
     }
 
-    /// Lists all drainers, with those that the registry has lost. An unreadable entry is an error.
+    /// Lists all drainers, including those that the registry has lost. An unreadable entry is an
+    /// error.
     pub(crate) async fn drainers(&self) -> Result<Vec<NodeStatus>, Error> {
         self.nodes(NodeKind::Drainer).await?.into_all()
     }
 
-    /// Reads the most recent hold, also if the registry has lost it.
+    /// Reads the most recent hold, even if the registry has lost it.
     pub(crate) async fn hold(&self) -> Result<Option<Hold>, Error> {
         let known = self.entries.borrow().hold.clone();
         let hold = self.registry.hold_or(known).await?;
@@ -90,8 +91,9 @@ impl RegistryCopy {
         Ok(hold)
     }
 
-    /// Updates the copy, and puts back what the registry has lost. Call this before writing this
-    /// pump's entry: whoever finds the entry then also finds the pumps that this one knows.
+    /// Updates the copy, and restores the entries that the registry has lost. Call this before
+    /// writing this pump's entry: whoever finds the entry then also finds the pumps that this one
+    /// knows.
     pub(crate) async fn refresh(&self) -> Result<(), Error> {
         self.nodes(NodeKind::Pump).await?;
         self.nodes(NodeKind::Drainer).await?;
@@ -102,8 +104,8 @@ impl RegistryCopy {
         }
     }
 
-    /// Saves the copy until `stop`. Run this as a task of its own, so that a slow disk does not
-    /// delay the heartbeat.
+    /// Saves the copy after each change and periodically, until `stop` is cancelled. Run this as a
+    /// task of its own, so that a slow disk does not delay the heartbeat.
     pub(crate) async fn keep_saved(self, stop: CancellationToken) {
         let mut changes = self.entries.subscribe();
         let mut has_changed = true;

@@ -9,7 +9,7 @@ use binlog_index::AccidentWatcher;
 use crate::context::{Context, SharedContext};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Each accident is a series in Prometheus, and an alert.
+/// The maximum number of exported accidents. Each one creates a series in Prometheus, and an alert.
 const MAX_SHOWN: usize = 20;
 
 /// Runs until the pump stops.
@@ -39,7 +39,8 @@ pub(crate) async fn run(context: SharedContext) {
     }
 }
 
-/// Replaces the series with the labels `old`. Returns the labels of the new ones.
+/// Exports a series for each recent accident that is not undone, and returns their labels. `old` is
+/// the result of the previous call, whose outdated series are removed.
 fn show(context: &Context, accidents: &[Accident], old: &[[String; 6]]) -> Vec<[String; 6]> {
     let gauges = &context.metrics.accidents;
     let mut shown = Vec::new();

@@ -1,4 +1,8 @@
-//! What the pump tells about itself: metrics, its page, and a line in the log.
+//! Reports the pump's state to operators.
+//!
+//! `metrics` defines the Prometheus metrics, which the other modules update. `accidents` adds a
+//! series for each recent accident. `report` collects the state for the pump's page and for alerts,
+//! and `status_log` logs a summary periodically.
 
 pub(crate) mod accidents;
 pub(crate) mod metrics;

@@ -10,7 +10,8 @@ use tokio::sync::mpsc;
 
 use crate::context::{Context, SharedContext};
 
-/// A younger prewrite belongs to a transaction that is just committing.
+/// The age at which the page reports an unresolved prewrite. A younger prewrite belongs to a
+/// transaction that is just committing.
 const OLD_PREWRITE: Duration = Duration::from_secs(3);
 
 /// Keeps the samples of the store and the registry fresh, until the pump stops.
@@ -24,7 +25,8 @@ pub(crate) async fn run(context: SharedContext) {
     });
     let peers = samples.peers.keep_reading("the registry", || read_peers(&context));
     context.stop.run_until_cancelled(async { tokio::join!(store, peers) }).await;
-    // The store cannot close while a reading uses it.
+    // Wait until the blocking read has dropped `in_use`, because the store cannot close during a
+    // read.
     released.recv().await;
 }
 
@@ -34,7 +36,8 @@ fn read_store(history: &History) -> Result<StoreReport, String> {
     let pump = store.node_id();
     let gaps = snapshot.gaps();
     let newest_gap_end = gaps.iter().map(|gap| gap.range.through).max().unwrap_or_default();
-    // The store remembers a purged range for ever.
+    // Omit gaps at or below the safe point, because the store keeps those of purged ranges for
+    // ever.
     let gaps = gaps.into_iter().filter(|gap| gap.range.through > snapshot.safe_point());
     let gaps = gaps.map(|gap| SourceGap { holder: pump.to_string(), gap });
     Ok(StoreReport {

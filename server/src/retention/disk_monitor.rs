@@ -10,8 +10,8 @@ use crate::context::{Context, DiskShortage, SharedContext};
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How often GC runs while the disk is full.
 const GC_INTERVAL: Duration = Duration::from_secs(60);
-/// The free space that a restart needs besides the recovery. RocksDB reserves 704 MiB for a new
-/// write-ahead log.
+/// The free space that a restart needs in addition to what recovery writes. RocksDB reserves 704
+/// MiB for a new write-ahead log.
 const SPARE_BYTES: u64 = 1 << 30;
 
 /// Runs until the pump stops.

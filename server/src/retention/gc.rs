@@ -50,14 +50,14 @@ fn make_plan(
 }
 
 impl GcPlan {
-    /// Keeps the records after the `archived` range, unless the disk is full.
+    /// Lowers the target so that GC deletes only archived records, unless the disk is full.
     fn wait_for_archive(&mut self, archived: Range, has_full_disk: bool) {
         if self.target > archived.through && !has_full_disk {
             tracing::warn!(archived = %archived.through, "GC keeps old binlogs, because the \
                 archive does not have them yet");
             self.target = archived.through;
         }
-        // A drainer reads on in the archive.
+        // A drainer loses nothing if the archive has all its unread records.
         let target = self.target;
         self.losing_drainers.retain(|node| {
             let unread = Range { after: checkpoint(node), through: target };
@@ -109,7 +109,7 @@ async fn delete_old_binlogs(context: &SharedContext) {
             return;
         }
     }
-    // Read the watermark first. A jump that it has passed is then in `run_time`.
+    // Read the watermark first. Then `run_time` includes every clock jump below the watermark.
     let watermark = context.store.watermark();
     let run_time = context.run_time.lock().clone();
     let retention = context.settings.retention;

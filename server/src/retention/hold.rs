@@ -24,11 +24,12 @@ pub(crate) async fn run(context: SharedContext) {
     }
 }
 
-/// Returns the end of the hold. None if no hold is active.
+/// Reads the hold, and updates its metric and the log. Returns the end of the hold, or `None` if no
+/// hold is active.
 ///
 /// The watermark serves as the current time. It follows the cluster's oracle and is never ahead of
-/// it, so no hold ends too early. As for the age of binlogs, a jump of the oracle's time and the
-/// pump's downtime do not count.
+/// it, so no hold ends too early. Jumps of the oracle's time and the pump's downtime extend the
+/// hold, just as they extend the retention.
 ///
 /// # Errors
 /// When the registry cannot be reached, or the entry is unreadable.

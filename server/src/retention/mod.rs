@@ -1,4 +1,8 @@
-//! How long binlogs stay: GC, an operator's hold, the archive, and the free space on the disk.
+//! Decides how long binlogs are kept.
+//!
+//! `gc` deletes old binlogs, and measures their age with `run_time`. It pauses during an operator's
+//! `hold`, and waits until `archive` has uploaded the binlogs. `disk_monitor` checks the disk
+//! through `free_space`, and triggers GC when space is low.
 
 pub(crate) mod archive;
 pub(crate) mod disk_monitor;

@@ -12,7 +12,8 @@ use binlog_types::{CommitTs, Range, Ts};
 
 /// The metadata key under which the store keeps the skipped intervals.
 pub(crate) const SKIPPED_TIME_META: &str = "skipped-time";
-/// Shorter intervals are not skipped: clocks are never exactly equal, and pumps restart.
+/// The threshold for skipping an interval. Shorter differences are normal: clocks are never exactly
+/// equal, and pumps restart.
 const MIN_SKIPPED_MILLIS: u64 = 60_000;
 
 /// Remembers which intervals of the oracle's time do not count when the age of binlogs is measured.
@@ -71,7 +72,8 @@ impl RunTime {
         CommitTs::from(position.minus_millis(remaining))
     }
 
-    /// Makes `end` later by the intervals that were skipped between `start` and it.
+    /// Returns the deadline `end`, extended by the time that was skipped between `start` and the
+    /// deadline.
     pub(crate) fn postpone(&self, start: Ts, mut end: Ts) -> Ts {
         for skipped in &self.skipped {
             let after = skipped.after.ts().max(start);

@@ -33,8 +33,8 @@ pub(super) async fn take_over_name(
         accepted_loss,
         now,
     };
-    // A pump that captures tells readers where it begins. So they notice if an earlier store had
-    // more.
+    // A capturing pump needs no check. It tells readers where its records begin, so readers notice
+    // missing earlier records themselves.
     if store.captured_after().is_none() {
         takeover.run().await?;
     }

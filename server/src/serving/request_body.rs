@@ -25,7 +25,7 @@ pub(crate) const MAX_DECOMPRESSED: usize = 16 << 20;
 const MAX_DEFLATE_RATIO: u64 = 1032;
 /// The size of a message's prefix: a flag and the length, big-endian.
 const PREFIX_BYTES: usize = 5;
-/// Smaller messages need no permit.
+/// The size from which a message needs a permit.
 const MIN_PERMIT_BYTES: usize = 16 << 10;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

@@ -35,8 +35,8 @@ const STREAM_WINDOW: u32 = 128 << 10;
 /// The HTTP/2 flow-control window of one connection. As large as possible, so that waiting requests
 /// do not block others.
 const CONNECTION_WINDOW: u32 = (1 << 31) - 1;
-/// The most open requests on one connection. Each takes memory. A TiDB in which more sessions
-/// commit at once queues their requests.
+/// The maximum number of concurrent requests on one connection, which limits their memory. If more
+/// sessions commit at once, TiDB queues the requests.
 const MAX_STREAMS: u32 = 4096;
 
 /// TCP keepalive detects clients that vanish without closing the connection. Detection takes 80 s,

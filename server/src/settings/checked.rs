@@ -1,4 +1,4 @@
-//! Checks the pump's settings, and gives them their units.
+//! Validates the pump's configuration, and parses it into typed settings.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -57,7 +57,7 @@ pub(crate) struct Settings {
 
 impl Config {
     fn rollback_after(&self) -> Result<Duration, String> {
-        // The other durations take a number for days.
+        // Refuse a bare number, because `parse_retention` would read it as days.
         match self.rollback_after.trim().parse::<u64>() {
             Ok(number) => Err(format!("add a unit, such as {number}s")),
             Err(_) => parse_retention(&self.rollback_after).map_err(|error| error.to_string()),

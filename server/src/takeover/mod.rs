@@ -9,7 +9,7 @@
 //! for the time in which the other pump ran.
 //!
 //! The registry shows which pump used the name last: our entries contain the uuid of the store, and
-//! the original's entries contain no owner.
+//! the original's entries contain no owner. `value_log` reads the original's files.
 
 #[cfg(test)]
 mod fuzz;

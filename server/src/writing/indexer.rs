@@ -39,8 +39,8 @@ pub(crate) async fn run(context: SharedContext) {
     }
 }
 
-/// Whether the pump refuses prewrites because the disk is nearly full. The index must not use the
-/// remaining space.
+/// Measures the free space, and returns whether the pump refuses prewrites because the disk is
+/// nearly full. The index must not use the remaining space.
 fn has_full_disk(context: &SharedContext) -> bool {
     if let Ok(space) = context.settings.space_probe.measure(&context.settings.data_dir) {
         context.disk.record(space.available);

@@ -1,5 +1,7 @@
 //! How changes get into the store, and when they are final. Binlogs come through `store_writer`,
-//! and TiKV's changes through `capture`. The `resolver` and `timestamps` let the watermark advance.
+//! and TiKV's changes through `capture`. The `resolver` and `timestamps` let the watermark advance,
+//! and `watermark` then wakes the readers. In the background, `schema_follower` copies the schema
+//! history, and `indexer` indexes new records.
 
 pub(crate) mod capture;
 pub(crate) mod indexer;

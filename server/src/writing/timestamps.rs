@@ -16,8 +16,8 @@ use crate::retention::run_time::SKIPPED_TIME_META;
 /// timestamps are cheap, and readers of several pumps wait for the slowest pump.
 const EMBEDDED_INTERVAL: Duration = Duration::from_millis(100);
 /// The shortest time between two timestamps. One timestamp covers all commits before it, so a busy
-/// pump needs few. Each costs a call to PD and wakes three threads. Readers of a busy pump see a
-/// commit this much later at most.
+/// pump needs few. Each costs a call to PD and wakes three threads. The limit delays a commit for
+/// readers by at most this interval.
 const MIN_OFFER_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Offers the store a fresh timestamp at startup, whenever a commit is newer than the last

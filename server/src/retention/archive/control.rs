@@ -1,4 +1,4 @@
-//! What the other parts of the pump tell the task that writes the archive.
+//! The state through which GC and the drain control the upload task.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -8,16 +8,17 @@ use tokio::sync::{Notify, watch};
 
 #[derive(Debug, Default)]
 pub(crate) struct ArchiveControl {
-    /// Set by GC, which knows the age of binlogs, and whether an operator holds them.
+    /// The archive may delete binlogs up to this commit_ts. GC sets it, because GC knows the age of
+    /// binlogs, and whether an operator holds them.
     pub(crate) expires_through: Mutex<CommitTs>,
-    /// Whether the pump goes offline, and has all its records below the watermark.
+    /// Set when the pump is going offline and the watermark has passed its last record.
     pub(super) is_closing: AtomicBool,
     pub(super) is_finished: watch::Sender<bool>,
     pub(super) wake: Notify,
 }
 
 impl ArchiveControl {
-    /// Waits until the archive has all binlogs, and says that no more will come.
+    /// Requests the final upload, which marks the archive as complete, and waits for it.
     pub(crate) async fn finish(&self) {
         self.is_closing.store(true, Ordering::Release);
         self.wake.notify_one();

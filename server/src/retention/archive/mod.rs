@@ -1,4 +1,7 @@
 //! Uploads the binlogs to the archive, behind the watermark.
+//!
+//! `uploads` is the background task, and `settings` is its configuration. Through `control`, GC
+//! tells the task which binlogs have expired, and a closing pump requests the final upload.
 
 pub(crate) mod control;
 pub(crate) mod settings;

@@ -18,7 +18,8 @@ use crate::data_dir::DataDir;
 use crate::error::Error;
 use crate::settings::checked::Settings;
 
-/// How long the start waits for the bucket. TiDB needs the pump, also while the bucket is down.
+/// How long the start waits for the bucket. The wait is limited, because TiDB needs the pump even
+/// while the bucket is down.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 /// The size of a segment before compression. A reader downloads whole segments.
 const SEGMENT_BYTES: usize = 128 << 20;
@@ -159,7 +160,7 @@ async fn upload_segments(
             is_final: false,
         };
         let uploaded = in_thread(move || {
-            // Segments that are full follow each other at once.
+            // Each call uploads at most one segment, so repeat it until the archive has caught up.
             while archiver.upload(upload)? < upload.through {}
             if is_closing {
                 let last = Upload { through: store.watermark(), is_final: true, ..upload };

@@ -1,5 +1,10 @@
 //! The gRPC services: `binlog.Pump`, compatible with the Go version of TiDB Binlog, and our own
 //! `Store`.
+//!
+//! `pump` answers `WriteBinlog`: `mapping` decodes the binlog, and `malformed` explains decoding
+//! errors. `pull` answers `PullBinlogs`. `store` implements our own services, with the streams in
+//! `scan` and `schema`; `tables` filters a scan. The streams read the disk through `reader`, and
+//! `status` builds the gRPC errors.
 
 mod malformed;
 mod mapping;

@@ -45,6 +45,8 @@ impl PumpService {
         PumpService { context, writer, resolver }
     }
 
+    /// Decodes, checks and stores one binlog.
+    ///
     /// The rare branches are boxed. Otherwise each write would allocate and copy their large
     /// futures.
     async fn store_binlog(

@@ -23,7 +23,7 @@ pub(crate) async fn keep_outline(context: SharedContext) {
     let mut versions = context.schema.subscribe();
     loop {
         let shared = context.clone();
-        // A reader gets the same error, and reports it.
+        // Ignore errors here: the next reader gets the same error, and reports it.
         let _ = reader::run_blocking(move || {
             shared.schema_outline.prepare(&shared.store, || shared.stop.is_cancelled())
         })
@@ -159,7 +159,7 @@ async fn find_missing(
     Ok(None)
 }
 
-/// Takes about 1 MiB of entries.
+/// Builds a response from the next entries, about 1 MiB of them.
 fn next_response(
     entries: &mut impl Iterator<Item = Result<SchemaEntry, Status>>,
     complete: SchemaVersion,

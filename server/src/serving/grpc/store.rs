@@ -33,7 +33,8 @@ impl StoreService {
         StoreService { context }
     }
 
-    /// Clients that do not know their cluster yet send 0.
+    /// Refuses a request for another cluster. Accepts 0, which clients send until they know their
+    /// cluster.
     fn check_cluster(&self, requested: u64) -> Result<(), Status> {
         if requested == 0 || requested == self.context.cluster.0 {
             Ok(())

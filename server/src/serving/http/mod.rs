@@ -1,5 +1,9 @@
 //! The HTTP endpoints, on the same port as gRPC. Paths, texts and JSON are as in the Go version of
 //! TiDB Binlog ("the original").
+//!
+//! This file has the routes and their authorization. The handlers are in `health` (monitoring),
+//! `status` (the registry), `state` (pause and close) and `debug`. `text` builds their plain-text
+//! responses.
 
 mod debug;
 mod health;

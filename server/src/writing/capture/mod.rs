@@ -1,4 +1,8 @@
 //! Fills the store from TiKV's change feed. The crate `binlog-capture` makes the records.
+//!
+//! At startup, `settings`, `start` and `tables` check the configuration against the store and the
+//! cluster, and choose where the capture begins. This file runs the capture loop, while
+//! `safe_point` keeps TiKV's GC from overtaking it.
 
 mod safe_point;
 pub(crate) mod settings;
@@ -105,7 +109,8 @@ async fn capture(
         if let Some(batch) = batch {
             let changes_schema =
                 !batch.schema_objects.is_empty() || batch.schema_version > store.schema_version();
-            // TiKV may tell of a jump of PD's time before PD does.
+            // If PD's time jumps, the change feed may show the jump before this pump fetches its
+            // next timestamp. Record it before the watermark moves.
             timestamps::record_timestamp(context, batch.complete_through.ts()).await;
             writer.write(batch)?;
             if changes_schema {

@@ -19,7 +19,7 @@ pub(super) struct SafePoint {
     /// How far the capture may fall behind. The safe point expires when it is that far behind.
     max_lag: Duration,
     renew_at: Instant,
-    /// Until when the safe point is in force for sure.
+    /// The safe point is certain not to expire before this time.
     valid_until: Instant,
 }
 
@@ -38,7 +38,8 @@ impl SafePoint {
     }
 
     /// Makes TiKV keep the versions above `wanted`, for a capture that is at `position`. Returns
-    /// from when on TiKV has all versions: `wanted`, or a later commit_ts if GC has passed it.
+    /// the commit_ts above which TiKV has all versions: `wanted`, or a later commit_ts if GC has
+    /// passed it.
     pub(super) async fn renew(
         &mut self,
         wanted: CommitTs,
@@ -51,13 +52,14 @@ impl SafePoint {
         );
         let ttl = self.max_lag.saturating_sub(lag);
         let oldest = self.pd.keep_versions_from(&self.service, ttl, wanted.ts()).await?;
-        // Use only half of the time, because PD measures it with another clock.
+        // Use only half of the TTL, because PD measures it with another clock.
         self.valid_until = started + ttl / 2;
         Ok(oldest.into())
     }
 
     /// Returns where to continue if TiKV only has the versions above `oldest`. The capture must be
-    /// able to catch up from there, so this is at most half of the allowed lag ago.
+    /// able to catch up from there, so the position is at most half of `max_lag` behind the
+    /// present.
     pub(super) async fn restart_position(&self, oldest: CommitTs) -> Result<CommitTs, Error> {
         let half_lag = u64::try_from(self.max_lag.as_millis() / 2).unwrap_or(u64::MAX);
         Ok(oldest.max(self.pd.ts().await?.minus_millis(half_lag).into()))

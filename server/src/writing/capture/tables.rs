@@ -1,4 +1,4 @@
-//! Starts a pump that captures only some tables, or has done so earlier.
+//! Checks and stores the list of captured tables when the pump starts.
 
 use binlog_catalog::{CapturedTables, TableList};
 use binlog_cluster::{NodeKind, NodeState, NodeStatus, Registry};
@@ -7,7 +7,8 @@ use binlog_types::CommitTs;
 
 use crate::error::Error;
 
-/// What the pump's entry in the registry says.
+/// Formats the list for the pump's entry in the registry. Returns `None` if all tables are
+/// captured.
 pub(crate) fn label(tables: &TableList) -> Option<String> {
     (*tables != TableList::default()).then(|| tables.to_string())
 }
@@ -38,8 +39,8 @@ pub(crate) async fn check_replicas(
     )))
 }
 
-/// Stores that the records above the watermark have these tables. Call this before the capture
-/// begins.
+/// Saves `tables` as the list that is captured from the watermark on. Returns the history of all
+/// lists. Call this before the capture begins.
 pub(crate) fn remember(
     tables: &TableList,
     store: &Store,

@@ -15,7 +15,9 @@
 //! was down, nobody knows whether the transaction committed. The pump then stores a gap, never a
 //! rollback.
 //!
-//! Each query runs in its own task, so that a slow region delays only its own transactions.
+//! `schedule` decides when to query TiKV, and `outcome_client` sends the query. For a commit below
+//! the watermark, `other_pumps` checks whether another pump has the transaction. Each query runs in
+//! its own task, so that a slow region delays only its own transactions.
 //!
 //! An embedded cluster has no TiKV, so no resolver runs. The program that writes the binlogs must
 //! send the missing commits and rollbacks itself. `Store/Stats` lists the oldest unresolved

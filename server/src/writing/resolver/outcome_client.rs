@@ -87,7 +87,7 @@ impl OutcomeClient {
         };
         let waits_ms = u64::try_from(self.rollback_after.as_millis()).unwrap_or(u64::MAX);
         let status = match status {
-            // For the pump, the lock lasts that much longer.
+            // The pump treats a lock as live until `rollback_after` past its TTL.
             TxnStatus::Locked { ttl_ms } => {
                 TxnStatus::Locked { ttl_ms: ttl_ms.saturating_add(waits_ms) }
             }
@@ -108,7 +108,8 @@ impl OutcomeClient {
     }
 }
 
-/// Whether `status` confirms a reported rollback only if TiKV's GC has not reached the transaction.
+/// Whether [`read_status`] needs TiKV's GC safe point. `NotFound` normally confirms a reported
+/// rollback. But for an old transaction, it can also mean that GC has deleted the outcome.
 pub fn needs_gc_safe_point(status: TxnStatus, prewrite: &Unresolved, now: Ts) -> bool {
     status == TxnStatus::NotFound
         && prewrite.rolled_back

@@ -11,7 +11,8 @@ use crate::context::SharedContext;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const TTL: Duration = Duration::from_secs(300);
 const RENEW_INTERVAL: Duration = Duration::from_secs(60);
-/// Younger prewrites are resolved long before TiKV's GC could reach them.
+/// The age at which a prewrite needs the safe point. Younger prewrites are resolved long before
+/// TiKV's GC could reach them.
 const MIN_PREWRITE_AGE: Duration = Duration::from_secs(10);
 /// How many unresolved prewrites each check looks at. The oldest ones come first.
 const MAX_UNRESOLVED: usize = 1000;

@@ -1,9 +1,9 @@
 //! Gives captured records strictly rising commit_ts, for drainers of TiDB Binlog's Go version.
-//! These drop a binlog that has the same commit_ts as the one before it.
+//! Those drainers drop a binlog that has the same commit_ts as the one before it.
 //!
 //! - Consecutive transactions with one commit_ts become one binlog. They never change the same row.
-//! - A DDL must be a binlog of its own. If its commit_ts is taken, it gets the next one, and so may
-//!   the binlogs after it.
+//! - A DDL must be a binlog of its own. If its commit_ts is already in use, the DDL moves to the
+//!   next timestamp. This can also shift the following binlogs.
 //!
 //! The result depends only on the records, so all pumps send the same binlogs.
 
@@ -17,8 +17,8 @@ use tonic::Status;
 
 use crate::serving::grpc::reader::ReadError;
 
-/// How many timestamps before a drainer's position to begin, because their records may have been
-/// moved above it.
+/// The scan begins this many timestamps before a drainer's position, because records there may have
+/// been shifted above the position.
 const LOOK_BACK: u64 = 64;
 /// The first byte of a transaction's payload: the key of the field `prewrite_value`.
 const VALUE_KEY: u8 = 5 << 3 | 2;
@@ -38,11 +38,11 @@ pub(super) struct Joiner {
     group: Option<Group>,
 }
 
-/// Transactions that are being sent as one. Two encoded `PrewriteValue`s in a row are a valid one
-/// with the rows of both.
+/// Transactions that are being sent as one. The concatenation of two encoded `PrewriteValue`s is a
+/// valid `PrewriteValue` with the rows of both.
 #[derive(Debug)]
 struct Group {
-    /// The last fragment that was made.
+    /// The most recent fragment of the joined binlog.
     last: Fragment,
     /// For each remaining transaction, how many bytes of its `prewrite_value` are still to come.
     remaining: VecDeque<u64>,
@@ -85,8 +85,8 @@ impl Joiner {
         Ok(out)
     }
 
-    /// Begins a binlog for `first` and the transactions that follow it with the same commit_ts. Its
-    /// length comes first, so this reads them once more.
+    /// Begins a binlog for `first` and the transactions that follow it with the same commit_ts. The
+    /// binlog starts with its total length, so this scans the transactions in advance.
     fn begin_group(
         &mut self,
         first: &Fragment,

@@ -3,6 +3,9 @@
 //!
 //! This module encodes the responses itself, because tonic would build each message in memory. A
 //! transaction can have gigabytes, and a drainer may read slowly.
+//!
+//! This file checks the request. `stream` then reads the store, and `frames` encodes the messages.
+//! Captured records first pass through `joiner`, which makes each commit_ts unique.
 
 mod frames;
 mod joiner;

@@ -30,8 +30,8 @@ pub(super) struct PullStream {
     read_through: CommitTs,
     /// The last commit_ts that was sent. Fake binlogs must be above it.
     last_sent_ts: CommitTs,
-    /// When the last bytes were sent. None: a new drainer gets a fake binlog at once, because it
-    /// returns no records before it knows how far this pump is.
+    /// When the last bytes were sent. Initially `None`, so that a fake binlog is due at once: a
+    /// drainer emits no records until it knows this pump's position.
     last_sent_at: Option<Duration>,
     reader: Option<RangeReader>,
     /// Encodes the messages. None only while a batch is read, and after a read was cancelled.
@@ -99,8 +99,7 @@ impl PullStream {
         }
     }
 
-    /// Reads the next batch. False if everything up to the watermark was read, which is the last
-    /// complete position.
+    /// Reads the next batch. Returns `false` if the stream has already reached the watermark.
     async fn read_batch(&mut self) -> Result<bool, ReadError> {
         if let Some(error) = self.pending_error.take() {
             return Err(error);
@@ -139,8 +138,9 @@ impl PullStream {
         Ok(true)
     }
 
-    /// Returns `through`, or the start of the first gap of the capture or the archive before it.
-    /// Fails if the stream is at that gap, because the protocol cannot tell the drainer about it.
+    /// Returns where the next read ends: at `through`, or before the first gap in the capture or
+    /// the archive. Fails once the stream has reached such a gap, because the protocol has no
+    /// message for gaps.
     fn end_before_gap(&self, snapshot: &Snapshot, through: CommitTs) -> Result<CommitTs, Status> {
         let store = &self.context.store;
         let after = self.read_through.max(self.last_sent_ts);
