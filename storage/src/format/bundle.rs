@@ -260,7 +260,8 @@ mod tests {
     proptest! {
         #[test]
         fn bundles_come_back_and_damage_is_noticed(
-            records in proptest::collection::hash_map(any::<u64>(), bytes(), 0..20), commits in commits(),
+            records in proptest::collection::hash_map(any::<u64>(), bytes(), 0..20),
+            commits in commits(),
             at in any::<proptest::sample::Index>(), bit in 0..8,
         ) {
             let mut builder = BundleBuilder::default();
@@ -277,9 +278,13 @@ mod tests {
             expected.sort();
             prop_assert_eq!(read(&value).unwrap(), (expected, commits));
             let at = at.index(value.len());
-            prop_assert!(read(&value[..at]).is_err());
+            prop_assert!(matches!(read(&value[..at]), Err(FormatError::Corrupt(_))));
+            let body_at = value.len() - decode_directory(&value).unwrap().body.len();
             value[at] ^= 1_u8 << bit;
-            prop_assert!(read(&value).is_err());
+            // The bundle and its body each begin with a format version.
+            let is_in_version = at == 0 || at == body_at;
+            let error = read(&value).unwrap_err();
+            prop_assert!(matches!(error, FormatError::Corrupt(_)) || is_in_version);
         }
 
         #[test]
@@ -288,7 +293,9 @@ mod tests {
         }
 
         #[test]
-        fn arbitrary_directories_do_no_harm(format in 1..3_u8, directory in proptest::collection::vec(any::<u8>(), 0..40)) {
+        fn arbitrary_directories_do_no_harm(
+            format in 1..3_u8, directory in proptest::collection::vec(any::<u8>(), 0..40),
+        ) {
             let mut value = vec![format, 0, 0, 0, 0, 0, 0, 0];
             let unit = if format == 1 { 8 } else { 1 };
             value.extend_from_slice(&(directory.len() as u32 / unit).to_be_bytes());

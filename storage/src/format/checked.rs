@@ -49,13 +49,19 @@ mod tests {
     proptest! {
         #[test]
         fn bodies_come_back_and_flipped_bits_are_noticed(
-            body in proptest::collection::vec(any::<u8>(), 0..40), at in any::<proptest::sample::Index>(), bit in 0..8,
+            body in proptest::collection::vec(any::<u8>(), 0..40),
+            at in any::<proptest::sample::Index>(), bit in 0..8,
         ) {
             let mut bytes = encode(&body);
             prop_assert_eq!(decode(&bytes).unwrap(), &body[..]);
             let at = at.index(bytes.len());
             bytes[at] ^= 1_u8 << bit;
-            prop_assert!(decode(&bytes).is_err());
+            let expected = if bytes[0] > FORMAT || bytes[1] > 0 {
+                FormatError::Newer { found: u32::from(bytes[0]), supported: u32::from(FORMAT) }
+            } else {
+                FormatError::Corrupt("the checksum does not match")
+            };
+            prop_assert_eq!(decode(&bytes).unwrap_err(), expected);
         }
     }
 }

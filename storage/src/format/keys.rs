@@ -223,7 +223,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn keys_come_back_and_keep_their_order(a in (pending(), log(), schema()), b in (pending(), log(), schema())) {
+        fn keys_come_back_and_keep_their_order(
+            a in (pending(), log(), schema()), b in (pending(), log(), schema()),
+        ) {
             prop_assert_eq!(PendingKey::decode(&a.0.encode()).unwrap(), a.0);
             prop_assert_eq!(LogKey::decode(&a.1.encode()).unwrap(), a.1);
             prop_assert_eq!(SchemaKey::decode(&a.2.encode()).unwrap(), a.2);
@@ -236,13 +238,15 @@ mod tests {
 
     #[test]
     fn other_lengths_are_refused() {
-        assert!(LogKey::decode(&[0; 19]).is_err());
-        assert!(LogKey::decode(&[0; 21]).is_err());
-        assert!(PendingKey::decode(&[0; 8]).is_err());
-        assert!(decode_commit_key(&[0; 9]).is_err());
-        assert!(SchemaKey::decode(&[]).is_err());
-        assert!(BundleKey::decode(&[0; 7]).is_err());
-        assert!(BundleKey::decode(&[0; 17]).is_err());
+        const TOO_SHORT: FormatError = FormatError::Corrupt("it ends too early");
+        const TOO_LONG: FormatError = FormatError::Corrupt("it has bytes after its end");
+        assert_eq!(LogKey::decode(&[0; 19]), Err(TOO_SHORT));
+        assert_eq!(LogKey::decode(&[0; 21]), Err(TOO_LONG));
+        assert_eq!(PendingKey::decode(&[0; 8]), Err(TOO_SHORT));
+        assert_eq!(decode_commit_key(&[0; 9]), Err(TOO_LONG));
+        assert_eq!(SchemaKey::decode(&[]), Err(TOO_SHORT));
+        assert_eq!(BundleKey::decode(&[0; 7]), Err(TOO_SHORT));
+        assert_eq!(BundleKey::decode(&[0; 17]), Err(TOO_LONG));
         assert_eq!(LogKey::commit_ts_of(&[0; 3]), None);
     }
 

@@ -106,15 +106,19 @@ mod tests {
             extra in proptest::collection::vec(any::<u8>(), 0..40),
             at in any::<proptest::sample::Index>(), bit in 0..8,
         ) {
-            let kind = *kind.get(&[MarkerKind::Commit, MarkerKind::Fake, MarkerKind::Late, MarkerKind::Lost]);
+            let kinds = [MarkerKind::Commit, MarkerKind::Fake, MarkerKind::Late, MarkerKind::Lost];
+            let kind = *kind.get(&kinds);
             let mut bytes = Vec::new();
             encode(CommitTs::new(raw), kind, &extra, &mut bytes);
             let marker = Marker { commit_ts: CommitTs::new(raw), kind, extra: extra.into() };
             prop_assert_eq!(decode(&bytes).unwrap(), marker);
             let at = at.index(bytes.len());
             bytes[at] ^= 1_u8 << bit;
-            prop_assert!(decode(&bytes).is_err());
-            prop_assert!(decode(&bytes[..at]).is_err());
+            match decode(&bytes).unwrap_err() {
+                FormatError::Newer { .. } => prop_assert!(bytes[0] > FORMAT),
+                FormatError::Corrupt(_) => prop_assert!(bytes[0] <= FORMAT),
+            }
+            prop_assert!(matches!(decode(&bytes[..at]), Err(FormatError::Corrupt(_))));
         }
     }
 
@@ -125,6 +129,7 @@ mod tests {
         encode_lost(range, &mut bytes);
         let marker = decode(&bytes).unwrap();
         assert_eq!((marker.kind, marker.lost_range()), (MarkerKind::Lost, Ok(range)));
-        assert!(Marker { extra: Bytes::new(), ..marker }.lost_range().is_err());
+        let without_start = Marker { extra: Bytes::new(), ..marker };
+        assert_eq!(without_start.lost_range(), Err(FormatError::Corrupt("it ends too early")));
     }
 }

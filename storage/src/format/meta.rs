@@ -148,19 +148,21 @@ mod tests {
         assert_eq!(Stamp::decode(&captured.encode()), Ok(captured));
         let unknown = Stamp { required_features: KNOWN_FEATURES + 1, ..stamp };
         assert!(matches!(Stamp::decode(&unknown.encode()), Err(FormatError::Newer { .. })));
-        assert!(Stamp::decode(&stamp.encode()[1..]).is_err());
+        // Without the first byte, the format reads as 256.
+        let shifted = FormatError::Newer { found: 256, supported: FORMAT };
+        assert_eq!(Stamp::decode(&stamp.encode()[1..]), Err(shifted));
     }
 
     #[test]
     fn numbers_come_back() {
         assert_eq!(decode_number(&encode_number(u64::MAX)), Ok(u64::MAX));
         assert_eq!(decode_signed(&encode_signed(-5)), Ok(-5));
-        assert!(decode_number(&[1]).is_err());
+        assert_eq!(decode_number(&[1]), Err(FormatError::Corrupt("it ends too early")));
         let range =
             |after, through| Range { after: CommitTs::new(after), through: CommitTs::new(through) };
         for list in [vec![], vec![range(1, 2), range(7, u64::MAX)]] {
             assert_eq!(decode_ranges(&encode_ranges(&list)), Ok(list));
         }
-        assert!(decode_ranges(&[0; 15]).is_err());
+        assert_eq!(decode_ranges(&[0; 15]), Err(FormatError::Corrupt("it ends too early")));
     }
 }

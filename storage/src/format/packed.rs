@@ -159,10 +159,13 @@ mod tests {
             let unpacked = unpack(&packed).unwrap().into_owned();
             prop_assert_eq!(unpacked, raw);
             let at = at.index(packed.len());
-            prop_assert!(unpack(&packed[..at]).is_err());
+            prop_assert!(matches!(unpack(&packed[..at]), Err(FormatError::Corrupt(_))));
             let mut bytes = packed;
             bytes[at] ^= 1_u8 << bit;
-            prop_assert!(unpack(&bytes).is_err());
+            match unpack(&bytes).unwrap_err() {
+                FormatError::Newer { .. } => prop_assert!(bytes[0] > FORMAT),
+                FormatError::Corrupt(_) => prop_assert!(bytes[0] <= FORMAT),
+            }
         }
 
         #[test]
@@ -187,7 +190,7 @@ mod tests {
         assert_eq!(unpack_pending(&[1, 2, 3]).unwrap().as_ref(), &[1, 2, 3]);
         let packed = Compressor::default().pack(b"abc").to_vec();
         assert_eq!(unpack_pending(&packed).unwrap().as_ref(), b"abc");
-        assert!(unpack_pending(&[]).is_err());
+        assert_eq!(unpack_pending(&[]), Err(FormatError::Corrupt("it ends too early")));
         assert_eq!(unpack(&[1, 2, 3]), Err(FormatError::Corrupt("it is not compressed")));
         assert_eq!(unpack(&[3, 2, 3]), Err(FormatError::Newer { found: 3, supported: 2 }));
     }

@@ -228,17 +228,23 @@ mod tests {
         }
 
         #[test]
-        fn any_flipped_bit_is_noticed(record in record(), at in any::<proptest::sample::Index>(), bit in 0..8) {
+        fn any_flipped_bit_is_noticed(
+            record in record(), at in any::<proptest::sample::Index>(), bit in 0..8,
+        ) {
             let mut bytes = encoded(&record);
             let at = at.index(bytes.len());
             bytes[at] ^= 1_u8 << bit;
-            prop_assert!(decode(&bytes).is_err());
+            match decode(&bytes).unwrap_err() {
+                FormatError::Newer { .. } => prop_assert!(bytes[0] > FORMAT),
+                FormatError::Corrupt(_) => prop_assert!(bytes[0] <= FORMAT),
+            }
         }
 
         #[test]
         fn any_cut_is_noticed(record in record(), at in any::<proptest::sample::Index>()) {
             let bytes = encoded(&record);
-            prop_assert!(decode(&bytes[..at.index(bytes.len())]).is_err() || record.payload.is_empty());
+            let truncated = &bytes[..at.index(bytes.len())];
+            prop_assert!(matches!(decode(truncated), Err(FormatError::Corrupt(_))));
         }
 
         #[test]

@@ -250,7 +250,7 @@ fn a_failed_step_stops_the_capture_but_not_readers() {
         );
         assert!(matches!(store.capture_after(store.watermark()), Err(Error::Poisoned { .. })));
         assert_eq!(rows(&store), through(&history, store.watermark()), "{point:?}");
-        assert!(store.close().is_err());
+        assert!(matches!(store.close(), Err(Error::Poisoned { .. })));
         let store = open(dir.path());
         capture(&store, &history, 3, || {}).unwrap();
         assert_eq!(rows(&store), history, "{point:?}");
@@ -283,7 +283,7 @@ fn store_of_binlogs(dir: &std::path::Path) -> Store {
     store.offer_ts(CommitTs::new(110));
     barrier(&store);
     store.write(prewrite(104)).unwrap();
-    store.write(commit(104, 106)).unwrap_err();
+    assert!(matches!(store.write(commit(104, 106)), Err(Error::LateCommit { .. })));
     // This transaction holds the watermark back. The next one has committed.
     store.write(prewrite_of(120, large_payload(120))).unwrap();
     store.write(prewrite(121)).unwrap();

@@ -178,7 +178,7 @@ fn a_failed_step_stops_writes_but_not_reads() {
         assert!(matches!(store.gc(CommitTs::MAX), Err(Error::Poisoned { .. })));
         let before = rows(&store);
         assert!(before.iter().all(|row| *row == Row::of(row.start, row.commit)));
-        assert!(store.close().is_err());
+        assert!(matches!(store.close(), Err(Error::Poisoned { .. })));
         let store = open(dir.path());
         let acknowledged = acknowledged.lock().unwrap().clone();
         check(&store, &acknowledged, point);
@@ -366,6 +366,9 @@ impl Answers {
         let mut answers = std::mem::take(&mut *self.0.lock().unwrap());
         answers.sort_by_key(|(token, _)| *token);
         assert!(answers.iter().map(|(token, _)| *token).eq(1..=count), "each once: {answers:?}");
+        for (token, result) in &answers {
+            assert!(matches!(result, Ok(()) | Err(Error::Poisoned { .. })), "{token}: {result:?}");
+        }
         answers.into_iter().filter(|(_, result)| result.is_err()).map(|(token, _)| token).collect()
     }
 }
@@ -415,7 +418,8 @@ fn after_a_panic_every_waiting_write_gets_a_result() {
         }
     }
     let dir = quick_dir();
-    let (before, behind): (Arc<Answers>, Arc<Answers>) = Default::default();
+    let before: Arc<Answers> = Arc::default();
+    let behind: Arc<Answers> = Arc::default();
     let handle: Arc<Mutex<Option<Store>>> = Arc::default();
     let mut hooked = unsynced();
     hooked.tuning.failpoints = FailPoints::new({

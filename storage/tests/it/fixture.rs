@@ -6,7 +6,7 @@
 
 use std::path::{Path, PathBuf};
 
-use binlog_storage::{SchemaEntry, Store};
+use binlog_storage::{Error, SchemaEntry, Store};
 use binlog_types::{CommitTs, GapReason, SchemaVersion, Ts};
 use bytes::Bytes;
 use tempfile::TempDir;
@@ -144,7 +144,7 @@ pub(crate) fn crashed_store() -> TempDir {
     barrier(&store);
     store.offer_ts(CommitTs::new(LATE + 5));
     barrier(&store);
-    store.write(commit(LATE - 1, LATE)).unwrap_err();
+    assert!(matches!(store.write(commit(LATE - 1, LATE)), Err(Error::LateCommit { .. })));
     assert_eq!(store.gc(CommitTs::new(SAFE_POINT)).unwrap().raw(), SAFE_POINT);
     store.flush().unwrap();
     // The following writes are only in the write-ahead log.

@@ -29,9 +29,10 @@ fn a_commit_without_prewrite_is_a_gap_over_restarts_until_it_is_purged() {
         );
         for ts in [10, 20] {
             let raw = store.lookup(Ts::new(ts)).unwrap().remove(0);
-            assert!(
-                matches!(&raw, LookupResult::Commit(c) if c.commit_ts.raw() == 20 && c.start_ts.raw() == 10)
-            );
+            assert!(matches!(
+                &raw,
+                LookupResult::Commit(c) if c.commit_ts.raw() == 20 && c.start_ts.raw() == 10
+            ));
         }
     };
     check(&store);

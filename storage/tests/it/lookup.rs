@@ -39,13 +39,14 @@ fn lookup_finds_records_and_unresolved_prewrites() {
     store.write(commit(10, 20)).unwrap();
     store.write(prewrite(30)).unwrap();
     barrier(&store);
-    assert!(
-        matches!(&store.lookup(Ts::new(20)).unwrap()[..], [LookupResult::Record(r)] if r[0].start_ts.raw() == 10)
-    );
+    let found = store.lookup(Ts::new(20)).unwrap();
+    assert!(matches!(&found[..], [LookupResult::Record(r)] if r[0].start_ts.raw() == 10));
     let unresolved = store.lookup(Ts::new(30)).unwrap().remove(0);
-    assert!(
-        matches!(&unresolved, LookupResult::Prewrite { prewrite, commit_ts: None, payload_complete: true } if prewrite.payload == payload(30))
-    );
+    assert!(matches!(
+        &unresolved,
+        LookupResult::Prewrite { prewrite, commit_ts: None, payload_complete: true }
+            if prewrite.payload == payload(30)
+    ));
     assert!(unresolved.to_string().contains("unresolved"));
     assert_eq!(store.lookup(Ts::new(99)).unwrap(), []);
 }

@@ -155,7 +155,9 @@ fn gap_timestamps(store: &Store) -> BTreeMap<u64, GapReason> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 16, max_shrink_iters: 200, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig {
+        cases: 16, max_shrink_iters: 200, ..ProptestConfig::default()
+    })]
     #[test]
     fn a_store_does_what_the_model_does(steps in proptest::collection::vec(step(), 20..120)) {
         let mut world = World::new();

@@ -132,7 +132,8 @@ fn transactions_above_a_stuck_watermark_have_a_limit() {
     assert!(metric(&store, "write_amplification_permille") > 0);
     let refused = store.write(prewrite(200)).unwrap_err();
     assert!(
-        matches!(refused, Error::WatermarkStuck { transactions: 50, oldest, .. } if oldest.raw() == 10),
+        matches!(refused, Error::WatermarkStuck { transactions: 50, oldest, .. }
+            if oldest.raw() == 10),
         "{refused}"
     );
     assert_eq!(refused.kind(), ErrorKind::Unavailable);

@@ -30,7 +30,8 @@ fn event() -> impl Strategy<Value = Event> {
     prop_oneof![
         3 => Just(Event::Begin),
         3 => at().prop_map(Event::SendPrewrite),
-        3 => (at(), prop_oneof![Just(1), 1..4_u8]).prop_map(|(at, count)| Event::TakeCommitTs(at, count)),
+        3 => (at(), prop_oneof![Just(1), 1..4_u8])
+            .prop_map(|(at, count)| Event::TakeCommitTs(at, count)),
         3 => at().prop_map(Event::SendCommit),
         1 => at().prop_map(Event::Rollback),
         2 => at().prop_map(Event::Repeat),
@@ -228,7 +229,9 @@ fn run_events(events: Vec<Event>) -> Result<(), TestCaseError> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
     #[test]
-    fn the_watermark_is_right_in_an_honest_cluster(events in proptest::collection::vec(event(), 1..200)) {
+    fn the_watermark_is_right_in_an_honest_cluster(
+        events in proptest::collection::vec(event(), 1..200),
+    ) {
         run_events(events)?;
     }
 }

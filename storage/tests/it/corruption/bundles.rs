@@ -67,7 +67,7 @@ fn a_corrupt_bundle_reports_only_prewrites_that_are_needed() {
     assert_eq!((dead.watermark().raw(), dead.unresolved_count()), (91, 1));
     let dead = Store::open_abandoned(image.path()).unwrap();
     assert_eq!(dead.watermark().raw(), 121);
-    assert!(try_scan(&dead, 91, 121).is_err());
+    assert!(matches!(try_scan(&dead, 91, 121), Err(Error::Corrupt { .. })));
 }
 
 #[test]
@@ -106,7 +106,8 @@ fn corrupt_commits_stop_the_watermark_of_a_read_only_store() {
     // The files are complete.
     assert_eq!((dead.watermark().raw(), commits(&dead).last()), (91, Some(&91)));
     assert_eq!(dead.gaps(), []);
-    assert!(Store::open(directory.path(), options()).is_err());
+    let refused = Store::open(directory.path(), options()).unwrap_err().to_string();
+    assert!(refused.contains("the directory's checksum does not match"), "{refused}");
 }
 
 #[test]

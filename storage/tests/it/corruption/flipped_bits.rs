@@ -126,7 +126,8 @@ fn a_flipped_bit_in_the_header_of_an_entry_is_corrected() {
                     file.display()
                 );
                 assert!(
-                    matches!(&corrupt[..], [one] if one.range.is_empty() && one.problem.contains(&place)),
+                    matches!(&corrupt[..], [one]
+                        if one.range.is_empty() && one.problem.contains(&place)),
                     "{corrupt:?}"
                 );
                 flip_bit(&file, bit);

@@ -16,8 +16,9 @@ fn a_corrupt_record_is_named_and_earlier_ones_can_be_read() {
     assert_eq!(scan.complete_through().raw(), 18, "up to the corrupt record");
     let error = scan.next_batch(usize::MAX).unwrap_err();
     assert!(
-        matches!(&error, Error::Corrupt { position, .. } if position.contains("commit_ts 19 start_ts 18 fragment 0")
-        && position.contains(".sst")),
+        matches!(&error, Error::Corrupt { position, .. }
+            if position.contains("commit_ts 19 start_ts 18 fragment 0")
+                && position.contains(".sst")),
         "{error}"
     );
     assert_eq!(

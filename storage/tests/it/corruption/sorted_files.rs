@@ -151,7 +151,11 @@ fn a_damaged_block_hides_no_other_large_record() {
             flip_bit(file, bit);
             let store = Store::open_read_only(dir.path()).unwrap();
             let mut lost = commits_of_files.concat();
-            lost.retain(|&at| try_scan(&store, at - 1, at).is_err());
+            lost.retain(|&at| match try_scan(&store, at - 1, at) {
+                Ok(_) => false,
+                Err(Error::Corrupt { .. }) => true,
+                Err(other) => panic!("commit_ts {at}: {other}"),
+            });
             assert_eq!(lost, [commits[block / 4]], "block {block} of the file with {commits:?}");
             flip_bit(file, bit);
         }

@@ -49,7 +49,8 @@ pub(super) fn step() -> impl Strategy<Value = Step> {
         8 => Just(Step::Prewrite),
         4 => (2..9_u8).prop_map(Step::Together),
         1 => at().prop_map(Step::PrewriteAgain),
-        8 => (at(), prop_oneof![Just(1), 1..5_u8]).prop_map(|(at, count)| Step::TakeCommitTs(at, count)),
+        8 => (at(), prop_oneof![Just(1), 1..5_u8])
+            .prop_map(|(at, count)| Step::TakeCommitTs(at, count)),
         8 => at().prop_map(Step::Commit),
         2 => at().prop_map(Step::Rollback),
         3 => at().prop_map(Step::Repeat),
