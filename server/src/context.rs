@@ -63,7 +63,7 @@ pub(crate) struct Context {
     /// The time of this pump's registration. 0 until the pump has registered.
     pub(crate) registration_ts: AtomicU64,
     /// Held while a task updates the list of the other pumps in the store.
-    pub(crate) known_pumps_turn: Arc<tokio::sync::Mutex<()>>,
+    pub(crate) known_pumps_lock: Arc<tokio::sync::Mutex<()>>,
     /// Cancelled when the pump stops. Streams and background tasks then end.
     pub(crate) stop: CancellationToken,
 }

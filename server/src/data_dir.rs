@@ -84,7 +84,7 @@ impl DataDir {
 
     /// Returns the directory for temporary copies of archived objects. Creates it if needed, and
     /// deletes the copies that the last run has left.
-    pub(crate) fn empty_archive_cache(&self) -> Result<PathBuf, Error> {
+    pub(crate) fn reset_archive_cache(&self) -> Result<PathBuf, Error> {
         let path = self.path.join("archive");
         let entries = fs::create_dir_all(&path).and_then(|()| fs::read_dir(&path));
         for entry in entries.map_err(Error::file("create", &path))?.flatten() {
@@ -112,8 +112,10 @@ impl DataDir {
             Ok(text) => {
                 let id = NodeId::new(&text).map_err(|e| Error::Config(format!("{path:?}: {e}")))?;
                 if configured.is_some_and(|configured| configured != &id) {
-                    tracing::warn!(node_id = %id, configured = ?configured.map(NodeId::as_str), "you \
-                        had a node ID in local file, which is used");
+                    tracing::warn!(
+                        node_id = %id, configured = ?configured.map(NodeId::as_str),
+                        "you had a node ID in local file, which is used"
+                    );
                 }
                 Ok(id)
             }

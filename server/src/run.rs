@@ -39,6 +39,7 @@ use crate::retention::{disk_monitor, gc, hold};
 use crate::serving::budget::Budget;
 use crate::serving::serve::Services;
 use crate::serving::sockets::{bind, listen_on_socket};
+use crate::settings::checked::MetricsPush;
 use crate::settings::config::Config;
 use crate::writing::resolver;
 use crate::writing::resolver::outcome_client::OutcomeClient;
@@ -85,7 +86,7 @@ pub struct Pump {
 }
 
 #[derive(PartialEq)]
-enum Next {
+enum AfterServing {
     Stop,
     Restart,
 }
@@ -131,7 +132,7 @@ async fn start_unless_shutdown(
     let time = time_source(&cluster_access, &store, &node_id, &settings, &clock, stop.clone())?;
     let now = tokio::select! {
         now = time.now() => now.map_err(|e| match e {
-            oracle::OracleError::Remote(cause) => Error::Cluster { action: FIRST_TSO_ACTION, cause },
+            oracle::OracleError::Remote(cause) => Error::cluster(FIRST_TSO_ACTION)(cause),
             other => Error::Config(format!("{FIRST_TSO_ACTION}: {other}")),
         })?,
         () = shutdown.cancelled() => return Err(Error::Interrupted),
@@ -154,7 +155,9 @@ async fn start_unless_shutdown(
     )
     .with_capture(settings.capture.is_some(), capture::tables::label(&settings.captured_tables));
     let lease = tokio::select! {
-        lease = node.claim_name(settings.heartbeat_interval, now) => lease.map_err(Error::cluster(REGISTER_ACTION))?,
+        lease = node.claim_name(settings.heartbeat_interval, now) => {
+            lease.map_err(Error::cluster(REGISTER_ACTION))?
+        }
         () = shutdown.cancelled() => return Err(Error::Interrupted),
     };
     match take_over_name(&cluster_access, &data_dir, &store, settings.accepted_loss, now).await {
@@ -166,7 +169,7 @@ async fn start_unless_shutdown(
             return Err(error);
         }
     }
-    let captured_tables = capture::tables::remember(&settings.captured_tables, &store, now.into())?;
+    let captured_tables = capture::tables::save(&settings.captured_tables, &store, now.into())?;
     let run_time = RunTime::open(&store, clock.monotonic())
         .map_err(Error::store("read the store's metadata"))?;
     let registry_copy = RegistryCopy::open(cluster_access.registry.clone(), store.clone())
@@ -198,7 +201,7 @@ async fn start_unless_shutdown(
         counts: CallCounts::default(),
         budget,
         registration_ts: AtomicU64::new(0),
-        known_pumps_turn: Arc::default(),
+        known_pumps_lock: Arc::default(),
         stop,
         clock,
         store,
@@ -227,7 +230,10 @@ async fn start_unless_shutdown(
     if let Some(connection) = first_connection {
         pump.tasks.spawn(uploads::run(context.clone(), connection));
     }
-    tracing::info!(node_id = %context.node.id(), %addr, cluster = %context.cluster, "pump is online");
+    tracing::info!(
+        node_id = %context.node.id(), %addr, cluster = %context.cluster,
+        "pump is online"
+    );
     Ok(pump)
 }
 
@@ -284,10 +290,10 @@ impl Pump {
             self.tasks.spawn(indexer::run(context.clone()));
             self.tasks.spawn(accidents::run(context.clone()));
         }
-        self.tasks.spawn(crate::serving::grpc::schema::keep_outline(context.clone()));
+        self.tasks.spawn(crate::serving::grpc::schema::keep_outline_current(context.clone()));
         self.tasks.spawn(hold::run(context.clone()));
         self.tasks.spawn(known_pumps::run(context.clone()));
-        if let Some((address, interval)) = context.settings.metrics_push.clone() {
+        if let Some(MetricsPush { address, interval }) = context.settings.metrics_push.clone() {
             let context = context.clone();
             self.tasks.spawn(async move {
                 let reported = context.clone();
@@ -298,7 +304,9 @@ impl Pump {
                 context.stop.run_until_cancelled(push).await;
             });
         }
-        if let Some(pd) = pd.filter(|_| context.settings.capture.is_none()) {
+        if context.settings.capture.is_none()
+            && let Some(pd) = pd
+        {
             self.tasks.spawn(resolver::run(context.clone()));
             self.tasks.spawn(resolver::service_safe_point::run(context.clone(), pd.clone()));
             // A cluster can have tens of thousands of schema versions. Reading them must not block
@@ -323,7 +331,7 @@ impl Pump {
     }
 
     async fn run(mut self, shutdown: &CancellationToken) -> Result<(), Error> {
-        while self.serve(shutdown).await == Next::Restart {
+        while self.serve(shutdown).await == AfterServing::Restart {
             tracing::warn!("the disk has room again; the pump restarts to accept writes");
             let config = self.config.clone();
             // Ignore the error: it repeats the failed write, which the store has already logged.
@@ -336,7 +344,7 @@ impl Pump {
         self.stop().await
     }
 
-    async fn serve(&self, shutdown: &CancellationToken) -> Next {
+    async fn serve(&self, shutdown: &CancellationToken) -> AfterServing {
         let context = &self.context;
         let mut state_changes = context.node.state_changes();
         tokio::select! {
@@ -347,10 +355,12 @@ impl Pump {
             }
             () = context.disk.has_room_again.cancelled() => {
                 if context.node.request(Action::Pause).is_ok() {
-                    return Next::Restart;
+                    return AfterServing::Restart;
                 }
             }
-            _ = state_changes.wait_for(|state| matches!(state, NodeState::Pausing | NodeState::Closing)) => {}
+            _ = state_changes.wait_for(|state| {
+                matches!(state, NodeState::Pausing | NodeState::Closing)
+            }) => {}
         }
         if context.node.state() == NodeState::Closing {
             tokio::select! {
@@ -374,7 +384,7 @@ impl Pump {
                 }
             }
         }
-        Next::Stop
+        AfterServing::Stop
     }
 
     /// Stops the pump in this order: publish the new state, end the streams, answer open requests,
@@ -404,7 +414,7 @@ impl Pump {
         if registered {
             // If the oracle does not answer, use the watermark: the pump ran at least until then.
             let watermark = || context.store.watermark().ts();
-            let stop_time = context.time.stop_time().await.unwrap_or_else(watermark);
+            let stop_time = context.time.now_while_stopping().await.unwrap_or_else(watermark);
             context.node.finish(context.store.watermark(), stop_time).await;
         }
         context.time.stop_oracle();

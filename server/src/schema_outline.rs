@@ -34,10 +34,18 @@ struct Summary {
 #[derive(Debug)]
 pub(crate) struct Wanted {
     pub(crate) after: SchemaVersion,
-    pub(crate) base: (SchemaVersion, CommitTs),
+    pub(crate) base: ReaderStart,
     pub(crate) tables: Option<TableFilter>,
 }
 
+/// Where a reader starts in the stream. With the default, the reader gets all versions.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct ReaderStart {
+    pub(crate) version: SchemaVersion,
+    pub(crate) ts: CommitTs,
+}
+
+/// The result of [`SchemaOutline::choose`].
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Chosen {
     /// The objects to send, sorted.
@@ -51,19 +59,23 @@ type Entry<'a> = &'a (SchemaId, Summary);
 impl SchemaOutline {
     /// Loads new objects into the cache, so that the next reader need not wait for them. Returns
     /// early once `is_stopped` is true.
-    pub(crate) fn prepare(
+    pub(crate) fn preload(
         &self,
         store: &Store,
         is_stopped: impl Fn() -> bool,
     ) -> Result<(), Error> {
         let last = self.0.lock().last().map_or(-1, |(id, _)| id.schema_version.0);
-        for ids in store.schema_ids(SchemaVersion(last))?.chunks(1000).take_while(|_| !is_stopped())
-        {
-            let mut known = self.0.lock();
+        for ids in store.schema_ids(SchemaVersion(last))?.chunks(1000) {
+            if is_stopped() {
+                break;
+            }
+            let mut cache = self.0.lock();
             // A reader may have cached some of these objects in the meantime.
-            let new = known.last().map_or(0, |(last, _)| ids.partition_point(|id| id <= last));
+            let new = cache.last().map_or(0, |(last, _)| ids.partition_point(|id| id <= last));
             for id in &ids[new..] {
-                known.extend(read(store, *id)?);
+                if let Some(entry) = read(store, *id)? {
+                    cache.push(entry);
+                }
             }
         }
         Ok(())
@@ -72,23 +84,24 @@ impl SchemaOutline {
     /// Selects the objects for a reader. First updates the cache, because objects may have been
     /// added or deleted at any version.
     pub(crate) fn choose(&self, store: &Store, wanted: &Wanted) -> Result<Chosen, Error> {
-        let mut known = self.0.lock();
+        let mut cache = self.0.lock();
         let ids = store.schema_ids(wanted.after)?;
         let Some(first) = ids.first() else { return Ok(Chosen::default()) };
-        let start = known.partition_point(|(id, _)| id < first);
-        let equal =
-            known[start..].iter().zip(&ids).take_while(|((known, _), id)| known == *id).count();
-        let mut others = BTreeMap::from_iter(known.drain(start + equal..));
-        for id in &ids[equal..] {
-            known.extend(
-                others
-                    .remove_entry(id)
-                    .map_or_else(|| read(store, *id), |entry| Ok(Some(entry)))?,
-            );
+        let start = cache.partition_point(|(id, _)| id < first);
+        let unchanged =
+            cache[start..].iter().zip(&ids).take_while(|((cached, _), id)| cached == *id).count();
+        let mut reusable = BTreeMap::from_iter(cache.drain(start + unchanged..));
+        for id in &ids[unchanged..] {
+            if let Some(cached) = reusable.remove_entry(id) {
+                cache.push(cached);
+            } else if let Some(entry) = read(store, *id)? {
+                cache.push(entry);
+            }
         }
-        let mut entries = Vec::from_iter(&known[start..]);
+        let mut entries = Vec::from_iter(&cache[start..]);
         let mut chosen = Chosen::default();
-        if let Some(tables) = wanted.tables.as_ref().filter(|_| wanted.after.0 < 0) {
+        let wants_all_versions = wanted.after.0 < 0;
+        if wants_all_versions && let Some(tables) = &wanted.tables {
             entries = without_other_tables(&entries, tables, &mut chosen);
         }
         Ok(Chosen { objects: without_superseded(&entries, wanted.base), ..chosen })
@@ -96,9 +109,9 @@ impl SchemaOutline {
 
     /// Removes the objects that GC has deleted from the cache.
     pub(crate) fn forget_deleted(&self, store: &Store) -> Result<(), Error> {
-        let mut known = self.0.lock();
+        let mut cache = self.0.lock();
         let ids = store.schema_ids(SchemaVersion(-1))?;
-        known.retain(|(id, _)| ids.binary_search(id).is_ok());
+        cache.retain(|(id, _)| ids.binary_search(id).is_ok());
         Ok(())
     }
 }
@@ -147,32 +160,34 @@ fn without_other_tables<'a>(
             kept.extend(ids);
         }
     }
-    let mut rest = Vec::new();
+    let mut kept_entries = Vec::new();
     for version in versions() {
         let is_omitted = |id: &SchemaId| id.kind == TABLE && !kept.contains(&id.id);
         let omits_job = version[0].0.schema_version.0 > 0
             && version[0].0.kind == TABLE
             && version.iter().all(|(id, _)| id.kind >= JOB || is_omitted(id));
         for entry @ (id, _) in version {
-            match id.kind {
-                JOB if omits_job => chosen.omitted_jobs.push(id.id),
-                _ if is_omitted(id) => chosen.omitted_tables.push(id.id),
-                _ => rest.push(*entry),
+            if id.kind == JOB && omits_job {
+                chosen.omitted_jobs.push(id.id);
+            } else if is_omitted(id) {
+                chosen.omitted_tables.push(id.id);
+            } else {
+                kept_entries.push(*entry);
             }
         }
     }
-    rest
+    kept_entries
 }
 
 /// Omits the entries that are obsolete at the reader's start: earlier jobs, objects that were
 /// dropped by then, and versions that were replaced by then.
-fn without_superseded(
-    entries: &[Entry<'_>],
-    (version, ts): (SchemaVersion, CommitTs),
-) -> Vec<SchemaId> {
+fn without_superseded(entries: &[Entry<'_>], start: ReaderStart) -> Vec<SchemaId> {
+    let ReaderStart { version, ts } = start;
     let has_start = version.0 > 0 || ts > CommitTs::ZERO;
+    // For each object: whether its next version also precedes the start.
     let mut next_is_old = HashMap::new();
-    let needed = entries.iter().rev().filter(|(id, summary)| {
+    let mut ids = Vec::new();
+    for (id, summary) in entries.iter().rev() {
         let kind = id.kind.into();
         let schema_version = id.schema_version.0;
         let finished_ts = summary.finished_ts;
@@ -181,9 +196,11 @@ fn without_superseded(
         let is_old = has_start && summary.is_readable && precedes_start(&object, version, ts);
         let is_superseded =
             id.kind == JOB || next_is_old.insert((id.kind, id.id), is_old) == Some(true);
-        !(is_old && (is_superseded || summary.dropped))
-    });
-    let mut ids: Vec<SchemaId> = needed.map(|(id, _)| *id).collect();
+        let is_obsolete = is_old && (is_superseded || summary.dropped);
+        if !is_obsolete {
+            ids.push(*id);
+        }
+    }
     ids.reverse();
     ids
 }
@@ -220,7 +237,7 @@ mod tests {
         [1, 3, 5].into_iter().for_each(put);
         assert_eq!(ids_after(1), [3, 5]);
         [4, 6].into_iter().for_each(put);
-        outline.prepare(&store, || false).unwrap();
+        outline.preload(&store, || false).unwrap();
         assert_eq!(ids_after(-1), [1, 3, 4, 5, 6]);
         let relevance = |id| {
             if id % 3 == 0 { SchemaRelevance::NotNeeded } else { SchemaRelevance::MayBeNeeded }
@@ -265,12 +282,13 @@ mod tests {
             .collect();
         let filter = TableFilter::new(&[], &[("shop".into(), "orders".into())], &[], &[]).unwrap();
         let mut chosen = Chosen::default();
-        let rest = without_other_tables(&Vec::from_iter(&known), &filter, &mut chosen);
+        let kept_entries = without_other_tables(&Vec::from_iter(&known), &filter, &mut chosen);
         assert_eq!(
-            (chosen.omitted_tables, chosen.omitted_jobs, rest.len()),
+            (chosen.omitted_tables, chosen.omitted_jobs, kept_entries.len()),
             (vec![10, 13], vec![101], 10)
         );
-        let late = without_superseded(&rest, (SchemaVersion(3), CommitTs::ZERO));
+        let start = ReaderStart { version: SchemaVersion(3), ts: CommitTs::ZERO };
+        let late = without_superseded(&kept_entries, start);
         assert_eq!(Vec::from_iter(late.iter().map(|id| id.id)), [1, 11, 14, 104]);
     }
 }

@@ -121,7 +121,10 @@ impl StatusReporter {
                 );
             }
             if status.open_transactions > 0 {
-                tracing::info!(open = status.open_transactions, start_ts = ?status.oldest_start_ts, "Waiting for transactions to end");
+                tracing::info!(
+                    open = status.open_transactions, start_ts = ?status.oldest_start_ts,
+                    "Waiting for transactions to end"
+                );
             }
             for drainer in &status.drainers {
                 tracing::info!(

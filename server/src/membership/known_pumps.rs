@@ -17,13 +17,22 @@ use crate::membership::node_channel::connect;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// The number of polls between two updates of the last-seen times in the store.
-const RENEW_EVERY: u32 = 30;
+const POLLS_PER_RENEWAL: u32 = 30;
 /// How long the last poll may delay a stop.
 const LAST_POLL_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a new pump waits for another one to record it.
 const INTRODUCTION_TIMEOUT: Duration = Duration::from_secs(3);
 /// The gRPC metadata key of a `Hello` that asks its receiver to call [`record_now`].
 pub(crate) const NEW_PUMP_KEY: &str = "binlog-new-pump";
+
+/// When [`record_pumps`] writes the list to the store.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Save {
+    /// Only if a pump has joined or left.
+    IfMembersChanged,
+    /// Also if only the last-seen times have changed.
+    RenewTimes,
+}
 
 /// Makes this new pump and the other pumps record each other's names. Call this before accepting
 /// the first binlog. Otherwise, if a pump is killed before its next poll, its store would seem to
@@ -51,7 +60,7 @@ async fn greet(context: &SharedContext, host: &str) -> Result<(), String> {
 
 /// Records the other pumps at once. An error is only logged, because the next poll retries.
 pub(crate) async fn record_now(context: &SharedContext) {
-    if let Err(error) = record_pumps(context, false).await {
+    if let Err(error) = record_pumps(context, Save::IfMembersChanged).await {
         tracing::debug!(%error, "cannot record the other pumps of the cluster");
     }
 }
@@ -60,8 +69,10 @@ pub(crate) async fn record_now(context: &SharedContext) {
 pub(crate) async fn run(context: SharedContext) {
     let mut polls = 0;
     loop {
+        let save =
+            if polls % POLLS_PER_RENEWAL == 0 { Save::RenewTimes } else { Save::IfMembersChanged };
         // The heartbeat already logs an error if the registry cannot be reached.
-        match record_pumps(&context, polls % RENEW_EVERY == 0).await {
+        match record_pumps(&context, save).await {
             Ok(true) => polls += 1,
             Ok(false) => {}
             Err(error) => {
@@ -75,26 +86,25 @@ pub(crate) async fn run(context: SharedContext) {
         }
     }
     // A pump may have joined since the last poll.
-    if !matches!(
-        tokio::time::timeout(LAST_POLL_TIMEOUT, record_pumps(&context, false)).await,
-        Ok(Ok(true))
-    ) {
+    let last_poll = record_pumps(&context, Save::IfMembersChanged);
+    if !matches!(tokio::time::timeout(LAST_POLL_TIMEOUT, last_poll).await, Ok(Ok(true))) {
         tracing::debug!("cannot record the other pumps of the cluster before the stop");
     }
 }
 
 /// Updates the store's list of pumps from the registry. Returns `false` if the oracle does not
 /// answer.
-async fn record_pumps(context: &SharedContext, renews_times: bool) -> Result<bool, Error> {
-    let turn = Arc::clone(&context.known_pumps_turn).lock_owned().await;
+async fn record_pumps(context: &SharedContext, save: Save) -> Result<bool, Error> {
+    let guard = Arc::clone(&context.known_pumps_lock).lock_owned().await;
     let nodes = context
         .registry
         .list_readable(NodeKind::Pump)
         .await
         .map_err(Error::cluster("cannot list the pumps"))?;
-    let now = match context.stop.is_cancelled() {
-        true => context.time.stop_time().await,
-        false => context.time.now().await.ok(),
+    let now = if context.stop.is_cancelled() {
+        context.time.now_while_stopping().await
+    } else {
+        context.time.now().await.ok()
     };
     let Some(now) = now else { return Ok(false) };
     let store = context.store.clone();
@@ -103,18 +113,19 @@ async fn record_pumps(context: &SharedContext, renews_times: bool) -> Result<boo
     let written = tokio::task::spawn_blocking(move || {
         // Hold the lock in this closure, because the write continues even if the caller is
         // cancelled.
-        let _turn = turn;
+        let _guard = guard;
         let bytes = store.get_meta(KnownPumps::STORE_KEY)?;
         let mut pumps = bytes.as_deref().and_then(KnownPumps::from_bytes).unwrap_or_default();
+        let renews_times = save == Save::RenewTimes;
         let mut changed = false;
         for node in nodes {
             let is_known = pumps.iter().any(|(known, _)| *known == node.node_id);
             if node.state == NodeState::Offline && is_known {
                 // Save this at once, because an operator may soon remove the entry.
                 let left_at = Ts::new(u64::try_from(node.update_ts).unwrap_or(0));
-                let is_news =
+                let is_newer =
                     pumps.iter().any(|(known, seen)| *known == node.node_id && seen < left_at);
-                changed |= renews_times || is_news;
+                changed |= renews_times || is_newer;
                 pumps.mark_seen(node.node_id, left_at);
             } else if node.node_id != own_id && node.state != NodeState::Offline {
                 changed |= renews_times || !is_known;

@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 const CEILING_STEP_MS: u64 = 3_000;
 /// How long a stopping pump waits for a timestamp from a remote oracle. The pump can stop without
 /// the timestamp.
-const STOP_TIME_TIMEOUT: Duration = Duration::from_secs(1);
+const TIMEOUT_WHILE_STOPPING: Duration = Duration::from_secs(1);
 
 /// Provides timestamps to this process.
 #[derive(Debug)]
@@ -78,10 +78,10 @@ impl TimeSource {
 
     /// Fetches a timestamp during shutdown. Returns `None` on failure, or if a remote oracle takes
     /// over a second.
-    pub(crate) async fn stop_time(&self) -> Option<Ts> {
+    pub(crate) async fn now_while_stopping(&self) -> Option<Ts> {
         match self.embedded() {
             Some(oracle) => oracle.allocate(1).await.ok(),
-            None => timeout(STOP_TIME_TIMEOUT, self.other_oracle.now()).await.ok()?.ok(),
+            None => timeout(TIMEOUT_WHILE_STOPPING, self.other_oracle.now()).await.ok()?.ok(),
         }
     }
 

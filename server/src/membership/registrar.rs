@@ -116,9 +116,8 @@ pub(crate) async fn heartbeat(context: SharedContext, mut now: Ts) {
         match beat.await {
             Ok(None) => {}
             Ok(Some(rival)) => {
-                rivals
-                    .report(&context, &rival, Range { after: previous.into(), through: now.into() })
-                    .await
+                let interval = Range { after: previous.into(), through: now.into() };
+                rivals.report(&context, &rival, interval).await
             }
             Err(error) => {
                 tracing::error!(%error, "send heartbeat failed");
@@ -158,10 +157,9 @@ impl Rivals {
         self.last_seen = Some(interval.through);
         let store = context.store.clone();
         let gap = Range { after: recently_seen.unwrap_or(interval.after), ..interval };
-        if !matches!(
-            tokio::task::spawn_blocking(move || store.record_gap_of_other_pump(gap)).await,
-            Ok(Ok(()))
-        ) {
+        let recorded =
+            tokio::task::spawn_blocking(move || store.record_gap_of_other_pump(gap)).await;
+        if !matches!(recorded, Ok(Ok(()))) {
             tracing::error!(%gap, "cannot record the gap that the other pump causes; a restore \
                 from this pump will not notice that binlogs are missing");
         }

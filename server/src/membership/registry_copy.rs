@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-const META: &str = "registry-copy";
+const META_KEY: &str = "registry-copy";
 /// How often the copy is saved if only positions change. A stale position is safe: it only makes
 /// the pump keep more binlogs.
 const SAVE_INTERVAL: Duration = Duration::from_secs(300);
@@ -45,7 +45,8 @@ impl Entries {
 
 impl RegistryCopy {
     pub(crate) fn open(registry: Registry, store: Store) -> Result<Self, binlog_storage::Error> {
-        let entries = store.get_meta(META)?.map(|bytes| serde_json::from_slice(&bytes)).transpose();
+        let entries =
+            store.get_meta(META_KEY)?.map(|bytes| serde_json::from_slice(&bytes)).transpose();
         let entries = entries.unwrap_or_else(|error| {
             tracing::warn!(%error, "the copy of the registry in the store is unreadable; making a \
                 new one");
@@ -116,7 +117,7 @@ impl RegistryCopy {
             let drainers = names(&entries.drainers);
             let save = move || {
                 let bytes = serde_json::to_vec(&entries).map_err(|error| error.to_string())?;
-                store.put_meta(META, &bytes).map_err(|error| error.to_string())
+                store.put_meta(META_KEY, &bytes).map_err(|error| error.to_string())
             };
             match tokio::task::spawn_blocking(save).await {
                 Ok(Ok(())) if has_changed => {

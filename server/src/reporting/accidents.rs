@@ -12,6 +12,9 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum number of exported accidents. Each one creates a series in Prometheus, and an alert.
 const MAX_SHOWN: usize = 20;
 
+/// The values of `cluster_id`, `node_id`, `table`, `accident`, `commit_ts` and `command`.
+type Labels = [String; 6];
+
 /// Runs until the pump stops.
 pub(crate) async fn run(context: SharedContext) {
     let mut watcher = None;
@@ -33,7 +36,7 @@ pub(crate) async fn run(context: SharedContext) {
         let Ok((same_watcher, accidents)) = reading.await else { return };
         watcher = same_watcher;
         match accidents {
-            Ok(accidents) => shown = show(&context, &accidents, &shown),
+            Ok(accidents) => shown = export_series(&context, &accidents, &shown),
             Err(error) => tracing::warn!(%error, "cannot look for accidents in the newest binlogs"),
         }
     }
@@ -41,7 +44,7 @@ pub(crate) async fn run(context: SharedContext) {
 
 /// Exports a series for each recent accident that is not undone, and returns their labels. `old` is
 /// the result of the previous call, whose outdated series are removed.
-fn show(context: &Context, accidents: &[Accident], old: &[[String; 6]]) -> Vec<[String; 6]> {
+fn export_series(context: &Context, accidents: &[Accident], old: &[Labels]) -> Vec<Labels> {
     let gauges = &context.metrics.accidents;
     let mut shown = Vec::new();
     for accident in

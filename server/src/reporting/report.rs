@@ -12,7 +12,7 @@ use crate::context::{Context, SharedContext};
 
 /// The age at which the page reports an unresolved prewrite. A younger prewrite belongs to a
 /// transaction that is just committing.
-const OLD_PREWRITE: Duration = Duration::from_secs(3);
+const OLD_PREWRITE_AGE: Duration = Duration::from_secs(3);
 
 /// Keeps the samples of the store and the registry fresh, until the pump stops.
 pub(crate) async fn run(context: SharedContext) {
@@ -144,7 +144,7 @@ fn waits_for(context: &Context, store: Option<&StoreReport>) -> String {
     if context.settings.capture.is_some() {
         return "the next changes from TiKV".to_owned();
     }
-    match store.and_then(|store| store.oldest_unresolved).filter(|age| *age >= OLD_PREWRITE) {
+    match store.and_then(|store| store.oldest_unresolved).filter(|age| *age >= OLD_PREWRITE_AGE) {
         Some(age) => format!("the outcome of a prewrite that arrived {} s ago", age.as_secs()),
         None => "the next binlog from TiDB, or the next timestamp from the oracle".to_owned(),
     }

@@ -32,10 +32,8 @@ fn measure(context: &Context) -> Result<Disk, String> {
         error.to_string()
     })?;
     context.disk.record(space.available);
-    if context
-        .store
-        .can_recover_with(space.available.saturating_sub(SPARE_BYTES.min(space.capacity / 2)))
-    {
+    let spare_bytes = SPARE_BYTES.min(space.capacity / 2);
+    if context.store.can_recover_with(space.available.saturating_sub(spare_bytes)) {
         context.disk.has_room_again.cancel();
     }
     for (kind, bytes) in [("available", space.available), ("capacity", space.capacity)] {

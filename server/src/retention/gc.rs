@@ -51,7 +51,7 @@ fn make_plan(
 
 impl GcPlan {
     /// Lowers the target so that GC deletes only archived records, unless the disk is full.
-    fn wait_for_archive(&mut self, archived: Range, has_full_disk: bool) {
+    fn limit_to_archived(&mut self, archived: Range, has_full_disk: bool) {
         if self.target > archived.through && !has_full_disk {
             tracing::warn!(archived = %archived.through, "GC keeps old binlogs, because the \
                 archive does not have them yet");
@@ -96,7 +96,7 @@ async fn delete_old_binlogs(context: &SharedContext) {
             return;
         }
     };
-    match hold::active_end(context).await {
+    match hold::refresh(context).await {
         Ok(None) => {}
         Ok(Some(end)) => {
             tracing::info!(until = %utc(end), "no binlogs are deleted, because an operator holds \
@@ -118,7 +118,7 @@ async fn delete_old_binlogs(context: &SharedContext) {
     if let Some(archive) = &context.settings.archive {
         let expired = archive.retention.map(|age| run_time.position_at_age(watermark, age));
         *context.archive.expires_through.lock() = expired.unwrap_or_default();
-        plan.wait_for_archive(
+        plan.limit_to_archived(
             context.history.archived_range().unwrap_or_default(),
             context.disk.shortage().is_some(),
         );

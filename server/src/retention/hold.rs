@@ -14,7 +14,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// Reads the hold every minute, until the pump stops.
 pub(crate) async fn run(context: SharedContext) {
     loop {
-        if let Err(error) = active_end(&context).await {
+        if let Err(error) = refresh(&context).await {
             tracing::debug!(%error, "cannot read the hold from the registry");
         }
         tokio::select! {
@@ -33,7 +33,7 @@ pub(crate) async fn run(context: SharedContext) {
 ///
 /// # Errors
 /// When the registry cannot be reached, or the entry is unreadable.
-pub(crate) async fn active_end(context: &SharedContext) -> Result<Option<Ts>, Error> {
+pub(crate) async fn refresh(context: &SharedContext) -> Result<Option<Ts>, Error> {
     let hold = context.registry_copy.hold().await?;
     let now = context.store.watermark().ts();
     let end = hold.map(|hold| match hold.start_ts {

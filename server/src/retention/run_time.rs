@@ -14,7 +14,7 @@ use binlog_types::{CommitTs, Range, Ts};
 pub(crate) const SKIPPED_TIME_META: &str = "skipped-time";
 /// The threshold for skipping an interval. Shorter differences are normal: clocks are never exactly
 /// equal, and pumps restart.
-const MIN_SKIPPED_MILLIS: u64 = 60_000;
+const MIN_SKIPPED: Duration = Duration::from_secs(60);
 
 /// Remembers which intervals of the oracle's time do not count when the age of binlogs is measured.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -47,29 +47,31 @@ impl RunTime {
             return None;
         }
         self.last_fetched = Some((ts, now));
-        let ran =
+        let ran_millis =
             u64::try_from(now.saturating_sub(last_fetched_at).as_millis()).unwrap_or(u64::MAX);
-        let expected = Ts::compose(last_ts.physical().saturating_add(ran), 0);
+        let expected = Ts::compose(last_ts.physical().saturating_add(ran_millis), 0);
+        let jump = Duration::from_millis(ts.physical().saturating_sub(expected.physical()));
+        if jump <= MIN_SKIPPED {
+            return None;
+        }
         let skipped = Range { after: expected.into(), through: ts.into() };
-        (ts.physical() > expected.physical().saturating_add(MIN_SKIPPED_MILLIS)).then(|| {
-            self.skipped.push(skipped);
-            skipped
-        })
+        self.skipped.push(skipped);
+        Some(skipped)
     }
 
     /// Returns the position that lies `age` before `newest`, not counting the skipped intervals.
     pub(crate) fn position_at_age(&self, newest: CommitTs, age: Duration) -> CommitTs {
-        let mut remaining = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
+        let mut remaining_millis = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
         let mut position = newest.ts();
         for skipped in self.skipped.iter().rev().filter(|skipped| skipped.after < newest) {
-            let ran = position.physical().saturating_sub(skipped.through.ts().physical());
-            if ran >= remaining {
+            let ran_millis = position.physical().saturating_sub(skipped.through.ts().physical());
+            if ran_millis >= remaining_millis {
                 break;
             }
-            remaining -= ran;
+            remaining_millis -= ran_millis;
             position = skipped.after.ts();
         }
-        CommitTs::from(position.minus_millis(remaining))
+        CommitTs::from(position.minus_millis(remaining_millis))
     }
 
     /// Returns the deadline `end`, extended by the time that was skipped between `start` and the

@@ -65,10 +65,10 @@ impl ConnectionSlots {
                  -n)"
             );
         }
-        Self::with(max_connections(files) as usize, IDLE_TIMEOUT)
+        Self::with_limits(max_connections(files) as usize, IDLE_TIMEOUT)
     }
 
-    fn with(max_connections: usize, idle_timeout: Duration) -> Self {
+    fn with_limits(max_connections: usize, idle_timeout: Duration) -> Self {
         let free_slots = Arc::new(Semaphore::new(max_connections));
         ConnectionSlots {
             max_connections,
@@ -171,7 +171,7 @@ mod tests {
     #[tokio::test]
     async fn idle_connections_close_for_new_ones() {
         let soon = Duration::from_millis(50);
-        let mut slots = ConnectionSlots::with(3, soon * 100);
+        let mut slots = ConnectionSlots::with_limits(3, soon * 100);
         let busy = slots.take().await.unwrap();
         busy.record_request();
         let silent = [slots.take().await.unwrap(), slots.take().await.unwrap()];
@@ -187,7 +187,7 @@ mod tests {
         assert!(slots.take().await.is_some());
         assert!(timeout(soon, busy.wait_to_close()).await.is_err());
 
-        let mut slots = ConnectionSlots::with(3, soon);
+        let mut slots = ConnectionSlots::with_limits(3, soon);
         let [silent, late] = [slots.take().await.unwrap(), slots.take().await.unwrap()];
         late.record_request();
         silent.wait_to_close().await;

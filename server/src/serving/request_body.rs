@@ -64,7 +64,7 @@ impl<B: Body<Data = Bytes, Error: Into<Error>> + Unpin> RequestBody<B> {
             }
             first_bytes = joined.freeze();
         }
-        let Some((is_compressed, length)) = decode_prefix(&first_bytes) else {
+        let Some(Prefix { is_compressed, length }) = decode_prefix(&first_bytes) else {
             // The request ends within the prefix. The gRPC service returns an error for it.
             let body =
                 RequestBody { first_bytes: Some(first_bytes), body, remaining: 0, arrival: None };
@@ -102,16 +102,22 @@ where
     Ok(frame.transpose().map_err(Into::into)?.and_then(|frame| frame.into_data().ok()))
 }
 
-/// Returns whether the message is compressed, and its length.
-fn decode_prefix(first_bytes: &[u8]) -> Option<(bool, usize)> {
+/// The prefix of a gRPC message.
+struct Prefix {
+    is_compressed: bool,
+    length: usize,
+}
+
+/// Parses the prefix. Returns `None` if it has not arrived completely.
+fn decode_prefix(first_bytes: &[u8]) -> Option<Prefix> {
     let [flag, a, b, c, d] = *first_bytes.first_chunk::<PREFIX_BYTES>()?;
-    Some((flag == 1, u32::from_be_bytes([a, b, c, d]) as usize))
+    Some(Prefix { is_compressed: flag == 1, length: u32::from_be_bytes([a, b, c, d]) as usize })
 }
 
 /// Whether enough has arrived to ask for a permit: the first 16 KiB, or the whole message if it is
 /// smaller.
 fn has_enough_for_permit(first_bytes: &[u8]) -> bool {
-    decode_prefix(first_bytes).is_some_and(|(_, length)| {
+    decode_prefix(first_bytes).is_some_and(|Prefix { length, .. }| {
         first_bytes.len() >= (PREFIX_BYTES + length).min(MIN_PERMIT_BYTES)
     })
 }

@@ -100,9 +100,9 @@ impl Services {
         ))
     }
 
-    /// Waits until the threads have ended. False if some still serve after `deadline`.
-    pub(crate) async fn wait(self, deadline: Duration) -> bool {
-        timeout(deadline, futures::future::join_all(self.thread_ends)).await.is_ok()
+    /// Waits until the threads have ended. False if some still serve after `max_wait`.
+    pub(crate) async fn wait(self, max_wait: Duration) -> bool {
+        timeout(max_wait, futures::future::join_all(self.thread_ends)).await.is_ok()
     }
 }
 
@@ -212,7 +212,10 @@ async fn serve_connections(
             Some(_) = connections.join_next() => {}
             accepted = incoming.recv() => {
                 let Some((accepted, slot)) = accepted else { break };
-                let (http, handshake, dispatcher, stop) = (http.clone(), handshake.clone(), dispatcher.clone(), stop.clone());
+                let http = http.clone();
+                let handshake = handshake.clone();
+                let dispatcher = dispatcher.clone();
+                let stop = stop.clone();
                 connections.spawn(async move {
                     let result = tokio::select! {
                         () = stop.cancelled() => return,
@@ -220,7 +223,9 @@ async fn serve_connections(
                         result = finish_handshake(&handshake, accepted) => result,
                     };
                     match result {
-                        Ok(connection) => serve_connection(&http, connection, dispatcher, &slot, &stop).await,
+                        Ok(connection) => {
+                            serve_connection(&http, connection, dispatcher, &slot, &stop).await
+                        }
                         Err(error) => tracing::warn!(error, "refused a connection"),
                     }
                 });

@@ -47,12 +47,19 @@ pub(crate) struct Settings {
     pub(crate) min_free_bytes: u64,
     pub(crate) sync_writes: bool,
     pub(crate) builds_index: bool,
-    /// The address of a pushgateway, and the interval between pushes.
-    pub(crate) metrics_push: Option<(String, Duration)>,
+    pub(crate) metrics_push: Option<MetricsPush>,
     pub(crate) http_guard: HttpGuard,
     pub(crate) security: TlsConfig,
     pub(crate) space_probe: SpaceProbe,
     pub(crate) oracle_ts: CommitTs,
+}
+
+/// Where and how often the pump pushes its metrics.
+#[derive(Clone, Debug)]
+pub(crate) struct MetricsPush {
+    /// The `host:port` of a pushgateway.
+    pub(crate) address: String,
+    pub(crate) interval: Duration,
 }
 
 impl Config {
@@ -151,7 +158,8 @@ impl Config {
         };
         let heartbeat_interval =
             if self.heartbeat_interval == 0 { 2 } else { self.heartbeat_interval };
-        let slow_write = Some(self.storage.slow_write_threshold).filter(|seconds| *seconds > 0.0);
+        let slow_write_seconds =
+            Some(self.storage.slow_write_threshold).filter(|seconds| *seconds > 0.0);
         Ok(Settings {
             node_id,
             addr,
@@ -171,16 +179,7 @@ impl Config {
                 self.cluster_dir.is_empty(),
             )
             .map_err(invalid)?,
-            captured_tables: match self.capture || self.db.is_empty() && self.table.is_empty() {
-                true => binlog_catalog::TableList::parse(&self.db, &self.table).map_err(invalid)?,
-                false => {
-                    return Err(invalid(
-                        "db or table is set, but capture is not: TiDB sends the binlogs of all \
-                         tables"
-                            .to_owned(),
-                    ));
-                }
-            },
+            captured_tables: self.captured_tables().map_err(invalid)?,
             heartbeat_interval: positive_seconds("heartbeat-interval", heartbeat_interval)?,
             retention,
             retention_limit,
@@ -210,7 +209,7 @@ impl Config {
                         self.max_message_size
                     ))
                 })?,
-            slow_write_threshold: Duration::try_from_secs_f64(slow_write.unwrap_or(1.0))
+            slow_write_threshold: Duration::try_from_secs_f64(slow_write_seconds.unwrap_or(1.0))
                 .map_err(|e| invalid(format!("storage.slow_write_threshold: {e}")))?,
             min_free_bytes: self.storage.stop_write_at_available_space.0,
             sync_writes: self.storage.sync_log,
@@ -223,10 +222,18 @@ impl Config {
             oracle_ts: self.oracle_ts,
         })
     }
-}
 
-impl Config {
-    fn metrics_push(&self) -> Result<Option<(String, Duration)>, Error> {
+    fn captured_tables(&self) -> Result<binlog_catalog::TableList, String> {
+        let selects_tables = !self.db.is_empty() || !self.table.is_empty();
+        if selects_tables && !self.capture {
+            let problem =
+                "db or table is set, but capture is not: TiDB sends the binlogs of all tables";
+            return Err(problem.to_owned());
+        }
+        binlog_catalog::TableList::parse(&self.db, &self.table)
+    }
+
+    fn metrics_push(&self) -> Result<Option<MetricsPush>, Error> {
         match u64::try_from(self.metrics_interval) {
             Err(_) => Err(Error::Config(format!(
                 "metrics-interval is {}; it must not be below 0",
@@ -234,7 +241,10 @@ impl Config {
             ))),
             Ok(0) => Ok(None),
             Ok(_) if self.metrics_addr.is_empty() => Ok(None),
-            Ok(interval) => Ok(Some((self.metrics_addr.clone(), capped_seconds(interval)))),
+            Ok(interval) => Ok(Some(MetricsPush {
+                address: self.metrics_addr.clone(),
+                interval: capped_seconds(interval),
+            })),
         }
     }
 }

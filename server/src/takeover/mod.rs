@@ -151,8 +151,8 @@ fn binlogs_of_other_pump(
     entry: Option<&NodeStatus>,
     drainers: &[NodeStatus],
 ) -> Result<OtherPumpBinlogs, Error> {
-    let (state, max_commit_ts) =
-        entry.map_or((None, 0), |entry| (Some(entry.state), entry.max_commit_ts));
+    let state = entry.map(|entry| entry.state);
+    let max_commit_ts = entry.map_or(0, |entry| entry.max_commit_ts);
     let is_offline = state == Some(NodeState::Offline);
     let active_drainers = || drainers.iter().filter(|node| node.state != NodeState::Offline);
     let slowest = active_drainers().min_by_key(|node| node.max_commit_ts);
@@ -188,18 +188,19 @@ fn binlogs_of_other_pump(
         }
         None => "no drainer is registered that could have read them".to_owned(),
     };
-    let unread = match (log.unread, log.first_unread, log.unresolved.first()) {
-        _ if is_offline => None,
-        (0, _, None) => None,
-        (0, _, Some(start_ts)) => {
-            let count = log.unresolved.len();
-            Some(format!(
+    let unread = if is_offline {
+        None
+    } else if log.unread > 0 {
+        let count = log.unread;
+        let first = log.first_unread;
+        Some(format!("{count} transactions from commit_ts {first} on; {reader}"))
+    } else {
+        let count = log.unresolved.len();
+        log.unresolved.first().map(|start_ts| {
+            format!(
                 "{count} transactions without a known outcome, the first with start_ts {start_ts}"
-            ))
-        }
-        (count, first, _) => {
-            Some(format!("{count} transactions from commit_ts {first} on; {reader}"))
-        }
+            )
+        })
     };
     let through =
         if unread.is_some() { log.newest.max(max_commit_ts) } else { log.last_transaction };

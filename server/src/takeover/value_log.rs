@@ -135,7 +135,9 @@ impl LogReader {
                 .as_ref()
                 .filter(|header| header.magic == MAGIC && header.end(offset) <= size);
             if let Some(&header) = record_header {
-                unverified.take().into_iter().for_each(|record| self.summarize(&record));
+                if let Some(previous) = unverified.take() {
+                    self.summarize(&previous);
+                }
                 let mut payload_start = Vec::new();
                 file.by_ref()
                     .take(header.length.min(PAYLOAD_START_BYTES))
@@ -167,7 +169,7 @@ impl LogReader {
 
     /// Adds a record to the summary.
     fn summarize(&mut self, record: &Record) {
-        let (tp, start_ts, commit_ts) = type_and_timestamps(&record.payload_start);
+        let BinlogHead { tp, start_ts, commit_ts } = type_and_timestamps(&record.payload_start);
         let LogReader { positions, summary } = self;
         if tp == BinlogType::Prewrite as i64 {
             if start_ts != 0 {
@@ -257,9 +259,16 @@ fn crc32c(mut checksum: u32, bytes: &[u8]) -> u32 {
     checksum
 }
 
+/// The first fields of a `Binlog` message.
+struct BinlogHead {
+    tp: i64,
+    start_ts: i64,
+    commit_ts: i64,
+}
+
 /// Decodes the type, start_ts and commit_ts of a binlog: fields 1 to 3 of the message, which are
 /// always present and come first.
-fn type_and_timestamps(mut payload: &[u8]) -> (i64, i64, i64) {
+fn type_and_timestamps(mut payload: &[u8]) -> BinlogHead {
     let mut values = [0_i64; 3];
     for (tag, value) in [0x08, 0x10, 0x18].into_iter().zip(&mut values) {
         match payload.split_first() {
@@ -272,7 +281,7 @@ fn type_and_timestamps(mut payload: &[u8]) -> (i64, i64, i64) {
         }
     }
     let [tp, start_ts, commit_ts] = values;
-    (tp, start_ts, commit_ts)
+    BinlogHead { tp, start_ts, commit_ts }
 }
 
 #[cfg(test)]
@@ -310,8 +319,7 @@ pub(super) mod tests {
         fs::create_dir_all(&dir).unwrap();
         let (first, second) = records.split_at(records.len() / 2);
         let ts = |record: &Vec<u8>| type_and_timestamps(&record[HEADER_BYTES as usize..]);
-        let max_ts =
-            first.iter().map(ts).map(|(_, start_ts, commit_ts)| start_ts.max(commit_ts)).max();
+        let max_ts = first.iter().map(ts).map(|head| head.start_ts.max(head.commit_ts)).max();
         let footer =
             [max_ts.unwrap_or(0).to_le_bytes().to_vec(), FOOTER_MAGIC.to_le_bytes().to_vec()]
                 .concat();

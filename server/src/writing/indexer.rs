@@ -55,11 +55,13 @@ fn build_index(context: &SharedContext, runtime: &Handle, stop: &CancellationTok
     let is_stopped = || stop.is_cancelled();
     let mut indexer = None;
     while !is_stopped() {
-        let progress = match &mut indexer {
-            _ if has_full_disk(context) => Ok(Progress::UpToDate),
-            Some(indexer) => Indexer::advance(indexer, &is_stopped),
-            none => Indexer::new(context.store.clone(), context.history.index().clone())
-                .and_then(|new| none.insert(new).advance(&is_stopped)),
+        let progress = if has_full_disk(context) {
+            Ok(Progress::UpToDate)
+        } else if let Some(indexer) = &mut indexer {
+            Indexer::advance(indexer, &is_stopped)
+        } else {
+            Indexer::new(context.store.clone(), context.history.index().clone())
+                .and_then(|new| indexer.insert(new).advance(&is_stopped))
         };
         let pause = match progress {
             Ok(Progress::FileWritten | Progress::Stopped) => continue,

@@ -47,9 +47,10 @@ pub(crate) async fn run(context: SharedContext, pd: PdClient) {
             },
         };
         let is_eager = !is_complete || context.clock.monotonic() < eager_until;
+        let pause = if is_eager { POLL_INTERVAL.busy } else { POLL_INTERVAL.idle };
         tokio::select! {
             () = context.stop.cancelled() => return,
-            () = tokio::time::sleep(if is_eager { POLL_INTERVAL.busy } else { POLL_INTERVAL.idle }) => {}
+            () = tokio::time::sleep(pause) => {}
             () = context.schema.wait_for_poll_request() => {
                 eager_until = context.clock.monotonic() + EAGER_DURATION;
                 // Limits the rate of polls when many readers wait.

@@ -110,9 +110,8 @@ pub(crate) async fn record_timestamp(context: &SharedContext, ts: Ts) {
     let store = context.store.clone();
     let written =
         tokio::task::spawn_blocking(move || store.put_meta(SKIPPED_TIME_META, &bytes)).await;
-    if let Ok(Err(error)) = written
-        .map(|written| written.map_err(Error::store("record the time that does not count as age")))
-    {
+    if let Ok(Err(cause)) = written {
+        let error = Error::Store { action: "record the time that does not count as age", cause };
         tracing::error!(%error, "after a restart, GC may delete binlogs too early");
     }
 }

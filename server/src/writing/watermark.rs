@@ -16,20 +16,23 @@ impl WatermarkNotifier {
         let sender = watch::Sender::new(store.watermark());
         let callback_sender = sender.clone();
         let guard = store.on_watermark(Box::new(move |watermark| {
-            callback_sender.send_if_modified(|published| {
-                let has_advanced = watermark > *published;
-                *published = watermark.max(*published);
-                has_advanced
-            });
+            publish(&callback_sender, watermark);
         }));
         // The watermark may have advanced before the callback was registered.
-        let now = store.watermark();
-        sender
-            .send_if_modified(|published| std::mem::replace(published, now.max(*published)) < now);
+        publish(&sender, store.watermark());
         WatermarkNotifier { sender, _guard: guard }
     }
 
     pub(crate) fn subscribe(&self) -> watch::Receiver<CommitTs> {
         self.sender.subscribe()
     }
+}
+
+/// Publishes `watermark` and wakes the receivers, if it is above the published one.
+fn publish(sender: &watch::Sender<CommitTs>, watermark: CommitTs) {
+    sender.send_if_modified(|published| {
+        let has_advanced = watermark > *published;
+        *published = watermark.max(*published);
+        has_advanced
+    });
 }

@@ -22,9 +22,10 @@ impl ArchiveSettings {
             return Ok(None);
         }
         let url = url.trim().parse().map_err(|error| format!("archive: {error}"))?;
-        let retention =
-            Some(days.trim()).filter(|text| *text != "0").map(parse_retention).transpose();
-        let retention = retention.map_err(|error| format!("archive-days: {error}"))?;
+        let retention = match days.trim() {
+            "0" => None,
+            text => Some(parse_retention(text).map_err(|error| format!("archive-days: {error}"))?),
+        };
         match parse_retention(interval.trim())
             .map_err(|error| format!("archive-interval: {error}"))?
         {

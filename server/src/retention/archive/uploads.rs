@@ -50,19 +50,22 @@ pub(crate) async fn open(
         History::new(store.clone(), IndexDirectory::of_store(&data_dir.store_path(), store.uuid()));
     let Some(archive) = &settings.archive else { return Ok((history, None)) };
     let bucket = Bucket::open(&archive.url).map_err(|error| Error::Archive(error.into()))?;
-    let history = history.with_archive(&bucket, &data_dir.empty_archive_cache()?);
+    let history = history.with_archive(&bucket, &data_dir.reset_archive_cache()?);
     let is_first_use = history.last_archived_range().is_none();
     let connecting = history.clone();
     let owner = owner(data_dir.path());
-    let mut connection = in_thread(move || Archiver::connect(&connecting, &owner, now));
+    let mut connection = spawn_detached(move || Archiver::connect(&connecting, &owner, now));
     match timeout(START_TIMEOUT, &mut connection).await {
         Ok(Ok(Err(error))) if is_first_use && !error.is_transient() => {
             return Err(Error::Archive(error));
         }
         Ok(result) => {
-            let sender;
-            (sender, connection) = oneshot::channel();
-            let _ = result.map(|result| sender.send(result));
+            // Waiting has consumed the result, so pass it to the upload task in a new channel.
+            let (sender, receiver) = oneshot::channel();
+            connection = receiver;
+            if let Ok(result) = result {
+                let _ = sender.send(result);
+            }
         }
         Err(_) => {
             tracing::warn!("the archive is not ready yet; the pump starts without waiting for it")
@@ -79,7 +82,9 @@ fn owner(data_dir: &Path) -> String {
 
 /// Runs `work` on a thread that the runtime does not wait for. So a bucket that hangs cannot delay
 /// the pump's exit.
-fn in_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> oneshot::Receiver<T> {
+fn spawn_detached<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> oneshot::Receiver<T> {
     let (sender, receiver) = oneshot::channel();
     // If the thread does not start, the receiver gets an error.
     let _ = std::thread::Builder::new()
@@ -136,7 +141,7 @@ async fn upload_with_retries(
         sleep(backoff.next_pause()).await;
         let history = context.history.clone();
         let owner = owner(&context.settings.data_dir);
-        connection = in_thread(move || Archiver::connect(&history, &owner, started_at));
+        connection = spawn_detached(move || Archiver::connect(&history, &owner, started_at));
     }
 }
 
@@ -149,17 +154,17 @@ async fn upload_segments(
     mut archiver: Archiver,
 ) -> String {
     let control = &context.archive;
-    let delay = u64::try_from(SCHEMA_DELAY.min(settings.interval).as_millis()).unwrap_or(0);
+    let delay_millis = u64::try_from(SCHEMA_DELAY.min(settings.interval).as_millis()).unwrap_or(0);
     loop {
         let store = context.store.clone();
         let is_closing = control.is_closing.load(Ordering::Acquire);
         let upload = Upload {
             expires_through: *control.expires_through.lock(),
-            through: store.watermark().ts().minus_millis(delay).into(),
+            through: store.watermark().ts().minus_millis(delay_millis).into(),
             max_bytes: SEGMENT_BYTES,
             is_final: false,
         };
-        let uploaded = in_thread(move || {
+        let uploaded = spawn_detached(move || {
             // Each call uploads at most one segment, so repeat it until the archive has caught up.
             while archiver.upload(upload)? < upload.through {}
             if is_closing {

@@ -1,17 +1,16 @@
 //! Explains why bytes do not decode as a `binlog.Binlog`, with the same error texts as the Go
 //! version of TiDB Binlog ("the original").
 
-/// The message's fields, from field number 1: the name in the original, and whether the field is a
-/// varint.
-const FIELDS: [(&str, bool); 8] = [
-    ("Tp", true),
-    ("StartTs", true),
-    ("CommitTs", true),
-    ("PrewriteKey", false),
-    ("PrewriteValue", false),
-    ("DdlQuery", false),
-    ("DdlJobId", true),
-    ("DdlSchemaState", true),
+/// The message's fields, from field number 1: the name in the original, and the wire type.
+const FIELDS: [(&str, u64); 8] = [
+    ("Tp", VARINT),
+    ("StartTs", VARINT),
+    ("CommitTs", VARINT),
+    ("PrewriteKey", BYTES),
+    ("PrewriteValue", BYTES),
+    ("DdlQuery", BYTES),
+    ("DdlJobId", VARINT),
+    ("DdlSchemaState", VARINT),
 ];
 
 // Wire types: how a field is encoded.
@@ -47,13 +46,12 @@ fn read_field(rest: &mut &[u8]) -> Result<(), String> {
         return Err(format!("proto: Binlog: illegal tag {number} (wire type {tag})"));
     }
     let known_field = usize::try_from(number - 1).ok().and_then(|index| FIELDS.get(index));
-    match known_field {
-        None => skip_value(rest, wire_type),
-        Some((name, is_number)) if wire_type != if *is_number { VARINT } else { BYTES } => {
-            Err(format!("proto: wrong wireType = {wire_type} for field {name}"))
-        }
-        Some(_) => skip_value(rest, wire_type),
+    if let Some((name, expected)) = known_field
+        && wire_type != *expected
+    {
+        return Err(format!("proto: wrong wireType = {wire_type} for field {name}"));
     }
+    skip_value(rest, wire_type)
 }
 
 /// Skips one value. Skips a group with everything inside it.

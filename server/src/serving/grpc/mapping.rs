@@ -113,17 +113,14 @@ fn to_prewrite(
     request: &Bytes,
 ) -> Result<Prewrite, prost::DecodeError> {
     let body = prewrite_body(binlog);
+    let slice =
+        if request.len() >= MIN_SLICED_BYTES { slice_of_request(&body, request) } else { None };
     Ok(Prewrite {
         start_ts,
         schema_version: SchemaVersion(body.schema_version()?),
         ddl: binlog.ddl_job_id > 0,
         key: binlog.prewrite_key.clone().unwrap_or_default(),
-        payload: if request.len() >= MIN_SLICED_BYTES {
-            slice_of_request(&body, request)
-        } else {
-            None
-        }
-        .unwrap_or_else(|| body.encode_to_vec().into()),
+        payload: slice.unwrap_or_else(|| body.encode_to_vec().into()),
     })
 }
 

@@ -20,8 +20,9 @@ pub(super) struct RangeReader<S = Scan> {
 
 /// Counts a failed read of the store in the metrics, for alerts.
 pub(super) fn count_error(context: &SharedContext, error: ReadError) -> ReadError {
-    let is_failure = matches!(&error, ReadError::Other(status) if matches!(status.code(), Code::DataLoss | Code::Internal));
-    if is_failure {
+    if let ReadError::Other(status) = &error
+        && matches!(status.code(), Code::DataLoss | Code::Internal)
+    {
         context.metrics.store_errors.with_label_values(&["read_value"]).inc();
     }
     error

@@ -109,7 +109,7 @@ impl ScanStream {
             if self.reader.is_none() && !self.open_reader()? {
                 if self.through.is_some_and(|through| self.complete_through >= through) {
                     self.has_ended = true;
-                    return Ok(Some(self.response(true)));
+                    return Ok(Some(self.empty_response()));
                 }
                 self.wait_for_watermark().await?;
                 continue;
@@ -191,7 +191,7 @@ impl ScanStream {
             Some(_) => (batch.read_bytes, batch.skipped_bytes),
             None => (0, 0),
         };
-        let response = self.response(self.has_ended);
+        let response = self.empty_response();
         Ok(Some(wire::ScanResponse {
             fragments,
             read_bytes,
@@ -201,10 +201,11 @@ impl ScanStream {
         }))
     }
 
-    fn response(&self, end: bool) -> wire::ScanResponse {
+    /// A response with the stream's position, and without fragments.
+    fn empty_response(&self) -> wire::ScanResponse {
         wire::ScanResponse {
             complete_through: self.complete_through.raw(),
-            end,
+            end: self.has_ended,
             ..Default::default()
         }
     }

@@ -14,18 +14,18 @@ use tonic::Status;
 use super::pump::Responses;
 use super::{reader, status};
 use crate::context::SharedContext;
-use crate::schema_outline::{Chosen, Wanted};
+use crate::schema_outline::{Chosen, ReaderStart, Wanted};
 
 const BATCH_BYTES: usize = 1 << 20;
 
 /// Keeps the outline of the history current until the pump stops.
-pub(crate) async fn keep_outline(context: SharedContext) {
+pub(crate) async fn keep_outline_current(context: SharedContext) {
     let mut versions = context.schema.subscribe();
     loop {
         let shared = context.clone();
         // Ignore errors here: the next reader gets the same error, and reports it.
         let _ = reader::run_blocking(move || {
-            shared.schema_outline.prepare(&shared.store, || shared.stop.is_cancelled())
+            shared.schema_outline.preload(&shared.store, || shared.stop.is_cancelled())
         })
         .await;
         if !matches!(context.stop.run_until_cancelled(versions.changed()).await, Some(Ok(()))) {
@@ -46,7 +46,10 @@ pub(super) async fn read(
     let store = context.store.clone();
     let after = SchemaVersion(request.after_version);
     let needed_job = request.need_job;
-    let base = (SchemaVersion(request.base_version), CommitTs::new(request.base_ts));
+    let base = ReaderStart {
+        version: SchemaVersion(request.base_version),
+        ts: CommitTs::new(request.base_ts),
+    };
     // Read the version first, so that the objects include everything up to it.
     let complete = store.schema_version();
     let chosen = reader::run_blocking(move || {
@@ -75,7 +78,9 @@ pub(super) async fn read(
         let Some((mut entries, mut response)) = rest else { return Ok(None) };
         let next = reader::run_blocking(move || {
             response.schema = Some(next_response(&mut entries, complete)?);
-            Ok(Some((response, (entries.len() > 0).then(|| (entries, Default::default())))))
+            let has_more = entries.len() > 0;
+            let rest = has_more.then(|| (entries, wire::SelectedSchemaResponse::default()));
+            Ok(Some((response, rest)))
         });
         next.await.map_err(|e| e.into_status())?
     })))

@@ -46,9 +46,11 @@ impl StoreService {
     /// Refuses a scan that needs tables which the pump has not captured.
     fn check_tables(&self, request: &Request<wire::ScanRequest>) -> Result<(), Status> {
         let captured = &self.context.captured_tables;
+        if captured.is_everything() {
+            return Ok(());
+        }
         let scan = request.get_ref();
         match request.metadata().get(CapturedTables::CHECKED) {
-            _ if captured.is_everything() => Ok(()),
             Some(incarnation) if *incarnation == self.context.store.incarnation().to_string() => {
                 Ok(())
             }
@@ -105,18 +107,17 @@ impl Service for StoreService {
             known_pumps::record_now(&self.context).await;
         }
         let store = &self.context.store;
-        let lacks_tables = !self.context.captured_tables.is_everything();
+        let mut features = Vec::from(FEATURES.map(str::to_owned));
+        if !self.context.captured_tables.is_everything() {
+            features.push(CapturedTables::FEATURE.to_owned());
+        }
         Ok(Response::new(wire::HelloResponse {
             cluster_id: self.context.cluster.0,
             node_id: self.context.node.id().to_string(),
             store_uuid: store.uuid().0.to_vec().into(),
             incarnation: store.incarnation(),
             protocol: PROTOCOL_VERSION,
-            features: FEATURES
-                .into_iter()
-                .chain(lacks_tables.then_some(CapturedTables::FEATURE))
-                .map(str::to_owned)
-                .collect(),
+            features,
             watermark: store.watermark().raw(),
             safe_point: self.context.history.safe_point().raw(),
             state: self.context.node.state().to_string(),

@@ -32,9 +32,9 @@ pub(super) async fn binlog(
     let read_records = move || -> Result<Vec<(Option<Bytes>, String)>, String> {
         let records = store.lookup(Ts::new(ts)).map_err(|error| error.to_string())?;
         let to_text = |record| {
-            let (binlog, has_rows) = decode_record(record)?;
+            let DecodedRecord { binlog, omits_rows } = decode_record(record)?;
             let mut out = to_compact_text(&binlog);
-            if !has_rows {
+            if omits_rows {
                 out.push_str(ROWS_TOO_LARGE);
             }
             Ok((binlog.prewrite_key, out))
@@ -78,9 +78,14 @@ pub(super) async fn trigger_gc(State(context): State<SharedContext>) -> Response
     text(if context.gc.request() { "trigger gc success\n" } else { "gc is working\n" })
 }
 
-/// Reconstructs the message that TiDB sent. The returned flag is false if the rows were omitted
-/// because of their size.
-fn decode_record(record: LookupResult) -> Result<(Binlog, bool), String> {
+struct DecodedRecord {
+    binlog: Binlog,
+    /// Whether the rows are left out, because they are too large.
+    omits_rows: bool,
+}
+
+/// Reconstructs the message that TiDB sent.
+fn decode_record(record: LookupResult) -> Result<DecodedRecord, String> {
     let add_body = |payload: Bytes, head: Binlog| {
         let body = PrewriteBody::decode(payload).map_err(|e| e.to_string())?;
         let binlog = Binlog {
@@ -90,7 +95,7 @@ fn decode_record(record: LookupResult) -> Result<(Binlog, bool), String> {
             ddl_schema_state: body.ddl_schema_state,
             ..head
         };
-        Ok((binlog, true))
+        Ok(DecodedRecord { binlog, omits_rows: false })
     };
     let decode_key = |extra: &[u8]| {
         decode_extra(extra).map(|key| key.map(|key| key.to_vec().into())).map_err(|e| e.to_string())
@@ -100,7 +105,11 @@ fn decode_record(record: LookupResult) -> Result<(Binlog, bool), String> {
             let prewrite_key = Some(prewrite.key);
             let head =
                 Binlog { start_ts: prewrite.start_ts.as_i64(), prewrite_key, ..Binlog::default() };
-            if payload_complete { add_body(prewrite.payload, head) } else { Ok((head, false)) }
+            if payload_complete {
+                add_body(prewrite.payload, head)
+            } else {
+                Ok(DecodedRecord { binlog: head, omits_rows: true })
+            }
         }
         LookupResult::Commit(commit) => {
             let binlog = Binlog {
@@ -110,7 +119,7 @@ fn decode_record(record: LookupResult) -> Result<(Binlog, bool), String> {
                 prewrite_key: decode_key(&commit.extra)?,
                 ..Binlog::default()
             };
-            Ok((binlog, true))
+            Ok(DecodedRecord { binlog, omits_rows: false })
         }
         LookupResult::Record(fragments) => {
             let (Some(first_fragment), Some(last_fragment)) = (fragments.first(), fragments.last())
@@ -126,7 +135,7 @@ fn decode_record(record: LookupResult) -> Result<(Binlog, bool), String> {
                 ..Binlog::default()
             };
             if !last_fragment.last {
-                return Ok((head, false));
+                return Ok(DecodedRecord { binlog: head, omits_rows: true });
             }
             let payloads: Vec<&[u8]> =
                 fragments.iter().map(|fragment| fragment.payload.as_ref()).collect();

@@ -94,7 +94,7 @@ async fn capture(
     loop {
         let batch = timeout(STALL_TIME, capture.next()).await.ok().transpose()?;
         let position = writer.complete_through();
-        if safe_point.is_due() || !safe_point.is_in_force() {
+        if safe_point.is_renewal_due() || !safe_point.is_in_force() {
             // After a crash, the pump captures again from the stored watermark.
             match safe_point.renew(store.stored_watermark(), position).await {
                 Ok(oldest) if oldest > position => return Err(Failure::PassedByGc),
@@ -123,7 +123,10 @@ async fn capture(
         } else {
             let waits_for = capture.waits_for();
             let seconds = advanced_at.elapsed().as_secs();
-            tracing::warn!(seconds, watermark = %position, waits_for, "the capture does not advance");
+            tracing::warn!(
+                seconds, watermark = %position, waits_for,
+                "the capture does not advance"
+            );
             *context.capture_problem.lock() = Some(format!("it waits for {waits_for}"));
         }
     }

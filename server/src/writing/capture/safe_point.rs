@@ -33,7 +33,7 @@ impl SafePoint {
         Instant::now() < self.valid_until
     }
 
-    pub(super) fn is_due(&self) -> bool {
+    pub(super) fn is_renewal_due(&self) -> bool {
         Instant::now() >= self.renew_at
     }
 

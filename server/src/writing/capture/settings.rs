@@ -25,16 +25,16 @@ impl CaptureSettings {
         has_pd: bool,
     ) -> Result<Option<Self>, String> {
         let after = Some(after.trim()).filter(|text| !text.is_empty());
-        match (captures, after) {
-            (false, None) => return Ok(None),
-            (false, Some(_)) => {
+        if !captures {
+            if after.is_some() {
                 return Err("capture-after is set, but capture is not: add -capture".to_owned());
             }
-            (true, _) if !has_pd => {
-                return Err("capture reads from TiKV, so it needs pd-urls instead of cluster-dir"
-                    .to_owned());
-            }
-            (true, _) => {}
+            return Ok(None);
+        }
+        if !has_pd {
+            return Err(
+                "capture reads from TiKV, so it needs pd-urls instead of cluster-dir".to_owned()
+            );
         }
         let after = after.map(|text| parse_ts(text, &output_zone())).transpose();
         let after = after.map_err(|error| format!("capture-after: {error}"))?.map(CommitTs::from);

@@ -41,7 +41,7 @@ pub(crate) async fn check_replicas(
 
 /// Saves `tables` as the list that is captured from the watermark on. Returns the history of all
 /// lists. Call this before the capture begins.
-pub(crate) fn remember(
+pub(crate) fn save(
     tables: &TableList,
     store: &Store,
     now: CommitTs,
@@ -54,7 +54,10 @@ pub(crate) fn remember(
         store
             .set_captured_tables(&captured.to_bytes())
             .map_err(Error::store("store the captured tables"))?;
-        tracing::info!(%tables, after = %store.watermark(), "the pump captures these tables from now on");
+        tracing::info!(
+            %tables, after = %store.watermark(),
+            "the pump captures these tables from now on"
+        );
     }
     Ok(captured)
 }

@@ -85,11 +85,11 @@ impl OutcomeClient {
             }
             lost_through => lost_through,
         };
-        let waits_ms = u64::try_from(self.rollback_after.as_millis()).unwrap_or(u64::MAX);
+        let rollback_after_ms = u64::try_from(self.rollback_after.as_millis()).unwrap_or(u64::MAX);
         let status = match status {
             // The pump treats a lock as live until `rollback_after` past its TTL.
             TxnStatus::Locked { ttl_ms } => {
-                TxnStatus::Locked { ttl_ms: ttl_ms.saturating_add(waits_ms) }
+                TxnStatus::Locked { ttl_ms: ttl_ms.saturating_add(rollback_after_ms) }
             }
             other => other,
         };

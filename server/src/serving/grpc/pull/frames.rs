@@ -84,10 +84,10 @@ impl MessageEncoder {
         let size = |fragment: &Fragment| {
             PREFIX_BYTES + ENVELOPE_BYTES + fragment.extra.len() + fragment.payload.len()
         };
-        let mut buffer = BytesMut::with_capacity(
-            fragments.iter().map(|(f, _)| f).filter(|f| is_single_fragment(f)).map(size).sum(),
-        );
-        for (fragment, record_len) in fragments {
+        let whole_records =
+            fragments.iter().map(|sized| &sized.fragment).filter(|f| is_single_fragment(f));
+        let mut buffer = BytesMut::with_capacity(whole_records.map(size).sum());
+        for SizedFragment { fragment, record_len } in fragments {
             self.warn_if_skipped(&fragment);
             encoded.last_commit_ts = Some(fragment.commit_ts);
             let appended = if is_single_fragment(&fragment) {
@@ -115,8 +115,8 @@ impl MessageEncoder {
             return joiner.join(fragments, scan);
         }
         let with_length = |fragment: Fragment| {
-            let len = if fragment.sequence == 0 { scan.payload_len(&fragment)? } else { 0 };
-            Ok((fragment, len))
+            let record_len = if fragment.sequence == 0 { scan.payload_len(&fragment)? } else { 0 };
+            Ok(SizedFragment { fragment, record_len })
         };
         fragments.into_iter().map(with_length).collect()
     }
@@ -178,7 +178,9 @@ impl MessageEncoder {
                 .and_then(|()| gzip_encoder.finish().map(drop))
                 .map_err(|error| Status::internal(format!("cannot compress a binlog: {error}")))?;
         } else {
-            parts.iter().for_each(|part| out.put_slice(part));
+            for part in parts {
+                out.put_slice(part);
+            }
         }
         let length = (out.len() - start - PREFIX_BYTES) as u64;
         out[start..start + PREFIX_BYTES].copy_from_slice(&encode_prefix(self.gzip, length)?);
@@ -219,7 +221,9 @@ impl MessageEncoder {
         if !buffer.is_empty() {
             chunks.push_back(buffer.split().freeze());
         }
-        chunks.extend(Some(payload).filter(|payload| !payload.is_empty()));
+        if !payload.is_empty() {
+            chunks.push_back(payload);
+        }
         if last && let Some(PartialMessage { tail, .. }) = self.unfinished.take() {
             buffer.put_slice(&tail);
         }

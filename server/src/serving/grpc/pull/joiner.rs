@@ -25,14 +25,20 @@ const VALUE_KEY: u8 = 5 << 3 | 2;
 /// The bytes after that field: `ddl_job_id` and `ddl_schema_state`, both 0.
 const NO_DDL: &[u8] = &[7 << 3, 0, 8 << 3, 0];
 
-/// A fragment, and the length of its record's whole payload. Only the length with the first
-/// fragment counts.
-pub(super) type SizedFragment = (Fragment, u64);
+/// A fragment with the length of its record.
+#[derive(Debug)]
+pub(super) struct SizedFragment {
+    pub(super) fragment: Fragment,
+    /// The length of the record's whole payload. It is set only for the first fragment.
+    pub(super) record_len: u64,
+}
 
 #[derive(Debug)]
 pub(super) struct Joiner {
     /// The drainer has the binlogs up to here.
     after: CommitTs,
+    /// The position after which the caller must begin to scan. See [`LOOK_BACK`].
+    pub(super) scan_after: CommitTs,
     /// The commit_ts of the last binlog.
     last_ts: CommitTs,
     group: Option<Group>,
@@ -49,11 +55,11 @@ struct Group {
 }
 
 impl Joiner {
-    /// Creates a joiner for a drainer that is at `after`. Also returns the position after which to
-    /// read the records.
-    pub(super) fn new(safe_point: CommitTs, after: CommitTs) -> (Self, CommitTs) {
-        let start = CommitTs::new(after.raw().saturating_sub(LOOK_BACK)).max(safe_point).min(after);
-        (Joiner { after, last_ts: start, group: None }, start)
+    /// Creates a joiner for a drainer that is at `after`.
+    pub(super) fn new(safe_point: CommitTs, after: CommitTs) -> Self {
+        let scan_after =
+            CommitTs::new(after.raw().saturating_sub(LOOK_BACK)).max(safe_point).min(after);
+        Joiner { after, scan_after, last_ts: scan_after, group: None }
     }
 
     /// Converts the batch that `scan` has just returned.
@@ -77,11 +83,13 @@ impl Joiner {
             if self.group.is_some() {
                 self.add_to_group(fragment, &mut out)?;
             } else {
-                let len = if fragment.sequence == 0 { scan.payload_len(&fragment)? } else { 0 };
-                out.push((Fragment { commit_ts: self.last_ts, ..fragment }, len));
+                let record_len =
+                    if fragment.sequence == 0 { scan.payload_len(&fragment)? } else { 0 };
+                let fragment = Fragment { commit_ts: self.last_ts, ..fragment };
+                out.push(SizedFragment { fragment, record_len });
             }
         }
-        out.retain(|(fragment, _)| fragment.commit_ts > self.after);
+        out.retain(|sized| sized.fragment.commit_ts > self.after);
         Ok(out)
     }
 
@@ -105,20 +113,20 @@ impl Joiner {
                 if record.ddl {
                     break 'records;
                 }
-                remaining.push_back(split_value(record)?.0);
+                remaining.push_back(parse_value_start(record)?.total_len);
             }
         }
         let value_len: u64 = remaining.iter().sum();
         let mut head = vec![VALUE_KEY];
         encode_varint(value_len, &mut head);
-        let len = (head.len() + NO_DDL.len()) as u64 + value_len;
+        let record_len = (head.len() + NO_DDL.len()) as u64 + value_len;
         let last = Fragment {
             commit_ts: self.last_ts,
             last: false,
             payload: head.into(),
             ..first.clone()
         };
-        out.push((last.clone(), len));
+        out.push(SizedFragment { fragment: last.clone(), record_len });
         self.group = Some(Group { last, remaining });
         Ok(())
     }
@@ -132,10 +140,13 @@ impl Joiner {
         let mut push = |payload: Bytes, is_last| {
             *last =
                 Fragment { sequence: last.sequence + 1, last: is_last, payload, ..last.clone() };
-            out.push((last.clone(), 0));
+            out.push(SizedFragment { fragment: last.clone(), record_len: 0 });
         };
-        let mut value =
-            if fragment.sequence == 0 { split_value(&fragment)?.1 } else { fragment.payload };
+        let mut value = if fragment.sequence == 0 {
+            parse_value_start(&fragment)?.bytes
+        } else {
+            fragment.payload
+        };
         if let Some(bytes) = remaining.front_mut() {
             value.truncate(usize::try_from(*bytes).unwrap_or(usize::MAX));
             *bytes -= value.len() as u64;
@@ -152,11 +163,21 @@ impl Joiner {
     }
 }
 
-/// Returns the length of a transaction's `prewrite_value`, and the rest of its first fragment.
-fn split_value(first: &Fragment) -> Result<(u64, Bytes), Status> {
+/// The start of a transaction's `prewrite_value`.
+struct ValueStart {
+    /// The length of the value across all fragments.
+    total_len: u64,
+    /// The bytes of the first fragment that follow the length.
+    bytes: Bytes,
+}
+
+/// Parses the key and the length of `prewrite_value` in a transaction's first fragment.
+fn parse_value_start(first: &Fragment) -> Result<ValueStart, Status> {
     let mut rest = first.payload.slice(first.payload.len().min(1)..);
     match decode_varint(&mut rest) {
-        Ok(len) if first.payload.first() == Some(&VALUE_KEY) => Ok((len, rest)),
+        Ok(len) if first.payload.first() == Some(&VALUE_KEY) => {
+            Ok(ValueStart { total_len: len, bytes: rest })
+        }
         _ => Err(Status::data_loss(format!(
             "record at commit_ts {} is corrupt: it has no rows",
             first.commit_ts
@@ -211,15 +232,16 @@ mod tests {
     }
 
     fn binlogs(store: &Store, after: u64, batch_bytes: usize) -> Vec<String> {
-        let (mut joiner, after) = Joiner::new(store.safe_point(), CommitTs::new(after));
-        let mut scan = store.scan(Range { after, through: CommitTs::MAX }).unwrap();
+        let mut joiner = Joiner::new(store.safe_point(), CommitTs::new(after));
+        let mut scan =
+            store.scan(Range { after: joiner.scan_after, through: CommitTs::MAX }).unwrap();
         let mut binlogs = Vec::new();
         let mut payload = Vec::new();
         let mut announced = 0;
         while scan.complete_through() < store.watermark() {
             let batch = scan.next_batch(batch_bytes).unwrap();
-            for (fragment, len) in joiner.join(batch, &scan).unwrap() {
-                announced = if fragment.sequence == 0 { len } else { announced };
+            for SizedFragment { fragment, record_len } in joiner.join(batch, &scan).unwrap() {
+                announced = if fragment.sequence == 0 { record_len } else { announced };
                 payload.extend_from_slice(&fragment.payload);
                 if fragment.last {
                     assert_eq!(payload.len() as u64, announced);

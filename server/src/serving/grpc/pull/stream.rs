@@ -45,15 +45,12 @@ impl PullStream {
     /// Sends everything above `after`.
     pub(super) fn new(context: SharedContext, after: CommitTs, gzip: bool) -> Self {
         let watermark = context.watermark.subscribe();
-        let (joiner, start) = context
-            .store
-            .captured_after()
-            .map(|_| Joiner::new(context.history.safe_point(), after))
-            .unzip();
+        let is_captured = context.store.captured_after().is_some();
+        let joiner = is_captured.then(|| Joiner::new(context.history.safe_point(), after));
         PullStream {
             context,
             watermark,
-            read_through: start.unwrap_or(after),
+            read_through: joiner.as_ref().map_or(after, |joiner| joiner.scan_after),
             last_sent_ts: after,
             last_sent_at: None,
             reader: None,
@@ -78,11 +75,8 @@ impl PullStream {
             if self.context.stop.is_cancelled() {
                 return Ok(None);
             }
-            match self
-                .read_batch()
-                .await
-                .map_err(|error| error.unless_archived(&self.context, self.read_through))
-            {
+            let result = self.read_batch().await;
+            match result.map_err(|error| error.unless_archived(&self.context, self.read_through)) {
                 Ok(true) => {}
                 Ok(false) => {
                     if !self.wait_for_data().await? {
@@ -144,15 +138,17 @@ impl PullStream {
     fn end_before_gap(&self, snapshot: &Snapshot, through: CommitTs) -> Result<CommitTs, Status> {
         let store = &self.context.store;
         let after = self.read_through.max(self.last_sent_ts);
-        if store.captured_after().is_none() && self.context.settings.archive.is_none()
+        let has_capture_or_archive =
+            store.captured_after().is_some() || self.context.settings.archive.is_some();
+        if !has_capture_or_archive
             || self.context.settings.purged_pull == PurgedPull::Clamp
             || through <= after
         {
             return Ok(through);
         }
-        let is_passed =
+        let is_ignored =
             |gap: &Gap| !matches!(gap.reason, GapReason::NotCaptured | GapReason::Other(_));
-        match snapshot.first_gap(Range { after, through }, is_passed) {
+        match snapshot.first_gap(Range { after, through }, is_ignored) {
             Some(gap) if gap.range.after <= self.read_through => Err(status::gap(&gap)),
             gap => Ok(gap.map_or(through, |gap| gap.range.after)),
         }
