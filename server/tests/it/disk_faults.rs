@@ -97,7 +97,9 @@ impl Pump {
         let status = self.client.send(&refused).await.unwrap_err();
         assert!(status.message().contains(cause), "{status}");
         self.until("/health", cause).await;
-        self.client.write(Bytes::new()).await.expect_err("TiDB's check of the pump passes");
+        let status =
+            self.client.write(Bytes::new()).await.expect_err("TiDB's check of the pump passes");
+        assert!(status.message().contains("refuses writes until it is restarted"), "{status}");
         self.read().await;
         refused
     }

@@ -5,7 +5,7 @@ use std::sync::mpsc::{Sender, channel};
 use std::time::{Duration, Instant};
 
 use binlog_proto::store::ScanRequest;
-use binlog_storage::{Commit, Options, Store, Write, WriteCallback, WriteResult};
+use binlog_storage::{Commit, Error, Options, Store, Write, WriteCallback, WriteResult};
 use binlog_types::{ClusterId, CommitTs, NodeId, StartTs, SystemClock};
 use bytes::Bytes;
 
@@ -19,7 +19,9 @@ fn fill(dir: &std::path::Path, cluster: u64) {
     struct Count(Sender<usize>);
     impl WriteCallback for Count {
         fn completed(&self, results: Vec<(u64, WriteResult)>) {
-            assert!(results.iter().all(|(_, result)| result.is_err()), "not too late");
+            for (_, result) in &results {
+                assert!(matches!(result, Err(Error::LateCommit { .. })), "{result:?}");
+            }
             self.0.send(results.len()).unwrap();
         }
     }

@@ -137,7 +137,8 @@ async fn large_prewrites_wait_for_the_memory_budget() {
                 queued = queued.max(storage_metric(&addr, "queued_bytes").await);
                 // A small prewrite does not wait.
                 let p = crate::harness::prewrite(client.ts().await, 1, 100);
-                timeout(Duration::from_secs(20), client.send(&p)).await.expect("a small one starves").unwrap();
+                let answer = timeout(Duration::from_secs(20), client.send(&p)).await;
+                answer.expect("a small one starves").unwrap();
             }
         }
     };

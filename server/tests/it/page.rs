@@ -26,7 +26,8 @@ async fn the_page_shows_a_gap_and_an_unresolved_prewrite_but_no_rows() {
     let late = commit(&prewrite(pump.client.ts().await, 1, 10), pump.client.ts().await);
     let (commit_ts, _) = pump.client.transaction(1, 10).await;
     pump.client.pull(commit_ts - 1, commit_ts).await;
-    pump.client.send(&late).await.unwrap_err();
+    let status = pump.client.send(&late).await.unwrap_err();
+    assert!(status.message().contains("arrived too late"), "{status}");
     let unresolved = prewrite(pump.client.ts().await, 1, 10);
     pump.client.send(&unresolved).await.unwrap();
 

@@ -180,7 +180,8 @@ async fn an_empty_directory_does_not_hide_binlogs_that_are_elsewhere() {
 
     // Left from an earlier accepted loss.
     settings.accept_loss = "10".to_owned();
-    binlog_server::start(settings.clone()).await.unwrap_err();
+    let error = binlog_server::start(settings.clone()).await.unwrap_err();
+    assert!(matches!(error, binlog_server::Error::UnreadBinlogs { .. }), "{error}");
     settings.accept_loss = named.clone();
     let mut pump = TestPump::start_with(root, settings.clone()).await;
     let gap = first_commit_ts(&mut pump.client, 0).await.unwrap_err();

@@ -290,6 +290,7 @@ mod tests {
 
     #[test]
     fn objects_without_kind_are_refused() {
-        assert!(encode_entry(&SchemaObject::default()).is_err());
+        let error = encode_entry(&SchemaObject::default()).unwrap_err();
+        assert!(error.contains("has the unknown kind 0"), "{error}");
     }
 }

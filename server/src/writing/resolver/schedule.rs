@@ -298,10 +298,12 @@ mod tests {
             let ttl = committed_at.map_or(MS * ttl, |at| at.max(MS * ttl) + S);
             let fate = Fate { locked_from: MS * locked_from, ttl, committed_at };
             let mut schedule = Schedule::default();
-            let (mut now, mut failures) = (Duration::ZERO, failures);
+            let mut now = Duration::ZERO;
+            let mut failures = failures;
             let known_at = loop {
                 now += MS * 500;
-                let Some((_, query)) = schedule.take_due(&[prewrite(now)], now, None, 8).pop() else { continue };
+                let mut due = schedule.take_due(&[prewrite(now)], now, None, 8);
+                let Some((_, query)) = due.pop() else { continue };
                 let reply = if failures > 0 {
                     failures -= 1;
                     OutcomeReply::Unknown
