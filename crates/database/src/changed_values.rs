@@ -9,7 +9,7 @@ use std::sync::Arc;
 use binlog_types::server_message_without_values;
 use sqlx::Row as _;
 
-use crate::connection::{Connection, TimeLimit};
+use crate::connection::{Connection, TimeLimit, Warning};
 use crate::error_class::{NO_DEFAULT_VALUE, REFUSED_VALUE};
 use crate::{literal, shorten_sql};
 
@@ -46,32 +46,32 @@ impl Connection {
     }
 
     async fn log_changed_values(&mut self, sql: &str) -> sqlx::Result<()> {
-        let mut messages = Vec::new();
+        let mut warnings = Vec::new();
         for row in self.fetch_once("SHOW WARNINGS").await? {
             let level: String = row.try_get_unchecked(0)?;
             let code: u32 = row.try_get_unchecked(1)?;
             let is_changed_value = code != NO_DEFAULT_VALUE
                 && (REFUSED_VALUE.contains(&code) || CHANGED_BY_DDL.contains(&code));
             if level == "Warning" && is_changed_value {
-                messages.push((code, row.try_get_unchecked::<String, _>(2)?));
+                warnings.push(Warning { code, message: row.try_get_unchecked(2)? });
             }
         }
-        if let Some((_, first_change)) = messages.first() {
+        if let Some(first) = warnings.first() {
             tracing::warn!(
-                values = messages.len(),
+                values = warnings.len(),
                 statement = shorten_sql(sql),
                 "the destination cannot store a value unchanged: {}",
-                server_message_without_values(first_change)
+                server_message_without_values(&first.message)
             );
         }
-        self.changed_value = messages.into_iter().next();
+        self.changed_value = warnings.into_iter().next();
         Ok(())
     }
 
     /// Returns the server's warning if the last statement, which wrote rows of this table, has
     /// stored a value changed.
     pub async fn take_changed_value(&mut self, schema: &str, table: &str) -> Option<String> {
-        let (code, message) = self.changed_value.take()?;
+        let Warning { code, message } = self.changed_value.take()?;
         // The server also warns of the empty value of an ENUM, which it stores as the source has.
         if code == DATA_TRUNCATED
             && let Some(column) = message.split('\'').nth(1)

@@ -27,6 +27,13 @@ pub(crate) enum TimeLimit {
     None,
 }
 
+/// A row of SHOW WARNINGS.
+#[derive(Debug)]
+pub(crate) struct Warning {
+    pub(crate) code: u32,
+    pub(crate) message: String,
+}
+
 /// A connection to a server. If it is lost, the next statement opens a new one.
 #[derive(Debug)]
 pub struct Connection {
@@ -44,7 +51,7 @@ pub struct Connection {
     /// Must admit each new session. `None`: the sink keeps no checkpoint.
     writer: Option<Arc<Writer>>,
     /// The code and the text of the warning, if the last statement has stored a value changed.
-    pub(super) changed_value: Option<(u32, String)>,
+    pub(super) changed_value: Option<Warning>,
 }
 
 impl Connection {
@@ -88,9 +95,13 @@ impl Connection {
         loop {
             let result =
                 async { Writer::take_over(self.session().await?, table, cluster).await }.await;
-            match self.drop_if_lost(result) {
+            match self.drop_session_if_lost(result) {
                 Err(error) if retries.wait(&error).await => {}
-                result => return Ok(Arc::clone(self.writer.insert(Arc::new(result?)))),
+                result => {
+                    let writer = Arc::new(result?);
+                    self.writer = Some(Arc::clone(&writer));
+                    return Ok(writer);
+                }
             }
         }
     }
@@ -246,7 +257,7 @@ impl Connection {
             }
             Err(error) => Err(error),
         };
-        self.drop_if_lost(result)
+        self.drop_session_if_lost(result)
     }
 
     /// Returns the open session, or tries once to open one.
@@ -297,7 +308,7 @@ impl Connection {
             }
             Err(error) => Err(error),
         };
-        self.drop_if_lost(result)
+        self.drop_session_if_lost(result)
     }
 
     /// Runs a query. Repeats it while the server is busy or unavailable.
@@ -340,7 +351,7 @@ impl Connection {
         }
     }
 
-    fn drop_if_lost<T>(&mut self, result: sqlx::Result<T>) -> sqlx::Result<T> {
+    fn drop_session_if_lost<T>(&mut self, result: sqlx::Result<T>) -> sqlx::Result<T> {
         if let Err(error) = &result
             && matches!(classify(error), ErrorClass::ConnectionLost | ErrorClass::Reconnect)
         {

@@ -8,7 +8,7 @@ use binlog_catalog::{Column, ColumnType, Index, IndexColumn, Table, flag, tp};
 
 use crate::literal;
 
-/// The columns that [`columns_query`] selects. [`column`] reads them in this order.
+/// The columns that [`columns_query`] selects. [`parse_column`] reads them in this order.
 const COLUMNS: &str =
     "column_name, data_type, column_type, is_nullable, extra, character_set_name, collation_name";
 
@@ -47,12 +47,14 @@ fn condition(schema: &str, name: &str) -> String {
 /// Builds a table definition from the results of `columns_query` and `indexes_query`. `None`: the
 /// server has no such table.
 pub fn table_definition(name: &str, columns: TextRows, indexes: TextRows) -> Option<Table> {
+    let is_hidden =
+        |row: &[String]| matches!(row, [name, _, _, _, extra, ..] if is_hidden_key(name, extra));
     let columns: Vec<Column> = columns
         .into_iter()
         .map(|row| row.into_iter().map(Option::unwrap_or_default).collect::<Vec<String>>())
-        .filter(|row| !matches!(row.as_slice(), [name, _, _, _, extra, ..] if is_hidden_key(name, extra)))
+        .filter(|row| !is_hidden(row))
         .enumerate()
-        .map(|(offset, row)| column(offset, row))
+        .map(|(offset, row)| parse_column(offset, row))
         .collect();
     if columns.is_empty() {
         return None;
@@ -91,7 +93,7 @@ pub fn table_definition(name: &str, columns: TextRows, indexes: TextRows) -> Opt
     Some(Table { name: name.to_owned(), columns, indexes: found_indexes, ..Table::default() })
 }
 
-fn column(offset: usize, row: Vec<String>) -> Column {
+fn parse_column(offset: usize, row: Vec<String>) -> Column {
     let mut row = row.into_iter();
     let mut next = || row.next().unwrap_or_default();
     let name = next();
@@ -152,7 +154,11 @@ pub fn type_arguments(column_type: &str) -> (Vec<i64>, Vec<String>) {
     for token in tokens(column_type).skip_while(|token| !token.is_symbol('(')) {
         match token.kind {
             TokenKind::Text => names.push(unquoted_text(token.text)),
-            TokenKind::Word => numbers.extend(token.text.parse::<i64>()),
+            TokenKind::Word => {
+                if let Ok(number) = token.text.parse::<i64>() {
+                    numbers.push(number);
+                }
+            }
             TokenKind::QuotedName | TokenKind::Symbol(_) => {}
         }
     }

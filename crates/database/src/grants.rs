@@ -32,20 +32,26 @@ impl Grant {
     fn parse(line: &str) -> Option<Self> {
         let (privileges, rest) = line.strip_prefix("GRANT ")?.split_once(" ON ")?;
         let object = rest.rsplit_once(" TO ")?.0.replace(['`', '"'], "");
-        let mut pattern = String::new();
-        let mut characters = object.chars();
-        while let Some(character) = characters.next() {
-            pattern.extend(match character {
-                _ if !object.ends_with(".*") => Some(character),
-                '\\' => characters.next(),
-                '%' => Some('*'),
-                '_' => Some('?'),
-                other => Some(other),
-            });
-        }
+        // Only a grant for a whole database has wildcards.
+        let pattern = if object.ends_with(".*") { like_to_glob(&object) } else { object };
         let privileges = privileges.split(',').map(|name| name.trim().to_uppercase()).collect();
         Some(Grant { privileges, tables: NamePattern::new(&pattern).ok()? })
     }
+}
+
+/// Converts the wildcards and escapes of LIKE to those of a [`NamePattern`].
+fn like_to_glob(like: &str) -> String {
+    let mut glob = String::new();
+    let mut characters = like.chars();
+    while let Some(character) = characters.next() {
+        match character {
+            '\\' => glob.extend(characters.next()),
+            '%' => glob.push('*'),
+            '_' => glob.push('?'),
+            other => glob.push(other),
+        }
+    }
+    glob
 }
 
 impl Grants {
@@ -88,9 +94,10 @@ impl Grants {
         for privilege in privileges {
             if !held().any(|held| held == privilege || held == "ALL PRIVILEGES") {
                 // A grant for the database also serves later tables. But `mysql` has the passwords.
-                let table = table.filter(|_| database == "mysql");
-                let object =
-                    table.map_or(backtick(database) + ".*", |table| mysql_table(database, table));
+                let object = match table {
+                    Some(table) if database == "mysql" => mysql_table(database, table),
+                    _ => backtick(database) + ".*",
+                };
                 self.missing.entry(object).or_default().insert(privilege);
             }
         }

@@ -21,10 +21,12 @@ pub enum DbKind {
 impl DbKind {
     /// Recognises the system by the result of [`VERSION`].
     pub fn of_version(version: &str) -> Self {
-        match version {
-            _ if version.contains("TiDB") => DbKind::TiDb,
-            _ if version.contains("MariaDB") => DbKind::MariaDb,
-            _ => DbKind::MySql,
+        if version.contains("TiDB") {
+            DbKind::TiDb
+        } else if version.contains("MariaDB") {
+            DbKind::MariaDb
+        } else {
+            DbKind::MySql
         }
     }
 

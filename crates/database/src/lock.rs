@@ -40,12 +40,11 @@ impl Session {
         {
             tracing::debug!(%error, "the server does not accept another wait_timeout");
         }
-        match self
-            .fetch_number(&format!("SELECT GET_LOCK({}, {wait_seconds})", literal::text(name)))
-            .await
-        {
+        let get_lock = format!("SELECT GET_LOCK({}, {wait_seconds})", literal::text(name));
+        match self.fetch_number(&get_lock).await {
             Err(Error::Statement { source, .. }) if has_no_named_locks(&source) => {
-                if !std::mem::replace(&mut self.has_warned_of_locks, true) {
+                if !self.has_warned_of_locks {
+                    self.has_warned_of_locks = true;
                     tracing::warn!(
                         "the server has no named locks ({source}). Make sure that no second \
                          process does the same work there"

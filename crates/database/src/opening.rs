@@ -73,13 +73,13 @@ pub struct SessionId {
     /// Name of the server, because several servers may share one address.
     server: String,
     /// `None`: the server shows no address, or has no locks.
-    mark: Option<Mark>,
+    fingerprint: Option<Fingerprint>,
 }
 
 /// Tells a session from a later one with the same ID. After a restart, a server gives out the same
 /// IDs again.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Mark {
+enum Fingerprint {
     /// The client's address and port, as the server sees them.
     Address(String),
     /// The name of a lock that the session holds. All clients of a unix socket have the same
@@ -95,20 +95,20 @@ impl SessionId {
         let sql = "SELECT CAST(CONNECTION_ID() AS UNSIGNED), CONCAT(@@hostname, ':', @@port)";
         let row = sqlx::raw_sql(sql).fetch_one(&mut *connection).await?;
         let id = row.try_get(0)?;
-        let mark = match destination.socket {
-            Some(_) => take_new_lock(connection).await.map(Mark::Lock),
-            None => address_of(connection, id).await.map(Mark::Address),
+        let fingerprint = match destination.socket {
+            Some(_) => take_new_lock(connection).await.map(Fingerprint::Lock),
+            None => address_of(connection, id).await.map(Fingerprint::Address),
         };
-        Ok(SessionId { id, server: row.try_get_unchecked(1)?, mark })
+        Ok(SessionId { id, server: row.try_get_unchecked(1)?, fingerprint })
     }
 
     /// Whether the session is known to have ended, so that its ID may belong to another client.
     async fn has_ended(&self, connection: &mut MySqlConnection) -> bool {
-        match &self.mark {
-            Some(Mark::Address(then)) => {
-                address_of(connection, self.id).await.is_some_and(|now| now != *then)
+        match &self.fingerprint {
+            Some(Fingerprint::Address(address)) => {
+                address_of(connection, self.id).await.is_some_and(|current| current != *address)
             }
-            Some(Mark::Lock(name)) => {
+            Some(Fingerprint::Lock(name)) => {
                 let sql =
                     format!("SELECT 'free' FROM DUAL WHERE IS_FREE_LOCK({})", literal::text(name));
                 first_text(connection, sql).await.is_some()
@@ -161,13 +161,8 @@ async fn take_new_lock(connection: &mut MySqlConnection) -> Option<String> {
 
 /// The first value of a query. `None`: there is none, or the query has failed.
 async fn first_text(connection: &mut MySqlConnection, sql: String) -> Option<String> {
-    sqlx::raw_sql(AssertSqlSafe(sql))
-        .fetch_all(connection)
-        .await
-        .ok()?
-        .first()?
-        .try_get_unchecked(0)
-        .ok()
+    let rows = sqlx::raw_sql(AssertSqlSafe(sql)).fetch_all(connection).await.ok()?;
+    rows.first()?.try_get_unchecked(0).ok()
 }
 
 /// Returns the result of `work`, or an error after the time limit.
@@ -195,8 +190,8 @@ pub async fn open(
         let mut connection = connect(destination).await?;
         let session_id = SessionId::of(&mut connection, destination).await?;
         // On another server, the same ID may belong to an unrelated session.
-        if let Some(previous) =
-            previous_session.filter(|previous| previous.server == session_id.server)
+        if let Some(previous) = previous_session
+            && previous.server == session_id.server
             && !previous.has_ended(&mut connection).await
         {
             end_session(&mut connection, previous.id).await;

@@ -38,7 +38,7 @@ struct ServerState {
 
 impl ServerState {
     async fn of(connection: &mut MySqlConnection) -> sqlx::Result<Self> {
-        let asked = Instant::now();
+        let asked_at = Instant::now();
         let mut properties: HashMap<String, String> = HashMap::new();
         for sql in [
             "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('hostname', 'port', 'server_id', \
@@ -54,20 +54,20 @@ impl ServerState {
         let get = |name: &str| properties.get(name).map(String::as_str).unwrap_or_default();
         let cluster_id_variables = ["wsrep_cluster_state_uuid", "group_replication_group_name"];
         let cluster_id = cluster_id_variables.into_iter().map(get).find(|value| !value.is_empty());
-        let name = match cluster_id {
-            _ if DbKind::of_version(get("version")) == DbKind::TiDb => TIDB_NAME.to_owned(),
-            Some(cluster) => cluster.to_owned(),
-            None => {
-                let host = get("hostname");
-                let port = get("port");
-                let id = get("server_id");
-                format!("{host}:{port} (server_id {id}{})", get("server_uuid"))
-            }
+        let name = if DbKind::of_version(get("version")) == DbKind::TiDb {
+            TIDB_NAME.to_owned()
+        } else if let Some(cluster) = cluster_id {
+            cluster.to_owned()
+        } else {
+            let host = get("hostname");
+            let port = get("port");
+            let id = get("server_id");
+            format!("{host}:{port} (server_id {id}{})", get("server_uuid"))
         };
         let started = get("uptime").parse().ok().map(|seconds| {
             let start_from =
                 |time: Instant| time.checked_sub(Duration::from_secs(seconds)).unwrap_or(time);
-            start_from(asked)..start_from(Instant::now()) + UPTIME_TOLERANCE
+            start_from(asked_at)..start_from(Instant::now()) + UPTIME_TOLERANCE
         });
         let syncs_commits = !matches!(get("innodb_flush_log_at_trx_commit"), "0" | "2");
         Ok(ServerState { name, is_cluster: cluster_id.is_some(), started, syncs_commits })
@@ -105,13 +105,13 @@ impl ServerInstance {
         }
         // An earlier start means another server with the same name. In a cluster, that is normal.
         let starts = initial.started.as_ref().zip(current.started.as_ref());
-        let is_other_run = starts.is_some_and(|(then, now)| {
+        let has_restarted = starts.is_some_and(|(then, now)| {
             now.start > then.end || (now.end < then.start && !current.is_cluster)
         });
         let syncs_commits = initial.syncs_commits && current.syncs_commits;
         let is_trusted = current.name == TIDB_NAME
             || (syncs_commits && (current.is_cluster || !self.has_checkpoint));
-        if is_other_run && !is_trusted {
+        if has_restarted && !is_trusted {
             return Err(LostCommits::error(format!("{} has restarted", initial.name)));
         }
         Ok(())

@@ -28,7 +28,7 @@ impl Connection {
         let result = wait_while_running(&self.destination, session_id, query.execute(session))
             .await
             .map(|d| d.rows_affected());
-        self.drop_if_lost(result)
+        self.drop_session_if_lost(result)
     }
 
     /// Runs a query as `Connection::execute_long` runs a statement.
@@ -40,7 +40,7 @@ impl Connection {
         };
         let result =
             wait_while_running(&self.destination, session_id, query.fetch_all(session)).await;
-        self.drop_if_lost(result)
+        self.drop_session_if_lost(result)
     }
 }
 

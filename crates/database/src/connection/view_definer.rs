@@ -19,9 +19,10 @@ impl Connection {
             Err(error) => return Err(error),
             Ok(rows) => {
                 let warnings = self.fetch_once("SHOW WARNINGS").await?;
-                if !warnings.iter().any(|row| {
+                let lacks_definer = warnings.iter().any(|row| {
                     row.try_get_unchecked::<u32, _>(1).is_ok_and(|code| code == NO_DEFINER)
-                }) {
+                });
+                if !lacks_definer {
                     return Ok(rows);
                 }
             }
