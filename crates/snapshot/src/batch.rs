@@ -20,7 +20,7 @@ pub(crate) trait Batch {
     async fn write(&self, session: &mut Session) -> Result<(), Error>;
 
     /// The query that counts the progress entry.
-    fn find_sql(&self) -> String;
+    fn count_entry_sql(&self) -> String;
 }
 
 pub(crate) async fn commit(session: &mut Session, batch: &impl Batch) -> Result<(), Error> {
@@ -31,7 +31,7 @@ pub(crate) async fn commit(session: &mut Session, batch: &impl Batch) -> Result<
         let _ = session.execute("ROLLBACK").await;
         // If the connection was lost during COMMIT, the batch may have committed. That commit may
         // even complete during our next attempt, which then fails on the duplicate progress entry.
-        match session.fetch_number(&batch.find_sql()).await {
+        match session.fetch_number(&batch.count_entry_sql()).await {
             Ok(0) if error.is_retryable() && attempts < MAX_ATTEMPTS => {}
             Ok(0) | Err(_) => return Err(error),
             Ok(_) => break,
@@ -43,9 +43,8 @@ pub(crate) async fn commit(session: &mut Session, batch: &impl Batch) -> Result<
 }
 
 async fn try_commit(session: &mut Session, batch: &impl Batch) -> Result<(), Error> {
-    session
-        .execute(if session.is_sqlite() { "BEGIN IMMEDIATE" } else { "START TRANSACTION" })
-        .await?;
+    let begin = if session.is_sqlite() { "BEGIN IMMEDIATE" } else { "START TRANSACTION" };
+    session.execute(begin).await?;
     batch.write(session).await?;
     session.execute("COMMIT").await?;
     Ok(())

@@ -53,8 +53,9 @@ pub struct CopyTarget<'a> {
 pub struct CopyWriter {
     session: Session,
     queue: SinkQueue<CommitTs, ()>,
-    /// Changes that wait for a full batch, and their size.
-    pending: (Vec<RowChange>, usize),
+    /// Changes that wait for a full batch.
+    pending: Vec<RowChange>,
+    pending_bytes: usize,
     copies: Vec<TableCopy>,
     next_commit_ts: CommitTs,
     started_at: Instant,
@@ -78,9 +79,10 @@ pub async fn copy_names(
     tables: &[SourceTable],
 ) -> Result<Vec<String>, Error> {
     let is_new_file = matches!(target.destination, Destination::Sqlite(path) if !path.exists());
-    let mut session = match is_new_file {
-        true => None,
-        false => Some(Session::open(target.destination).await.map_err(Error::copy)?),
+    let mut session = if is_new_file {
+        None
+    } else {
+        Some(Session::open(target.destination).await.map_err(Error::copy)?)
     };
     let mut names = Vec::new();
     for source in tables {
@@ -151,7 +153,8 @@ impl CopyWriter {
         let mut writer = CopyWriter {
             session,
             queue: SinkQueue::new(sink, CommitTs::ZERO),
-            pending: Default::default(),
+            pending: Vec::new(),
+            pending_bytes: 0,
             copies,
             next_commit_ts: CommitTs::new(1),
             started_at: now,
@@ -225,8 +228,7 @@ impl CopyWriter {
             let is_delete = |kind: &ChangeKind| matches!(kind, ChangeKind::Delete(_));
             // Submit the deletes first, because they free unique values that the following changes
             // need.
-            if self.pending.0.last().is_some_and(|last| is_delete(&last.kind)) && !is_delete(&kind)
-            {
+            if self.pending.last().is_some_and(|last| is_delete(&last.kind)) && !is_delete(&kind) {
                 self.submit().await?;
             }
             for _ in 0..copies {
@@ -292,9 +294,9 @@ impl CopyWriter {
     }
 
     async fn push(&mut self, bytes: usize, change: RowChange) -> Result<(), Error> {
-        self.pending.0.push(change);
-        self.pending.1 += bytes;
-        if self.pending.0.len() >= MAX_BATCH_ROWS || self.pending.1 >= MAX_BATCH_BYTES {
+        self.pending.push(change);
+        self.pending_bytes += bytes;
+        if self.pending.len() >= MAX_BATCH_ROWS || self.pending_bytes >= MAX_BATCH_BYTES {
             self.submit().await
         } else {
             Ok(())
@@ -304,7 +306,8 @@ impl CopyWriter {
     /// Submits the pending changes, without waiting for them to be durable. Waits while the sink is
     /// full.
     async fn submit(&mut self) -> Result<(), Error> {
-        let (changes, _) = std::mem::take(&mut self.pending);
+        let changes = std::mem::take(&mut self.pending);
+        self.pending_bytes = 0;
         if changes.is_empty() {
             return Ok(());
         }

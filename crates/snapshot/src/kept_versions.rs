@@ -52,7 +52,8 @@ impl KeptVersions {
         let service = format!("reparo-{}", std::process::id());
         let pd =
             tokio::time::timeout(PD_TIMEOUT, PdClient::connect(pd_urls, tls)).await.ok()?.ok()?;
-        Self::since(pd, service, Ts::ZERO, KEEP_FOR).await.ok()?.0.renewal.take()
+        let (mut hold, _) = Self::since(pd, service, Ts::ZERO, KEEP_FOR).await.ok()?;
+        hold.renewal.take()
     }
 
     /// Keeps the versions from `wanted` on, until `ttl` after the last renewal. This replaces an

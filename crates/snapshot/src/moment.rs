@@ -29,19 +29,19 @@ pub async fn read_before_drops(
         }
     };
     let Some(job) = jobs.iter().min_by_key(|job| job.start_ts()) else { return Ok(Some(moment)) };
-    let mut whole = job.start_ts().raw();
-    let mut hidden = moment.raw();
-    while whole + 1 < hidden {
-        let middle = whole.midpoint(hidden);
+    let mut last_intact = job.start_ts().raw();
+    let mut first_hidden = moment.raw();
+    while last_intact + 1 < first_hidden {
+        let middle = last_intact.midpoint(first_hidden);
         let is_readable = reader.read_at(CommitTs::new(middle)).await?;
         let is_same = |other: &JobStep| jobs.iter().any(|job| job.id == other.id);
         if is_readable && dropping_jobs(reader, selected).await?.iter().any(is_same) {
-            hidden = middle;
+            first_hidden = middle;
         } else {
-            whole = middle;
+            last_intact = middle;
         }
     }
-    let earlier = CommitTs::new(whole);
+    let earlier = CommitTs::new(last_intact);
     tracing::warn!(
         "at {}, a DDL had begun to drop data. The copy has the tables as they were just before \
          that, at {}",

@@ -72,10 +72,10 @@ impl SnapshotReader {
     /// As [`SnapshotReader::connect`], and if GC has passed `position`.
     pub async fn connect_at(server: &MySqlDestination, position: CommitTs) -> Result<Self, Error> {
         let mut reader = Self::connect(server).await?;
-        let is_pinned = reader.read_at(position).await?;
-        is_pinned
-            .then_some(reader)
-            .ok_or_else(|| Error::BackupTooOld { time: binlog_types::local_time(position.ts()) })
+        if !reader.read_at(position).await? {
+            return Err(Error::BackupTooOld { time: binlog_types::local_time(position.ts()) });
+        }
+        Ok(reader)
     }
 
     /// Whether the server is TiDB.
@@ -181,21 +181,23 @@ impl SnapshotReader {
     /// Returns the addresses of the cluster's PD servers. Empty: the server is not TiDB, or does
     /// not report them.
     pub async fn pd_addresses(&mut self) -> Vec<String> {
-        self.cluster_texts("SELECT INSTANCE FROM information_schema.CLUSTER_INFO WHERE TYPE = 'pd'")
-            .await
+        self.fetch_cluster_info(
+            "SELECT INSTANCE FROM information_schema.CLUSTER_INFO WHERE TYPE = 'pd'",
+        )
+        .await
     }
 
     /// Returns the id of the cluster. `None`: the server is not TiDB, or does not report it.
     pub async fn cluster_id(&mut self) -> Option<u64> {
         // Only newer versions of TiDB have this row.
         let sql = "SELECT VARIABLE_VALUE FROM mysql.tidb WHERE VARIABLE_NAME = 'cluster_id'";
-        self.cluster_texts(sql).await.first()?.parse().ok()
+        self.fetch_cluster_info(sql).await.first()?.parse().ok()
     }
 
     /// Returns the UUIDs of the cluster's running TiDB servers. Empty: the server is not TiDB, or
     /// does not report them.
     pub async fn server_ids(&mut self) -> Vec<String> {
-        self.cluster_texts("SELECT DDL_ID FROM information_schema.TIDB_SERVERS_INFO").await
+        self.fetch_cluster_info("SELECT DDL_ID FROM information_schema.TIDB_SERVERS_INFO").await
     }
 
     /// Returns the first value of a sequence that no TiDB server has reserved.
@@ -215,7 +217,7 @@ impl SnapshotReader {
         }))
     }
 
-    async fn cluster_texts(&mut self, sql: &str) -> Vec<String> {
+    async fn fetch_cluster_info(&mut self, sql: &str) -> Vec<String> {
         if !self.is_tidb() {
             return Vec::new();
         }

@@ -50,8 +50,9 @@ impl Swap {
     ) -> Result<Self, Error> {
         let database = &*table.schema;
         let name = table.table.name.as_str();
-        let [new, target, old] = [&copy.table.name, name, &format!("{}_old", copy.table.name)]
-            .map(|name| session.quoted_table_name(database, name));
+        let new = session.quoted_table_name(database, &copy.table.name);
+        let target = session.quoted_table_name(database, name);
+        let old = session.quoted_table_name(database, &format!("{}_old", copy.table.name));
         let mut swap = Swap {
             database: database.to_owned(),
             copy: copy.table.name.clone(),
@@ -68,15 +69,10 @@ impl Swap {
                  AND (type = 'trigger' OR type = 'index' AND instr(name, tbl_name || '.') <> 1)",
                 session.text_literal(&sqlite_table_name(database, name))
             );
-            swap.additions.extend(
-                session
-                    .fetch_texts(&sql)
-                    .await?
-                    .into_iter()
-                    .flatten()
-                    .flatten()
-                    .map(|sql| vec![sql]),
-            );
+            let rows = session.fetch_texts(&sql).await?;
+            for create in rows.into_iter().flatten().flatten() {
+                swap.additions.push(vec![create]);
+            }
         } else if session.has_table(database, name).await? {
             swap.renames.push(format!("RENAME TABLE {target} TO {old}, {new} TO {target}"));
             swap.plan_foreign_keys(session, name).await?;
@@ -96,17 +92,20 @@ impl Swap {
             literal::text(name)
         );
         let own = vec![Some(self.database.clone()), Some(name.to_owned())];
-        let children = session.fetch_texts(&sql).await?;
+        // Visit the tables that reference this one, and then the table itself.
+        let mut tables = session.fetch_texts(&sql).await?;
+        tables.retain(|table| *table != own);
+        tables.push(own.clone());
         let reference = format!("{} (", backtick(name)).to_lowercase();
-        for row in children.iter().filter(|child| **child != own).chain([&own]).collect::<Vec<_>>()
-        {
+        for row in &tables {
             let [Some(database), Some(table)] = row.as_slice() else { continue };
             let table = mysql_table(database, table);
             let shown = session.fetch_texts(&format!("SHOW CREATE TABLE {table}")).await?;
             let lines = shown.iter().filter_map(|row| row.get(1)?.as_deref()).flat_map(str::lines);
-            for line in lines.filter(|line| {
-                is_foreign_key(line) && (*row == own || line.to_lowercase().contains(&reference))
-            }) {
+            for line in lines.filter(|line| is_foreign_key(line)) {
+                if *row != own && !line.to_lowercase().contains(&reference) {
+                    continue;
+                }
                 let key = tokens(line).nth(1).map(|key| key.text).unwrap_or_default();
                 self.removals.push(format!("ALTER TABLE {table} DROP FOREIGN KEY {key}"));
                 let add = format!("ALTER TABLE {table} ADD {}", line.trim().trim_end_matches(','));
@@ -147,21 +146,25 @@ impl Swap {
     /// If the swap may be half done.
     pub async fn run(&self, mut session: Session) -> Result<SwapOutcome, Error> {
         let has_copy = session.has_table(&self.database, &self.copy).await?;
-        let (before, after): (&[&str], &[&str]) = match session.is_sqlite() {
-            true if !has_copy => return Ok(SwapOutcome::Done(Vec::new())),
-            // Otherwise, SQLite refuses the rename while a view lacks its table.
-            true => (&["PRAGMA legacy_alter_table = ON", "BEGIN IMMEDIATE"], &["COMMIT"]),
-            // New readers would queue up behind a RENAME that waits.
-            false => (&["SET SESSION lock_wait_timeout = 1"], &[]),
-        };
+        if session.is_sqlite() && !has_copy {
+            // SQLite swaps in one transaction, so nothing is left to do.
+            return Ok(SwapOutcome::Done(Vec::new()));
+        }
         if has_copy {
-            run_all(&mut session, before).await?;
+            if session.is_sqlite() {
+                // Without this, SQLite refuses the rename while a view lacks its table.
+                session.execute("PRAGMA legacy_alter_table = ON").await?;
+                session.execute("BEGIN IMMEDIATE").await?;
+            } else {
+                // Give up soon, because new readers queue up behind a waiting RENAME.
+                session.execute("SET SESSION lock_wait_timeout = 1").await?;
+            }
             match run_all(&mut session, &self.renames).await {
                 Err(error) if classify(error.cause()) != ErrorClass::ConnectionLost => {
                     // TiDB may report an error of a DDL that goes on.
-                    let is_sure = !session.is_tidb() || !error.is_retryable();
+                    let is_unchanged = !session.is_tidb() || !error.is_retryable();
                     session.close().await;
-                    return if is_sure { Ok(SwapOutcome::Refused(error)) } else { Err(error) };
+                    return if is_unchanged { Ok(SwapOutcome::Refused(error)) } else { Err(error) };
                 }
                 result => result?,
             }
@@ -169,29 +172,35 @@ impl Swap {
         if !session.is_sqlite() {
             session.execute("SET SESSION lock_wait_timeout = DEFAULT").await?;
         }
-        let lasting = |error: Error| if error.is_retryable() { Err(error) } else { Ok(error) };
         for sql in &self.removals {
-            session.execute(sql).await.err().map(lasting).transpose()?;
-        }
-        let mut lost = Vec::new();
-        for statements in &self.additions {
-            if let Some(error) =
-                run_all(&mut session, statements).await.err().map(lasting).transpose()?
+            if let Err(error) = session.execute(sql).await
+                && error.is_retryable()
             {
-                tracing::error!(%error, statements = statements.join("; "), "a copy lacks a key or \
-                    a trigger of its table");
-                lost.push(error);
+                return Err(error);
             }
         }
-        run_all(&mut session, after).await?;
+        let mut failed_additions = Vec::new();
+        for statements in &self.additions {
+            if let Err(error) = run_all(&mut session, statements).await {
+                if error.is_retryable() {
+                    return Err(error);
+                }
+                tracing::error!(%error, statements = statements.join("; "), "a copy lacks a key or \
+                    a trigger of its table");
+                failed_additions.push(error);
+            }
+        }
+        if session.is_sqlite() {
+            session.execute("COMMIT").await?;
+        }
         session.close().await;
-        Ok(SwapOutcome::Done(lost))
+        Ok(SwapOutcome::Done(failed_additions))
     }
 }
 
-async fn run_all(session: &mut Session, statements: &[impl AsRef<str>]) -> Result<(), Error> {
+async fn run_all(session: &mut Session, statements: &[String]) -> Result<(), Error> {
     for sql in statements {
-        session.execute(sql.as_ref()).await?;
+        session.execute(sql).await?;
     }
     Ok(())
 }

@@ -16,9 +16,10 @@ pub struct TablePair {
 impl TablePair {
     /// Pairs a table with this name in the destination.
     pub fn new(source: &TableRef, database: &str, name: &str) -> Self {
-        let table = match source.table.name == name {
-            true => Arc::clone(&source.table),
-            false => Arc::new(Table { name: name.to_owned(), ..Table::clone(&source.table) }),
+        let table = if source.table.name == name {
+            Arc::clone(&source.table)
+        } else {
+            Arc::new(Table { name: name.to_owned(), ..Table::clone(&source.table) })
         };
         TablePair { source: source.clone(), target: TableRef { schema: database.into(), table } }
     }

@@ -12,7 +12,7 @@ use sqlx::{AssertSqlSafe, Row as _};
 use crate::error::Error;
 
 /// A connection that is silent for this long counts as broken.
-const MAX_SILENCE: Duration = Duration::from_secs(3600);
+const READ_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// The rows of a query.
 pub struct TextRows<'a> {
@@ -30,7 +30,7 @@ impl<'a> TextRows<'a> {
 
     /// `None`: there are no more.
     pub async fn next(&mut self) -> Result<Option<MySqlRow>, Error> {
-        let row = tokio::time::timeout(MAX_SILENCE, self.stream.next()).await;
+        let row = tokio::time::timeout(READ_TIMEOUT, self.stream.next()).await;
         let row =
             row.map_or_else(|elapsed| Err(sqlx::Error::Io(elapsed.into())), Option::transpose);
         row.map_err(binlog_database::Error::in_statement(&self.statement)).map_err(Error::live)
@@ -68,11 +68,10 @@ pub(crate) fn parse_row(
         if let (Some(column), Some(value)) =
             (table.table.columns.get(*offset), row.get_mut(*offset))
         {
-            *value = Some(
-                text(texts, index)
-                    .map_or(Ok(Value::Null), |text| parse(text, column))
-                    .map_err(unreadable)?,
-            );
+            *value = match text(texts, index) {
+                Some(text) => Some(parse(text, column).map_err(unreadable)?),
+                None => Some(Value::Null),
+            };
         }
     }
     Ok(row)

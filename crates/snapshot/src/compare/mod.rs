@@ -53,19 +53,53 @@ struct Bucket {
 
 impl Bucket {
     fn add(&mut self, row_hash: u64) {
-        (self.rows, self.sum) = (self.rows + 1, self.sum.wrapping_add(row_hash));
+        self.rows += 1;
+        self.sum = self.sum.wrapping_add(row_hash);
     }
 }
 
 /// The compared columns.
-struct Shape<'a> {
+struct RowLayout<'a> {
     offsets: Vec<usize>,
-    /// Each with whether it identifies a row. In a keyless table, all do.
-    columns: Vec<(&'a Column, bool)>,
+    columns: Vec<ComparedColumn<'a>>,
 }
 
-/// Rows by the length and the text of their key, which sorts numbers, and by its hash.
-type RowsByKey = BTreeMap<(usize, String, u64), Bucket>;
+struct ComparedColumn<'a> {
+    column: &'a Column,
+    /// Whether the column is part of the key. In a keyless table, all columns are.
+    is_key: bool,
+}
+
+/// The hashes of a row's key and of the whole row.
+#[derive(Clone, Copy)]
+struct Hashes {
+    key: u64,
+    row: u64,
+}
+
+impl Hashes {
+    fn bucket(self) -> usize {
+        self.key as usize % BUCKETS
+    }
+}
+
+/// A row's key in the report. The order of the fields is the sort order.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct RowKey {
+    /// Comes first, so that `id = 9` sorts before `id = 10`.
+    text_len: usize,
+    text: String,
+    /// Tells keys apart whose texts are truncated or masked.
+    hash: u64,
+}
+
+type RowsByKey = BTreeMap<RowKey, Bucket>;
+
+/// The side on which a scan has failed.
+enum ScanError {
+    Source(Error),
+    Replica(Error),
+}
 
 impl Comparison<'_> {
     /// Describes the first differences. Empty: the tables are equal. Both sides must be pinned to
@@ -75,24 +109,28 @@ impl Comparison<'_> {
     /// If a side cannot be read.
     pub async fn run(&self, source: &mut Side, replica: &mut Side) -> Result<Vec<String>, Error> {
         let kind = if matches!(replica, Side::File(_)) { DbKind::Sqlite } else { DbKind::MySql };
-        let shape = Shape::of(&self.table.source, kind);
-        let unseen = AtomicU64::new(0);
+        let layout = RowLayout::of(&self.table.source, kind);
+        let unused_counter = AtomicU64::new(0);
         let mut source = Scan {
             side: source,
             table: &self.table.source,
-            shape: &shape,
+            layout: &layout,
             rate: self.rate,
             rows: self.rows,
         };
         let mut replica =
-            Scan { side: replica, table: &self.table.target, rows: &unseen, ..source };
-        let ends = |error| missing_object(&error).ok_or(error);
-        let sums = tokio::try_join!(async { source.sums().await.map_err(Err) }, async {
-            replica.sums().await.map_err(ends)
-        });
+            Scan { side: replica, table: &self.table.target, rows: &unused_counter, ..source };
+        let source_sums = async { source.sums().await.map_err(ScanError::Source) };
+        let replica_sums = async { replica.sums().await.map_err(ScanError::Replica) };
+        let sums = tokio::try_join!(source_sums, replica_sums);
         let (wanted, found) = match sums {
             Ok(sums) => sums,
-            Err(difference) => return Ok(vec![difference?]),
+            Err(ScanError::Source(error)) => return Err(error),
+            // A table or column that the replica lacks is a difference, not a failure.
+            Err(ScanError::Replica(error)) => {
+                let difference = missing_object_message(&error).ok_or(error)?;
+                return Ok(vec![difference]);
+            }
         };
         let mut buckets = HashSet::new();
         let mut rows = 0;
@@ -116,11 +154,12 @@ impl Comparison<'_> {
 }
 
 /// The message of a database that lacks a table or a column.
-fn missing_object(error: &Error) -> Option<String> {
+fn missing_object_message(error: &Error) -> Option<String> {
     let cause = error.cause()?;
     let message = cause.as_database_error()?.message();
-    (MISSING_OBJECT.contains(&server_code(cause)?) || message.starts_with("no such "))
-        .then(|| message.to_owned())
+    let is_missing =
+        MISSING_OBJECT.contains(&server_code(cause)?) || message.starts_with("no such ");
+    is_missing.then(|| message.to_owned())
 }
 
 fn describe(mut wanted: RowsByKey, found: &RowsByKey) -> impl Iterator<Item = String> {
@@ -134,25 +173,26 @@ fn describe(mut wanted: RowsByKey, found: &RowsByKey) -> impl Iterator<Item = St
             std::cmp::Ordering::Greater => "extra",
             std::cmp::Ordering::Equal => "changed",
         };
-        (found != wanted).then(|| format!("{how}: {}", key.1))
+        (found != wanted).then(|| format!("{how}: {}", key.text))
     })
 }
 
-impl<'a> Shape<'a> {
+impl<'a> RowLayout<'a> {
     fn of(TableRef { table, .. }: &'a TableRef, destination: DbKind) -> Self {
         let offsets = replicated_columns(table, destination);
         let key = table.key_columns();
         let column = |offset: &usize| {
-            Some((table.columns.get(*offset)?, key.as_ref().is_none_or(|key| key.contains(offset))))
+            let is_key = key.as_ref().is_none_or(|key| key.contains(offset));
+            Some(ComparedColumn { column: table.columns.get(*offset)?, is_key })
         };
-        Shape { columns: offsets.iter().filter_map(column).collect(), offsets }
+        RowLayout { columns: offsets.iter().filter_map(column).collect(), offsets }
     }
 
     /// Returns the hashes of the key and of the whole row. The buffers are only for reuse.
-    fn hash(&self, row: &Row, [key, rest]: &mut [Vec<u8>; 2]) -> (u64, u64) {
+    fn hash(&self, row: &Row, [key, rest]: &mut [Vec<u8>; 2]) -> Hashes {
         key.clear();
         rest.clear();
-        for (index, (column, is_key)) in self.columns.iter().enumerate() {
+        for (index, ComparedColumn { column, is_key }) in self.columns.iter().enumerate() {
             let out = if *is_key { &mut *key } else { &mut *rest };
             let text = row.text(index, column);
             let value = text.as_deref().map(|text| canonical(text, column));
@@ -161,33 +201,40 @@ impl<'a> Shape<'a> {
         }
         let key_hash = XxHash3_64::oneshot(key);
         rest.extend(key_hash.to_le_bytes());
-        (key_hash, XxHash3_64::oneshot(rest))
+        Hashes { key: key_hash, row: XxHash3_64::oneshot(rest) }
     }
 
     fn key_text(&self, row: &Row) -> String {
-        let key = self.columns.iter().enumerate().filter(|(_, (_, is_key))| *is_key);
-        let parts = key.map(|(index, (column, _))| {
-            let value = match row.text(index, column).as_deref().map(|text| canonical(text, column))
-            {
-                _ if binlog_types::hides_values() => "?".to_owned(),
-                None => "NULL".to_owned(),
-                Some(bytes) if column.ty.is_bytes() || column.ty.tp == tp::BIT => {
-                    literal::hex(&bytes)
-                }
-                Some(text) if column.ty.is_integer() => text.escape_ascii().to_string(),
-                Some(text) => format!("'{}'", String::from_utf8_lossy(&text).escape_debug()),
-            };
+        let key = self.columns.iter().enumerate().filter(|(_, column)| column.is_key);
+        let parts = key.map(|(index, ComparedColumn { column, .. })| {
+            let value = shown_value(row.text(index, column).as_deref(), column);
             format!("{} = {value}", column.name)
         });
         parts.collect::<Vec<_>>().join(", ").chars().take(MAX_KEY_CHARS).collect()
     }
 }
 
-/// The passes over one side.
+/// Formats a value for the report. `None` is NULL.
+fn shown_value(text: Option<&[u8]>, column: &Column) -> String {
+    if binlog_types::hides_values() {
+        return "?".to_owned();
+    }
+    let Some(text) = text else { return "NULL".to_owned() };
+    let value = canonical(text, column);
+    if column.ty.is_bytes() || column.ty.tp == tp::BIT {
+        literal::hex(&value)
+    } else if column.ty.is_integer() {
+        value.escape_ascii().to_string()
+    } else {
+        format!("'{}'", String::from_utf8_lossy(&value).escape_debug())
+    }
+}
+
+/// Scans the table on one side.
 struct Scan<'a> {
     side: &'a mut Side,
     table: &'a TableRef,
-    shape: &'a Shape<'a>,
+    layout: &'a RowLayout<'a>,
     rate: Option<NonZeroU32>,
     rows: &'a AtomicU64,
 }
@@ -195,40 +242,40 @@ struct Scan<'a> {
 impl Scan<'_> {
     async fn sums(&mut self) -> Result<Vec<Bucket>, Error> {
         let mut sums = vec![Bucket::default(); BUCKETS];
-        self.for_each(|_, key_hash, row_hash| sums[key_hash as usize % BUCKETS].add(row_hash))
-            .await?;
+        self.for_each(|_, hashes| sums[hashes.bucket()].add(hashes.row)).await?;
         Ok(sums)
     }
 
     async fn collect(&mut self, buckets: &HashSet<usize>) -> Result<RowsByKey, Error> {
         let mut rows = RowsByKey::new();
-        let shape = self.shape;
-        let collect = |row: &Row, key_hash, row_hash| {
-            if buckets.contains(&(key_hash as usize % BUCKETS)) {
-                let key = shape.key_text(row);
-                rows.entry((key.len(), key, key_hash)).or_default().add(row_hash);
+        let layout = self.layout;
+        let collect = |row: &Row, hashes: Hashes| {
+            if buckets.contains(&hashes.bucket()) {
+                let text = layout.key_text(row);
+                let key = RowKey { text_len: text.len(), text, hash: hashes.key };
+                rows.entry(key).or_default().add(hashes.row);
             }
         };
         self.for_each(collect).await?;
         Ok(rows)
     }
 
-    async fn for_each(&mut self, mut visit: impl FnMut(&Row, u64, u64)) -> Result<(), Error> {
-        let mut rows = self.side.rows(self.table, &self.shape.offsets)?;
+    async fn for_each(&mut self, mut visit: impl FnMut(&Row, Hashes)) -> Result<(), Error> {
+        let mut rows = self.side.rows(self.table, &self.layout.offsets)?;
         let mut buffers = Default::default();
         let mut count = 0;
-        let mut due = Instant::now();
-        let step = self
+        let mut next_step_at = Instant::now();
+        let step_duration = self
             .rate
             .map_or(Duration::ZERO, |rate| Duration::from_secs(STEP_ROWS.into()) / rate.get());
         while let Some(row) = rows.next().await? {
-            let (key_hash, row_hash) = self.shape.hash(&row, &mut buffers);
-            visit(&row, key_hash, row_hash);
+            let hashes = self.layout.hash(&row, &mut buffers);
+            visit(&row, hashes);
             count += 1;
             if count % u64::from(STEP_ROWS) == 0 {
                 self.rows.store(count, Ordering::Relaxed);
-                due += step;
-                tokio::time::sleep_until(due).await;
+                next_step_at += step_duration;
+                tokio::time::sleep_until(next_step_at).await;
             }
         }
         Ok(())

@@ -65,16 +65,14 @@ impl Side {
         columns: &[usize],
     ) -> Result<Rows<'_>, Error> {
         let select = |list: Vec<String>, name| {
-            format!(
-                "SELECT {} FROM {name}",
-                if list.is_empty() { "1".to_owned() } else { list.join(", ") }
-            )
+            let list = if list.is_empty() { "1".to_owned() } else { list.join(", ") };
+            format!("SELECT {list} FROM {name}")
         };
         match self {
-            Side::Server(reader) => Ok(Rows::Server(
-                reader
-                    .stream(select(select_list(table, columns), mysql_table(schema, &table.name))),
-            )),
+            Side::Server(reader) => {
+                let sql = select(select_list(table, columns), mysql_table(schema, &table.name));
+                Ok(Rows::Server(reader.stream(sql)))
+            }
             Side::File(session) => {
                 // In double quotes, SQLite would take the name of a missing column as a text.
                 let names = columns
@@ -126,8 +124,13 @@ impl Row {
             return Some(format!("{number:e}").into_bytes().into());
         }
         let text: Vec<u8> = row.try_get_unchecked::<Option<_>, _>(index).ok()??;
-        let bits =
-            (column.ty.tp == tp::BIT).then(|| std::str::from_utf8(&text).ok()?.parse::<u64>().ok());
-        Some(bits.flatten().map_or(text, |bits| bits.to_be_bytes().to_vec()).into())
+        // SQLite stores a BIT as a number, and a server sends it as bytes.
+        if column.ty.tp == tp::BIT
+            && let Ok(digits) = std::str::from_utf8(&text)
+            && let Ok(bits) = digits.parse::<u64>()
+        {
+            return Some(bits.to_be_bytes().to_vec().into());
+        }
+        Some(text.into())
     }
 }

@@ -12,7 +12,7 @@ use binlog_disk::{FileLock, create_dir, rename, sync_dir};
 use binlog_types::{CommitTs, Ts, utc};
 use serde_json::json;
 
-use super::table_files::{BackedUpTable, FileChecksum, blocking, file_name};
+use super::table_files::{BackedUpTable, FileChecksum, blocking, escape_name};
 use crate::error::Error;
 use crate::reader::SnapshotReader;
 use crate::source_table::SourceTable;
@@ -28,11 +28,11 @@ pub struct BackupDirectory {
     location: Location,
     /// The files with the definitions of databases, tables and views.
     definitions: Vec<FileChecksum>,
-    claim: Claim,
+    lock: DirectoryLock,
 }
 
 /// Keeps a second backup away.
-enum Claim {
+enum DirectoryLock {
     Local { final_path: PathBuf, _lock: FileLock },
     Bucket { bucket: Bucket, lock: WriterLock },
 }
@@ -55,11 +55,14 @@ fn leftovers(location: &Location) -> Result<Vec<String>, Error> {
 impl BackupDirectory {
     /// Fails if the directory already exists.
     pub fn check_name(location: &Location) -> Result<(), Error> {
-        match location.path() {
-            _ if location.bucket().is_some() => leftovers(location).map(drop),
-            path if path.exists() => Err(Error::BackupExists { path: path.to_owned() }),
-            _ => Ok(()),
+        if location.bucket().is_some() {
+            return leftovers(location).map(drop);
         }
+        let path = location.path();
+        if path.exists() {
+            return Err(Error::BackupExists { path: path.to_owned() });
+        }
+        Ok(())
     }
 
     /// Creates the incomplete directory. First deletes any leftover from an interrupted backup.
@@ -75,13 +78,12 @@ impl BackupDirectory {
         let host = hostname().unwrap_or_default();
         let owner = format!("reparo backup, process {} on {host}", std::process::id());
         let lock = bucket.lock(&owner).map_err(output_error(path))?;
-        leftovers(location)?
-            .iter()
-            .try_for_each(|name| bucket.delete(name))
-            .map_err(output_error(path))?;
+        for name in leftovers(location)? {
+            bucket.delete(&name).map_err(output_error(path))?;
+        }
         bucket.create(MARKER, b"").map_err(output_error(path))?;
-        let claim = Claim::Bucket { bucket, lock };
-        Ok(BackupDirectory { location: location.clone(), definitions: Vec::new(), claim })
+        let lock = DirectoryLock::Bucket { bucket, lock };
+        Ok(BackupDirectory { location: location.clone(), definitions: Vec::new(), lock })
     }
 
     fn create_local(final_path: &Path) -> Result<Self, Error> {
@@ -102,8 +104,8 @@ impl BackupDirectory {
         // A backup may contain sensitive data, so only its owner may read it.
         create_dir(&path).map_err(output_error(&path))?;
         let lock = lock(File::create_new(&marker).map_err(output_error(&marker))?)?;
-        let claim = Claim::Local { final_path: final_path.to_owned(), _lock: lock };
-        Ok(BackupDirectory { location: Location::local(path), definitions: Vec::new(), claim })
+        let lock = DirectoryLock::Local { final_path: final_path.to_owned(), _lock: lock };
+        Ok(BackupDirectory { location: Location::local(path), definitions: Vec::new(), lock })
     }
 
     /// Where the files go until the backup is complete.
@@ -138,14 +140,14 @@ impl BackupDirectory {
         for database in databases {
             let statement = reader.create_database_statement(database).await?;
             self.write_definition(
-                format!("{}-schema-create.sql", file_name(database)),
+                format!("{}-schema-create.sql", escape_name(database)),
                 &statement,
             )?;
         }
         for SourceTable { definition, create_statement, .. } in tables {
             let schema = &definition.schema;
             let name = &definition.table.name;
-            let file = format!("{}.{}-schema.sql", file_name(schema), file_name(name));
+            let file = format!("{}.{}-schema.sql", escape_name(schema), escape_name(name));
             self.write_definition(file, create_statement)?;
         }
         Ok(())
@@ -161,7 +163,7 @@ impl BackupDirectory {
         for (schema, view) in views {
             match reader.create_table_statement(schema, view).await {
                 Ok(statement) => self.write_definition(
-                    format!("{}.{}-schema-view.sql", file_name(schema), file_name(view)),
+                    format!("{}.{}-schema-view.sql", escape_name(schema), escape_name(view)),
                     &statement,
                 )?,
                 Err(error) => tracing::warn!(
@@ -195,9 +197,9 @@ impl BackupDirectory {
             time(finished_millis)
         );
         let path = self.location.path();
-        let final_path = match &self.claim {
-            Claim::Local { final_path, .. } => final_path,
-            Claim::Bucket { bucket, lock } => {
+        let final_path = match &self.lock {
+            DirectoryLock::Local { final_path, .. } => final_path,
+            DirectoryLock::Bucket { bucket, lock } => {
                 // After a long outage, another backup may have taken the prefix, and deleted our
                 // files.
                 lock.check().map_err(output_error(path))?;
@@ -265,7 +267,7 @@ mod tests {
 
     #[test]
     fn names_of_files_are_those_of_dumpling() {
-        assert_eq!(file_name("a.b/c%-schema"), "a%2Eb%2Fc%25%2Dschema");
-        assert_eq!(file_name("we`ird name-表"), "we`ird name-表");
+        assert_eq!(escape_name("a.b/c%-schema"), "a%2Eb%2Fc%25%2Dschema");
+        assert_eq!(escape_name("we`ird name-表"), "we`ird name-表");
     }
 }

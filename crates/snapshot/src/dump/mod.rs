@@ -4,6 +4,9 @@
 //! - `metadata` has the position of the snapshot in the binlogs. `checksums.json` lists each
 //!   table's rows and files.
 //! - The directory gets its final name only when the backup is complete.
+//!
+//! [`Dump`] hands the tables out to the connections. `table_files` writes the rows of one table,
+//! and `directory` writes the definitions and the metadata.
 
 mod directory;
 mod table_files;
@@ -55,12 +58,11 @@ impl Dump<'_> {
         let mut databases = reader.database_names().await?;
         databases.retain(|database| self.selected.needs_database(database));
         directory.write_definitions(&mut reader, &databases, &tables).await?;
-        let is_selected = |(schema, name): &(String, String)| self.selected.allows(schema, name);
         let mut views = reader.view_names().await?;
-        views.retain(is_selected);
+        views.retain(|(schema, view)| self.selected.allows(schema, view));
         directory.write_views(&mut reader, &views).await?;
         for (schema, sequence) in reader.sequence_names().await? {
-            if is_selected(&(schema.clone(), sequence.clone())) {
+            if self.selected.allows(&schema, &sequence) {
                 tracing::warn!("the sequence {schema}.{sequence} is not in the backup");
             }
         }
@@ -88,7 +90,7 @@ impl Dump<'_> {
                  not say where binlogs continue"
             ),
         }
-        let mut backed_up_tables = read_all(&queue, readers, expected_rows).await?;
+        let mut backed_up_tables = dump_all(&queue, readers, expected_rows).await?;
         backed_up_tables
             .sort_by(|one, other| (&one.db, &one.table).cmp(&(&other.db, &other.table)));
         Ok(backed_up_tables)
@@ -114,7 +116,7 @@ impl TableQueue {
 }
 
 /// Reads all tables of the queue with several connections.
-async fn read_all(
+async fn dump_all(
     queue: &Arc<TableQueue>,
     readers: Vec<SnapshotReader>,
     expected_rows: u64,
@@ -126,7 +128,7 @@ async fn read_all(
         connections.spawn(async move {
             let mut tables = Vec::new();
             while let Some(table) = queue.next() {
-                tables.push(read_table(&queue, &mut reader, &table).await?);
+                tables.push(dump_table(&queue, &mut reader, &table).await?);
             }
             reader.close().await;
             Ok::<_, Error>(tables)
@@ -150,7 +152,7 @@ async fn read_all(
     }
 }
 
-async fn read_table(
+async fn dump_table(
     queue: &TableQueue,
     reader: &mut SnapshotReader,
     table: &TableRef,

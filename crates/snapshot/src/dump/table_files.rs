@@ -122,8 +122,8 @@ impl TableFiles {
         self.has_open_statement = false;
         let name = format!(
             "{}.{}.{:09}.sql.zst",
-            file_name(&self.table.db),
-            file_name(&self.table.table),
+            escape_name(&self.table.db),
+            escape_name(&self.table.table),
             self.table.files.len()
         );
         let location = self.directory.join(&name);
@@ -191,7 +191,7 @@ pub(super) fn blocking<T>(call: impl FnOnce() -> T) -> T {
 }
 
 /// Escapes a database or table name for use in a file name, as Dumpling does.
-pub(super) fn file_name(name: &str) -> String {
+pub(super) fn escape_name(name: &str) -> String {
     let escape = |(start, c): (usize, char)| match c {
         '\0'..='\x1f' | '%' | '"' | '*' | '.' | '/' | ':' | '<' | '>' | '?' | '\\' | '|' => {
             format!("%{:02X}", u32::from(c))
@@ -218,11 +218,11 @@ fn push_value(out: &mut Vec<u8>, value: Option<&[u8]>, column: &Column) {
         return out.extend_from_slice(value);
     }
     let is_binary = ty.is_bytes() || matches!(ty.tp, tp::BIT | tp::GEOMETRY);
-    let Some(text) = std::str::from_utf8(value).ok().filter(|_| !is_binary) else {
-        out.extend_from_slice(b"x'");
-        let digit = |digit: u8| if digit < 10 { b'0' + digit } else { b'A' + digit - 10 };
-        out.extend(value.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]));
-        return out.push(b'\'');
-    };
-    out.extend_from_slice(literal::text(text).as_bytes());
+    if !is_binary && let Ok(text) = std::str::from_utf8(value) {
+        return out.extend_from_slice(literal::text(text).as_bytes());
+    }
+    out.extend_from_slice(b"x'");
+    let digit = |digit: u8| if digit < 10 { b'0' + digit } else { b'A' + digit - 10 };
+    out.extend(value.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]));
+    out.push(b'\'');
 }

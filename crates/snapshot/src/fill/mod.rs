@@ -21,8 +21,8 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use self::part::{Part, ReadRows};
-use self::progress::{Done, Entry, ProgressTable};
+use self::part::{Part, RawBatch};
+use self::progress::{CommittedRows, Entry, ProgressTable};
 use crate::batch::{self, Batch};
 use crate::error::Error;
 use crate::reader::SnapshotReader;
@@ -35,7 +35,7 @@ const MAX_READERS: usize = 4;
 const MAX_WRITERS: usize = 32;
 /// The writers for each reader. Its batches are neighbours, and InnoDB takes them more slowly from
 /// more writers.
-const INNODB_WRITERS: usize = 2;
+const INNODB_WRITERS_PER_READER: usize = 2;
 
 /// From where to where the rows go.
 #[derive(Clone, Debug)]
@@ -70,30 +70,33 @@ impl Fill {
         let mut session = Session::open(&self.destination).await.map_err(Error::copy)?;
         let progress = ProgressTable::create(&mut session, &self.own_schema, self.snapshot).await?;
         let mut parts = Vec::new();
-        let mut open_parts = Vec::new();
+        let mut unfinished_parts = Vec::new();
         let mut rows = 0;
         for table in tables {
-            let of_table = Part::all_of(table, &self.columns(&mut session, table).await?);
-            for part in &of_table {
-                let done = progress.read(&mut session, part.id).await?;
-                rows += done.rows();
-                open_parts.extend((!done.is_complete()).then(|| (Arc::clone(part), done)));
+            let columns = self.columns_to_write(&mut session, table).await?;
+            let table_parts = Part::all_of(table, &columns);
+            for part in &table_parts {
+                let committed = progress.read(&mut session, part.id).await?;
+                rows += committed.rows();
+                if !committed.is_complete() {
+                    unfinished_parts.push((Arc::clone(part), committed));
+                }
             }
-            parts.push(of_table);
+            parts.push(table_parts);
         }
         self.rows.store(rows, Ordering::Relaxed);
-        let useful = match session.kind() {
+        let max_writers = match session.kind() {
             DbKind::Sqlite => 1,
             DbKind::TiDb => MAX_WRITERS,
             DbKind::MySql | DbKind::MariaDb => {
-                INNODB_WRITERS * open_parts.len().clamp(1, MAX_READERS)
+                INNODB_WRITERS_PER_READER * unfinished_parts.len().clamp(1, MAX_READERS)
             }
         };
-        let writers = self.writers.clamp(1, useful);
-        self.copy_parts(open_parts, writers, &progress).await?;
+        let writers = self.writers.clamp(1, max_writers);
+        self.copy_parts(unfinished_parts, writers, &progress).await?;
         let mut doubts = Vec::new();
         for (table, parts) in tables.iter().zip(parts) {
-            if let Some(warning) = check(&mut session, &progress, table, &parts).await? {
+            if let Some(warning) = check_row_count(&mut session, &progress, table, &parts).await? {
                 let reason = format!("the destination cannot store a value unchanged: {warning}");
                 doubts.push(doubt_about(&table.target, self.snapshot, DoubtCause::Value, reason));
             }
@@ -115,7 +118,7 @@ impl Fill {
         ProgressTable::remove(session, own_schema, snapshot).await
     }
 
-    async fn columns(
+    async fn columns_to_write(
         &self,
         session: &mut Session,
         TablePair { target, .. }: &TablePair,
@@ -125,9 +128,10 @@ impl Fill {
             && let Some(found) =
                 session.describe(&target.schema, &target.table.name).await.map_err(Error::copy)?
         {
-            let found = |offset: usize| found.column(&target.table.columns.get(offset)?.name);
+            let in_destination =
+                |offset: usize| found.column(&target.table.columns.get(offset)?.name);
             columns.retain(|offset| {
-                found(*offset).map_or(!self.skip_missing_columns, Column::is_writable)
+                in_destination(*offset).map_or(!self.skip_missing_columns, Column::is_writable)
             });
         }
         Ok(columns)
@@ -135,7 +139,7 @@ impl Fill {
 
     async fn copy_parts(
         &self,
-        parts: Vec<(Arc<Part>, Done)>,
+        parts: Vec<(Arc<Part>, CommittedRows)>,
         writers: usize,
         progress: &ProgressTable,
     ) -> Result<(), Error> {
@@ -150,8 +154,8 @@ impl Fill {
             tasks.spawn(async move {
                 let mut reader = SnapshotReader::connect_at(&fill.source, fill.snapshot).await?;
                 let next_part = || parts.lock().pop();
-                while let Some((part, done)) = next_part() {
-                    part.read(&mut reader, &done, &sender).await?;
+                while let Some((part, committed)) = next_part() {
+                    part.read(&mut reader, &committed, &sender).await?;
                 }
                 reader.close().await;
                 Ok(())
@@ -168,18 +172,18 @@ impl Fill {
 
     async fn write(
         self,
-        batches: Arc<tokio::sync::Mutex<mpsc::Receiver<ReadRows>>>,
+        batches: Arc<tokio::sync::Mutex<mpsc::Receiver<RawBatch>>>,
         progress: ProgressTable,
     ) -> Result<(), Error> {
         let mut session = Session::open(&self.destination).await.map_err(Error::copy)?;
         loop {
-            let Some(ReadRows { part, entry, rows }) = batches.lock().await.recv().await else {
+            let Some(RawBatch { part, entry, rows }) = batches.lock().await.recv().await else {
                 break;
             };
             let rows = rows
                 .into_iter()
                 .map(|row| parse_row(&row, &part.table.source, &part.columns, parse_value));
-            let batch = ParsedRows {
+            let batch = ParsedBatch {
                 part: &part,
                 entry,
                 rows: rows.collect::<Result<_, _>>()?,
@@ -206,28 +210,28 @@ fn parse_value(text: &[u8], column: &Column) -> Result<Value, binlog_catalog::Er
     }
 }
 
-struct ParsedRows<'a> {
+struct ParsedBatch<'a> {
     part: &'a Part,
     entry: Entry,
     rows: Vec<Row>,
     progress: &'a ProgressTable,
 }
 
-impl Batch for ParsedRows<'_> {
+impl Batch for ParsedBatch<'_> {
     async fn write(&self, session: &mut Session) -> Result<(), binlog_sink::Error> {
         let warning =
             insert_rows(session, &self.part.table.target, &self.part.columns, &self.rows).await?;
         Ok(self.progress.save(session, self.part.id, &self.entry, warning).await?)
     }
 
-    fn find_sql(&self) -> String {
-        self.progress.find_sql(self.part.id, &self.entry)
+    fn count_entry_sql(&self) -> String {
+        self.progress.count_entry_sql(self.part.id, &self.entry)
     }
 }
 
 /// Checks that a table has all rows, because a failover may lose commits. Returns a warning about a
 /// changed value.
-async fn check(
+async fn check_row_count(
     session: &mut Session,
     progress: &ProgressTable,
     table: &TablePair,
@@ -236,9 +240,9 @@ async fn check(
     let mut expected = 0;
     let mut warning = None;
     for part in parts {
-        let done = progress.read(session, part.id).await?;
-        expected += done.total.unwrap_or(done.rows() + 1);
-        warning = warning.or(done.warning);
+        let committed = progress.read(session, part.id).await?;
+        expected += committed.total.unwrap_or(committed.rows() + 1);
+        warning = warning.or(committed.warning);
     }
     let name = session.quoted_table_name(&table.target.schema, &table.target.table.name);
     // Counting may take longer than the read timeout.

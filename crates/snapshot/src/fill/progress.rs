@@ -12,7 +12,7 @@ const COLUMNS: &str = "part BIGINT, first_row BIGINT, row_count BIGINT NOT NULL,
 const PAGE_ENTRIES: usize = 10_000;
 
 /// The name has the version of the format.
-fn name(snapshot: CommitTs) -> String {
+fn table_name(snapshot: CommitTs) -> String {
     format!("fill1_{snapshot}")
 }
 
@@ -27,39 +27,43 @@ pub(super) struct Entry {
 
 /// The committed rows of a part.
 #[derive(Debug, Default)]
-pub(super) struct Done {
+pub(super) struct CommittedRows {
     /// All rows below this number are committed.
     pub(super) first_missing: u64,
     /// The handle of the last of them.
     pub(super) last_handle: Option<i128>,
     /// Committed rows after a missing one.
-    later: Vec<Range<u64>>,
+    later_ranges: Vec<Range<u64>>,
     /// The number of rows in the source. `None`: the last batch is not committed.
     pub(super) total: Option<u64>,
     /// How the destination has changed a value.
     pub(super) warning: Option<String>,
 }
 
-impl Done {
+impl CommittedRows {
     /// Takes the entries in the order of their rows.
     fn add(&mut self, entry: &Entry) {
         let end = entry.first_row + entry.rows;
-        match self.later.last_mut() {
+        match self.later_ranges.last_mut() {
             None if entry.first_row == self.first_missing => {
-                (self.first_missing, self.last_handle) = (end, entry.last_handle)
+                self.first_missing = end;
+                self.last_handle = entry.last_handle;
             }
             Some(last) if entry.first_row == last.end => last.end = end,
-            _ => self.later.push(entry.first_row..end),
+            _ => self.later_ranges.push(entry.first_row..end),
         }
-        self.total = self.total.or(entry.is_last.then_some(end));
+        if entry.is_last && self.total.is_none() {
+            self.total = Some(end);
+        }
     }
 
     pub(super) fn has(&self, row: u64) -> bool {
-        row < self.first_missing || self.later.iter().any(|range| range.contains(&row))
+        row < self.first_missing || self.later_ranges.iter().any(|range| range.contains(&row))
     }
 
     pub(super) fn rows(&self) -> u64 {
-        self.first_missing + self.later.iter().map(|range| range.end - range.start).sum::<u64>()
+        self.first_missing
+            + self.later_ranges.iter().map(|range| range.end - range.start).sum::<u64>()
     }
 
     pub(super) fn is_complete(&self) -> bool {
@@ -69,7 +73,9 @@ impl Done {
 
 /// Has the quoted name of the table.
 #[derive(Clone)]
-pub(super) struct ProgressTable(String);
+pub(super) struct ProgressTable {
+    quoted_name: String,
+}
 
 impl ProgressTable {
     pub(super) async fn create(
@@ -77,11 +83,11 @@ impl ProgressTable {
         schema: &str,
         snapshot: CommitTs,
     ) -> Result<Self, Error> {
-        OwnTable::new(schema, &name(snapshot), COLUMNS)
+        OwnTable::new(schema, &table_name(snapshot), COLUMNS)
             .create(session)
             .await
             .map_err(Error::copy)?;
-        Ok(ProgressTable(session.quoted_table_name(schema, &name(snapshot))))
+        Ok(ProgressTable { quoted_name: session.quoted_table_name(schema, &table_name(snapshot)) })
     }
 
     pub(super) async fn remove(
@@ -89,17 +95,24 @@ impl ProgressTable {
         schema: &str,
         snapshot: CommitTs,
     ) -> Result<(), Error> {
-        OwnTable::new(schema, &name(snapshot), COLUMNS).remove(session).await.map_err(Error::copy)
+        OwnTable::new(schema, &table_name(snapshot), COLUMNS)
+            .remove(session)
+            .await
+            .map_err(Error::copy)
     }
 
-    pub(super) async fn read(&self, session: &mut Session, part: i64) -> Result<Done, Error> {
-        let mut done = Done::default();
+    pub(super) async fn read(
+        &self,
+        session: &mut Session,
+        part: i64,
+    ) -> Result<CommittedRows, Error> {
+        let mut done = CommittedRows::default();
         let mut from = 0;
         loop {
             let sql = format!(
                 "SELECT first_row, row_count, last_handle, is_last, warning FROM {} WHERE part = \
                  {part} AND first_row >= {from} ORDER BY first_row LIMIT {PAGE_ENTRIES}",
-                self.0
+                self.quoted_name
             );
             let page = session.fetch_texts(&sql).await.map_err(Error::copy)?;
             for row in &page {
@@ -127,14 +140,21 @@ impl ProgressTable {
         let handle = last_handle.map(|handle| handle.to_string()).unwrap_or_default();
         let warning = warning.map_or("NULL".to_owned(), |text| session.text_literal(&text));
         let values = format!("{part}, {first_row}, {rows}, '{handle}', {is_last}, {warning}");
-        session.execute(&format!("INSERT INTO {} VALUES ({values})", self.0)).await.map(drop)
+        session
+            .execute(&format!("INSERT INTO {} VALUES ({values})", self.quoted_name))
+            .await
+            .map(drop)
     }
 
-    pub(super) fn find_sql(&self, part: i64, Entry { first_row, rows, .. }: &Entry) -> String {
+    pub(super) fn count_entry_sql(
+        &self,
+        part: i64,
+        Entry { first_row, rows, .. }: &Entry,
+    ) -> String {
         format!(
             "SELECT COUNT(*) FROM {} WHERE part = {part} AND first_row = {first_row} AND row_count \
              = {rows}",
-            self.0
+            self.quoted_name
         )
     }
 }
@@ -176,7 +196,7 @@ mod tests {
     fn any_set_of_committed_batches_gives_exactly_its_rows() {
         const BATCHES: u64 = 7;
         for committed in 0..1_u64 << BATCHES {
-            let mut done = Done::default();
+            let mut done = CommittedRows::default();
             for batch in (0..BATCHES).filter(|batch| committed >> batch & 1 == 1) {
                 done.add(&Entry {
                     first_row: 3 * batch,

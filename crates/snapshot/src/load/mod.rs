@@ -61,7 +61,7 @@ impl Load<'_> {
     /// Loads everything that earlier runs have not loaded, and counts the rows. The caller must
     /// keep other loads away, and has called [`LoadTable::save_start`] in this run or an earlier
     /// one.
-    pub async fn run(&self, table: &mut LoadTable) -> Result<(), Error> {
+    pub async fn run(&self, load_table: &mut LoadTable) -> Result<(), Error> {
         let backup = self.backup;
         let started_at = Instant::now();
         let names = backup
@@ -72,22 +72,22 @@ impl Load<'_> {
         let names: Arc<Vec<TableName>> = Arc::new(names.collect());
 
         let databases: Vec<String> = names.iter().map(|(database, _)| database.clone()).collect();
-        let (databases, tables) =
-            (table.databases().await?, table.existing_tables(&databases).await?);
+        let existing_databases = load_table.databases().await?;
+        let existing_tables = load_table.existing_tables(&databases).await?;
         let mut schema = self.schema_writer().await?;
-        let created = schema.create_tables(backup, &databases, &tables).await;
+        let created = schema.create_tables(backup, &existing_databases, &existing_tables).await;
         schema.close().await;
         created?;
 
-        self.load_rows(&names, table).await?;
-        let rows = check_rows(&names, backup, table).await?;
+        self.load_rows(&names, load_table).await?;
+        let rows = check_rows(&names, backup, load_table).await?;
 
         let mut schema = self.schema_writer().await?;
         let created = schema.create_views(backup).await;
         schema.close().await;
         created?;
 
-        table.save_end().await?;
+        load_table.save_end().await?;
         let seconds = started_at.elapsed().as_secs_f64();
         tracing::info!(
             "loaded and counted {rows} rows of {} tables in {seconds:.1} s",
@@ -110,15 +110,15 @@ impl Load<'_> {
     async fn load_rows(
         &self,
         names: &Arc<Vec<TableName>>,
-        table: &mut LoadTable,
+        load_table: &mut LoadTable,
     ) -> Result<(), Error> {
         let Load { backup, workers, .. } = *self;
-        let loaded = table.read_parts().await?;
+        let loaded = load_table.read_parts().await?;
         let mut columns = Vec::with_capacity(names.len());
         for (name, definition) in names.iter().zip(&backup.files.tables) {
             // The column names are only needed to detect the header line of a CSV file.
             let has_csv = definition.files.iter().any(|file| file.is_csv);
-            columns.push(if has_csv { table.columns(name).await? } else { Vec::new() });
+            columns.push(if has_csv { load_table.columns(name).await? } else { Vec::new() });
         }
         let committed = Arc::new(CommittedFiles::new(&loaded));
         let files =
@@ -179,9 +179,9 @@ fn with_time_zone(destination: &Destination, time_zone: Option<&str>) -> Destina
 async fn check_rows(
     names: &[TableName],
     backup: &SelectedBackup,
-    table: &mut LoadTable,
+    load_table: &mut LoadTable,
 ) -> Result<u64, Error> {
-    let parts = table.read_parts().await?;
+    let parts = load_table.read_parts().await?;
     let mut rows_read: BTreeMap<usize, u64> = BTreeMap::new();
     for (file, (table_index, data_file)) in backup.data_files().into_iter().enumerate() {
         let Some(rows) = parts.files.get(&file) else {
@@ -201,7 +201,7 @@ async fn check_rows(
             );
             return Err(Error::WrongRowCount { why });
         }
-        let found = table.count_rows(database, name).await?;
+        let found = load_table.count_rows(database, name).await?;
         if found != read {
             let why = format!("{database}.{name} has {found} rows, but its files have {read}");
             return Err(Error::WrongRowCount { why });

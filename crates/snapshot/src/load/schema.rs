@@ -11,7 +11,7 @@ use binlog_sink::{Doubts, MapperError, TableMapper};
 use binlog_types::{CommitTs, JobId, SchemaVersion, StartTs};
 
 use super::selection::SelectedBackup;
-use super::sequence_defaults::without_missing;
+use super::sequence_defaults::without_missing_sequences;
 use crate::error::Error;
 use crate::new_name::{NewName, renamed};
 
@@ -58,8 +58,9 @@ impl<'a> SchemaWriter<'a> {
                 continue;
             }
             let name = format!("{}.{}", table.database, table.name);
-            let (statement, missing) =
-                without_missing(&table.statement, |name| sequences.contains(&name.to_lowercase()));
+            let (statement, missing) = without_missing_sequences(&table.statement, |name| {
+                sequences.contains(&name.to_lowercase())
+            });
             for sequence in missing {
                 self.omit(format!(
                     "{name} has no default from the sequence {sequence}, which the backup or the \
@@ -108,7 +109,7 @@ impl<'a> SchemaWriter<'a> {
     }
 
     pub(super) async fn create_views(&mut self, backup: &SelectedBackup) -> Result<(), Error> {
-        for view in in_order_of_use(&backup.files.other_objects)
+        for view in in_dependency_order(&backup.files.other_objects)
             .into_iter()
             .filter(|object| !object.is_sequence)
         {
@@ -169,14 +170,15 @@ impl<'a> SchemaWriter<'a> {
 
 /// Sorts objects so that dependencies come first. As a heuristic, a view depends on every object
 /// whose name appears in its statement.
-fn in_order_of_use(objects: &[OtherObject]) -> Vec<&OtherObject> {
+fn in_dependency_order(objects: &[OtherObject]) -> Vec<&OtherObject> {
     let names =
         |object: &OtherObject| tokens(&object.statement).filter_map(|token| token.name()).collect();
     let names: Vec<HashSet<String>> = objects.iter().map(names).collect();
     let mut sorted = Vec::with_capacity(objects.len());
     let mut is_visited = vec![false; objects.len()];
-    (0..objects.len())
-        .for_each(|index| visit(index, objects, &names, &mut is_visited, &mut sorted));
+    for index in 0..objects.len() {
+        visit(index, objects, &names, &mut is_visited, &mut sorted);
+    }
     sorted
 }
 
@@ -188,9 +190,10 @@ fn visit<'a>(
     is_visited: &mut [bool],
     sorted: &mut Vec<&'a OtherObject>,
 ) {
-    if std::mem::replace(&mut is_visited[index], true) {
+    if is_visited[index] {
         return;
     }
+    is_visited[index] = true;
     for (used, object) in objects.iter().enumerate() {
         if names[index].contains(&object.name) {
             visit(used, objects, names, is_visited, sorted);
@@ -220,7 +223,7 @@ mod tests {
             view("y", "SELECT 1 AS `x`"),
         ];
         let names: Vec<&str> =
-            in_order_of_use(&views).iter().map(|view| view.name.as_str()).collect();
+            in_dependency_order(&views).iter().map(|view| view.name.as_str()).collect();
         assert_eq!(names, ["c", "y", "x", "b", "a"]);
     }
 }

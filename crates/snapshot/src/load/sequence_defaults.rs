@@ -6,7 +6,7 @@ use binlog_catalog::sql::{Token, tokens};
 
 /// Returns the statement without these defaults, and the names of their sequences. `exists` gets
 /// such a name.
-pub(super) fn without_missing(
+pub(super) fn without_missing_sequences(
     statement: &str,
     exists: impl Fn(&str) -> bool,
 ) -> (String, Vec<String>) {
@@ -27,7 +27,9 @@ pub(super) fn without_missing(
         let call = value.take_until(|word| word.is_symbol(')'));
         let name = call.last().and_then(Token::name).unwrap_or_default();
         value.skip(outer_brackets);
-        if let Some(end) = value.peek().filter(|_| !exists(&name)) {
+        if let Some(end) = value.peek()
+            && !exists(&name)
+        {
             out.push_str(statement.get(copied..default.start).unwrap_or_default());
             copied = end.end();
             missing.push(name);

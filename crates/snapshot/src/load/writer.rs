@@ -20,8 +20,14 @@ pub(super) struct CommittedFiles(Mutex<BTreeMap<usize, CommittedFile>>);
 #[derive(Clone, Copy, Debug, Default)]
 struct CommittedFile {
     batches: u64,
-    /// The file's total batch count and row count. None: the file is still being read.
-    total: Option<(u64, u64)>,
+    /// Known once the file has been read to its end.
+    total: Option<FileTotal>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct FileTotal {
+    batches: u64,
+    rows: u64,
 }
 
 impl CommittedFiles {
@@ -38,7 +44,8 @@ impl CommittedFiles {
         let mut files = self.0.lock();
         let state = files.entry(file).or_default();
         change(state);
-        state.total.filter(|(batches, _)| *batches == state.batches).map(|(_, rows)| rows)
+        let total = state.total?;
+        (total.batches == state.batches).then_some(total.rows)
     }
 }
 
@@ -77,7 +84,8 @@ impl BatchWriter {
                     (file, self.committed.update(file, |state| state.batches += 1))
                 }
                 Some(Ok(Part::End { file, batches, rows })) => {
-                    (file, self.committed.update(file, |state| state.total = Some((batches, rows))))
+                    let total = FileTotal { batches, rows };
+                    (file, self.committed.update(file, |state| state.total = Some(total)))
                 }
             };
             if let Some(rows) = complete_rows {
@@ -125,7 +133,7 @@ impl crate::batch::Batch for Statements {
         Ok(())
     }
 
-    fn find_sql(&self) -> String {
+    fn count_entry_sql(&self) -> String {
         self.find_batch.clone()
     }
 }
