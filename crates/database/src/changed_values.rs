@@ -68,11 +68,12 @@ impl Connection {
         Ok(())
     }
 
-    /// Returns the server's warning if the last statement, which wrote rows of this table, has
-    /// stored a value changed.
+    /// Returns the server's warning if the server coerced a value of the last statement. That
+    /// statement must have written to `schema`.`table`.
     pub async fn take_changed_value(&mut self, schema: &str, table: &str) -> Option<String> {
         let Warning { code, message } = self.changed_value.take()?;
-        // The server also warns of the empty value of an ENUM, which it stores as the source has.
+        // The server also warns about the empty value of an ENUM, although it stores that value
+        // unchanged.
         if code == DATA_TRUNCATED
             && let Some(column) = message.split('\'').nth(1)
         {

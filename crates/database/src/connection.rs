@@ -38,7 +38,7 @@ pub(crate) struct Warning {
 #[derive(Debug)]
 pub struct Connection {
     destination: MySqlDestination,
-    /// `None`: not opened yet, or lost.
+    /// The open session. `None`: not opened yet, or lost.
     session: Option<MySqlConnection>,
     /// Kept after the session is lost, because the server may still be running its last statement.
     last_session_id: Option<SessionId>,
@@ -48,9 +48,10 @@ pub struct Connection {
     /// own transactions by it.
     update_mark_statement: Option<Arc<String>>,
     observer: Option<Arc<dyn StatementObserver>>,
-    /// Must admit each new session. `None`: the sink keeps no checkpoint.
+    /// Checks for each new session that no later sink has taken over. `None`: the sink keeps no
+    /// checkpoint.
     writer: Option<Arc<Writer>>,
-    /// The code and the text of the warning, if the last statement has stored a value changed.
+    /// The server's warning, if the server coerced a value of the last statement.
     pub(super) changed_value: Option<Warning>,
 }
 
@@ -81,15 +82,15 @@ impl Connection {
         Connection { required_server, update_mark_statement, observer, ..Self::new(destination) }
     }
 
-    /// Pins the connection to the current server. Reconnecting fails from now on if commits may be
-    /// lost.
+    /// Pins the connection to the current server. A later reconnect fails if the server may have
+    /// lost commits. See [`ServerInstance::of`] for `has_checkpoint`.
     pub async fn pin_server(&mut self, has_checkpoint: bool) -> sqlx::Result<Arc<ServerInstance>> {
         let server = Arc::new(ServerInstance::of(self.session().await?, has_checkpoint).await?);
         self.required_server = Some(Arc::clone(&server));
         Ok(server)
     }
 
-    /// Makes this the connection of the only sink that may write. See [`Writer`].
+    /// Locks out all earlier sinks, so that only this connection's sink may write. See [`Writer`].
     pub async fn take_over(&mut self, table: &str, cluster: u64) -> sqlx::Result<Arc<Writer>> {
         let mut retries = Retries::default();
         loop {
@@ -106,7 +107,7 @@ impl Connection {
         }
     }
 
-    /// Makes this a connection of the sink that has `writer`.
+    /// Makes each new session check that `writer` still has the right to write.
     pub fn of_writer(self, writer: Option<Arc<Writer>>) -> Self {
         Connection { writer, ..self }
     }
@@ -137,8 +138,8 @@ impl Connection {
         self.execute_observed(StatementKind::Commit, &Arc::new("COMMIT".to_owned())).await.map(drop)
     }
 
-    /// Writes rows in their own transaction. Retries while the server is busy or down, so it may
-    /// take effect twice.
+    /// Writes rows in their own transaction. Retries while the server is busy or down, so the
+    /// statement may take effect twice.
     pub async fn execute_rows(&mut self, sql: &Arc<String>) -> sqlx::Result<u64> {
         let mut retries = Retries::default();
         loop {

@@ -101,7 +101,7 @@ fn classify_mysql_code(code: u32, message: &str) -> ErrorClass {
     }
 }
 
-/// Whether a server has no room for more rows.
+/// Whether the error says that the server's disk or a tablespace is full.
 pub fn is_full(error: &sqlx::Error) -> bool {
     matches!(server_code(error), Some(1021 | 1114)) || is_about_full_disk(&error.to_string())
 }
@@ -135,8 +135,8 @@ pub(crate) fn is_refused_value(error: &sqlx::Error) -> bool {
     server_code(error).is_some_and(|code| REFUSED_VALUE.contains(&code))
 }
 
-/// Whether the server refuses `GET_LOCK` as such. The codes: unknown function, unsupported
-/// function, and the general code of proxies.
+/// Whether the error says that the server does not support `GET_LOCK`. The codes mean: unknown
+/// function, unsupported function, and the generic error of proxies.
 pub(crate) fn has_no_named_locks(error: &sqlx::Error) -> bool {
     matches!(server_code(error), Some(1305 | 1235 | 1105))
 }

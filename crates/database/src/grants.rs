@@ -16,8 +16,9 @@ use crate::session::Session;
 #[derive(Debug)]
 pub struct Grants {
     account: String,
-    /// `None`: the database checks no privileges.
+    /// The parsed lines of SHOW GRANTS. `None`: the database checks no privileges.
     granted: Option<Vec<Grant>>,
+    /// The missing privileges, by the object after ON in their GRANT statement.
     missing: BTreeMap<String, BTreeSet<&'static str>>,
 }
 
@@ -80,8 +81,8 @@ impl Grants {
         Ok(grants)
     }
 
-    /// Notes those of `privileges` that the account lacks for a table. `None`: for all tables of
-    /// the database.
+    /// Records which of `privileges` the account lacks for `table`, or for the whole database if
+    /// `table` is `None`.
     pub fn require(&mut self, privileges: &[&'static str], database: &str, table: Option<&str>) {
         let Some(granted) = &self.granted else { return };
         let name = format!("{database}.{}", table.unwrap_or_default()).replace(['`', '"'], "");
@@ -93,7 +94,8 @@ impl Grants {
         };
         for privilege in privileges {
             if !held().any(|held| held == privilege || held == "ALL PRIVILEGES") {
-                // A grant for the database also serves later tables. But `mysql` has the passwords.
+                // Suggest a grant for the whole database, which also covers future tables. The
+                // exception is `mysql`, because it contains the passwords.
                 let object = match table {
                     Some(table) if database == "mysql" => mysql_table(database, table),
                     _ => backtick(database) + ".*",

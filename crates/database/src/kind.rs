@@ -1,7 +1,7 @@
 //! Tells the database systems apart.
 
-/// An expression for the server's version. TiDB's `server-version` can replace its own text, so a
-/// comment that only TiDB runs adds its name. See
+/// An SQL expression for the server's version. TiDB's setting `server-version` can remove "TiDB"
+/// from `VERSION()`. So the expression appends that word in a comment that only TiDB executes. See
 /// <https://docs.pingcap.com/tidb/stable/comment-syntax/#tidb-specific-comment-syntax>.
 pub const VERSION: &str = "CONCAT(VERSION() /*T! , ' TiDB' */)";
 

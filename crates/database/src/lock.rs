@@ -20,8 +20,8 @@ const FILE_LOCK_INTERVAL: Duration = Duration::from_millis(100);
 pub const MAX_IDLE_SECONDS: u32 = 31_536_000;
 
 impl Session {
-    /// Takes the server's lock of this name, or keeps it. Returns false if another connection keeps
-    /// it for `wait_seconds`.
+    /// Takes a named lock with `GET_LOCK`. Also succeeds if this session already holds the lock.
+    /// Returns false if another connection still holds it after `wait_seconds`.
     ///
     /// The lock ends with the connection, which the server closes after `idle_seconds` without a
     /// statement. If the server has no such locks, this warns once and returns true. For SQLite,
@@ -57,8 +57,9 @@ impl Session {
     }
 }
 
-/// Locks an empty file beside a SQLite file, whose own locks end with each transaction. Nobody
-/// deletes the empty file. Returns `None` if another process keeps the lock for `wait_seconds`.
+/// Locks the empty file `path`, which stands in for a SQLite database: SQLite's own locks last only
+/// for one transaction. The lock file is never deleted. Returns `None` if another process still
+/// holds the lock after `wait_seconds`.
 pub async fn lock_file(path: &Path, wait_seconds: u32) -> io::Result<Option<FileLock>> {
     let deadline = Instant::now() + Duration::from_secs(wait_seconds.into());
     loop {

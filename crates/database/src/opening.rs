@@ -72,18 +72,18 @@ pub struct SessionId {
     id: u64,
     /// Name of the server, because several servers may share one address.
     server: String,
-    /// `None`: the server shows no address, or has no locks.
+    /// `None` if the server hides the client's address, or has no named locks.
     fingerprint: Option<Fingerprint>,
 }
 
-/// Tells a session from a later one with the same ID. After a restart, a server gives out the same
-/// IDs again.
+/// Distinguishes a session from a later one with the same ID. A server reuses its IDs after a
+/// restart.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Fingerprint {
     /// The client's address and port, as the server sees them.
     Address(String),
-    /// The name of a lock that the session holds. All clients of a unix socket have the same
-    /// address.
+    /// The name of a lock that the session holds. Used for a unix socket, where all clients have
+    /// the same address.
     Lock(String),
 }
 
@@ -142,7 +142,8 @@ impl SessionId {
     }
 }
 
-/// `None`: there is no such session, or the server does not show it.
+/// Returns the client address of session `id`, or `None` if the process list does not show that
+/// session.
 async fn address_of(connection: &mut MySqlConnection, id: u64) -> Option<String> {
     first_text(
         connection,
@@ -201,7 +202,7 @@ pub async fn open(
     .await
 }
 
-/// sqlx reports the errors of rustls as invalid data.
+/// Whether the TLS handshake failed. sqlx reports the errors of rustls as invalid data.
 fn is_failed_handshake(error: &sqlx::Error) -> bool {
     matches!(error, sqlx::Error::Io(error) if error.kind() == std::io::ErrorKind::InvalidData)
 }
@@ -231,7 +232,8 @@ async fn connect(destination: &MySqlDestination) -> sqlx::Result<MySqlConnection
         None => options.host(&destination.host).port(destination.port),
     };
     let mut connection = match Box::pin(options.connect()).await {
-        // MySQL 5.7 offers TLS, but no cipher that rustls accepts. Nobody has asked for TLS here.
+        // MySQL 5.7 offers TLS, but no cipher that rustls accepts. The user has not asked for TLS,
+        // so connect without it.
         Err(error) if !tls.is_on() && is_failed_handshake(&error) => {
             static WARNING: std::sync::Once = std::sync::Once::new();
             WARNING.call_once(|| {

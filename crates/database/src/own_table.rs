@@ -5,8 +5,8 @@
 use crate::error::Error;
 use crate::session::Session;
 
-/// A table of our own. Each function retries while the server is unavailable, so none may depend on
-/// running once.
+/// A table in which one of our programs keeps its state. All methods retry while the server is
+/// unavailable, so their statements must be idempotent.
 ///
 /// ```no_run
 /// # use binlog_database::{OwnTable, Session};
@@ -42,7 +42,7 @@ impl<'a> OwnTable<'a> {
         OwnTable { options, ..self }
     }
 
-    /// The name for a statement.
+    /// Returns the quoted name, with its database.
     pub fn quoted(&self, session: &Session) -> String {
         session.quoted_table_name(self.schema, self.name)
     }
@@ -52,7 +52,7 @@ impl<'a> OwnTable<'a> {
         session.has_table(self.schema, self.name).await
     }
 
-    /// Creates the table and its database, as far as they are missing.
+    /// Creates the table and its database, if they are missing.
     pub async fn create(&self, session: &mut Session) -> Result<(), Error> {
         // Ask first: the account may lack the CREATE privilege, which even `IF NOT EXISTS` needs.
         if self.exists(session).await? {
@@ -93,7 +93,8 @@ impl<'a> OwnTable<'a> {
         Ok(self.select(session, column, clauses).await?.into_iter().flatten().flatten().collect())
     }
 
-    /// Writes one row in place of the one with its key. `values` are literals, separated by commas.
+    /// Inserts a row, or replaces the row with the same key. `values` are literals, separated by
+    /// commas.
     pub async fn replace(&self, session: &mut Session, values: &str) -> Result<(), Error> {
         session
             .execute_with_retry(&format!("REPLACE INTO {} VALUES ({values})", self.quoted(session)))

@@ -29,8 +29,8 @@ struct ServerState {
     /// cluster.
     name: String,
     is_cluster: bool,
-    /// When the server started. The longer its answer took, the wider this is. None: it does not
-    /// say.
+    /// The interval in which the server started, computed from its uptime. A slow answer widens the
+    /// interval. `None`: the server reports no uptime.
     started: Option<Range<Instant>>,
     /// Whether the server syncs each commit.
     syncs_commits: bool,
@@ -79,8 +79,8 @@ impl ServerState {
 pub struct ServerInstance {
     /// The server's state when the sink was opened.
     initial: ServerState,
-    /// A new sink can continue from a checkpoint. Without one, stopping costs all the work, so the
-    /// sink trusts a server that syncs each commit.
+    /// Whether a new sink can continue from a checkpoint. If not, stopping would lose all work so
+    /// far. The sink then trusts a restarted server, provided that it syncs each commit.
     has_checkpoint: bool,
 }
 
@@ -91,9 +91,9 @@ impl ServerInstance {
         Ok(ServerInstance { initial: ServerState::of(connection).await?, has_checkpoint })
     }
 
-    /// Checks that a new connection leads to a server that has all acknowledged rows. Nothing may
-    /// be written to any other: a row progress or an intent there would claim that the lost rows
-    /// are applied.
+    /// Checks that a new connection leads to a server that has all acknowledged rows. The sink must
+    /// not write to a server that has lost rows: a row progress or an intent there would claim that
+    /// those rows are applied.
     pub(crate) async fn check(&self, connection: &mut MySqlConnection) -> sqlx::Result<()> {
         let initial = &self.initial;
         let current = ServerState::of(connection).await?;
@@ -127,7 +127,7 @@ impl ServerInstance {
 pub struct LostCommits(String);
 
 impl LostCommits {
-    /// Wraps the reason in an error that no retry follows.
+    /// Wraps the reason in an error that is not retried.
     pub fn error(reason: String) -> sqlx::Error {
         sqlx::Error::Configuration(Box::new(LostCommits(reason)))
     }

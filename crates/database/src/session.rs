@@ -163,8 +163,8 @@ impl Session {
         }
     }
 
-    /// Writes rows of a table once, as a sink does: a server may change a value that it cannot
-    /// store. Returns its warning.
+    /// Runs a statement that writes rows of a table, without retries. As for a sink, the server may
+    /// coerce a value that it cannot store. Returns the server's warning in that case.
     pub async fn write_rows(
         &mut self,
         schema: &str,
@@ -218,8 +218,8 @@ impl Session {
         rows.map_err(Error::in_statement(sql))
     }
 
-    /// Like [`Session::fetch_texts`], but tries only once. A new connection would go on outside the
-    /// open transaction.
+    /// Like [`Session::fetch_texts`], but without a read timeout and without retries. A retry could
+    /// reconnect, and so run outside the open transaction.
     pub async fn fetch_in_transaction(
         &mut self,
         sql: &str,

@@ -1,12 +1,12 @@
-//! Creates a view whose definer the destination does not have, or whom the sink's account may not
-//! name.
+//! Rewrites a CREATE VIEW whose DEFINER the destination lacks, or the sink's account may not set.
 
 use binlog_catalog::internals::Cursor;
 use binlog_catalog::sql::{Token, tokens};
 
-/// Returns the statement for a view that runs with the rights of its user. `None`: `sql` creates no
-/// view with a definer. Leaving out only the definer would give the view's users the rights of the
-/// sink.
+/// Replaces the definer of a CREATE VIEW with `SQL SECURITY INVOKER`. Returns `None` if `sql` is no
+/// CREATE VIEW with a definer.
+///
+/// Only removing the definer would be unsafe: the view would run with the sink's privileges.
 pub(super) fn for_invoker(sql: &str) -> Option<String> {
     let words: Vec<Token<'_>> = tokens(sql).take(24).collect();
     let mut cursor = Cursor::new(&words);

@@ -4,11 +4,12 @@
 //! could not reach PD. Statements of a killed drainer may also be on their way through the network.
 //! Both would change rows that the new sink has already passed.
 //!
-//! A new sink saves a random id in the destination, and ends the sessions of earlier sinks. It
-//! finds them by a named lock that each session holds. A session takes its lock first, and then
-//! compares the id. So it either gets ended, or sees the new id.
+//! A new sink saves a random id in the destination, and kills the sessions of earlier sinks. It
+//! finds them by a named lock that each session holds. A session first takes its lock, and then
+//! checks the saved id. So a session of an earlier sink is either killed, or sees the new id and
+//! fails.
 //!
-//! TiDB and Galera lack cheap named locks. There, a session that is already open goes on.
+//! TiDB and Galera lack cheap named locks. There, sessions that are already open are not killed.
 
 use sqlx::mysql::{MySqlConnection, MySqlRow};
 use sqlx::{AssertSqlSafe, Row as _};
@@ -23,9 +24,9 @@ pub struct Writer {
     table: String,
     cluster: u64,
     id: String,
-    /// The id that this one has replaced. In a cluster, another server may still show it.
+    /// The previous sink's id. In a cluster, a lagging server may still return it.
     earlier_id: Option<String>,
-    /// An expression for the start of the locks' names. `None`: the server is TiDB.
+    /// An SQL expression for the prefix of the lock names. `None`: the server is TiDB.
     lock_prefix: Option<String>,
 }
 
@@ -58,7 +59,8 @@ impl Writer {
         let mut writer =
             Writer { table: table.to_owned(), cluster, id, earlier_id: None, lock_prefix };
         writer.take_lock(session).await?;
-        // A sink that was killed at this point must not save its id after ours.
+        // An earlier sink may have died in this function, with its REPLACE still under way. That
+        // statement must not overwrite our id.
         writer.end_other_sessions(session).await?;
         writer.earlier_id = writer.saved_id(session).await?;
         let sql = format!("replace into {table} values({cluster}, {})", literal::text(&writer.id));

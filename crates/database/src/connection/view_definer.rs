@@ -12,7 +12,8 @@ const NO_PRIVILEGE: u32 = 1227;
 const NO_DEFINER: u32 = 1449;
 
 impl Connection {
-    /// Runs `sql`. If its definer does not work here, runs the statement `for_invoker`.
+    /// Runs the CREATE VIEW in `sql`. If the server lacks or refuses the definer, runs
+    /// `for_invoker` instead.
     pub(super) async fn create_view(&mut self, sql: &str, for_invoker: &str) -> sqlx::Result<u64> {
         match self.execute_once(sql).await {
             Err(error) if matches!(server_code(&error), Some(NO_PRIVILEGE | NO_DEFINER)) => {}
