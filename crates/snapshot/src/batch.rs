@@ -15,14 +15,15 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// Rows with their progress entry, which has a unique key.
 pub(crate) trait Batch {
-    /// Writes both in the open transaction. Tries no statement again, because a new connection
-    /// would be outside of it.
+    /// Writes the rows and the progress entry in the open transaction. Must not retry a statement:
+    /// after a reconnect, the statement would run outside the transaction.
     async fn write(&self, session: &mut Session) -> Result<(), Error>;
 
-    /// The query that counts the progress entry.
+    /// Returns a query whose result is 1 if the progress entry is committed, and otherwise 0.
     fn count_entry_sql(&self) -> String;
 }
 
+/// Commits `batch`, and retries after transient errors.
 pub(crate) async fn commit(session: &mut Session, batch: &impl Batch) -> Result<(), Error> {
     let mut attempts = 0;
     while let Err(error) = try_commit(session, batch).await {

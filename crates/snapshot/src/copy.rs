@@ -1,4 +1,5 @@
-//! Writes the copies. They have temporary names until all of them are complete.
+//! Copies tables of a snapshot into a database. The copies have temporary names until all of them
+//! are complete.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -204,8 +205,8 @@ impl CopyWriter {
         self.copies.iter_mut().find(is_source)
     }
 
-    /// Applies changes of one table to its copy. Call [`CopyWriter::finish_rows`] before the first
-    /// ones, and give all deletes first.
+    /// Reverts changes of one table in its copy. Call [`CopyWriter::finish_rows`] before the first
+    /// call, and pass all deletes before the other changes.
     pub async fn take_back(&mut self, changes: Vec<GuardedChange>) -> Result<(), Error> {
         let Some(definition) = changes.first().map(|change| change.table.clone()) else {
             return Ok(());
@@ -329,6 +330,7 @@ impl CopyWriter {
         Ok(())
     }
 
+    /// Makes up the next commit_ts, because the sink needs one for each event.
     fn take_commit_ts(&mut self) -> CommitTs {
         let commit_ts = self.next_commit_ts;
         self.next_commit_ts = commit_ts.ts().next().into();

@@ -25,8 +25,8 @@ pub fn copy_statement(create_table: &str, copy: &str) -> Option<String> {
     Some(if keeps_name { statement } else { with_own_check_names(&statement, copy) })
 }
 
-/// Gives the CHECK constraints of a copy names that depend on `copy`, its name. MySQL and TiDB want
-/// these names to be unique in a database: see `checkConstraintNamesNotExists` in
+/// Appends a hash of the table name `copy` to the name of each CHECK constraint. MySQL and TiDB
+/// require constraint names to be unique in a database: see `checkConstraintNamesNotExists` in
 /// <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/ddl/table.go>.
 pub fn with_own_check_names(create_table: &str, copy: &str) -> String {
     /// A name has at most 64 characters, and the suffix takes nine.
@@ -56,13 +56,13 @@ pub(crate) fn is_foreign_key(line: &str) -> bool {
     line.starts_with("  CONSTRAINT ") && line.contains(" FOREIGN KEY (")
 }
 
-/// The option `AUTO_INCREMENT` in the output of SHOW CREATE TABLE.
+/// Returns the table option `AUTO_INCREMENT` from the output of SHOW CREATE TABLE.
 pub fn next_auto_increment(create_table: &str) -> Option<u64> {
     let options = tokens(create_table.split_once("\n)")?.1);
     options.skip_while(|word| !word.is_word("auto_increment")).nth(2)?.text.parse().ok()
 }
 
-/// A DDL without a text, which makes a sink change its destination.
+/// Builds a DDL event without SQL text. A sink derives its statements from `changes`.
 pub fn ddl_of(commit_ts: CommitTs, changes: Vec<SchemaChange>) -> Ddl {
     Ddl {
         start_ts: StartTs::new(commit_ts.raw()),

@@ -24,7 +24,7 @@ pub enum Error {
     /// A thread that reads or writes rows has panicked.
     #[error("a thread has panicked")]
     Panicked,
-    /// A thread stops because its receiver has failed. The caller gets that error instead.
+    /// A reader stops because the writers have failed. The caller gets the writers' error instead.
     #[error("stopped after another error")]
     ReceiverClosed,
     /// A file of a backup cannot be written.
@@ -54,7 +54,7 @@ pub enum Error {
     /// The progress of a load cannot be read or saved.
     #[error("cannot read or save the progress of the load")]
     OwnTable { source: binlog_sink::Error },
-    /// The progress of a load is not as a load writes it.
+    /// A progress table has a malformed row.
     #[error("cannot understand the progress of the load: {row}")]
     OwnTableUnreadable { row: String },
     /// The name of a copy is taken.
@@ -66,7 +66,7 @@ pub enum Error {
     /// The destination refuses rows of a copy.
     #[error("cannot write the copy: {source}")]
     CopyFailed { source: binlog_sink::Error },
-    /// A copy has another number of rows than it got.
+    /// The row count of a copy differs from the number of rows that were written to it.
     #[error("the copy of {table} has {found} rows, but should have {expected}")]
     CopyIncomplete { table: String, expected: u64, found: u64 },
 }

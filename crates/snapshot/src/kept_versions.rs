@@ -16,7 +16,7 @@ const PD_TIMEOUT: Duration = Duration::from_secs(5);
 /// A guard that keeps TiKV from garbage-collecting the row versions that exist now.
 #[derive(Debug)]
 pub struct KeptVersions {
-    /// None: the server is not TiDB, or its PD does not answer.
+    /// The task that renews the hold. `None`: the server is not TiDB, or its PD does not answer.
     renewal: Option<JoinHandle<()>>,
 }
 
@@ -56,9 +56,9 @@ impl KeptVersions {
         hold.renewal.take()
     }
 
-    /// Keeps the versions from `wanted` on, until `ttl` after the last renewal. This replaces an
-    /// earlier hold of `service`. Also returns the oldest moment that is kept, which is later than
-    /// `wanted` if GC has passed that.
+    /// Holds TiKV's GC at `wanted`, until `ttl` after the last renewal. Replaces an earlier hold of
+    /// `service`. Returns the guard and the timestamp at which GC is held. That timestamp is later
+    /// than `wanted` if GC has already passed `wanted`.
     ///
     /// # Errors
     /// If PD does not answer.

@@ -1,4 +1,4 @@
-//! Reads tables as they are at one moment, and brings them elsewhere. It needs neither binlogs nor
+//! Reads tables at a snapshot, and dumps, copies or compares them. It needs neither binlogs nor
 //! RocksDB.
 //!
 //! This crate is internal: its items may change in any release.

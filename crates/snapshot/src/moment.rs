@@ -1,7 +1,7 @@
 //! Chooses the snapshot of TiDB that has the tables as they were at a moment.
 //!
-//! A DDL has its commit_ts at the end of its job. But a job that drops something hides it some
-//! steps earlier. So just before that commit_ts, TiDB shows the table as it is after the accident.
+//! A DDL gets its commit_ts at the end of its job. But a job that drops something hides the data
+//! some steps earlier. So a snapshot just before that commit_ts already lacks the data.
 
 use binlog_catalog::TableFilter;
 use binlog_catalog::meta::JobStep;
@@ -10,8 +10,9 @@ use binlog_types::{CommitTs, local_time};
 use crate::error::Error;
 use crate::reader::SnapshotReader;
 
-/// Pins `reader` to `moment`. If a DDL was dropping parts of the selected tables then, takes the
-/// last moment before that. Returns the chosen moment, or None if TiDB no longer has its rows.
+/// Pins `reader` to `moment`. If a DDL had begun to drop data of the selected tables by then, pins
+/// it to the last moment at which the data was visible. Returns the chosen moment, or `None` if
+/// TiKV's GC has passed it.
 pub async fn read_before_drops(
     reader: &mut SnapshotReader,
     moment: CommitTs,
@@ -29,6 +30,7 @@ pub async fn read_before_drops(
         }
     };
     let Some(job) = jobs.iter().min_by_key(|job| job.start_ts()) else { return Ok(Some(moment)) };
+    // Bisect between the start of the job and `moment`.
     let mut last_intact = job.start_ts().raw();
     let mut first_hidden = moment.raw();
     while last_intact + 1 < first_hidden {

@@ -217,6 +217,8 @@ impl SnapshotReader {
         }))
     }
 
+    /// Returns the first column of a query about TiDB's cluster. The result is empty if the server
+    /// is not TiDB, or if the query fails.
     async fn fetch_cluster_info(&mut self, sql: &str) -> Vec<String> {
         if !self.is_tidb() {
             return Vec::new();
@@ -257,7 +259,7 @@ impl SnapshotReader {
     ) -> Result<(Vec<(String, String)>, TextRows<'_>), Error> {
         use sqlx::{Column as _, Executor as _, SqlSafeStr as _, Statement as _, TypeInfo as _};
         self.run(&format!("SET SESSION time_zone = {}", literal::text(time_zone))).await?;
-        // A server prepares only a single statement.
+        // Preparing gives the columns, and fails if `sql` has more than one statement.
         let prepared = self
             .connection
             .prepare(AssertSqlSafe(sql.clone()).into_sql_str())

@@ -1,9 +1,9 @@
-//! Puts a copy in the place of a table, with the table's triggers and the foreign keys from and to
-//! it.
+//! Replaces a table with its copy. Keeps the table's triggers, and its incoming and outgoing
+//! foreign keys.
 //!
-//! RENAME takes these along with the old table, while grants stay with the name:
-//! <https://dev.mysql.com/doc/refman/8.4/en/rename-table.html>. So a swap notes them first, and
-//! creates them again.
+//! RENAME moves triggers and foreign keys along with the old table, while grants stay with the
+//! name: <https://dev.mysql.com/doc/refman/8.4/en/rename-table.html>. So a swap reads the triggers
+//! and foreign keys first, and recreates them after the rename.
 
 use binlog_catalog::TableRef;
 use binlog_catalog::sql::tokens;
@@ -18,28 +18,30 @@ use crate::definition::is_foreign_key;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Swap {
     database: String,
-    /// The name of the copy. As long as it exists, nothing has changed.
+    /// The temporary name of the copy. While a table has this name, the renames have not happened.
     copy: String,
-    /// They take effect together.
+    /// The statements that give the copy the table's name. They take effect atomically.
     renames: Vec<String>,
-    /// They may fail, because they may have run before.
+    /// The statements that drop the old table, foreign keys and triggers. Their permanent errors
+    /// are ignored, because they may have run before a crash.
     removals: Vec<String>,
-    /// The statements for each foreign key, trigger or index. The last one creates it.
+    /// One list of statements for each foreign key, trigger or index to recreate. The last
+    /// statement creates the object, and the others prepare the session.
     additions: Vec<Vec<String>>,
 }
 
 /// How a swap has ended.
 #[derive(Debug)]
 pub enum SwapOutcome {
-    /// The copy has the table's name. The errors are those of keys and triggers that it did not
-    /// get.
+    /// The copy has the table's name. Contains an error for each key or trigger that could not be
+    /// recreated.
     Done(Vec<Error>),
-    /// Nothing has changed, for example because a reader holds the table.
+    /// Nothing has changed, for example because a reader holds a lock on the table.
     Refused(Error),
 }
 
 impl Swap {
-    /// Reads what belongs to `table`. `copy` is in the same database.
+    /// Plans the statements that replace `table` with `copy`. Both must be in the same database.
     ///
     /// # Errors
     /// If the destination cannot be read.
@@ -63,7 +65,8 @@ impl Swap {
         if session.is_sqlite() {
             swap.renames.push(format!("DROP TABLE IF EXISTS {target}"));
             swap.renames.extend(binlog_sink::bulk::sqlite_rename(copy, table));
-            // The names of the replicated indexes begin with that of the table.
+            // Recreate only the triggers and the user's own indexes. The copy already has the
+            // replicated indexes, whose names begin with the table's name.
             let sql = format!(
                 "SELECT sql FROM sqlite_master WHERE tbl_name = {} \
                  AND (type = 'trigger' OR type = 'index' AND instr(name, tbl_name || '.') <> 1)",
@@ -139,8 +142,8 @@ impl Swap {
         Ok(())
     }
 
-    /// Does what is left of the swap. Nobody may write the table meanwhile. This uses up the
-    /// session's settings.
+    /// Runs the swap, or finishes it after a crash. Nobody may write to the table meanwhile.
+    /// Consumes the session, because the swap changes its settings.
     ///
     /// # Errors
     /// If the swap may be half done.
@@ -161,7 +164,7 @@ impl Swap {
             }
             match run_all(&mut session, &self.renames).await {
                 Err(error) if classify(error.cause()) != ErrorClass::ConnectionLost => {
-                    // TiDB may report an error of a DDL that goes on.
+                    // After a transient error, TiDB may still finish the DDL in the background.
                     let is_unchanged = !session.is_tidb() || !error.is_retryable();
                     session.close().await;
                     return if is_unchanged { Ok(SwapOutcome::Refused(error)) } else { Err(error) };

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use binlog_catalog::{Table, TableRef};
 
-/// One definition under two names.
+/// A table's definition, under its name in the source and under its name in the destination.
 #[derive(Clone, Debug)]
 pub struct TablePair {
     /// The table in the source.
@@ -14,7 +14,7 @@ pub struct TablePair {
 }
 
 impl TablePair {
-    /// Pairs a table with this name in the destination.
+    /// Pairs `source` with the table `database`.`name` of the destination.
     pub fn new(source: &TableRef, database: &str, name: &str) -> Self {
         let table = if source.table.name == name {
             Arc::clone(&source.table)

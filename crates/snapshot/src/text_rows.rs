@@ -28,7 +28,7 @@ impl<'a> TextRows<'a> {
         }
     }
 
-    /// `None`: there are no more.
+    /// Returns the next row, or `None` at the end.
     pub async fn next(&mut self) -> Result<Option<MySqlRow>, Error> {
         let row = tokio::time::timeout(READ_TIMEOUT, self.stream.next()).await;
         let row =

@@ -1,5 +1,5 @@
-//! Gives a value the same bytes, however a database prints it. Different values keep different
-//! bytes.
+//! Normalises values, so that equal values have equal bytes in all databases. Different values keep
+//! different bytes.
 
 use std::borrow::Cow;
 
@@ -7,7 +7,8 @@ use binlog_catalog::{Column, tp};
 use binlog_database::literal::{decode_text, is_latin1};
 use serde_json::Value as Json;
 
-/// `column` is the source's. A text that is no value of its type stays as it is.
+/// Returns the normal form of a value of `column`, which is the source's column. Returns `text`
+/// unchanged if it is not valid for the column's type.
 pub(super) fn canonical<'a>(text: &'a [u8], column: &Column) -> Cow<'a, [u8]> {
     let double = || std::str::from_utf8(text).ok()?.parse::<f64>().ok();
     // Adding zero turns -0 into 0.
@@ -32,6 +33,7 @@ pub(super) fn canonical<'a>(text: &'a [u8], column: &Column) -> Cow<'a, [u8]> {
     rewritten.map_or(text.into(), |text| text.into_bytes().into())
 }
 
+/// Strips leading `zero` bytes. Keeps the last byte, and the digit before a decimal point.
 fn without_leading(zero: u8, mut text: &[u8]) -> &[u8] {
     while let [first, rest @ ..] = text
         && *first == zero
@@ -51,7 +53,8 @@ fn without_trailing_zeros(mut text: &[u8]) -> &[u8] {
     text.strip_suffix(b".").unwrap_or(text)
 }
 
-/// Servers order keys differently, and some print the double `1.0` as `1`.
+/// Sorts the keys of objects, and turns whole doubles into integers. Servers order keys
+/// differently, and some print the double `1.0` as `1`.
 fn normalise(json: &mut Json) {
     match json {
         Json::Array(items) => items.iter_mut().for_each(normalise),

@@ -1,9 +1,12 @@
 //! Compares a table with its replica, in bounded memory.
 //!
-//! Two databases sort texts differently, and a keyless table has no order. So the ranges of a
-//! comparison are ranges of the key's hash, the *buckets*. The first pass adds up the hashes of the
-//! rows in each bucket. If some sums differ, a second pass collects the rows of those buckets, to
-//! name their keys.
+//! The two sides have no common row order: databases sort texts differently, and a keyless table
+//! has no order at all. So rows are grouped into *buckets* by the hash of their key. The first pass
+//! adds up the row hashes in each bucket. If some sums differ, a second pass collects the rows of
+//! those buckets, to report their keys.
+//!
+//! `side` streams the rows of one database, and `canonical` normalises each value before it is
+//! hashed.
 
 mod canonical;
 mod side;
@@ -45,6 +48,7 @@ pub struct Comparison<'a> {
     pub rows: &'a AtomicU64,
 }
 
+/// A number of rows, and the sum of their hashes.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 struct Bucket {
     rows: u64,
@@ -102,8 +106,8 @@ enum ScanError {
 }
 
 impl Comparison<'_> {
-    /// Describes the first differences. Empty: the tables are equal. Both sides must be pinned to
-    /// their moments.
+    /// Compares the tables, and describes the first differences. The result is empty if the tables
+    /// are equal. Both sides must already be pinned to their snapshots.
     ///
     /// # Errors
     /// If a side cannot be read.
@@ -153,7 +157,7 @@ impl Comparison<'_> {
     }
 }
 
-/// The message of a database that lacks a table or a column.
+/// Returns the database's message if `error` is about a missing table or column.
 fn missing_object_message(error: &Error) -> Option<String> {
     let cause = error.cause()?;
     let message = cause.as_database_error()?.message();
@@ -162,6 +166,7 @@ fn missing_object_message(error: &Error) -> Option<String> {
     is_missing.then(|| message.to_owned())
 }
 
+/// Returns a line for each key whose rows differ. `wanted` is the source, and `found` the replica.
 fn describe(mut wanted: RowsByKey, found: &RowsByKey) -> impl Iterator<Item = String> {
     for key in found.keys() {
         wanted.entry(key.clone()).or_default();
@@ -188,7 +193,7 @@ impl<'a> RowLayout<'a> {
         RowLayout { columns: offsets.iter().filter_map(column).collect(), offsets }
     }
 
-    /// Returns the hashes of the key and of the whole row. The buffers are only for reuse.
+    /// Hashes a row. The caller passes two scratch buffers, to save allocations.
     fn hash(&self, row: &Row, [key, rest]: &mut [Vec<u8>; 2]) -> Hashes {
         key.clear();
         rest.clear();
@@ -240,12 +245,14 @@ struct Scan<'a> {
 }
 
 impl Scan<'_> {
+    /// The first pass: adds each row to its bucket.
     async fn sums(&mut self) -> Result<Vec<Bucket>, Error> {
         let mut sums = vec![Bucket::default(); BUCKETS];
         self.for_each(|_, hashes| sums[hashes.bucket()].add(hashes.row)).await?;
         Ok(sums)
     }
 
+    /// The second pass: collects the rows in `buckets`.
     async fn collect(&mut self, buckets: &HashSet<usize>) -> Result<RowsByKey, Error> {
         let mut rows = RowsByKey::new();
         let layout = self.layout;
@@ -260,6 +267,7 @@ impl Scan<'_> {
         Ok(rows)
     }
 
+    /// Calls `visit` for each row, within the rate limit.
     async fn for_each(&mut self, mut visit: impl FnMut(&Row, Hashes)) -> Result<(), Error> {
         let mut rows = self.side.rows(self.table, &self.layout.offsets)?;
         let mut buffers = Default::default();

@@ -15,7 +15,7 @@ use crate::error::Error;
 use crate::reader::SnapshotReader;
 use crate::text_rows::{TextRows, select_list, text};
 
-/// A connection that reads. Dropping it ends its snapshot and its locks.
+/// The connection to the source or to the replica. Dropping it releases its snapshot and its locks.
 #[derive(Debug)]
 pub enum Side {
     /// MySQL, MariaDB or TiDB.
@@ -74,7 +74,8 @@ impl Side {
                 Ok(Rows::Server(reader.stream(sql)))
             }
             Side::File(session) => {
-                // In double quotes, SQLite would take the name of a missing column as a text.
+                // Use backticks: SQLite reads the double-quoted name of a missing column as a
+                // string literal.
                 let names = columns
                     .iter()
                     .filter_map(|offset| Some(backtick(&table.columns.get(*offset)?.name)));

@@ -31,7 +31,7 @@ pub struct BackupDirectory {
     lock: DirectoryLock,
 }
 
-/// Keeps a second backup away.
+/// Keeps a second backup from writing to the same directory.
 enum DirectoryLock {
     Local { final_path: PathBuf, _lock: FileLock },
     Bucket { bucket: Bucket, lock: WriterLock },
@@ -42,7 +42,7 @@ fn output_error<E: Into<io::Error>>(path: &Path) -> impl Fn(E) -> Error {
 }
 
 /// Returns the objects that an interrupted backup has left, without its marker. Fails if the prefix
-/// has other ones.
+/// contains anything else, such as a complete backup.
 fn leftovers(location: &Location) -> Result<Vec<String>, Error> {
     let Listing { files, directories } = location.list().map_err(output_error(location.path()))?;
     let has = |wanted: &str| files.iter().any(|(name, _)| name == wanted);

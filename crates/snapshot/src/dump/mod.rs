@@ -115,7 +115,7 @@ impl TableQueue {
     }
 }
 
-/// Reads all tables of the queue with several connections.
+/// Writes the files of all tables in the queue, with one task for each reader.
 async fn dump_all(
     queue: &Arc<TableQueue>,
     readers: Vec<SnapshotReader>,

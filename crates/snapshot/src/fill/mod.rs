@@ -1,8 +1,9 @@
 //! Fills empty tables with the rows of a snapshot of TiDB.
 //!
-//! Each table or partition is read in the order in which TiKV stores it. So each of its rows has
-//! the same number in every run, and a batch is a range of these numbers. Several connections
-//! commit the batches, each with its range.
+//! Each table or partition is read in the order in which TiKV stores it. So a row has the same *row
+//! number* in every run, and a batch is a range of row numbers. `part` reads the batches, and
+//! several writers commit them. `progress` saves each batch's range in the same transaction, so
+//! that the next run can skip it.
 //!
 //! **Invariant:** however often a fill is interrupted, it writes each row once.
 
@@ -29,15 +30,15 @@ use crate::reader::SnapshotReader;
 use crate::table_pair::TablePair;
 use crate::text_rows::parse_row;
 
-/// One reader is faster than several writers.
+/// Few readers are enough, because one reader keeps several writers busy.
 const MAX_READERS: usize = 4;
-/// Each writer has a batch in memory.
+/// Limits the memory, because each writer holds a batch.
 const MAX_WRITERS: usize = 32;
-/// The writers for each reader. Its batches are neighbours, and InnoDB takes them more slowly from
-/// more writers.
+/// The batches of one reader have adjacent keys. InnoDB gets slower if more writers insert them at
+/// once.
 const INNODB_WRITERS_PER_READER: usize = 2;
 
-/// From where to where the rows go.
+/// The settings of a fill.
 #[derive(Clone, Debug)]
 pub struct Fill {
     /// A TiDB server.
@@ -46,12 +47,12 @@ pub struct Fill {
     pub snapshot: CommitTs,
     /// The database that has the empty tables.
     pub destination: Destination,
-    /// The database there that keeps the progress.
+    /// The schema in the destination for the progress table.
     pub own_schema: String,
     /// Connections that write in parallel.
     pub writers: usize,
-    /// Whether somebody else writes to the destination meanwhile. A SQLite file then stays free for
-    /// half of the time.
+    /// Whether somebody else writes to the destination meanwhile. If so, the fill leaves a SQLite
+    /// file unlocked for half of the time.
     pub shares_destination: bool,
     /// Leave out the columns that a table of the destination lacks.
     pub skip_missing_columns: bool,
@@ -60,8 +61,8 @@ pub struct Fill {
 }
 
 impl Fill {
-    /// Writes the rows that earlier runs have not written, and counts them. Returns a doubt for
-    /// each table in which the destination has changed a value.
+    /// Writes the rows that earlier runs have not written, and verifies the row counts. Returns a
+    /// doubt for each table in which the destination has coerced a value.
     ///
     /// # Errors
     /// If a server fails. Another run continues, unless GC has passed the snapshot or the count is
@@ -105,8 +106,8 @@ impl Fill {
         Ok(doubts)
     }
 
-    /// Drops the progress of the fill at `snapshot`. After that, no batch of a killed run can
-    /// commit.
+    /// Drops the progress table of the fill at `snapshot`. A batch that a killed run has left in
+    /// flight then fails, because it cannot write its progress entry.
     ///
     /// # Errors
     /// If the destination cannot be written.
@@ -118,6 +119,7 @@ impl Fill {
         ProgressTable::remove(session, own_schema, snapshot).await
     }
 
+    /// Returns the offsets of the columns to copy. Leaves out those that the destination generates.
     async fn columns_to_write(
         &self,
         session: &mut Session,
@@ -201,7 +203,7 @@ impl Fill {
     }
 }
 
-/// JSON stays the text that TiDB prints.
+/// Parses a value, except for JSON, which stays the text that TiDB prints.
 fn parse_value(text: &[u8], column: &Column) -> Result<Value, binlog_catalog::Error> {
     if column.ty.tp == tp::JSON {
         Ok(Value::Text(text.to_vec().into()))
@@ -229,8 +231,8 @@ impl Batch for ParsedBatch<'_> {
     }
 }
 
-/// Checks that a table has all rows, because a failover may lose commits. Returns a warning about a
-/// changed value.
+/// Checks that a table has all rows, because a failover may lose commits. Returns the destination's
+/// first warning about a coerced value.
 async fn check_row_count(
     session: &mut Session,
     progress: &ProgressTable,
@@ -241,6 +243,7 @@ async fn check_row_count(
     let mut warning = None;
     for part in parts {
         let committed = progress.read(session, part.id).await?;
+        // Without a total, the last batch is lost. Expect one more row, so that the check fails.
         expected += committed.total.unwrap_or(committed.rows() + 1);
         warning = warning.or(committed.warning);
     }

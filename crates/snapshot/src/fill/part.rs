@@ -1,4 +1,4 @@
-//! Reads a table or a partition in batches, without those that are committed.
+//! Reads a table or a partition in batches. Skips the rows that earlier runs have committed.
 
 use std::sync::Arc;
 
@@ -12,10 +12,10 @@ use crate::reader::SnapshotReader;
 use crate::table_pair::TablePair;
 use crate::text_rows::{select_list, text};
 
-/// A batch ends at this size. In hexadecimal, it still fits the smallest default of
-/// `max_allowed_packet`.
+/// A batch ends at this size. Even with hexadecimal literals, its INSERT fits the smallest default
+/// of `max_allowed_packet`.
 const BATCH_BYTES: usize = 1 << 20;
-/// What a value counts for besides its text.
+/// Added to the length of each value when a batch is measured.
 const VALUE_OVERHEAD_BYTES: usize = 24;
 
 /// A table without partitions, or one partition.
@@ -27,6 +27,7 @@ pub(super) struct Part {
     partition: Option<String>,
 }
 
+/// A batch of rows as the source has sent them.
 pub(super) struct RawBatch {
     pub(super) part: Arc<Part>,
     pub(super) entry: Entry,
@@ -34,6 +35,7 @@ pub(super) struct RawBatch {
 }
 
 impl Part {
+    /// Returns one part for each partition of `table`, or a single part if there are no partitions.
     pub(super) fn all_of(table: &TablePair, columns: &[usize]) -> Vec<Arc<Part>> {
         let part = |id, partition| {
             Arc::new(Part { id, table: table.clone(), columns: columns.to_vec(), partition })
@@ -52,9 +54,10 @@ impl Part {
         vec![part(table.source.table.id.0, None)]
     }
 
-    /// The query for the rows after `committed`. Its last column is the row's handle, if that is an
-    /// integer. TiKV stores rows by their handle, so TiDB need not sort:
-    /// <https://docs.pingcap.com/tidb/stable/clustered-indexes/>.
+    /// Returns the query for the rows from the first missing one on. It sorts by the *handle*, a
+    /// row's key in TiKV, so the order costs nothing:
+    /// <https://docs.pingcap.com/tidb/stable/clustered-indexes/>. An extra last column has the
+    /// handle if that is an integer, and otherwise NULL.
     fn query(&self, committed: &CommittedRows) -> String {
         let schema = &self.table.source.schema;
         let table = &self.table.source.table;
@@ -89,6 +92,7 @@ impl Part {
         }
     }
 
+    /// Sends the rows that are not committed to `batches`.
     pub(super) async fn read(
         self: Arc<Self>,
         reader: &mut SnapshotReader,
@@ -101,6 +105,7 @@ impl Part {
         let mut row_number = committed.first_missing;
         while let Some(row) = stream.next().await? {
             let is_committed = committed.has(row_number);
+            // A batch is one range of row numbers, so it also ends before a committed row.
             if bytes >= BATCH_BYTES || (is_committed && !rows.is_empty()) {
                 let entry = self.entry(&rows, row_number);
                 self.send(batches, entry, std::mem::take(&mut rows)).await?;
@@ -113,7 +118,7 @@ impl Part {
             }
             row_number += 1;
         }
-        // An earlier run may have committed the last batch before some others.
+        // Batches commit out of order, so an earlier run may already have committed the last one.
         if committed.total.is_some() && rows.is_empty() {
             return Ok(());
         }

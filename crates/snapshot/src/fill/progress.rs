@@ -11,16 +11,16 @@ const COLUMNS: &str = "part BIGINT, first_row BIGINT, row_count BIGINT NOT NULL,
     VARCHAR(20) NOT NULL, is_last INT NOT NULL, warning TEXT, PRIMARY KEY (part, first_row)";
 const PAGE_ENTRIES: usize = 10_000;
 
-/// The name has the version of the format.
+/// Returns the name of the progress table. The `1` is the version of its format.
 fn table_name(snapshot: CommitTs) -> String {
     format!("fill1_{snapshot}")
 }
 
-/// A batch of a part.
+/// A row of the progress table. It describes one batch.
 pub(super) struct Entry {
     pub(super) first_row: u64,
     pub(super) rows: u64,
-    /// The handle of its last row, if that is an integer.
+    /// The handle of the batch's last row, if handles are integers.
     pub(super) last_handle: Option<i128>,
     pub(super) is_last: bool,
 }
@@ -30,18 +30,18 @@ pub(super) struct Entry {
 pub(super) struct CommittedRows {
     /// All rows below this number are committed.
     pub(super) first_missing: u64,
-    /// The handle of the last of them.
+    /// The handle of the row before `first_missing`.
     pub(super) last_handle: Option<i128>,
     /// Committed rows after a missing one.
     later_ranges: Vec<Range<u64>>,
     /// The number of rows in the source. `None`: the last batch is not committed.
     pub(super) total: Option<u64>,
-    /// How the destination has changed a value.
+    /// The destination's first warning about a coerced value.
     pub(super) warning: Option<String>,
 }
 
 impl CommittedRows {
-    /// Takes the entries in the order of their rows.
+    /// Adds a committed batch. Call this in the order of `first_row`.
     fn add(&mut self, entry: &Entry) {
         let end = entry.first_row + entry.rows;
         match self.later_ranges.last_mut() {
@@ -71,7 +71,7 @@ impl CommittedRows {
     }
 }
 
-/// Has the quoted name of the table.
+/// The progress table of one fill.
 #[derive(Clone)]
 pub(super) struct ProgressTable {
     quoted_name: String,

@@ -1,8 +1,10 @@
 //! Loads a full backup into a server: creates the tables, writes the rows over several connections,
 //! and counts them.
 //!
-//! Each batch of rows is committed with a record of it ([`table`]). So a later run continues an
-//! interrupted load.
+//! `selection` chooses the tables, and `schema` creates them, with help from `sequence_defaults`.
+//! The threads of `reader` parse the files into batches, and the connections of `writer` commit
+//! them. Each batch commits together with a progress entry ([`table`]), so a later run can resume
+//! an interrupted load.
 
 mod reader;
 mod schema;
@@ -43,7 +45,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 pub struct Load<'a> {
     /// The backup.
     pub backup: &'a Arc<SelectedBackup>,
-    /// How it writes its values.
+    /// How the backup writes escapes and NULL.
     pub form: DumpForm,
     /// The server.
     pub destination: &'a Destination,
@@ -58,9 +60,9 @@ pub struct Load<'a> {
 }
 
 impl Load<'_> {
-    /// Loads everything that earlier runs have not loaded, and counts the rows. The caller must
-    /// keep other loads away, and has called [`LoadTable::save_start`] in this run or an earlier
-    /// one.
+    /// Loads everything that earlier runs have not loaded, and verifies the row counts. The caller
+    /// must lock out other loads. This run or an earlier one must have called
+    /// [`LoadTable::save_start`].
     pub async fn run(&self, load_table: &mut LoadTable) -> Result<(), Error> {
         let backup = self.backup;
         let started_at = Instant::now();

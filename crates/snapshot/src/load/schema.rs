@@ -118,7 +118,8 @@ impl<'a> SchemaWriter<'a> {
         Ok(())
     }
 
-    /// Leaves the object out if the destination rejects it, because no rows depend on it.
+    /// Creates a view or a sequence. If the destination rejects it, only records an omission,
+    /// because no rows depend on the object.
     async fn create_if_possible(&mut self, object: &OtherObject) -> Result<(), Error> {
         let name = format!("{}.{}", object.database, object.name);
         let statement = format!("use {}; {}", backtick(&object.database), object.statement);

@@ -60,7 +60,7 @@ impl SelectedBackup {
             .collect()
     }
 
-    /// Finds out how the backup writes its values, as far as the user has not said so.
+    /// Detects how the backup writes escapes and NULL, unless `given` already says so.
     pub async fn complete_form(self: &Arc<Self>, given: DumpForm) -> Result<DumpForm, Error> {
         if self.files.has_checksums {
             return Ok(given);
@@ -70,7 +70,7 @@ impl SelectedBackup {
         let total = ByteSize(backup.bytes());
         let counter = Arc::clone(&bytes_read);
         let (sender, mut result) = tokio::sync::oneshot::channel();
-        // Not a task of the runtime, which would wait for it after a signal.
+        // Use a plain thread. After a signal, the runtime would wait for a blocking task to finish.
         std::thread::spawn(move || {
             sender.send(
                 given.complete(backup.data_files().into_iter().map(|(_, file)| file), &counter),

@@ -1,11 +1,10 @@
-//! Removes the defaults that take the next value of a sequence from a CREATE TABLE, if the
-//! destination lacks the sequence.
+//! Removes `DEFAULT nextval(…)` from a CREATE TABLE, if the destination lacks the sequence.
 
 use binlog_catalog::internals::Cursor;
 use binlog_catalog::sql::{Token, tokens};
 
-/// Returns the statement without these defaults, and the names of their sequences. `exists` gets
-/// such a name.
+/// Removes each default that uses a sequence for whose name `exists` is false. Returns the new
+/// statement, and the names of the missing sequences.
 pub(super) fn without_missing_sequences(
     statement: &str,
     exists: impl Fn(&str) -> bool,

@@ -56,7 +56,7 @@ pub(super) struct LoadedParts {
 /// A connection for reading and writing the progress tables.
 #[derive(Debug)]
 pub struct LoadTable {
-    /// For other questions to the destination.
+    /// The connection. Callers may run their own queries on it.
     pub session: Session,
 }
 
