@@ -186,7 +186,11 @@ impl Context {
 
     pub(crate) fn set_destination_busy(&self, is_busy: bool) {
         let mut since = self.busy_since.lock();
-        *since = is_busy.then(|| since.unwrap_or_else(|| self.clock.monotonic()));
+        if !is_busy {
+            *since = None;
+        } else if since.is_none() {
+            *since = Some(self.clock.monotonic());
+        }
     }
 
     /// Whether the list of pumps is so recent that the stream may advance.
@@ -255,11 +259,12 @@ impl Context {
     /// # Errors
     /// A text for the operator.
     pub(crate) async fn trust(&self, table: &str) -> Result<(), String> {
-        let doubts = self.doubts.get().filter(|doubts| doubts.trust(table));
-        let doubts = doubts.ok_or_else(|| {
-            format!("{table} is not in doubt; GET /status lists the tables that are")
-        })?;
-        doubts.save().await.map_err(|error| error.to_string())
+        if let Some(doubts) = self.doubts.get()
+            && doubts.trust(table)
+        {
+            return doubts.save().await.map_err(|error| error.to_string());
+        }
+        Err(format!("{table} is not in doubt; GET /status lists the tables that are"))
     }
 
     pub(crate) fn note_applied(&self) {

@@ -69,7 +69,7 @@ pub enum Error {
         /// What has happened, and what to do.
         why: String,
         /// Whether a later start may succeed without help.
-        may_pass: bool,
+        is_transient: bool,
     },
     /// The destination has failed while a copy was taking the place of its table.
     #[error(
@@ -78,7 +78,8 @@ pub enum Error {
     SwapUnfinished,
     /// MySQL's binlog has reached a doubt.
     #[error("MySQL's binlog stops before a table in doubt: {0}. To go on, start with \
-             -accept-doubts-through {since}, and give the clients a new snapshot of the table", since = .0.since)]
+             -accept-doubts-through {since}, and give the clients a new snapshot of the table",
+            since = .0.since)]
     InDoubt(binlog_types::Doubt),
     /// The destination refused a change.
     #[error("cannot apply the binlogs after commit_ts {after}: {source}")]

@@ -9,12 +9,12 @@ pub(crate) type PauseRequest = oneshot::Sender<Pause>;
 #[derive(Debug)]
 pub(crate) struct Pause {
     pub(crate) position: CommitTs,
-    tables: watch::Sender<Tables>,
+    outcome: watch::Sender<PauseOutcome>,
 }
 
 /// What a pause has done to the destination's tables.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Tables {
+pub(crate) enum PauseOutcome {
     Untouched,
     /// A swap may be half done. The replication must not go on.
     Unknown,
@@ -23,14 +23,14 @@ pub(crate) enum Tables {
 
 impl Pause {
     /// Answers a request, and waits until the pause is dropped.
-    pub(crate) async fn grant(request: PauseRequest, position: CommitTs) -> Tables {
-        let (tables, mut changes) = watch::channel(Tables::Untouched);
-        drop(request.send(Pause { position, tables }));
+    pub(crate) async fn grant(request: PauseRequest, position: CommitTs) -> PauseOutcome {
+        let (outcome, mut changes) = watch::channel(PauseOutcome::Untouched);
+        drop(request.send(Pause { position, outcome }));
         while changes.changed().await.is_ok() {}
         *changes.borrow()
     }
 
-    pub(crate) fn set(&self, tables: Tables) {
-        self.tables.send_replace(tables);
+    pub(crate) fn set_outcome(&self, outcome: PauseOutcome) {
+        self.outcome.send_replace(outcome);
     }
 }

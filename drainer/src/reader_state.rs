@@ -31,12 +31,17 @@ impl AcceptSettings {
             let (after, through) = range.split_once('-')?;
             let ts = |text: &str| text.parse().ok().map(CommitTs::new);
             let range = Range { after: ts(after)?, through: ts(through)? };
-            Some((NodeId::new(pump).ok().filter(|_| !range.is_empty())?, range))
+            if range.is_empty() {
+                return None;
+            }
+            Some((NodeId::new(pump).ok()?, range))
         };
         let parse_store = |text: &str| -> Option<(NodeId, String)> {
             let (pump, uuid) = text.trim().rsplit_once(':')?;
-            let is_hex = uuid.len() == 32 && uuid.chars().all(|c| c.is_ascii_hexdigit());
-            Some((NodeId::new(pump).ok().filter(|_| is_hex)?, uuid.to_ascii_lowercase()))
+            if uuid.len() != 32 || !uuid.chars().all(|c| c.is_ascii_hexdigit()) {
+                return None;
+            }
+            Some((NodeId::new(pump).ok()?, uuid.to_ascii_lowercase()))
         };
         let gaps = gaps.iter().map(|text| {
             parse_gap(text).ok_or_else(|| {
@@ -196,12 +201,12 @@ impl ReaderStateFile {
     ///
     /// # Errors
     /// When the file cannot be written. The text is for the operator.
-    pub(crate) fn add_skip(&self, commit_ts: CommitTs, asked_at: u64) -> Result<(), String> {
+    pub(crate) fn add_skip(&self, commit_ts: CommitTs, now_millis: u64) -> Result<(), String> {
         let commit_ts = commit_ts.raw();
         if self.skips().iter().any(|skip| skip.commit_ts == commit_ts) {
             return Ok(());
         }
-        self.change(|content| content.skips.push(SkippedCommit { commit_ts, asked_at }))
+        self.change(|content| content.skips.push(SkippedCommit { commit_ts, asked_at: now_millis }))
     }
 
     /// The registry's entries that were saved last.
@@ -212,10 +217,9 @@ impl ReaderStateFile {
     /// Saves the registry's entries, unless only their timestamps have changed.
     pub(crate) fn save_pump_entries(&self, entries: &[NodeStatus]) {
         let saved = self.pump_entries();
-        if saved
-            .iter()
-            .map(NodeStatus::without_timestamps)
-            .ne(entries.iter().map(NodeStatus::without_timestamps))
+        let old = saved.iter().map(NodeStatus::without_timestamps);
+        let new = entries.iter().map(NodeStatus::without_timestamps);
+        if old.ne(new)
             && let Err(error) = self.change(|content| content.entries = entries.to_vec())
         {
             tracing::warn!(error, "cannot save the list of pumps; trying again");

@@ -36,8 +36,8 @@ use crate::{Config, Error, mysql_server, relay};
 const MAX_QUEUED_BATCHES: usize = 16;
 /// How long a stopping drainer keeps submitting fetched events to the sink. The next start fetches
 /// the rest again.
-const APPLY_REST_TIMEOUT: Duration = Duration::from_secs(10);
-/// The extra time after `APPLY_REST_TIMEOUT` in which the destination may apply the submitted
+const STOP_SUBMIT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The extra time after `STOP_SUBMIT_TIMEOUT` in which the destination may apply the submitted
 /// events.
 const APPLY_GRACE: Duration = Duration::from_secs(20);
 /// How long the drainer tries to open the destination again after a failover.
@@ -72,7 +72,9 @@ pub async fn run(config: Config, shutdown: impl Future<Output = ()>) -> Result<(
                 started = Drainer::start(config.clone()) => started,
             };
             match started {
-                Err(error) if may_pass(&error) && reopening_since.elapsed() < REOPEN_TIMEOUT => {
+                Err(error)
+                    if is_transient(&error) && reopening_since.elapsed() < REOPEN_TIMEOUT =>
+                {
                     tracing::warn!(%error, "cannot start again yet; trying again");
                     tokio::select! {
                         () = &mut shutdown => return Ok(()),
@@ -86,11 +88,11 @@ pub async fn run(config: Config, shutdown: impl Future<Output = ()>) -> Result<(
 }
 
 /// Whether a later start may succeed. After a failover, the new server may need some time.
-fn may_pass(error: &Error) -> bool {
+fn is_transient(error: &Error) -> bool {
     match error {
         Error::DestinationUnavailable(error) => error.is_retryable() || error.may_have_lost_rows(),
         Error::ClusterUnavailable { source, .. } => source.is_retryable(),
-        Error::Upkeep { may_pass, .. } => *may_pass,
+        Error::Upkeep { is_transient, .. } => *is_transient,
         _ => false,
     }
 }
@@ -173,7 +175,9 @@ impl Drainer {
         let mysql_server =
             match context.settings.binlog.as_ref().and_then(|binlog| binlog.addr.as_ref()) {
                 Some(addr) => {
-                    Some((listen(addr).await?.0, Box::pin(mysql_server::open(&context)).await?))
+                    let (listener, _) = listen(addr).await?;
+                    let server = Box::pin(mysql_server::open(&context)).await?;
+                    Some((listener, server))
                 }
                 None => None,
             };
@@ -193,7 +197,14 @@ impl Drainer {
                 return Err(error);
             }
         };
-        tracing::info!(node_id = %context.node.id(), %addr, cluster = %context.cluster.id, downstream = ?context.settings.destination, checkpoint = ?opened.checkpoint, "drainer starts");
+        tracing::info!(
+            node_id = %context.node.id(),
+            %addr,
+            cluster = %context.cluster.id,
+            downstream = ?context.settings.destination,
+            checkpoint = ?opened.checkpoint,
+            "drainer starts"
+        );
         if let Some((listener, server)) = mysql_server {
             tokio::spawn(
                 context.stop.clone().run_until_cancelled_owned(mysql_server::run(server, listener)),
@@ -254,7 +265,7 @@ impl Drainer {
             applying: tokio::spawn(applier.run(
                 fetched_batches,
                 requests.pauses,
-                APPLY_REST_TIMEOUT,
+                STOP_SUBMIT_TIMEOUT,
             )),
             upkeep: match upkeep {
                 Some(upkeep) => tokio::spawn(upkeep.run()),
@@ -313,23 +324,32 @@ impl Drainer {
         let mut cause = StopCause::Failure;
         let mut fetching_ended = false;
         let mut applying_ended = false;
+        let is_stopping =
+            |state: &NodeState| matches!(state, NodeState::Pausing | NodeState::Closing);
         tokio::select! {
             () = shutdown => {
                 cause = StopCause::Request;
                 let _ = self.context.node.request(Action::Pause);
             }
-            _ = state_changes.wait_for(|state| matches!(state, NodeState::Pausing | NodeState::Closing)) => cause = StopCause::Request,
+            _ = state_changes.wait_for(is_stopping) => cause = StopCause::Request,
             // This also ends, without an error, when the applying task fails. Stopping then finds
             // that error.
-            end = &mut self.fetching => { fetching_ended = true; failure = task_error("fetch", end); }
-            end = &mut self.applying => { applying_ended = true; failure = task_error("apply", end); }
+            end = &mut self.fetching => {
+                fetching_ended = true;
+                failure = task_error("fetch", end);
+            }
+            end = &mut self.applying => {
+                applying_ended = true;
+                failure = task_error("apply", end);
+            }
             end = &mut self.heartbeat => failure = task_error("heartbeat", end),
             end = &mut self.upkeep => failure = task_error("upkeep", end),
             end = &mut self.serving => failure = task_error("serve", end),
             end = &mut self.claims.name_renewal => {
                 // Another drainer may write to the destination now. So stop at once, as in a crash,
                 // without any further writes.
-                let error = task_error("name lease", end).unwrap_or(Error::TaskPanicked("name lease"));
+                let error =
+                    task_error("name lease", end).unwrap_or(Error::TaskPanicked("name lease"));
                 tracing::error!(%error, "the drainer stops at once");
                 return (Err(error), StopCause::Failure);
             }
@@ -360,7 +380,7 @@ impl Drainer {
             result = (&mut self.fetching).await.unwrap_or(Ok(()));
         }
         if !applying_ended {
-            match timeout(APPLY_REST_TIMEOUT + APPLY_GRACE, &mut self.applying).await {
+            match timeout(STOP_SUBMIT_TIMEOUT + APPLY_GRACE, &mut self.applying).await {
                 Ok(end) => result = result.and(task_error("apply", end).map_or(Ok(()), Err)),
                 Err(_) => {
                     tracing::warn!(
@@ -400,7 +420,11 @@ impl Drainer {
         if !self.serving.is_finished() && timeout(CLOSE_TIMEOUT, &mut self.serving).await.is_err() {
             self.serving.abort();
         }
-        tracing::info!(state = %self.context.node.state(), checkpoint = %self.context.checkpoint(), "drainer has stopped");
+        tracing::info!(
+            state = %self.context.node.state(),
+            checkpoint = %self.context.checkpoint(),
+            "drainer has stopped"
+        );
         result
     }
 }

@@ -68,26 +68,37 @@ pub(crate) struct TableState {
     pub(crate) activity: Option<String>,
 }
 
+/// How much a report says about the differences of a table.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Detail {
+    Summary,
+    /// Also lists the keys of the rows that differ. Keys are user data, so only guarded endpoints
+    /// may ask for them.
+    WithKeys,
+}
+
 impl TableState {
-    pub(crate) fn order_comparison(&mut self, at: CommitTs, repairs: bool) {
+    /// Orders a comparison. Merges the order with one that is still waiting.
+    pub(crate) fn order_comparison(&mut self, order: CompareOrder) {
         let earlier = self.comparison.unwrap_or_default();
-        self.comparison =
-            Some(CompareOrder { at: at.max(earlier.at), repairs: repairs || earlier.repairs });
+        self.comparison = Some(CompareOrder {
+            at: order.at.max(earlier.at),
+            repairs: order.repairs || earlier.repairs,
+        });
     }
 
-    fn report(&self, with_keys: bool) -> TableReport {
+    fn report(&self, detail: Detail) -> TableReport {
+        let differences = match (detail, &self.differences) {
+            (Detail::WithKeys, Some((_, lines))) => lines.clone(),
+            _ => Vec::new(),
+        };
         TableReport {
             table: self.name.to_string(),
             is_view: self.is_view,
             equal_as_of: self.equal_as_of,
             copied_as_of: self.copied_as_of,
             differs_as_of: self.differences.as_ref().map(|(at, _)| *at),
-            differences: self
-                .differences
-                .iter()
-                .filter(|_| with_keys)
-                .flat_map(|(_, lines)| lines.clone())
-                .collect(),
+            differences,
             problem: self.problem.clone(),
             activity: self.activity.clone(),
             awaits_copy: self.copy.is_some(),
@@ -135,30 +146,31 @@ impl States {
 
     /// Returns the new tables whose time of creation `is_due`, each only once.
     pub(crate) fn take_created(&mut self, is_due: impl Fn(CommitTs) -> bool) -> Vec<Name> {
-        let take = |state: &mut TableState| {
-            state.created_at.take_if(|at| is_due(*at)).map(|_| state.name.clone())
-        };
-        self.tables.values_mut().filter_map(take).collect()
+        let mut names = Vec::new();
+        for state in self.tables.values_mut() {
+            if state.created_at.is_some_and(&is_due) {
+                state.created_at = None;
+                names.push(state.name.clone());
+            }
+        }
+        names
     }
 
     /// Returns whether more has changed than the positions of the DDL.
     fn follow(&mut self, ddl: &Ddl) -> bool {
         let mut renamed = Vec::new();
-        let mut has_changed = false;
+        let mut needs_save = false;
         let is_new = ddl.commit_ts > self.last_ddl;
         for change in &ddl.changes {
             match change {
                 SchemaChange::RenameTable { before, after } if is_new => {
-                    let state = self.tables.remove(&Name::of(before).key());
-                    renamed.extend(state.map(|state| TableState {
-                        name: Name::of(after),
-                        activity: None,
-                        ..state
-                    }));
+                    if let Some(state) = self.tables.remove(&Name::of(before).key()) {
+                        renamed.push(TableState { name: Name::of(after), activity: None, ..state });
+                    }
                 }
                 SchemaChange::DropTable(_) | SchemaChange::DropDatabase { .. } if is_new => {
                     for table in change.tables() {
-                        has_changed |= self.tables.remove(&Name::of(table).key()).is_some();
+                        needs_save |= self.tables.remove(&Name::of(table).key()).is_some();
                     }
                 }
                 // The next planning saves this. A save for each of many new tables would be too
@@ -172,13 +184,14 @@ impl States {
                 SchemaChange::AlterTable { before, after }
                     if converts_values(&before.table, &after.table) =>
                 {
-                    self.entry(&Name::of(after)).order_comparison(ddl.commit_ts, true);
-                    has_changed = true;
+                    let order = CompareOrder { at: ddl.commit_ts, repairs: true };
+                    self.entry(&Name::of(after)).order_comparison(order);
+                    needs_save = true;
                 }
                 _ => {}
             }
         }
-        has_changed |= !renamed.is_empty();
+        needs_save |= !renamed.is_empty();
         self.tables.extend(renamed.into_iter().map(|state| (state.name.key(), state)));
         for table in ddl.changes.iter().flat_map(SchemaChange::tables) {
             self.tables
@@ -186,7 +199,7 @@ impl States {
                 .and_modify(|state| state.changed_at = ddl.commit_ts);
         }
         self.last_ddl = self.last_ddl.max(ddl.commit_ts);
-        has_changed
+        needs_save
     }
 }
 
@@ -244,9 +257,13 @@ impl TableStates {
     /// Writes the file, if the states have changed.
     pub(crate) fn save(&self) -> Result<(), Error> {
         let mut saved = self.saved.lock();
-        let changed =
-            Some(self.lock()).filter(|states| **states != *saved).map(|states| states.clone());
-        let Some(states) = changed else { return Ok(()) };
+        let states = {
+            let current = self.lock();
+            if *current == *saved {
+                return Ok(());
+            }
+            States::clone(&current)
+        };
         let tables = states.tables.values().cloned().collect();
         let file = Saved {
             version: VERSION,
@@ -275,13 +292,13 @@ impl TableStates {
 
     /// Notes a DDL, before the sink gets it.
     pub(crate) fn follow(&self, ddl: &Ddl) -> Result<(), Error> {
-        let has_changed = self.lock().follow(ddl);
-        if has_changed { self.save() } else { Ok(()) }
+        let needs_save = self.lock().follow(ddl);
+        if needs_save { self.save() } else { Ok(()) }
     }
 
     /// The keys of differing rows are the users' data, so only guarded endpoints ask for them.
-    pub(crate) fn reports(&self, with_keys: bool) -> Vec<TableReport> {
-        self.lock().tables.values().map(|state| state.report(with_keys)).collect()
+    pub(crate) fn reports(&self, detail: Detail) -> Vec<TableReport> {
+        self.lock().tables.values().map(|state| state.report(detail)).collect()
     }
 }
 
@@ -325,13 +342,13 @@ mod tests {
         );
         assert!(states.lock().follow(&swap));
         assert!(!states.lock().follow(&swap));
-        let [log, orders] = &states.reports(true)[..] else { panic!("{states:?}") };
+        let [log, orders] = &states.reports(Detail::WithKeys)[..] else { panic!("{states:?}") };
         assert!(log.awaits_copy && log.differences == ["missing: id = 1"], "{log:?}");
         assert!(
             orders.awaits_comparison.is_some() && orders.equal_as_of == Some(CommitTs::new(30)),
             "{orders:?}"
         );
-        assert!(states.reports(false)[0].differences.is_empty());
+        assert!(states.reports(Detail::Summary)[0].differences.is_empty());
         assert!(
             parse_versioned::<Name>(r#"{"version": 2}"#).unwrap_err().contains("a later version")
         );

@@ -39,7 +39,7 @@ pub use kept_versions::KeptVersions;
 pub use load::{LOAD_TABLES, Load, LoadRow, LoadTable, SCHEMA, SelectedBackup};
 pub use moment::read_before_drops;
 pub use new_name::NewName;
-pub use reader::{SnapshotReader, SnapshotRows, TableSize};
+pub use reader::{ResultColumn, SnapshotReader, SnapshotRows, TableSize};
 pub use source_table::SourceTable;
 pub use swap::{Swap, SwapOutcome};
 pub use table_pair::TablePair;

@@ -38,6 +38,15 @@ pub struct TableSize {
     pub bytes: u64,
 }
 
+/// A column in the result of a query.
+#[derive(Debug)]
+pub struct ResultColumn {
+    /// The column's name or alias.
+    pub name: String,
+    /// The SQL type, such as `BIGINT UNSIGNED`.
+    pub type_name: String,
+}
+
 impl SnapshotReader {
     /// Connects.
     ///
@@ -256,7 +265,7 @@ impl SnapshotReader {
         &mut self,
         sql: String,
         time_zone: &str,
-    ) -> Result<(Vec<(String, String)>, TextRows<'_>), Error> {
+    ) -> Result<(Vec<ResultColumn>, TextRows<'_>), Error> {
         use sqlx::{Column as _, Executor as _, SqlSafeStr as _, Statement as _, TypeInfo as _};
         self.run(&format!("SET SESSION time_zone = {}", literal::text(time_zone))).await?;
         // Preparing gives the columns, and fails if `sql` has more than one statement.
@@ -268,7 +277,10 @@ impl SnapshotReader {
         let columns = prepared
             .columns()
             .iter()
-            .map(|column| (column.name().to_owned(), column.type_info().name().to_owned()))
+            .map(|column| ResultColumn {
+                name: column.name().to_owned(),
+                type_name: column.type_info().name().to_owned(),
+            })
             .collect();
         self.connection.clear_cached_statements().await.map_err(with_statement(&sql))?;
         Ok((columns, self.stream(sql)))

@@ -13,6 +13,13 @@ use crate::context::Context;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
+/// A range in which this drainer omits binlogs.
+#[derive(PartialEq, Eq, Hash)]
+struct Omission {
+    range: Range,
+    reason: String,
+}
+
 /// Logs each omitted range once, until the drainer stops. Tries again if the registry cannot be
 /// reached.
 pub(crate) async fn run(context: Arc<Context>) {
@@ -21,8 +28,8 @@ pub(crate) async fn run(context: Arc<Context>) {
     let mut logged = HashSet::new();
     let mut is_stopping = false;
     loop {
-        let mut ranges = left_out(&context);
-        ranges.retain(|entry| entry.0.through > start && !logged.contains(entry));
+        let mut ranges = omissions(&context);
+        ranges.retain(|entry| entry.range.through > start && !logged.contains(entry));
         if !ranges.is_empty() {
             match log(&context, &ranges).await {
                 Ok(()) => logged.extend(ranges),
@@ -41,7 +48,7 @@ pub(crate) async fn run(context: Arc<Context>) {
 }
 
 /// Returns the ranges in which this drainer omits binlogs, each with the reason.
-fn left_out(context: &Context) -> Vec<(Range, String)> {
+fn omissions(context: &Context) -> Vec<Omission> {
     let id = context.node.id();
     let transaction =
         |commit_ts: CommitTs| Range { after: commit_ts.ts().prev().into(), through: commit_ts };
@@ -50,7 +57,7 @@ fn left_out(context: &Context) -> Vec<(Range, String)> {
             "drainer {id} continues without missing binlogs of {}: {}",
             gap.holder, gap.gap.reason
         );
-        (gap.gap.range, reason)
+        Omission { range: gap.gap.range, reason }
     });
     let stores =
         context.reader_state.accepted_stores().into_iter().map(|(pump, last_watermark)| {
@@ -58,31 +65,28 @@ fn left_out(context: &Context) -> Vec<(Range, String)> {
                 "drainer {id} continues with the new store of {pump}, without what only the old \
                  one had"
             );
-            (Range { after: last_watermark, through: CommitTs::MAX }, reason)
+            let range = Range { after: last_watermark, through: CommitTs::MAX };
+            Omission { range, reason }
         });
-    let skips = context.reader_state.skips().into_iter().map(|skip| {
-        (
-            transaction(skip.commit_ts()),
-            format!("drainer {id} skips this transaction, as a request asked"),
-        )
+    let skips = context.reader_state.skips().into_iter().map(|skip| Omission {
+        range: transaction(skip.commit_ts()),
+        reason: format!("drainer {id} skips this transaction, as a request asked"),
     });
-    let ignored = context.settings.event_filter.ignored_commits.iter().map(|commit_ts| {
-        (
-            transaction(*commit_ts),
-            format!("drainer {id} skips this transaction: ignore-txn-commit-ts names it"),
-        )
+    let ignored = context.settings.event_filter.ignored_commits.iter().map(|commit_ts| Omission {
+        range: transaction(*commit_ts),
+        reason: format!("drainer {id} skips this transaction: ignore-txn-commit-ts names it"),
     });
     gaps.chain(stores).chain(skips).chain(ignored).collect()
 }
 
-async fn log(context: &Context, ranges: &[(Range, String)]) -> Result<(), Error> {
+async fn log(context: &Context, ranges: &[Omission]) -> Result<(), Error> {
     let registry = &context.cluster.registry;
     let known = match registry.actions().await {
         // The next entry replaces the unreadable log.
         Err(Error::InvalidEntry { .. }) => Vec::new(),
         known => known?,
     };
-    for (range, reason) in ranges {
+    for Omission { range, reason } in ranges {
         let now = context.approximate_now();
         let mut action = new_action_entry(now);
         action.set_range(*range);

@@ -95,9 +95,9 @@ async fn update_members(
         return Ok(());
     }
     context.members.lock().clone_from(&pumps);
-    let (in_use, used) = oneshot::channel();
+    let (in_use, adopted) = oneshot::channel();
     let update = NewMembers { members: pumps.clone(), in_use };
-    if new_members.send(update).await.is_err() || used.await.is_err() {
+    if new_members.send(update).await.is_err() || adopted.await.is_err() {
         return Err("drainer is stopping".to_owned());
     }
     *known_members = Some(pumps);

@@ -12,17 +12,33 @@ use binlog_snapshot::TablePair;
 
 use super::relation::Relation;
 use super::statement::{take_table, take_value};
-use super::wire::Refusal;
+use super::wire::CommandError;
 use crate::context::Context;
 use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 use crate::source::schema::Schema;
 
+/// The columns of SHOW TABLE STATUS.
+const TABLE_STATUS_HEADER: &str = "Name,Engine,Version,Row_format,Rows,Avg_row_length,Data_length,\
+    Max_data_length,Index_length,Data_free,Auto_increment,Create_time,Update_time,Check_time,\
+    Collation,Checksum,Create_options,Comment";
+/// The columns of `information_schema.columns`.
+const COLUMNS_HEADER: &str = "TABLE_SCHEMA,TABLE_NAME,ORDINAL_POSITION,DATA_TYPE,\
+    CHARACTER_SET_NAME,COLUMN_NAME,COLUMN_TYPE,IS_NULLABLE,COLUMN_KEY,COLUMN_DEFAULT,EXTRA,\
+    COLLATION_NAME,COLUMN_COMMENT,GENERATION_EXPRESSION";
+
+#[derive(Debug)]
+struct DatabaseInfo {
+    name: String,
+    charset: String,
+    collation: String,
+}
+
 #[derive(Debug)]
 pub(super) struct Catalog {
     definitions: Definitions,
     /// The name, the character set and the collation, by the name in lower case.
-    databases: BTreeMap<String, [String; 3]>,
+    databases: BTreeMap<String, DatabaseInfo>,
     /// By the [`Name::key`] of the target.
     tables: BTreeMap<Name, TablePair>,
 }
@@ -32,7 +48,7 @@ impl Catalog {
         let routes = &context.settings.routes;
         let definitions = Definitions::new(context.cluster.compares_bytes);
         let mut databases = BTreeMap::new();
-        let usual = Database {
+        let default = Database {
             charset: "utf8mb4".to_owned(),
             collate: "utf8mb4_bin".to_owned(),
             ..Database::default()
@@ -42,15 +58,14 @@ impl Catalog {
             .iter()
             .map(|database| (routes.target(&Name::new(&database.name, "")).database, &**database));
         // `mysqldump --all-databases` dumps nothing unless it finds the database `mysql`.
-        for (name, database) in routes
-            .databases_of_tables()
+        let extra = routes
+            .databases_of_moved_tables()
             .chain(["mysql"])
-            .map(|name| (name.to_owned(), &usual))
-            .chain(routed)
-        {
+            .map(|name| (name.to_owned(), &default));
+        for (name, database) in extra.chain(routed) {
             let (charset, collation) =
-                definitions.charset(if database.collate.is_empty() { &usual } else { database });
-            databases.insert(name.to_lowercase(), [name, charset, collation]);
+                definitions.charset(if database.collate.is_empty() { &default } else { database });
+            databases.insert(name.to_lowercase(), DatabaseInfo { name, charset, collation });
         }
         let tables = schema
             .objects
@@ -61,16 +76,16 @@ impl Catalog {
         Ok(Catalog { definitions, databases, tables: tables.collect::<Result<_, _>>()? })
     }
 
-    pub(super) fn table(&self, name: &Name) -> Result<&TablePair, Refusal> {
+    pub(super) fn table(&self, name: &Name) -> Result<&TablePair, CommandError> {
         self.tables
             .get(&name.key())
-            .ok_or_else(|| Refusal::Error(1146, format!("Table '{name}' doesn't exist")))
+            .ok_or_else(|| CommandError::Reply(1146, format!("Table '{name}' doesn't exist")))
     }
 
-    fn database(&self, name: &str) -> Result<&[String; 3], Refusal> {
+    fn database(&self, name: &str) -> Result<&DatabaseInfo, CommandError> {
         self.databases
             .get(&name.to_lowercase())
-            .ok_or_else(|| Refusal::Error(1049, format!("Unknown database '{name}'")))
+            .ok_or_else(|| CommandError::Reply(1049, format!("Unknown database '{name}'")))
     }
 
     fn targets(&self) -> impl Iterator<Item = &TableRef> {
@@ -88,40 +103,44 @@ impl Catalog {
             } else {
                 ty.replacen(&column.ty.name().to_uppercase(), column.ty.name(), 1)
             };
-            let extra = match written.contains(&column.offset) {
-                true => "",
-                false if column.generated_stored => "STORED GENERATED",
-                false => "VIRTUAL GENERATED",
+            let extra = if written.contains(&column.offset) {
+                ""
+            } else if column.generated_stored {
+                "STORED GENERATED"
+            } else {
+                "VIRTUAL GENERATED"
             };
-            let first: [&str; 4] = [
-                &column.name,
-                &ty,
-                if column.ty.is_not_null() { "NO" } else { "YES" },
-                if key.contains(&column.offset) { "PRI" } else { "" },
-            ];
+            let nullable = if column.ty.is_not_null() { "NO" } else { "YES" };
+            let key_kind = if key.contains(&column.offset) { "PRI" } else { "" };
             let default =
                 column.default.as_ref().map(|text| String::from_utf8_lossy(text).into_owned());
-            first
-                .map(|text| Some(text.to_owned()))
-                .into_iter()
-                .chain([default, Some(extra.to_owned()), collation, Some(column.comment.clone())])
-                .collect()
+            vec![
+                Some(column.name.clone()),
+                Some(ty),
+                Some(nullable.to_owned()),
+                Some(key_kind.to_owned()),
+                default,
+                Some(extra.to_owned()),
+                collation,
+                Some(column.comment.clone()),
+            ]
         };
         table.columns.iter().filter(|column| column.is_visible()).map(describe).collect()
     }
 
     /// Answers a SHOW, up to its LIKE or WHERE.
-    pub(super) fn show(&self, words: &mut Cursor<'_>, database: &str) -> Result<Relation, Refusal> {
-        let database_in = |words: &mut Cursor<'_>, usual: &str| {
-            words
-                .take_any(&["from", "in"])
-                .then(|| take_value(words))
-                .flatten()
-                .unwrap_or(usual.to_owned())
+    pub(super) fn show(
+        &self,
+        words: &mut Cursor<'_>,
+        database: &str,
+    ) -> Result<Relation, CommandError> {
+        let take_database = |words: &mut Cursor<'_>, default: &str| {
+            let name = if words.take_any(&["from", "in"]) { take_value(words) } else { None };
+            name.unwrap_or(default.to_owned())
         };
-        let table_in = |words: &mut Cursor<'_>| {
+        let take_known_table = |words: &mut Cursor<'_>| {
             let name = take_table(words, database).unwrap_or_default();
-            self.table(&Name::new(&database_in(words, &name.database), &name.table))
+            self.table(&Name::new(&take_database(words, &name.database), &name.table))
                 .map(|pair| &pair.target)
         };
         let names_in = |database: String| {
@@ -131,9 +150,9 @@ impl Catalog {
         };
         let is_full = words.take("full");
         Ok(if words.take_any(&["databases", "schemas"]) {
-            Relation::new("Database", self.databases.values())
+            Relation::new("Database", self.databases.values().map(|info| [&info.name]))
         } else if words.take("tables") {
-            let [name, ..] = self.database(&database_in(words, database))?;
+            let DatabaseInfo { name, .. } = self.database(&take_database(words, database))?;
             let columns = format!(
                 "Tables_in_{}{}",
                 name.replace(',', "_"),
@@ -141,17 +160,16 @@ impl Catalog {
             );
             Relation::new(&columns, names_in(name.clone()).map(|table| [table, "BASE TABLE"]))
         } else if words.take("table status") {
-            const COLUMNS: &str = "Name,Engine,Version,Row_format,Rows,Avg_row_length,Data_length,Max_data_length,Index_length,Data_free,Auto_increment,Create_time,Update_time,Check_time,Collation,Checksum,Create_options,Comment";
             // Debezium reads a table into memory if it has few rows. So an unknown number must be a
             // large one.
             Relation::new(
-                COLUMNS,
-                names_in(database_in(words, database))
+                TABLE_STATUS_HEADER,
+                names_in(take_database(words, database))
                     .map(|table| [table, "InnoDB", "10", "Dynamic", "1000000"]),
             )
         } else if words.take_any(&["create database", "create schema"]) {
             words.take("if not exists");
-            let [name, charset, collation] =
+            let DatabaseInfo { name, charset, collation } =
                 self.database(&take_value(words).unwrap_or_default())?;
             let sql = format!(
                 "CREATE DATABASE IF NOT EXISTS {} DEFAULT CHARACTER SET {charset} COLLATE \
@@ -160,7 +178,7 @@ impl Catalog {
             );
             Relation::new("Database,Create Database", [[name, &sql]])
         } else if words.take("create table") {
-            let table = table_in(words)?;
+            let table = take_known_table(words)?;
             Relation::new(
                 "Table,Create Table",
                 [[table.table.name.clone(), self.definitions.table(table)]],
@@ -170,18 +188,18 @@ impl Catalog {
                 "Field,Type,Null,Key,Default,Extra{}",
                 if is_full { ",Collation,Comment" } else { "" }
             );
-            Relation::with_nulls(&columns, self.columns(table_in(words)?))
+            Relation::with_nulls(&columns, self.columns(take_known_table(words)?))
         } else {
-            return Err(Refusal::unsupported("this SHOW"));
+            return Err(CommandError::unsupported("this SHOW"));
         })
     }
 
     /// A table of `information_schema`, by its name in lower case.
-    pub(super) fn information(&self, name: &str) -> Result<Relation, Refusal> {
+    pub(super) fn information_schema_table(&self, name: &str) -> Result<Relation, CommandError> {
         Ok(match name {
             "schemata" => Relation::new(
                 "SCHEMA_NAME,DEFAULT_CHARACTER_SET_NAME,DEFAULT_COLLATION_NAME",
-                self.databases.values(),
+                self.databases.values().map(|info| [&info.name, &info.charset, &info.collation]),
             ),
             "tables" => Relation::new(
                 "TABLE_SCHEMA,TABLE_NAME,TABLE_TYPE,ENGINE,TABLE_ROWS",
@@ -190,7 +208,6 @@ impl Catalog {
                 }),
             ),
             "columns" => {
-                const COLUMNS: &str = "TABLE_SCHEMA,TABLE_NAME,ORDINAL_POSITION,DATA_TYPE,CHARACTER_SET_NAME,COLUMN_NAME,COLUMN_TYPE,IS_NULLABLE,COLUMN_KEY,COLUMN_DEFAULT,EXTRA,COLLATION_NAME,COLUMN_COMMENT,GENERATION_EXPRESSION";
                 let first_word = |text: &Option<String>| {
                     Some(text.as_ref()?.split(['(', ' ', '_']).next()?.to_owned())
                 };
@@ -202,13 +219,16 @@ impl Catalog {
                             number.to_string(),
                         ]
                         .map(Some);
-                        [&place[..], &[first_word(&row[1]), first_word(&row[6])], &row].concat()
+                        // These are the first words of the column's type and of its collation.
+                        let data_type = first_word(&row[1]);
+                        let charset = first_word(&row[6]);
+                        [&place[..], &[data_type, charset], &row].concat()
                     })
                 });
-                Relation::with_nulls(COLUMNS, rows.collect())
+                Relation::with_nulls(COLUMNS_HEADER, rows.collect())
             }
             _ => {
-                return Err(Refusal::Error(
+                return Err(CommandError::Reply(
                     1109,
                     format!("Unknown table '{name}' in information_schema"),
                 ));

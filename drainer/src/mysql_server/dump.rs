@@ -15,7 +15,7 @@ use tokio::io::AsyncReadExt as _;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-use super::wire::{Packets, Refusal, Wire};
+use super::wire::{CommandError, Packets, Wire};
 
 pub(super) const BY_POSITION: u8 = 0x12;
 pub(super) const BY_GTID: u8 = 0x1e;
@@ -25,7 +25,7 @@ const MAX_STEP_EVENTS: usize = 100_000;
 #[derive(Debug)]
 pub(super) struct Request {
     /// Whether to wait for new events at the end.
-    follows: bool,
+    waits_at_end: bool,
     /// Empty: the first file that the client needs.
     file: String,
     offset: u64,
@@ -44,54 +44,71 @@ impl Request {
         let mut gtids = None;
         if by_gtid {
             let len = packet.try_get_u32_le().ok()? as usize;
-            (file, offset) = (packet.split_off(..len)?, packet.try_get_u64_le().ok()?);
-            gtids = Some(
-                packet
-                    .get(4..)
-                    .filter(|set| !set.is_empty())
-                    .map_or(Some(GtidSet::default()), GtidSet::decode)?,
-            );
+            file = packet.split_off(..len)?;
+            offset = packet.try_get_u64_le().ok()?;
+            // The GTID set follows its length, which takes four bytes.
+            let encoded = packet.get(4..).unwrap_or_default();
+            let set =
+                if encoded.is_empty() { GtidSet::default() } else { GtidSet::decode(encoded)? };
+            gtids = Some(set);
         }
         let file = String::from_utf8_lossy(file).trim_end_matches('\0').to_owned();
-        Some(Request { follows: flags & NON_BLOCK == 0 && server_id != 0, file, offset, gtids })
+        Some(Request {
+            waits_at_end: flags & NON_BLOCK == 0 && server_id != 0,
+            file,
+            offset,
+            gtids,
+        })
     }
 
-    fn start(&self, dir: &Path, end: Position) -> io::Result<Position> {
+    fn start_position(&self, dir: &Path, end: Position) -> io::Result<Position> {
         let mut files = file_numbers(dir)?;
         files.retain(|file| *file <= end.file);
-        let oldest = files.first().copied().unwrap_or(end.file);
-        let Some(gtids) = self.gtids.as_ref().filter(|_| self.file.is_empty()) else {
-            let name = if self.file.is_empty() { file_name(oldest) } else { self.file.clone() };
-            return Position::new(&name, self.offset)
-                .filter(|start| files.contains(&start.file))
-                .ok_or_else(|| {
-                    io::Error::other(format!(
-                        "Could not find first log file name in binary log index file: the oldest \
-                         is {}",
-                        file_name(oldest)
-                    ))
-                });
-        };
-        let mut purged = GtidSet::default();
-        for file in files.into_iter().rev() {
-            purged = FileReader::at_first_group(dir, file, end)?.1.gtids;
-            if gtids.includes(&purged) {
-                return Ok(Position::start_of(file));
-            }
+        if self.file.is_empty()
+            && let Some(gtids) = &self.gtids
+        {
+            return start_by_gtids(dir, files, gtids, end);
         }
-        Err(io::Error::other(format!(
-            "Cannot replicate because the source purged required binary logs: {purged}. Take a new \
-             snapshot"
-        )))
+        let oldest = files.first().copied().unwrap_or(end.file);
+        let name = if self.file.is_empty() { file_name(oldest) } else { self.file.clone() };
+        let start = Position::new(&name, self.offset).filter(|start| files.contains(&start.file));
+        start.ok_or_else(|| {
+            io::Error::other(format!(
+                "Could not find first log file name in binary log index file: the oldest is {}",
+                file_name(oldest)
+            ))
+        })
     }
 }
 
+/// Returns the start of the newest file before which the client lacks no GTID.
+fn start_by_gtids(
+    dir: &Path,
+    files: Vec<u64>,
+    gtids: &GtidSet,
+    end: Position,
+) -> io::Result<Position> {
+    let mut purged = GtidSet::default();
+    for file in files.into_iter().rev() {
+        let (_, first_point) = FileReader::at_first_group(dir, file, end)?;
+        purged = first_point.gtids;
+        if gtids.includes(&purged) {
+            return Ok(Position::start_of(file));
+        }
+    }
+    Err(io::Error::other(format!(
+        "Cannot replicate because the source purged required binary logs: {purged}. Take a new \
+         snapshot"
+    )))
+}
+
+/// The state of one client's binlog stream.
 struct Dump {
     dir: PathBuf,
     request: Request,
     reader: Option<FileReader>,
     /// Whether the client has the present group.
-    skips: bool,
+    is_skipping: bool,
     /// Whether the client expects a checksum in the next event.
     has_checksum: bool,
 }
@@ -115,7 +132,12 @@ fn add_heartbeat(out: &mut Packets, server_id: u32, position: Position) {
 
 impl Dump {
     /// Tells the client which file follows.
-    fn open(&mut self, out: &mut Packets, start: Position, tail: &Tail) -> io::Result<FileReader> {
+    fn open_file(
+        &mut self,
+        out: &mut Packets,
+        start: Position,
+        tail: &Tail,
+    ) -> io::Result<FileReader> {
         const ARTIFICIAL: u16 = 0x20;
         let reader = FileReader::open(&self.dir, start, tail.end.position)?;
         let header = Header {
@@ -136,8 +158,18 @@ impl Dump {
             add_event(out, |packet| header.put(packet, &event::format_description(), true));
         }
         self.has_checksum = true;
-        self.skips = false;
+        self.is_skipping = false;
         Ok(reader)
+    }
+
+    /// Whether the last event before `file_end` is a ROTATE. If not, the file has been truncated.
+    fn ends_with_rotate(&self, file_end: Position, tail: &Tail) -> io::Result<bool> {
+        let body_len = event::rotate(&file_name(file_end.file + 1), 0).len();
+        let rotate_len = (event::HEADER_LEN + body_len + event::CHECKSUM_LEN) as u64;
+        let start = Position { offset: file_end.offset.saturating_sub(rotate_len), ..file_end };
+        let mut reader = FileReader::open(&self.dir, start, tail.end.position)?;
+        let last = reader.next_event()?;
+        Ok(last.is_some_and(|last| last.header.kind == kind::ROTATE))
     }
 
     /// Adds the next events, and returns the position after them.
@@ -158,7 +190,10 @@ impl Dump {
         }
         let mut reader = match self.reader.take() {
             Some(reader) => reader,
-            None => self.open(out, self.request.start(&self.dir, tail.end.position)?, tail)?,
+            None => {
+                let start = self.request.start_position(&self.dir, tail.end.position)?;
+                self.open_file(out, start, tail)?
+            }
         };
         reader.set_limit(tail.end.position)?;
         for _ in 0..MAX_STEP_EVENTS {
@@ -166,42 +201,35 @@ impl Dump {
             if out.is_full() || position == tail.end.position {
                 break;
             }
-            // Only a ROTATE at its end shows that a file has lost nothing.
             let Some(event) = reader.next_event()? else {
-                let rotate_len = (event::HEADER_LEN
-                    + event::rotate(&file_name(position.file + 1), 0).len()
-                    + event::CHECKSUM_LEN) as u64;
-                let last =
-                    Position { offset: position.offset.saturating_sub(rotate_len), ..position };
-                if FileReader::open(&self.dir, last, tail.end.position)?
-                    .next_event()?
-                    .is_none_or(|last| last.header.kind != kind::ROTATE)
-                {
+                if !self.ends_with_rotate(position, tail)? {
                     return Err(reader.damage());
                 }
-                reader = self.open(out, Position::start_of(position.file + 1), tail)?;
+                reader = self.open_file(out, Position::start_of(position.file + 1), tail)?;
                 continue;
             };
-            let has_skipped = self.skips;
+            let was_skipping = self.is_skipping;
             if matches!(event.header.kind, kind::GTID | kind::ROTATE) {
-                self.skips = event
+                self.is_skipping = event
                     .gtid()
                     .zip(self.request.gtids.as_ref())
                     .is_some_and(|(gtid, gtids)| gtids.contains(gtid));
             }
-            if !self.skips {
-                if has_skipped {
+            if !self.is_skipping {
+                if was_skipping {
                     add_heartbeat(out, tail.server_id, position);
                 }
                 add_event(out, |packet| packet.extend_from_slice(event.bytes));
             }
         }
-        Ok(self.reader.insert(reader).position())
+        let position = reader.position();
+        self.reader = Some(reader);
+        Ok(position)
     }
 }
 
 /// What the client has said in user variables.
-pub(super) struct Wishes {
+pub(super) struct ClientOptions {
     pub(super) has_checksum: bool,
     pub(super) heartbeat: Option<Duration>,
 }
@@ -212,41 +240,44 @@ pub(super) async fn run(
     dir: &Path,
     mut tails: watch::Receiver<Tail>,
     request: Request,
-    wishes: Wishes,
-) -> Result<(), Refusal> {
+    options: ClientOptions,
+) -> Result<(), CommandError> {
     let mut dump = Dump {
         dir: dir.to_owned(),
         request,
         reader: None,
-        skips: false,
-        has_checksum: wishes.has_checksum,
+        is_skipping: false,
+        has_checksum: options.has_checksum,
     };
-    let mut heartbeat_at = Instant::now() + wishes.heartbeat.unwrap_or_default();
+    let mut heartbeat_at = Instant::now() + options.heartbeat.unwrap_or_default();
     loop {
-        let (tail, mut out) = (tails.borrow().clone(), std::mem::take(&mut wire.out));
+        let tail = tails.borrow().clone();
+        let mut out = std::mem::take(&mut wire.out);
         let result;
         let end = tail.end.position;
         let server_id = tail.server_id;
         let step = tokio::task::spawn_blocking(move || (dump.step(&mut out, &tail), dump, out));
         (result, dump, wire.out) = step.await.map_err(io::Error::other)?;
-        let position = result.map_err(|error| Refusal::Error(1236, error.to_string()))?;
-        if let Some(period) = wishes
-            .heartbeat
-            .filter(|_| Instant::now() >= heartbeat_at && (position == end || dump.skips))
+        let position = result.map_err(|error| CommandError::Reply(1236, error.to_string()))?;
+        if let Some(period) = options.heartbeat
+            && Instant::now() >= heartbeat_at
+            && (position == end || dump.is_skipping)
         {
             add_heartbeat(&mut wire.out, server_id, position);
             heartbeat_at = Instant::now() + period;
         }
         wire.flush().await?;
-        if position == end && !dump.request.follows {
+        if position == end && !dump.request.waits_at_end {
             wire.out.eof();
             return Ok(());
         }
         tokio::select! {
             _ = tails.wait_for(|tail| tail.end.position > position) => {}
-            () = sleep_until(heartbeat_at), if wishes.heartbeat.is_some() => {}
+            () = sleep_until(heartbeat_at), if options.heartbeat.is_some() => {}
             // A client says nothing more, except goodbye.
-            _ = wire.stream.read_u8() => return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()),
+            _ = wire.stream.read_u8() => {
+                return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
+            }
         }
     }
 }

@@ -13,27 +13,29 @@ pub(crate) fn locate(context: &Context, place: &str) -> Result<serde_json::Value
         return Err("this needs a drainer with -dest-db-type mysql-binlog".to_owned());
     };
     let tail = context.binlog_tail.borrow().clone();
-    let find = |is_there: bool, is_reached: &dyn Fn(&Point) -> bool| match is_there {
-        true => {
-            find_last(&files.dir, tail.end.position, is_reached).map_err(|error| error.to_string())
+    let check_written = |is_written: bool| {
+        if is_written {
+            return Ok(());
         }
-        false => Err(format!(
+        Err(format!(
             "the files have not reached {place}; they end at {}, after {}",
             tail.end.position, tail.end.gtids
-        )),
+        ))
+    };
+    let find = |is_at_or_before: &dyn Fn(&Point) -> bool| {
+        find_last(&files.dir, tail.end.position, is_at_or_before).map_err(|error| error.to_string())
     };
     let found = if let Ok(commit_ts) = place.parse().map(CommitTs::new) {
-        find(tail.moment.as_ref().is_some_and(|moment| moment.commit_ts >= commit_ts), &|point| {
-            point.commit_ts <= commit_ts
-        })?
+        check_written(tail.moment.as_ref().is_some_and(|moment| moment.commit_ts >= commit_ts))?;
+        find(&|point| point.commit_ts <= commit_ts)?
     } else if let Some(gtid) = Gtid::parse(place) {
-        find(tail.end.gtids.contains(gtid), &|point| {
-            !point.gtids.contains(gtid) || point.last_gtid() == Some(gtid)
-        })?
+        check_written(tail.end.gtids.contains(gtid))?;
+        find(&|point| !point.gtids.contains(gtid) || point.last_gtid() == Some(gtid))?
     } else if let Some(position) =
         place.split_once(':').and_then(|(file, offset)| Position::new(file, offset.parse().ok()?))
     {
-        find(position <= tail.end.position, &|point| point.position <= position)?
+        check_written(position <= tail.end.position)?;
+        find(&|point| point.position <= position)?
     } else {
         return Err(format!(
             "{place:?} is neither a commit_ts, a time, UUID:NUMBER nor FILE:POSITION"

@@ -25,13 +25,13 @@ const TLS: u32 = 0x800;
 const PLUGINS: u32 = 0x8_0000;
 /// Long passwords, found rows, long flags, transactions, scrambles of 20 bytes, and several
 /// results.
-const BASICS: u32 = 0x2_a007;
+const BASIC_CAPABILITIES: u32 = 0x2_a007;
 
 /// The client's answer to the greeting.
 #[derive(Debug)]
 pub(super) struct Response {
     user: String,
-    proof: Vec<u8>,
+    scramble: Vec<u8>,
     database: String,
     plugin: String,
 }
@@ -47,23 +47,21 @@ impl Response {
         packet = packet.get(28..)?;
         let user = take_text(&mut packet);
         let len = packet.try_get_u8().ok()?;
-        let proof = packet.split_off(..usize::from(len))?.to_vec();
+        let scramble = packet.split_off(..usize::from(len))?.to_vec();
         let database =
             if flags & WITH_DATABASE == 0 { String::new() } else { take_text(&mut packet) };
         let plugin = if flags & PLUGINS == 0 { NATIVE.to_owned() } else { take_text(&mut packet) };
-        Some(Response { user, proof, database, plugin })
+        Some(Response { user, scramble, database, plugin })
     }
 }
 
-fn proof(plugin: &str, password: &str, salt: &[u8]) -> Vec<u8> {
-    let hash = |bytes: &[u8]| {
-        digest(if plugin == SHA2 { &SHA256 } else { &SHA1_FOR_LEGACY_USE_ONLY }, bytes)
-            .as_ref()
-            .to_vec()
-    };
+fn scramble(plugin: &str, password: &str, salt: &[u8]) -> Vec<u8> {
+    let algorithm = if plugin == SHA2 { &SHA256 } else { &SHA1_FOR_LEGACY_USE_ONLY };
+    let hash = |bytes: &[u8]| digest(algorithm, bytes).as_ref().to_vec();
     let once = hash(password.as_bytes());
     let twice = hash(&once);
-    let mask = hash(&if plugin == SHA2 { [&twice, salt] } else { [salt, &twice] }.concat());
+    let salted = if plugin == SHA2 { [twice.as_slice(), salt] } else { [salt, twice.as_slice()] };
+    let mask = hash(&salted.concat());
     once.iter().zip(mask).map(|(a, b)| a ^ b).collect()
 }
 
@@ -81,8 +79,11 @@ pub(super) async fn login(
         .map_err(|_| io::Error::other("the system gives no random numbers"))?;
     // Some clients take the salt for a text.
     let salt = salt.map(|byte| b'0' + byte % 64);
-    let flags =
-        BASICS | WITH_DATABASE | PROTOCOL_41 | PLUGINS | if account.tls.is_on() { TLS } else { 0 };
+    let flags = BASIC_CAPABILITIES
+        | WITH_DATABASE
+        | PROTOCOL_41
+        | PLUGINS
+        | if account.tls.is_on() { TLS } else { 0 };
     wire.out.add(|out| {
         out.extend(
             [&[10], SERVER_VERSION.as_bytes(), &[0], &id.to_le_bytes(), &salt[..8], &[0]].concat(),
@@ -103,31 +104,31 @@ pub(super) async fn login(
             }
             _ => {
                 return Err(wire
-                    .end_with(3159, "this drainer takes only connections with TLS")
+                    .send_fatal_error(3159, "this drainer takes only connections with TLS")
                     .await);
             }
         };
         packet = wire.exchange(MAX_PACKET_BYTES).await?;
     }
     let Some(mut response) = Response::parse(&packet) else {
-        return Err(wire.end_with(1043, "Bad handshake").await);
+        return Err(wire.send_fatal_error(1043, "Bad handshake").await);
     };
     let plugin = if response.plugin == SHA2 { SHA2 } else { NATIVE };
-    if plugin == NATIVE && (response.plugin != NATIVE || response.proof.is_empty()) {
+    if plugin == NATIVE && (response.plugin != NATIVE || response.scramble.is_empty()) {
         wire.out.add(|out| out.extend([&[0xfe], NATIVE.as_bytes(), &[0], &salt, &[0]].concat()));
-        response.proof = wire.exchange(MAX_PACKET_BYTES).await?;
+        response.scramble = wire.exchange(MAX_PACKET_BYTES).await?;
     }
     // Hashes take the same time to compare, however much of a guess is right.
-    let [given, wanted] = [response.proof, proof(plugin, &account.password, &salt)]
-        .map(|proof| digest(&SHA256, &proof));
+    let given = digest(&SHA256, &response.scramble);
+    let wanted = digest(&SHA256, &scramble(plugin, &account.password, &salt));
     if given.as_ref() != wanted.as_ref() || response.user != account.user {
         return Err(wire
-            .end_with(1045, "Access denied: use the user and the password of [syncer.to]")
+            .send_fatal_error(1045, "Access denied: use the user and the password of [syncer.to]")
             .await);
     }
     if plugin == SHA2 {
-        const SHORT_WAY_HAS_WORKED: [u8; 2] = [1, 3];
-        wire.out.add(|out| out.extend(SHORT_WAY_HAS_WORKED));
+        const FAST_AUTH_SUCCESS: [u8; 2] = [1, 3];
+        wire.out.add(|out| out.extend(FAST_AUTH_SUCCESS));
     }
     Ok((wire, response.database))
 }

@@ -49,7 +49,7 @@ pub(crate) async fn open(context: &Arc<Context>) -> Result<Arc<Server>, Error> {
     let tls = Handshake::new(&settings.tls)?;
     if let Some(source) = &source {
         match source.reader().await {
-            Err(Failure::Passing(why)) => {
+            Err(Failure::Transient(why)) => {
                 tracing::warn!(why, "-source does not answer; only snapshots need it")
             }
             reader => reader?.close().await,
@@ -73,24 +73,24 @@ pub(crate) async fn run(server: Arc<Server>, listener: TcpListener) {
     let sessions = Arc::new(Semaphore::new(MAX_SESSIONS));
     tasks.spawn(Arc::clone(&server).release_holds());
     loop {
-        let Ok((stream, client)) = listener
-            .accept()
-            .await
-            .inspect_err(|error| tracing::warn!(%error, "cannot accept a client"))
-        else {
-            sleep(Duration::from_secs(1)).await;
-            continue;
+        let (stream, client) = match listener.accept().await {
+            Ok(accepted) => accepted,
+            Err(error) => {
+                tracing::warn!(%error, "cannot accept a client");
+                sleep(Duration::from_secs(1)).await;
+                continue;
+            }
         };
         while tasks.try_join_next().is_some() {}
-        let (place, lost_place) = oneshot::channel();
+        let (login_slot, evicted) = oneshot::channel();
         logins.retain(|login| !login.is_closed());
-        logins.push_front(place);
+        logins.push_front(login_slot);
         logins.truncate(MAX_LOGINS);
         id = id.wrapping_add(1);
         let server = Arc::clone(&server);
         let sessions = Arc::clone(&sessions);
         tasks.spawn(async move {
-            if let Err(error) = serve(&server, &sessions, stream, id, lost_place).await {
+            if let Err(error) = serve(&server, &sessions, stream, id, evicted).await {
                 tracing::debug!(%client, %error, "the connection of a client has ended");
             }
         });
@@ -102,17 +102,18 @@ async fn serve(
     sessions: &Semaphore,
     stream: TcpStream,
     id: u32,
-    lost_place: oneshot::Receiver<()>,
+    evicted: oneshot::Receiver<()>,
 ) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let client = stream.peer_addr()?;
     let wire = Wire { stream: Connection::Plain(stream), out: Packets::default() };
+    let login = login::login(wire, id, &server.settings, &server.tls);
     let (mut wire, database) = tokio::select! {
-        result = timeout(LOGIN_TIMEOUT, login::login(wire, id, &server.settings, &server.tls)) => result??,
-        _ = lost_place => return Err(io::Error::other("too many clients are logging in")),
+        result = timeout(LOGIN_TIMEOUT, login) => result??,
+        _ = evicted => return Err(io::Error::other("too many clients are logging in")),
     };
     let Ok(_session) = sessions.try_acquire() else {
-        return Err(wire.end_with(1040, "Too many connections").await);
+        return Err(wire.send_fatal_error(1040, "Too many connections").await);
     };
     tracing::info!(%client, id, "a client has logged in");
     Box::pin(Session::new(server, id, &database).run(&mut wire)).await
@@ -125,11 +126,11 @@ mod tests {
     fn packet(data: &[u8]) {
         let _ = (login::Response::parse(data), dump::Request::parse(data));
         let text = String::from_utf8_lossy(data);
-        let _ = statement::split(&text).map(|words| {
+        let _ = statement::tokenize(&text).map(|words| {
             variables::Variables::new().set(binlog_catalog::internals::Cursor::new(&words))
         });
         if let Some(sql) = statement::tests::passed_on(&text) {
-            let words = statement::split(&sql).unwrap();
+            let words = statement::tokenize(&sql).unwrap();
             assert_eq!(
                 words.iter().filter(|word| word.is_word("select") || word.is_word("from")).count(),
                 2,

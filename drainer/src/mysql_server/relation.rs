@@ -3,6 +3,7 @@
 use binlog_catalog::internals::Cursor;
 use binlog_catalog::sql::backtick;
 use binlog_database::literal::sqlite_text;
+use binlog_snapshot::ResultColumn;
 use regex::RegexBuilder;
 use sqlx::{
     AssertSqlSafe, Column as _, Connection as _, Executor as _, Row as _, SqlSafeStr as _,
@@ -10,7 +11,7 @@ use sqlx::{
 };
 
 use super::statement::rewrite_expressions;
-use super::wire::{Packets, Refusal};
+use super::wire::{CommandError, Packets};
 
 /// A query makes each row longer by at most about its own length.
 const MAX_QUERY_BYTES: usize = 8 << 10;
@@ -37,7 +38,9 @@ impl Relation {
 
     pub(super) fn with_nulls(columns: &str, mut rows: Vec<Vec<Option<String>>>) -> Self {
         let columns: Vec<String> = columns.split(',').map(str::to_owned).collect();
-        rows.iter_mut().for_each(|row| row.resize(columns.len(), None));
+        for row in &mut rows {
+            row.resize(columns.len(), None);
+        }
         Relation { columns, rows }
     }
 
@@ -51,10 +54,8 @@ impl Relation {
                 |text: &String| text.parse::<i64>().is_ok_and(|number| number.to_string() == *text);
             let has_numbers = name != "Value"
                 && self.rows.iter().all(|row| row[index].as_ref().is_some_and(is_number));
-            (
-                name.clone(),
-                if has_numbers && !self.rows.is_empty() { "BIGINT" } else { "VARCHAR" }.to_owned(),
-            )
+            let type_name = if has_numbers && !self.rows.is_empty() { "BIGINT" } else { "VARCHAR" };
+            ResultColumn { name: name.clone(), type_name: type_name.to_owned() }
         };
         out.columns(&Vec::from_iter(self.columns.iter().enumerate().map(column)), |_| None);
         for row in &self.rows {
@@ -64,7 +65,7 @@ impl Relation {
     }
 
     /// Keeps the rows whose first value is LIKE the pattern.
-    pub(super) fn like(mut self, pattern: &str) -> Result<Self, Refusal> {
+    pub(super) fn like(mut self, pattern: &str) -> Result<Self, CommandError> {
         let mut regex = String::new();
         let mut characters = pattern.chars();
         while let Some(character) = characters.next() {
@@ -78,7 +79,7 @@ impl Relation {
         let regex = RegexBuilder::new(&format!("(?is)^{regex}$"))
             .size_limit(1 << 20)
             .build()
-            .map_err(|_| Refusal::unsupported("such a long pattern"))?;
+            .map_err(|_| CommandError::unsupported("such a long pattern"))?;
         self.rows.retain(|row| row[0].as_ref().is_some_and(|first| regex.is_match(first)));
         Ok(self)
     }
@@ -88,22 +89,22 @@ impl Relation {
         self,
         list: Cursor<'_>,
         clauses: Cursor<'_>,
-        value_of: impl Fn(&str) -> Result<Option<String>, Refusal>,
-    ) -> Result<Self, Refusal> {
+        value_of: impl Fn(&str) -> Result<Option<String>, CommandError>,
+    ) -> Result<Self, CommandError> {
         let words = || list.rest().iter().chain(clauses.rest());
-        let grows_rows = self.rows.len() > 1 && words().any(|word| word.is_symbol('@'));
-        if grows_rows
+        let repeats_variable = self.rows.len() > 1 && words().any(|word| word.is_symbol('@'));
+        if repeats_variable
             || words().any(|word| word.is_word("hex"))
             || words().map(|word| word.text.len()).sum::<usize>() > MAX_QUERY_BYTES
         {
-            return Err(Refusal::unsupported(
+            return Err(CommandError::unsupported(
                 "variables, HEX or such a long text in a query of its own tables",
             ));
         }
         let literal = |value: Option<&str>| value.map_or("NULL".to_owned(), sqlite_text);
         // A variable becomes a column, so that the result has its name.
         let mut variables = String::from("0");
-        let mut column = |name: &str, text: &str| {
+        let mut add_variable = |name: &str, text: &str| {
             variables.push_str(&format!(
                 ", {} AS {}",
                 literal(value_of(name)?.as_deref()),
@@ -111,8 +112,8 @@ impl Relation {
             ));
             Ok(backtick(text))
         };
-        let list = rewrite_expressions(list, sqlite_text, &mut column)?;
-        let clauses = rewrite_expressions(clauses, sqlite_text, &mut column)?;
+        let list = rewrite_expressions(list, sqlite_text, &mut add_variable)?;
+        let clauses = rewrite_expressions(clauses, sqlite_text, &mut add_variable)?;
         let query = format!(
             "SELECT {} FROM t, (SELECT {variables}){clauses}",
             if matches!(list.trim(), "" | "*") { "t.*" } else { &list }
@@ -145,6 +146,6 @@ impl Relation {
                 .map(|row| (0..row.len()).map(|index| row.try_get_unchecked(index)).collect());
             Ok(Relation { columns, rows: rows.collect::<sqlx::Result<_>>()? })
         };
-        run.await.map_err(|error: sqlx::Error| Refusal::Error(1064, error.to_string()))
+        run.await.map_err(|error: sqlx::Error| CommandError::Reply(1064, error.to_string()))
     }
 }

@@ -22,41 +22,47 @@ pub(crate) struct Server {
     pub(super) dir: PathBuf,
     pub(super) tls: Handshake,
     pub(super) source: Option<Source>,
-    /// The moments of the sessions. TiKV's GC is held at the first.
+    /// The moments of the sessions. TiKV's GC is held at the oldest.
     pub(super) holds: Mutex<BTreeMap<CommitTs, Weak<()>>>,
 }
 
 impl Server {
     pub(super) fn source(&self) -> Result<&Source, Failure> {
-        self.source
-            .as_ref()
-            .ok_or_else(|| Failure::Lasting("to show tables, the drainer needs -source".to_owned()))
+        self.source.as_ref().ok_or_else(|| {
+            Failure::Permanent("to show tables, the drainer needs -source".to_owned())
+        })
     }
 
     /// Holds TiKV's GC at a moment, until the result is dropped.
-    pub(super) async fn hold(&self, at: CommitTs) -> Result<Arc<()>, Failure> {
+    pub(super) async fn hold_gc(&self, at: CommitTs) -> Result<Arc<()>, Failure> {
         let mut holds = self.holds.lock().await;
         let hold = holds.get(&at).and_then(Weak::upgrade).unwrap_or_default();
         holds.insert(at, Arc::downgrade(&hold));
-        let first = holds.keys().next().copied().unwrap_or(at);
-        if self.source()?.hold(first).await? > at { Err(Failure::collected()) } else { Ok(hold) }
+        let oldest = holds.keys().next().copied().unwrap_or(at);
+        let held_at = self.source()?.hold_gc(oldest).await?;
+        if held_at > at {
+            return Err(Failure::snapshot_collected());
+        }
+        Ok(hold)
     }
 
     /// Lets TiKV's GC follow the sessions. Never ends with a source.
     pub(super) async fn release_holds(self: Arc<Self>) {
         let Some(source) = &self.source else { return };
         // A killed run may have left its hold.
-        let mut is_first = true;
+        let mut is_first_round = true;
         loop {
             let mut holds = self.holds.lock().await;
             let before = holds.len();
             holds.retain(|_, hold| hold.strong_count() > 0);
-            match holds.keys().next() {
-                _ if !std::mem::take(&mut is_first) && holds.len() == before => {}
-                // If this fails, the earlier hold stays.
-                Some(first) => drop(source.hold(*first).await),
-                None => source.release().await,
+            if is_first_round || holds.len() != before {
+                match holds.keys().next() {
+                    // If this fails, the earlier hold stays.
+                    Some(oldest) => drop(source.hold_gc(*oldest).await),
+                    None => source.release_gc().await,
+                }
             }
+            is_first_round = false;
             drop(holds);
             tokio::time::sleep(RELEASE_INTERVAL).await;
         }

@@ -15,9 +15,9 @@ use super::dump;
 use super::relation::Relation;
 use super::server::Server;
 use super::snapshot::{Snapshot, Tables};
-use super::statement::{Select, split, take_value};
+use super::statement::{Select, take_value, tokenize};
 use super::variables::Variables;
-use super::wire::{AUTOCOMMIT, Refusal, Wire};
+use super::wire::{AUTOCOMMIT, CommandError, IN_TRANSACTION, Wire};
 
 const MAX_PACKET_BYTES: usize = 1 << 20;
 /// An idle session may hold TiKV's GC.
@@ -29,6 +29,17 @@ const INIT_DB: u8 = 0x02;
 const QUERY: u8 = 0x03;
 const PING: u8 = 0x0e;
 const REGISTER_REPLICA: u8 = 0x15;
+
+/// Why a statement needs the session's snapshot.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SnapshotUse {
+    /// To read tables. Keeps the current snapshot.
+    Read,
+    /// To begin a transaction, or to take a lock. Renews the snapshot.
+    Begin,
+    /// To report the binlog position. Renews the snapshot, even while the source is down.
+    Position,
+}
 
 pub(super) struct Session<'a> {
     server: &'a Server,
@@ -52,7 +63,7 @@ impl<'a> Session<'a> {
     }
 
     pub(super) async fn run(mut self, wire: &mut Wire) -> io::Result<()> {
-        self.ok(wire);
+        self.reply_ok(wire);
         loop {
             let packet = timeout(IDLE_TIMEOUT, wire.exchange(MAX_PACKET_BYTES)).await??;
             let text = String::from_utf8_lossy(packet.get(1..).unwrap_or_default());
@@ -64,13 +75,15 @@ impl<'a> Session<'a> {
                 }
                 PING | REGISTER_REPLICA => self.query(wire, "").await,
                 dump::BY_POSITION | dump::BY_GTID => self.dump(wire, &packet).await,
-                _ => Err(Refusal::Error(1047, "Unknown command".to_owned())),
+                _ => Err(CommandError::Reply(1047, "Unknown command".to_owned())),
             };
-            self.snapshot.iter_mut().for_each(|snapshot| snapshot.release_if_unused(IDLE_TIMEOUT));
+            if let Some(snapshot) = &mut self.snapshot {
+                snapshot.release_if_unused(IDLE_TIMEOUT);
+            }
             match result {
                 Ok(()) => {}
-                Err(Refusal::Broken(error)) => return Err(error),
-                Err(Refusal::Error(code, message)) => {
+                Err(CommandError::Io(error)) => return Err(error),
+                Err(CommandError::Reply(code, message)) => {
                     tracing::debug!(
                         code,
                         message,
@@ -87,78 +100,86 @@ impl<'a> Session<'a> {
         self.variables.text("autocommit") == "ON"
     }
 
-    fn ok(&self, wire: &mut Wire) {
-        wire.out.status =
-            AUTOCOMMIT * u16::from(self.autocommits()) + u16::from(self.is_in_transaction);
+    fn reply_ok(&self, wire: &mut Wire) {
+        let autocommit = if self.autocommits() { AUTOCOMMIT } else { 0 };
+        let in_transaction = if self.is_in_transaction { IN_TRANSACTION } else { 0 };
+        wire.out.status = autocommit | in_transaction;
         wire.out.ok();
     }
 
-    async fn dump(&mut self, wire: &mut Wire, packet: &[u8]) -> Result<(), Refusal> {
-        let refuse = |why: &str| Refusal::Error(1236, why.to_owned());
+    async fn dump(&mut self, wire: &mut Wire, packet: &[u8]) -> Result<(), CommandError> {
+        let refuse = |why: &str| CommandError::Reply(1236, why.to_owned());
         let request = dump::Request::parse(packet)
             .ok_or_else(|| refuse("the request is malformed, or has tagged GTIDs"))?;
-        let wish = |name: &str| {
+        let user_variable = |name: &str| {
             ["source", "master"]
                 .iter()
                 .find_map(|word| self.variables.0.get(&format!("@{word}_{name}")))
         };
-        let checksum = wish("binlog_checksum")
+        let checksum = user_variable("binlog_checksum")
             .ok_or_else(|| refuse("events have checksums: set @source_binlog_checksum"))?;
-        let nanos =
-            wish("heartbeat_period").and_then(|text| text.parse().ok()).filter(|nanos| *nanos > 0);
+        let nanos = user_variable("heartbeat_period")
+            .and_then(|text| text.parse().ok())
+            .filter(|nanos| *nanos > 0);
         let heartbeat = nanos.map(|nanos| Duration::from_nanos(nanos).max(MIN_HEARTBEAT));
-        let wishes =
-            dump::Wishes { has_checksum: checksum.eq_ignore_ascii_case("CRC32"), heartbeat };
+        let options =
+            dump::ClientOptions { has_checksum: checksum.eq_ignore_ascii_case("CRC32"), heartbeat };
         self.snapshot = None;
         dump::run(
             wire,
             &self.server.dir,
             self.server.context.binlog_tail.subscribe(),
             request,
-            wishes,
+            options,
         )
         .await
     }
 
     /// Returns the session's moment. `is_new`: take a later one, unless a lock or a transaction
     /// keeps it.
-    async fn snapshot(
-        &mut self,
-        is_new: bool,
-        for_reading: bool,
-    ) -> Result<&mut Snapshot, Refusal> {
-        let stays = !is_new || self.is_locked || self.is_in_transaction;
-        let snapshot = match self.snapshot.take().filter(|_| stays) {
+    async fn snapshot(&mut self, purpose: SnapshotUse) -> Result<&mut Snapshot, CommandError> {
+        if purpose != SnapshotUse::Read && !self.is_locked && !self.is_in_transaction {
+            self.snapshot = None;
+        }
+        let snapshot = match self.snapshot.take() {
             Some(snapshot) => snapshot,
-            None if for_reading => Box::pin(Snapshot::for_reading(self.server)).await?,
-            None => Box::pin(Snapshot::of_files(self.server)).await?,
+            None if purpose == SnapshotUse::Position => {
+                Box::pin(Snapshot::at_end_of_files(self.server)).await?
+            }
+            None => Box::pin(Snapshot::for_reading(self.server)).await?,
         };
         self.is_in_transaction |= !self.autocommits();
         Ok(self.snapshot.insert(snapshot))
     }
 
-    async fn tables(&mut self) -> Result<&mut Tables, Refusal> {
+    async fn tables(&mut self) -> Result<&mut Tables, CommandError> {
         let server = self.server;
-        Ok(Box::pin(self.snapshot(false, true).await?.tables(server)).await?)
+        let snapshot = self.snapshot(SnapshotUse::Read).await?;
+        Ok(Box::pin(snapshot.tables(server)).await?)
     }
 
-    async fn position(&mut self) -> Result<Point, Refusal> {
-        let snapshot = self.snapshot(true, false).await?;
+    async fn report_position(&mut self) -> Result<Point, CommandError> {
+        let snapshot = self.snapshot(SnapshotUse::Position).await?;
         snapshot.is_reported = true;
         Ok(snapshot.point.clone())
     }
 
-    async fn query(&mut self, wire: &mut Wire, sql: &str) -> Result<(), Refusal> {
-        let words = split(sql)?;
+    async fn query(&mut self, wire: &mut Wire, sql: &str) -> Result<(), CommandError> {
+        let words = tokenize(sql)?;
         let mut words = Cursor::new(&words);
         if words.take("select") {
             return self.select(wire, words).await;
         } else if words.take("show") {
-            return self.show(words).await.map(|answer| answer.send(&mut wire.out));
+            let answer = self.show(words).await?;
+            answer.send(&mut wire.out);
+            return Ok(());
         } else if words.take("set") {
             let was_manual = !self.autocommits();
             self.variables.set(words)?;
-            self.is_in_transaction &= !(was_manual && self.autocommits());
+            // Turning autocommit on ends the transaction.
+            if was_manual && self.autocommits() {
+                self.is_in_transaction = false;
+            }
         } else if words.take("use") {
             self.variables.put(
                 "database()",
@@ -166,12 +187,12 @@ impl<'a> Session<'a> {
             );
         } else if words.take_any(&["begin", "start transaction"]) && !words.has_ahead("timestamp") {
             self.is_in_transaction = false;
-            self.snapshot(true, true).await?;
+            self.snapshot(SnapshotUse::Begin).await?;
             self.is_in_transaction = true;
         } else if words.take_any(&["lock tables", "lock table"])
-            || words.rest().last().is_some_and(|word| word.is_word("lock")) && words.take("flush")
+            || (words.rest().last().is_some_and(|word| word.is_word("lock")) && words.take("flush"))
         {
-            self.snapshot(true, true).await?;
+            self.snapshot(SnapshotUse::Begin).await?;
             self.is_locked = true;
         } else if words.take("unlock") {
             self.is_locked = false;
@@ -189,19 +210,22 @@ impl<'a> Session<'a> {
         } else if words.take_any(&["commit", "rollback"]) {
             self.is_in_transaction = false;
             // Debezium commits between its question for the position and its reads.
-            self.snapshot.take_if(|snapshot| !self.is_locked && !snapshot.is_reported);
+            let is_reported = self.snapshot.as_ref().is_some_and(|snapshot| snapshot.is_reported);
+            if !self.is_locked && !is_reported {
+                self.snapshot = None;
+            }
         } else {
-            return Err(Refusal::Error(
+            return Err(CommandError::Reply(
                 1290,
                 "the drainer is read-only, so it cannot execute this statement".to_owned(),
             ));
         }
-        self.ok(wire);
+        self.reply_ok(wire);
         Ok(())
     }
 
     /// Brings the variables up to date that a statement may ask for.
-    async fn refresh(&mut self, words: Cursor<'_>) -> Result<(), Refusal> {
+    async fn refresh_variables(&mut self, words: Cursor<'_>) -> Result<(), CommandError> {
         let context = &self.server.context;
         let mentions =
             |name| words.rest().iter().any(|word| word.text.to_lowercase().contains(name));
@@ -210,21 +234,20 @@ impl<'a> Session<'a> {
         self.variables.put("server_id", tail.server_id);
         self.variables.put("unix_timestamp()", context.clock.unix_millis() / 1000);
         if mentions("gtid_executed") {
-            let gtids = self.position().await?.gtids;
+            let gtids = self.report_position().await?.gtids;
             self.variables.put("gtid_executed", gtids);
         }
         if mentions("gtid_purged") {
             let oldest = file_numbers(&self.server.dir)?.first().copied().unwrap_or_default();
-            self.variables.put(
-                "gtid_purged",
-                FileReader::at_first_group(&self.server.dir, oldest, tail.end.position)?.1.gtids,
-            );
+            let (_, first_point) =
+                FileReader::at_first_group(&self.server.dir, oldest, tail.end.position)?;
+            self.variables.put("gtid_purged", first_point.gtids);
         }
         Ok(())
     }
 
-    async fn select(&mut self, wire: &mut Wire, words: Cursor<'_>) -> Result<(), Refusal> {
-        const WITHOUT_ROWS: [&str; 7] =
+    async fn select(&mut self, wire: &mut Wire, words: Cursor<'_>) -> Result<(), CommandError> {
+        const EMPTY_TABLES: [&str; 7] =
             ["files", "column_statistics", "triggers", "routines", "events", "views", "libraries"];
         let select = Select::parse(words, self.variables.text("database()"))?;
         let relation = match select.table.as_ref().map(|name| (name, name.key())) {
@@ -234,23 +257,23 @@ impl<'a> Session<'a> {
                 return Box::pin(self.tables().await?.select(wire, name, &select, &time_zone))
                     .await;
             }
-            Some((_, key)) if WITHOUT_ROWS.contains(&key.table.as_str()) => {
+            Some((_, key)) if EMPTY_TABLES.contains(&key.table.as_str()) => {
                 Relation::empty("NAME").send(&mut wire.out);
                 return Ok(());
             }
-            Some((_, key)) => self.tables().await?.catalog.information(&key.table)?,
+            Some((_, key)) => self.tables().await?.catalog.information_schema_table(&key.table)?,
         };
-        self.refresh(words).await?;
-        relation
-            .select(select.list, select.clauses, |name| self.variables.value(name))
-            .await
-            .map(|answer| answer.send(&mut wire.out))
+        self.refresh_variables(words).await?;
+        let answer =
+            relation.select(select.list, select.clauses, |name| self.variables.value(name)).await?;
+        answer.send(&mut wire.out);
+        Ok(())
     }
 
-    async fn show(&mut self, mut words: Cursor<'_>) -> Result<Relation, Refusal> {
+    async fn show(&mut self, mut words: Cursor<'_>) -> Result<Relation, CommandError> {
         words.take_any(&["global", "session"]);
         let relation = if words.take_any(&["master status", "binary log status"]) {
-            let Point { position, gtids, .. } = self.position().await?;
+            let Point { position, gtids, .. } = self.report_position().await?;
             let row = [
                 file_name(position.file),
                 position.offset.to_string(),
@@ -260,9 +283,9 @@ impl<'a> Session<'a> {
             ];
             Relation::new("File,Position,Binlog_Do_DB,Binlog_Ignore_DB,Executed_Gtid_Set", [row])
         } else if words.take_any(&["binary logs", "master logs"]) {
-            self.files()?
+            self.binary_logs()?
         } else if words.take("variables") {
-            self.refresh(words).await?;
+            self.refresh_variables(words).await?;
             Relation::new(
                 "Variable_name,Value",
                 self.variables
@@ -302,11 +325,11 @@ impl<'a> Session<'a> {
             Some(word) if word.is_word("where") => {
                 relation.select(Cursor::new(&[]), words, |name| self.variables.value(name)).await
             }
-            Some(_) => Err(Refusal::unsupported("this SHOW")),
+            Some(_) => Err(CommandError::unsupported("this SHOW")),
         }
     }
 
-    fn files(&self) -> io::Result<Relation> {
+    fn binary_logs(&self) -> io::Result<Relation> {
         let dir = &self.server.dir;
         let end = self.server.context.binlog_tail.borrow().end.position;
         let row = |file: u64| {

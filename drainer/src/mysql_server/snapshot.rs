@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::catalog::Catalog;
 use super::server::Server;
 use super::statement::Select;
-use super::wire::{Refusal, Wire};
+use super::wire::{CommandError, Wire};
 use crate::selection::table_name::Name;
 use crate::source::expect_no_ddl;
 use crate::source::failure::Failure;
@@ -30,7 +30,7 @@ pub(super) struct Snapshot {
     /// `None`: the present command uses it.
     unused_since: Option<Instant>,
     tables: Option<Tables>,
-    hold: Option<Arc<()>>,
+    gc_hold: Option<Arc<()>>,
 }
 
 pub(super) struct Tables {
@@ -40,54 +40,51 @@ pub(super) struct Tables {
 
 impl Snapshot {
     /// Takes the present end of the files. This works while the source is down.
-    pub(super) async fn of_files(server: &Server) -> Result<Self, Failure> {
-        Self::after(server, CommitTs::ZERO).await
+    pub(super) async fn at_end_of_files(server: &Server) -> Result<Self, Failure> {
+        Self::wait_for(server, CommitTs::ZERO).await
     }
 
     /// Takes a moment at which the tables can be read.
     pub(super) async fn for_reading(server: &Server) -> Result<Self, Failure> {
-        let (Some(source), started_at) = (&server.source, Instant::now()) else {
-            return Self::of_files(server).await;
+        let Some(source) = &server.source else {
+            return Self::at_end_of_files(server).await;
         };
+        let started_at = Instant::now();
         loop {
-            let mut snapshot = Self::after(server, source.now().await?).await?;
+            let mut snapshot = Self::wait_for(server, source.now().await?).await?;
             match snapshot.tables(server).await {
-                Err(Failure::Passing(_)) if started_at.elapsed() < DDL_TIMEOUT => {
+                Err(Failure::Transient(_)) if started_at.elapsed() < DDL_TIMEOUT => {
                     sleep(Duration::from_millis(100)).await
                 }
-                result => return result.map(drop).map(|()| snapshot),
+                Err(failure) => return Err(failure),
+                Ok(_) => return Ok(snapshot),
             }
         }
     }
 
-    async fn after(server: &Server, wanted: CommitTs) -> Result<Self, Failure> {
+    async fn wait_for(server: &Server, wanted: CommitTs) -> Result<Self, Failure> {
         let mut tails = server.context.binlog_tail.subscribe();
-        drop(
-            timeout(
-                FRESH_TIMEOUT,
-                tails.wait_for(|tail| {
-                    tail.moment.as_ref().is_some_and(|moment| moment.commit_ts >= wanted)
-                }),
-            )
-            .await,
-        );
+        let reached = tails
+            .wait_for(|tail| tail.moment.as_ref().is_some_and(|moment| moment.commit_ts >= wanted));
+        drop(timeout(FRESH_TIMEOUT, reached).await);
         let point = tails.borrow().moment.clone();
         let point = point.ok_or_else(|| {
-            Failure::Passing(format!(
+            Failure::Transient(format!(
                 "the drainer has just started, and waits for {}",
                 server.context.waits_for()
             ))
         })?;
-        let hold =
-            timeout(FRESH_TIMEOUT, server.hold(point.commit_ts)).await.ok().and_then(Result::ok);
-        Ok(Snapshot { point, is_reported: false, unused_since: None, tables: None, hold })
+        let gc_hold =
+            timeout(FRESH_TIMEOUT, server.hold_gc(point.commit_ts)).await.ok().and_then(Result::ok);
+        Ok(Snapshot { point, is_reported: false, unused_since: None, tables: None, gc_hold })
     }
 
     /// Call this after each command. A client that only pings must not hold TiKV's GC for ever.
     pub(super) fn release_if_unused(&mut self, limit: Duration) {
-        if self.unused_since.get_or_insert_with(Instant::now).elapsed() > limit {
+        let unused_since = *self.unused_since.get_or_insert_with(Instant::now);
+        if unused_since.elapsed() > limit {
             self.tables = None;
-            self.hold = None;
+            self.gc_hold = None;
         }
     }
 
@@ -98,7 +95,7 @@ impl Snapshot {
             None => {
                 let source = server.source()?;
                 let at = self.point.commit_ts;
-                self.hold = Some(server.hold(at).await?);
+                self.gc_hold = Some(server.hold_gc(at).await?);
                 let schema = source.schema(at).await?;
                 let mut reader = source.reader_at(at).await?;
                 expect_no_ddl(&mut reader, &schema.tables()).await?;
@@ -107,7 +104,7 @@ impl Snapshot {
                 if jobs.into_iter().any(|job| {
                     binlog_catalog::meta::JobStep::parse(job.into()).is_ok_and(|job| job.is_done())
                 }) {
-                    return Err(Failure::Passing("a DDL is ending".to_owned()));
+                    return Err(Failure::Transient("a DDL is ending".to_owned()));
                 }
                 Tables { catalog: Catalog::new(&server.context, &schema)?, reader }
             }
@@ -124,7 +121,7 @@ impl Tables {
         name: &Name,
         select: &Select<'_>,
         time_zone: &str,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), CommandError> {
         let table = &self.catalog.table(name)?.source;
         let sql = select.for_source(&format!(
             "{} AS {}",

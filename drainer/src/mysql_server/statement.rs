@@ -6,7 +6,7 @@
 use binlog_catalog::internals::{Cursor, string_value};
 use binlog_catalog::sql::{Token, TokenKind, backtick, tokens};
 
-use super::wire::Refusal;
+use super::wire::CommandError;
 use crate::selection::table_name::Name;
 
 const FORBIDDEN: [&str; 16] = [
@@ -28,7 +28,7 @@ const FORBIDDEN: [&str; 16] = [
     "window",
 ];
 /// The only words that may stand before a bracket.
-const CALLS: [&str; 28] = [
+const ALLOWED_BEFORE_PARENTHESIS: [&str; 28] = [
     "where",
     "and",
     "or",
@@ -61,14 +61,16 @@ const CALLS: [&str; 28] = [
 const MAX_TOKENS: usize = 20_000;
 
 /// Splits a text that has one statement.
-pub(super) fn split(sql: &str) -> Result<Vec<Token<'_>>, Refusal> {
+pub(super) fn tokenize(sql: &str) -> Result<Vec<Token<'_>>, CommandError> {
     let mut words: Vec<Token<'_>> = tokens(sql).take(MAX_TOKENS + 1).collect();
     if words.len() > MAX_TOKENS {
-        return Err(Refusal::unsupported(&format!("statements of more than {MAX_TOKENS} words")));
+        return Err(CommandError::unsupported(&format!(
+            "statements of more than {MAX_TOKENS} words"
+        )));
     }
     words.pop_if(|word| word.is_symbol(';'));
     if words.iter().any(|word| word.is_symbol(';')) {
-        Err(Refusal::unsupported("several statements at once"))
+        Err(CommandError::unsupported("several statements at once"))
     } else {
         Ok(words)
     }
@@ -120,8 +122,8 @@ pub(super) fn take_variable(cursor: &mut Cursor<'_>) -> Option<String> {
 pub(super) fn rewrite_expressions(
     mut cursor: Cursor<'_>,
     quote: fn(&str) -> String,
-    mut variable: impl FnMut(&str, &str) -> Result<String, Refusal>,
-) -> Result<String, Refusal> {
+    mut variable: impl FnMut(&str, &str) -> Result<String, CommandError>,
+) -> Result<String, CommandError> {
     let mut sql = String::new();
     let mut last: Option<&Token<'_>> = None;
     while let Some(word) = cursor.peek() {
@@ -144,24 +146,26 @@ pub(super) fn rewrite_expressions(
             TokenKind::Word
                 if is_plain(word.text)
                     && !is_any(word, &FORBIDDEN)
-                    && (!is_call || is_any(word, &CALLS)) =>
+                    && (!is_call || is_any(word, &ALLOWED_BEFORE_PARENTHESIS)) =>
             {
                 word.text.to_owned()
             }
             TokenKind::QuotedName if !is_call => backtick(&word.name().unwrap_or_default()),
             TokenKind::Text if !is_call => quote(&string_value(word)),
             TokenKind::Symbol(symbol) if "(),.*+-/%<>=!".contains(symbol) => symbol.to_string(),
-            _ => return Err(Refusal::unsupported(&format!("{} in a query", word.text))),
+            _ => return Err(CommandError::unsupported(&format!("{} in a query", word.text))),
         };
         // Neighbours stay together, as in `>=` and `1.5`, unless they would begin a comment, become
         // one text, or hide a keyword behind an exponent.
-        let joins = last.is_some_and(|last| {
+        let is_attached = last.is_some_and(|last| {
             last.end() == word.start
                 && !matches!(last.kind, TokenKind::Text | TokenKind::Symbol('/'))
                 && !(last.is_symbol('-') && word.is_symbol('-'))
                 && (!last.is_symbol('.') || word.text.starts_with(|c: char| c.is_ascii_digit()))
         });
-        sql.push_str(if joins { "" } else { " " });
+        if !is_attached {
+            sql.push(' ');
+        }
         sql.push_str(&text);
         last = Some(word);
     }
@@ -178,22 +182,22 @@ pub(super) struct Select<'a> {
 
 impl<'a> Select<'a> {
     /// Parses what follows SELECT.
-    pub(super) fn parse(mut cursor: Cursor<'a>, database: &str) -> Result<Self, Refusal> {
+    pub(super) fn parse(mut cursor: Cursor<'a>, database: &str) -> Result<Self, CommandError> {
         cursor.take("sql_no_cache");
         let list = cursor.take_until(|word| is_any(word, &["from", "limit"]));
         let has_table = !cursor.take("from dual") && cursor.take("from");
         let table = if has_table { take_table(&mut cursor, database) } else { None };
         if !cursor.is_at_end() && !cursor.is_at_any(&["where", "group", "order", "limit"]) {
-            return Err(Refusal::unsupported("more than the name of one table after FROM"));
+            return Err(CommandError::unsupported("more than the name of one table after FROM"));
         }
         Ok(Select { list: Cursor::new(list), table, clauses: cursor })
     }
 
     /// The query for the source, in which the table has this quoted name.
-    pub(super) fn for_source(&self, table: &str) -> Result<String, Refusal> {
+    pub(super) fn for_source(&self, table: &str) -> Result<String, CommandError> {
         let rewrite = |words: Cursor<'_>| {
             rewrite_expressions(words, binlog_database::literal::text, |_, text| {
-                Err(Refusal::unsupported(text))
+                Err(CommandError::unsupported(text))
             })
         };
         Ok(format!("SELECT{} FROM {table}{}", rewrite(self.list)?, rewrite(self.clauses)?))
@@ -205,7 +209,7 @@ pub(super) mod tests {
     use super::*;
 
     pub(in crate::mysql_server) fn passed_on(sql: &str) -> Option<String> {
-        let words = split(sql).ok()?;
+        let words = tokenize(sql).ok()?;
         let mut words = Cursor::new(&words);
         words.take("select").then(|| Select::parse(words, "d").ok()?.for_source("T").ok())?
     }

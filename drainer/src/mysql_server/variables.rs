@@ -7,7 +7,7 @@ use binlog_catalog::internals::Cursor;
 use binlog_formats::mysql_binlog::event::SERVER_VERSION;
 
 use super::statement::{take_value, take_variable};
-use super::wire::Refusal;
+use super::wire::CommandError;
 
 /// What clients ask of a MySQL before they read its binlog. No session can change these.
 const FIXED: &str = "log_bin=ON log_replica_updates=ON log_slave_updates=ON binlog_format=ROW \
@@ -21,7 +21,7 @@ const FIXED: &str = "log_bin=ON log_replica_updates=ON log_slave_updates=ON binl
     wait_timeout=3600 net_write_timeout=600 transaction_isolation=REPEATABLE-READ \
     transaction_read_only=OFF sql_mode= version_comment=drainer";
 const MAX_VARIABLES: usize = 200;
-const MAX_BYTES: usize = 1024;
+const MAX_VARIABLE_BYTES: usize = 1024;
 
 #[derive(Clone, Debug)]
 pub(super) struct Variables(pub(super) BTreeMap<String, String>);
@@ -47,23 +47,23 @@ impl Variables {
     }
 
     /// The value in an expression. `None` is NULL.
-    pub(super) fn value(&self, name: &str) -> Result<Option<String>, Refusal> {
+    pub(super) fn value(&self, name: &str) -> Result<Option<String>, CommandError> {
         match self.0.get(name).map(String::as_str) {
             Some(switch @ ("ON" | "OFF")) if !name.contains("gtid") => {
                 Ok(Some(u8::from(switch == "ON").to_string()))
             }
             None if !name.starts_with('@') && name != "database()" => {
-                Err(Refusal::Error(1193, format!("Unknown system variable '{name}'")))
+                Err(CommandError::Reply(1193, format!("Unknown system variable '{name}'")))
             }
             value => Ok(value.map(str::to_owned)),
         }
     }
 
     /// Runs what follows SET. It ignores the settings that change no answer, such as timeouts.
-    pub(super) fn set(&mut self, mut words: Cursor<'_>) -> Result<(), Refusal> {
+    pub(super) fn set(&mut self, mut words: Cursor<'_>) -> Result<(), CommandError> {
         if words.take_any(&["transaction", "session transaction"]) {
             return if words.has_ahead("timestamp") {
-                Err(Refusal::unsupported("another snapshot"))
+                Err(CommandError::unsupported("another snapshot"))
             } else {
                 Ok(())
             };
@@ -79,7 +79,7 @@ impl Variables {
                 "@ @ persist",
                 "@ @ persist_only",
             ]) {
-                return Err(Refusal::unsupported("changes of the server"));
+                return Err(CommandError::unsupported("changes of the server"));
             }
             words.take_any(&["session", "local", "character"]);
             let name = take_variable(&mut words)
@@ -96,19 +96,19 @@ impl Variables {
         Ok(())
     }
 
-    fn assign(&mut self, name: &str, value: &str) -> Result<(), Refusal> {
+    fn assign(&mut self, name: &str, value: &str) -> Result<(), CommandError> {
         let is_any = |values: &[&str]| values.iter().any(|known| known.eq_ignore_ascii_case(value));
+        if name.len() + value.len() > MAX_VARIABLE_BYTES || self.0.len() > MAX_VARIABLES {
+            return Err(CommandError::unsupported("so many or such long variables"));
+        }
+        if name.starts_with("tidb_") || name == "tx_read_ts" {
+            return Err(CommandError::unsupported("the variables of TiDB"));
+        }
         match name {
-            _ if name.len() + value.len() > MAX_BYTES || self.0.len() > MAX_VARIABLES => {
-                return Err(Refusal::unsupported("so many or such long variables"));
-            }
-            _ if name.starts_with("tidb_") || name == "tx_read_ts" => {
-                return Err(Refusal::unsupported("the variables of TiDB"));
-            }
             "names" | "set" | "charset" | "character_set_results"
                 if !is_any(&["utf8", "utf8mb3", "utf8mb4", "binary", "null", "default"]) =>
             {
-                return Err(Refusal::unsupported("other character sets than utf8mb4"));
+                return Err(CommandError::unsupported("other character sets than utf8mb4"));
             }
             "autocommit" => {
                 self.put(name, if is_any(&["0", "off", "false"]) { "OFF" } else { "ON" })

@@ -7,6 +7,7 @@ use std::time::Duration;
 use binlog_catalog::tp;
 use binlog_cli::tls::Connection;
 use binlog_formats::mysql_binlog::event::{put_counted, put_length};
+use binlog_snapshot::ResultColumn;
 use bytes::BufMut as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
@@ -19,35 +20,37 @@ pub(super) const BUFFER_BYTES: usize = 256 << 10;
 /// A client that does not take one buffer in this time is gone.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(600);
 pub(super) const UTF8MB4: u8 = 45;
+// Server status flags.
+pub(super) const IN_TRANSACTION: u16 = 1;
 pub(super) const AUTOCOMMIT: u16 = 2;
 
 /// Why a command has failed.
 #[derive(Debug)]
-pub(super) enum Refusal {
+pub(super) enum CommandError {
     /// MySQL's error code, and the message for the client.
-    Error(u16, String),
+    Reply(u16, String),
     /// The connection cannot go on.
-    Broken(io::Error),
+    Io(io::Error),
 }
 
-impl Refusal {
+impl CommandError {
     pub(super) fn unsupported(what: &str) -> Self {
-        Refusal::Error(
+        CommandError::Reply(
             1235,
             format!("the drainer serves MySQL's binlog and reads of single tables, but not {what}"),
         )
     }
 }
 
-impl From<io::Error> for Refusal {
+impl From<io::Error> for CommandError {
     fn from(error: io::Error) -> Self {
-        Refusal::Broken(error)
+        CommandError::Io(error)
     }
 }
 
-impl From<Failure> for Refusal {
+impl From<Failure> for CommandError {
     fn from(failure: Failure) -> Self {
-        Refusal::Error(1105, failure.to_string())
+        CommandError::Reply(1105, failure.to_string())
     }
 }
 
@@ -65,7 +68,7 @@ impl Packets {
         self.bytes.len() >= BUFFER_BYTES
     }
 
-    fn header(&mut self, len: usize) -> [u8; 4] {
+    fn next_header(&mut self, len: usize) -> [u8; 4] {
         let [a, b, c, ..] = len.to_le_bytes();
         let sequence = self.sequence;
         self.sequence = sequence.wrapping_add(1);
@@ -77,15 +80,14 @@ impl Packets {
         self.bytes.extend([0; 4]);
         write(&mut self.bytes);
         let len = (self.bytes.len() - start - 4).min(MAX_PAYLOAD);
-        let header = self.header(len);
+        let header = self.next_header(len);
         self.bytes[start..][..4].copy_from_slice(&header);
         if len == MAX_PAYLOAD {
             let rest = self.bytes.split_off(start + 4 + len);
-            for part in (0..=rest.len())
-                .step_by(MAX_PAYLOAD)
-                .map(|at| &rest[at..rest.len().min(at + MAX_PAYLOAD)])
-            {
-                let header = self.header(part.len());
+            // The last packet must be shorter than the maximum, even if that leaves it empty.
+            for at in (0..=rest.len()).step_by(MAX_PAYLOAD) {
+                let part = &rest[at..rest.len().min(at + MAX_PAYLOAD)];
+                let header = self.next_header(part.len());
                 self.bytes.extend(header);
                 self.bytes.extend_from_slice(part);
             }
@@ -114,39 +116,43 @@ impl Packets {
     /// flag.
     pub(super) fn columns(
         &mut self,
-        columns: &[(String, String)],
+        columns: &[ResultColumn],
         length_of: impl Fn(&str) -> Option<u32>,
     ) {
         const BINARY: u8 = 63;
         const BINARY_FLAG: u16 = 128;
         const UNSIGNED_FLAG: u16 = 32;
         self.add(|out| put_length(out, columns.len()));
-        for (name, ty) in columns {
-            let base = ty.trim_end_matches(" UNSIGNED").to_ascii_lowercase();
+        for ResultColumn { name, type_name } in columns {
+            let base = type_name.trim_end_matches(" UNSIGNED").to_ascii_lowercase();
             let is_text = base.ends_with("char")
                 || base.ends_with("text")
                 || ["enum", "set", "json"].contains(&base.as_str());
-            let code = match binlog_database::describe::type_code(&base) {
-                _ if base == "boolean" => tp::TINY,
-                tp::VARCHAR | tp::ENUM | tp::SET => tp::VAR_STRING,
-                code => code,
+            let code = if base == "boolean" {
+                tp::TINY
+            } else {
+                match binlog_database::describe::type_code(&base) {
+                    tp::VARCHAR | tp::ENUM | tp::SET => tp::VAR_STRING,
+                    code => code,
+                }
             };
+            let charset = if is_text { UTF8MB4 } else { BINARY };
+            // Connector/J reads BIT(1) correctly only with its length, and without the binary flag.
+            let length = if is_text { None } else { length_of(name) };
+            let binary_flag = if is_text || code == tp::BIT { 0 } else { BINARY_FLAG };
+            let unsigned_flag = if type_name.ends_with(" UNSIGNED") { UNSIGNED_FLAG } else { 0 };
+            let is_time = matches!(code, tp::DATETIME | tp::TIMESTAMP | tp::DURATION);
+            let decimals: u8 = if is_time { 6 } else { 0 };
+            // A ColumnDefinition41 packet.
             self.add(|out| {
-                ["def", "", "", "", name, name]
-                    .iter()
-                    .for_each(|text| put_counted(out, text.as_bytes()));
-                out.extend([12, if is_text { UTF8MB4 } else { BINARY }, 0]);
-                out.put_u32_le(length_of(name).filter(|_| !is_text).unwrap_or(u16::MAX.into()));
+                for text in ["def", "", "", "", name, name] {
+                    put_counted(out, text.as_bytes());
+                }
+                out.extend([12, charset, 0]);
+                out.put_u32_le(length.unwrap_or(u16::MAX.into()));
                 out.push(code);
-                out.put_u16_le(
-                    BINARY_FLAG * u16::from(!is_text && code != tp::BIT)
-                        + UNSIGNED_FLAG * u16::from(base.len() < ty.len()),
-                );
-                out.extend([
-                    if matches!(code, tp::DATETIME | tp::TIMESTAMP | tp::DURATION) { 6 } else { 0 },
-                    0,
-                    0,
-                ]);
+                out.put_u16_le(binary_flag | unsigned_flag);
+                out.extend([decimals, 0, 0]);
             });
         }
         self.eof();
@@ -154,10 +160,12 @@ impl Packets {
 
     pub(super) fn row<'a>(&mut self, values: impl Iterator<Item = Option<&'a [u8]>>) {
         self.add(|out| {
-            values.for_each(|value| match value {
-                Some(bytes) => put_counted(out, bytes),
-                None => out.push(0xfb),
-            })
+            for value in values {
+                match value {
+                    Some(bytes) => put_counted(out, bytes),
+                    None => out.push(0xfb),
+                }
+            }
         });
     }
 }
@@ -175,9 +183,8 @@ impl Wire {
         self.out.sequence = ((header >> 24) as u8).wrapping_add(1);
         let len = header as usize & MAX_PAYLOAD;
         if len > max_bytes {
-            return Err(self
-                .end_with(1153, &format!("a packet has {len} bytes, and the limit is {max_bytes}"))
-                .await);
+            let message = format!("a packet has {len} bytes, and the limit is {max_bytes}");
+            return Err(self.send_fatal_error(1153, &message).await);
         }
         let mut payload = vec![0; len];
         self.stream.read_exact(&mut payload).await?;
@@ -185,7 +192,7 @@ impl Wire {
     }
 
     /// Tells the client why its connection ends, and returns that as an error.
-    pub(super) async fn end_with(&mut self, code: u16, message: &str) -> io::Error {
+    pub(super) async fn send_fatal_error(&mut self, code: u16, message: &str) -> io::Error {
         self.out.error(code, message);
         self.flush().await.err().unwrap_or_else(|| io::Error::other(message))
     }

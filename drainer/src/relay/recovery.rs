@@ -33,7 +33,7 @@ pub(crate) async fn recover(
     }
     let (cluster, compares_bytes) = match coverage {
         Some(coverage) => (coverage.cluster, coverage.compares_bytes),
-        None => (only_cluster(settings, destination).await?, false),
+        None => (cluster_of_checkpoint(settings, destination).await?, false),
     };
     let options = settings.sink_options(cluster, compares_bytes);
     let sink = Sink::open(destination, options).await.map_err(Error::DestinationUnavailable)?;
@@ -99,7 +99,10 @@ pub(super) fn open_reader(
 }
 
 /// The Go version's log does not name its cluster. So the checkpoint table must have a single row.
-async fn only_cluster(settings: &Settings, destination: &Destination) -> Result<ClusterId, Error> {
+async fn cluster_of_checkpoint(
+    settings: &Settings,
+    destination: &Destination,
+) -> Result<ClusterId, Error> {
     let unavailable = |error: binlog_database::Error| Error::DestinationUnavailable(error.into());
     let server = settings.checkpoint_destination.clone().map(Destination::MySql);
     let mut session =
@@ -154,7 +157,10 @@ impl Recovery<'_> {
                     Decoded::Exact(event) | Decoded::Partial(event)
                         if self.skipped.contains(&event.commit_ts()) =>
                     {
-                        tracing::warn!(commit_ts = %event.commit_ts(), "skipped as the operator ordered");
+                        tracing::warn!(
+                            commit_ts = %event.commit_ts(),
+                            "skipped as the operator ordered"
+                        );
                     }
                     Decoded::Exact(event) => self.events.push(event),
                     Decoded::Partial(event) => self.add_partial(event).await?,
@@ -202,7 +208,9 @@ impl Recovery<'_> {
             Event::Ddl(ddl) => {
                 self.apply_events().await?;
                 let commit_ts = ddl.commit_ts;
-                let unsure = !mem::replace(&mut self.has_run_ddl, true);
+                // Only the first DDL after the checkpoint may have run before.
+                let unsure = !self.has_run_ddl;
+                self.has_run_ddl = true;
                 Box::pin(mapper.apply_ddl(&mut self.sink, ddl, unsure))
                     .await
                     .map_err(RelayError::from)?;

@@ -41,7 +41,10 @@ impl Survey {
         }
         let mut coverage = coverage;
         while let Some(message) = reader.next_message()? {
-            coverage = coverage.filter(|_| message.has_details());
+            // A message without details comes from the Go version.
+            if !message.has_details() {
+                coverage = None;
+            }
         }
         let end = reader.complete();
         if let Some(Coverage { after, through, .. }) = coverage {

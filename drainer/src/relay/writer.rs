@@ -87,8 +87,10 @@ impl Writer {
         check_owner(dir, old, &files, start.cluster)?;
         let position =
             start.checkpoint.map(|checkpoint| checkpoint.commit_ts).or(start.initial_commit_ts);
-        let survey =
-            position.filter(|_| old.is_some()).map(|position| Survey::take(dir, old, position));
+        let survey = match position {
+            Some(position) if old.is_some() => Some(Survey::take(dir, old, position)),
+            _ => None,
+        };
         let (coverage, end) = match survey {
             Some(Ok(Survey { coverage: Some(coverage), end, .. })) => {
                 let was_bypassed = start
@@ -140,7 +142,7 @@ impl Writer {
                     through,
                 });
             } else {
-                cut_off(&file.path, end.offset)?;
+                truncate_and_sync(&file.path, end.offset)?;
                 path = file.path;
             }
         }
@@ -165,7 +167,7 @@ impl Writer {
         mut events: Vec<Event>,
         complete_through: CommitTs,
     ) -> Result<Ready, RelayError> {
-        let held_from = self.unfinished.map(|_| self.complete);
+        let held_from = if self.unfinished.is_some() { Some(self.complete) } else { None };
         for event in &events {
             // After a restart, the log already has the first events.
             if event.commit_ts() > self.complete.commit_ts
@@ -218,14 +220,16 @@ impl Writer {
             obsolete.push(file.path);
         }
         coverage.save(&self.options.dir)?;
-        obsolete.iter().try_for_each(|path| delete(path))?;
+        for path in &obsolete {
+            delete(path)?;
+        }
         Ok(next)
     }
 
     /// Removes the events that are held back. The Go version cannot continue after an incomplete
     /// record.
     pub(crate) fn remove_held_events(&mut self) -> Result<(), RelayError> {
-        cut_off(&self.path, self.complete.offset)
+        truncate_and_sync(&self.path, self.complete.offset)
     }
 
     /// The transactions of one commit_ts share a record. So the Go version, too, applies all of
@@ -319,7 +323,7 @@ fn is_empty(file: &FileInfo) -> bool {
 }
 
 /// Also syncs the file: a killed drainer may have left records that are not durable yet.
-fn cut_off(path: &Path, len: u64) -> Result<(), RelayError> {
+fn truncate_and_sync(path: &Path, len: u64) -> Result<(), RelayError> {
     let file = OpenOptions::new().write(true).open(path);
     file.and_then(|file| file.set_len(len).and_then(|()| file.sync_all()))
         .map_err(RelayError::file("write", path))

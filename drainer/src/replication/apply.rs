@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use crate::Error;
 use crate::context::Context;
-use crate::pause::{Pause, PauseRequest, Tables};
+use crate::pause::{Pause, PauseOutcome, PauseRequest};
 use crate::relay::{self, Blocking, Ready};
 use crate::settings::destination::Output;
 
@@ -53,7 +53,7 @@ pub(crate) struct Applier {
     /// Receives the position from which a new drainer starts.
     start_position: mpsc::Receiver<CommitTs>,
     /// The missing binlogs that this run has made a doubt of.
-    doubted: HashSet<String>,
+    reported_gaps: HashSet<String>,
 }
 
 impl Applier {
@@ -74,23 +74,23 @@ impl Applier {
             saved_at: Instant::now(),
             is_mid_transaction: false,
             start_position,
-            doubted: HashSet::new(),
+            reported_gaps: HashSet::new(),
         }
     }
 
     /// Runs until there are no more batches, then saves the checkpoint. After a stop request, keeps
-    /// submitting batches for up to `rest_timeout`. The next start applies the rest.
+    /// submitting batches for up to `stop_timeout`. The next start applies the rest.
     pub(crate) async fn run(
         mut self,
         mut batches: mpsc::Receiver<EventBatch>,
         mut pauses: mpsc::Receiver<PauseRequest>,
-        rest_timeout: Duration,
+        stop_timeout: Duration,
     ) -> Result<(), Error> {
         // The destination is about to change. After a crash, the checkpoint must not say that it is
         // consistent.
         let saved = self.queue.sink.checkpoint().await.map_err(Error::DestinationUnavailable)?;
         if saved.is_some_and(|checkpoint| checkpoint.consistent) {
-            self.save_checkpoint(false).await?;
+            self.save_checkpoint().await?;
         }
         let mut stop_deadline: Option<Instant> = None;
         loop {
@@ -104,24 +104,30 @@ impl Applier {
                 self.queue.sink.unfinished_jobs(),
                 self.context.settings.workers,
             );
+            let checkpoint_at = self.saved_at + CHECKPOINT_INTERVAL;
             tokio::select! {
                 biased;
                 // Save the first position before applying anything. Otherwise, after a failure, the
                 // next start would begin at a later position and skip events.
                 Some(start) = self.start_position.recv() => {
                     self.queue.pass(Checkpoint { commit_ts: start, ..Checkpoint::default() });
-                    self.save_checkpoint(false).await?;
+                    self.save_checkpoint().await?;
                 }
-                () = tokio::time::sleep_until(self.saved_at + CHECKPOINT_INTERVAL), if is_unsaved || is_stalled => self.save_checkpoint(false).await?,
+                () = tokio::time::sleep_until(checkpoint_at), if is_unsaved || is_stalled => {
+                    self.save_checkpoint().await?;
+                }
                 () = self.context.stop.cancelled(), if is_stalled => break,
-                Some(request) = pauses.recv(), if !self.is_mid_transaction => Box::pin(self.pause(request)).await?,
+                Some(request) = pauses.recv(), if !self.is_mid_transaction => {
+                    Box::pin(self.pause(request)).await?;
+                }
                 finished = self.queue.wait_for_progress(), if self.queue.unfinished() > 0 => {
-                    self.finish_events(finished.map_err(|source| Error::ApplyFailed { after, source })?).await?;
+                    let finished = finished.map_err(|source| Error::ApplyFailed { after, source })?;
+                    self.finish_events(finished).await?;
                 }
                 received = batches.recv(), if self.can_submit() => {
                     let Some(first_batch) = received else { break };
                     if self.context.stop.is_cancelled() {
-                        let deadline = *stop_deadline.get_or_insert(Instant::now() + rest_timeout);
+                        let deadline = *stop_deadline.get_or_insert(Instant::now() + stop_timeout);
                         if Instant::now() >= deadline {
                             break;
                         }
@@ -137,7 +143,8 @@ impl Applier {
         }
         self.wait_for_sink(0).await?;
         if self.queue.durable().commit_ts > CommitTs::ZERO {
-            self.save_checkpoint(!self.is_mid_transaction).await?;
+            let consistent = !self.is_mid_transaction;
+            self.write_checkpoint(Checkpoint { consistent, ..self.queue.durable() }).await?;
         }
         let after = self.queue.durable().commit_ts;
         self.queue.sink.close().await.map_err(|source| Error::ApplyFailed { after, source })
@@ -145,11 +152,11 @@ impl Applier {
 
     async fn pause(&mut self, request: PauseRequest) -> Result<(), Error> {
         self.wait_for_sink(0).await?;
-        self.save_checkpoint(false).await?;
+        self.save_checkpoint().await?;
         match Pause::grant(request, self.queue.durable().commit_ts).await {
-            Tables::Untouched => {}
-            Tables::Swapped => self.queue.sink.reread_tables(),
-            Tables::Unknown => return Err(Error::SwapUnfinished),
+            PauseOutcome::Untouched => {}
+            PauseOutcome::Swapped => self.queue.sink.reread_tables(),
+            PauseOutcome::Unknown => return Err(Error::SwapUnfinished),
         }
         Ok(())
     }
@@ -159,7 +166,7 @@ impl Applier {
         // of the transaction.
         let is_database = matches!(self.context.settings.destination, Output::Database(_));
         self.queue.sink.has_room()
-            || is_database && self.is_mid_transaction && self.queue.unfinished() == 0
+            || (is_database && self.is_mid_transaction && self.queue.unfinished() == 0)
     }
 
     /// Submits the events of several batches together. Their memory stays reserved until they are
@@ -171,18 +178,14 @@ impl Applier {
         for batch in &mut batches {
             events.append(&mut batch.events);
             doubts.extend_from_slice(&batch.remarks.doubts);
-            self.queue.sink.add_remarks(
-                self.context
-                    .settings
-                    .routes
-                    .apply_to_remarks(std::mem::take(&mut batch.remarks))?,
-            );
+            let remarks = std::mem::take(&mut batch.remarks);
+            self.queue.sink.add_remarks(self.context.settings.routes.apply_to_remarks(remarks)?);
             self.context.metrics.skipped_events.inc_by(batch.skipped_count);
         }
+        let has_upkeep =
+            self.context.settings.source.is_some() && self.context.settings.binlog.is_none();
         for event in &events {
-            if let (Event::Ddl(ddl), Some(_), None) =
-                (event, &self.context.settings.source, &self.context.settings.binlog)
-            {
+            if has_upkeep && let Event::Ddl(ddl) = event {
                 self.context.tables.follow(ddl)?;
             }
         }
@@ -278,8 +281,8 @@ impl Applier {
         while self.queue.unfinished() > max_unfinished {
             let after = self.queue.durable().commit_ts;
             let finished = self.queue.wait_for_progress().await;
-            self.finish_events(finished.map_err(|source| Error::ApplyFailed { after, source })?)
-                .await?;
+            let finished = finished.map_err(|source| Error::ApplyFailed { after, source })?;
+            self.finish_events(finished).await?;
         }
         Ok(())
     }
@@ -300,7 +303,7 @@ impl Applier {
         let sink_is_idle = self.queue.unfinished() == 0 && !self.queue.sink.has_room();
         let is_due = self.saved_at.elapsed() >= CHECKPOINT_INTERVAL;
         if has_ddl || (self.queue.durable() != self.saved && (is_due || sink_is_idle)) {
-            self.save_checkpoint(false).await?;
+            self.save_checkpoint().await?;
         }
         Ok(())
     }
@@ -319,15 +322,21 @@ impl Applier {
             gaps.chain(stores)
                 .map(|(since, reason)| Doubt::about_all(since, DoubtCause::Gap, reason)),
         );
-        for doubt in doubts.iter().filter(|doubt| self.doubted.insert(doubt.reason.clone())) {
-            self.queue.sink.doubts().add(doubt.clone());
+        for doubt in &doubts {
+            if self.reported_gaps.insert(doubt.reason.clone()) {
+                self.queue.sink.doubts().add(doubt.clone());
+            }
         }
         doubts
     }
 
-    async fn save_checkpoint(&mut self, consistent: bool) -> Result<(), Error> {
+    /// Saves the durable position. It is not marked as consistent, because more changes follow.
+    async fn save_checkpoint(&mut self) -> Result<(), Error> {
+        self.write_checkpoint(Checkpoint { consistent: false, ..self.queue.durable() }).await
+    }
+
+    async fn write_checkpoint(&mut self, mut checkpoint: Checkpoint) -> Result<(), Error> {
         self.context.set_destination_busy(true);
-        let mut checkpoint = Checkpoint { consistent, ..self.queue.durable() };
         let after = self.saved.commit_ts;
         self.doubt_missing_binlogs(after);
         if let Some(relay) = &mut self.relay {

@@ -33,11 +33,13 @@ pub(crate) async fn run(
         // as a failure.
         biased;
         () = stop.cancelled() => Ok(()),
-        result = fetch(&context, checkpoint, &mut new_members, start_sender, &batches) => match result {
-            // The stop can also come while `fetch` runs.
-            Err(Error::TaskPanicked(_)) if stop.is_cancelled() => Ok(()),
-            result => result,
-        },
+        result = fetch(&context, checkpoint, &mut new_members, start_sender, &batches) => {
+            match result {
+                // The stop can also come while `fetch` runs.
+                Err(Error::TaskPanicked(_)) if stop.is_cancelled() => Ok(()),
+                result => result,
+            }
+        }
     }
 }
 
@@ -118,7 +120,9 @@ async fn fetch(
                     slot.send(batch);
                 }
             }
-            batch = next_batch(context, &mut stream), if ready_batch.is_none() => ready_batch = Some(batch?),
+            batch = next_batch(context, &mut stream), if ready_batch.is_none() => {
+                ready_batch = Some(batch?);
+            }
         }
     }
 }
@@ -170,9 +174,10 @@ async fn start_position(
     let after = match context.settings.initial_commit_ts {
         Some(ts) => ts,
         None => {
-            let start = match context.settings.copies_first() {
-                true => first_copy(context).await?,
-                false => fetch_now(context).await?,
+            let start = if context.settings.copies_first() {
+                wait_for_first_copy(context).await?
+            } else {
+                current_timestamp(context).await?
             };
             let _ = start_sender.send(start).await;
             start
@@ -181,13 +186,13 @@ async fn start_position(
     Ok((after, Start::At(after)))
 }
 
-async fn first_copy(context: &Context) -> Result<CommitTs, Error> {
+async fn wait_for_first_copy(context: &Context) -> Result<CommitTs, Error> {
     let mut copy = context.first_copy.subscribe();
     let snapshot = copy.wait_for(Option::is_some).await;
     snapshot.ok().and_then(|snapshot| *snapshot).ok_or(Error::TaskPanicked("upkeep"))
 }
 
-async fn fetch_now(context: &Context) -> Result<CommitTs, Error> {
+async fn current_timestamp(context: &Context) -> Result<CommitTs, Error> {
     let mut logged = false;
     loop {
         match context.cluster.oracle.now().await {

@@ -25,30 +25,39 @@ pub(crate) async fn continue_restore(
         read_restore(destination, cluster).await.map_err(Error::DestinationUnavailable)?;
     let Some((identity, checkpoint)) = restored else { return Ok(None) };
     let renames = settings.routes.pairs().iter().map(|(from, to)| format!("{from}:{to}")).collect();
-    let end = match checkpoint {
-        _ if !settings.follows_restore => Err("-initial-commit-ts is -1"),
-        None => Err("it has read another cluster, or files"),
-        Some(Checkpoint { consistent: false, .. }) => Err("it is not complete"),
-        Some(_) if !has_tables(&identity, settings.event_filter.table_filter.lists(), renames) => {
-            Err("it has other tables or other names")
+    let end = if settings.follows_restore {
+        match checkpoint {
+            None => Err("it has read another cluster, or files"),
+            Some(Checkpoint { consistent: false, .. }) => Err("it is not complete"),
+            Some(_)
+                if !has_tables(&identity, settings.event_filter.table_filter.lists(), renames) =>
+            {
+                Err("it has other tables or other names")
+            }
+            Some(checkpoint) => Ok(checkpoint.commit_ts),
         }
-        Some(checkpoint) => Ok(checkpoint.commit_ts),
+    } else {
+        Err("-initial-commit-ts is -1")
     };
-    let Ok(through) = end.inspect_err(|why| {
-        tracing::warn!(
-            restore = identity,
-            "starting at the present, and not where the restore into the destination has ended: \
-             {why}. The changes in between will be missing"
-        );
-    }) else {
-        return Ok(None);
+    let through = match end {
+        Ok(through) => through,
+        Err(why) => {
+            tracing::warn!(
+                restore = identity,
+                "starting at the present, and not where the restore into the destination has \
+                 ended: {why}. The changes in between will be missing"
+            );
+            return Ok(None);
+        }
     };
     tracing::info!(%through, "starting where the restore into the destination has ended");
     let checkpoint =
         Checkpoint { commit_ts: through, schema_version: SchemaVersion(0), consistent: true };
     let take_over = async {
         let doubts = Doubts::of_checkpoint(destination, SCHEMA, "checkpoint", cluster).await?;
-        doubts.list().into_iter().for_each(|doubt| sink.doubts().add(doubt));
+        for doubt in doubts.list() {
+            sink.doubts().add(doubt);
+        }
         sink.save_checkpoint(checkpoint).await
     };
     take_over.await.map_err(Error::DestinationUnavailable)?;
@@ -99,7 +108,8 @@ fn has_tables(identity: &str, filter: &FilterLists, renames: Vec<String>) -> boo
     let has_selected = (!filter.do_dbs.is_empty() || !filter.do_tables.is_empty())
         && set(filter.do_dbs.clone()).is_subset(&databases)
         && joined(&filter.do_tables).iter().all(has_table);
-    (databases.is_empty() && tables.is_empty() || has_selected)
+    let has_everything = databases.is_empty() && tables.is_empty();
+    (has_everything || has_selected)
         && listed("without databases ").is_subset(&set(filter.ignore_dbs.clone()))
         && listed("without tables ").is_subset(&joined(&filter.ignore_tables))
         && listed("renamed ") == set(renames)

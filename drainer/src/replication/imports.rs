@@ -11,22 +11,22 @@ use crate::context::Context;
 /// through `after`.
 pub(crate) async fn watch(context: Arc<Context>, after: CommitTs) {
     // An operator may end a doubt, so each import counts only once.
-    let mut doubted = HashSet::new();
-    look(&context, after, &mut doubted).await;
+    let mut seen_imports = HashSet::new();
+    doubt_new_imports(&context, after, &mut seen_imports).await;
     tokio::spawn(context.stop.clone().run_until_cancelled_owned(async move {
         loop {
             tokio::time::sleep(context.settings.detect_interval).await;
-            look(&context, after, &mut doubted).await;
+            doubt_new_imports(&context, after, &mut seen_imports).await;
         }
     }));
 }
 
-async fn look(context: &Context, after: CommitTs, doubted: &mut HashSet<String>) {
+async fn doubt_new_imports(context: &Context, after: CommitTs, seen_imports: &mut HashSet<String>) {
     let Some(doubts) = context.doubts.get() else { return };
     // The list of pumps comes from the same registry, and its task reports failures.
     for (name, import) in context.cluster.registry.imports().await.unwrap_or_default() {
         if let Some(doubt) = import.doubt_in(Range { after, through: CommitTs::MAX })
-            && doubted.insert(name)
+            && seen_imports.insert(name)
         {
             context.imports.lock().push(doubt.clone());
             doubts.add(doubt);

@@ -37,15 +37,15 @@ pub(crate) async fn open_sink(context: &Arc<Context>) -> Result<OpenSink, Error>
             Sink::open_files_as(files.clone(), binlog_options(context).await?).await
         }
         Output::Topic(topic) => {
-            Sink::open_topic(kafka::of_cluster(topic.as_ref().clone(), cluster.id), &options).await
+            let topic = kafka::with_default_topic(topic.as_ref().clone(), cluster.id);
+            Sink::open_topic(topic, &options).await
         }
     };
     let mut sink = match sink {
         Ok(sink) => sink,
         Err(error) => {
-            return Err(Box::pin(upkeep::explain(context))
-                .await
-                .unwrap_or(Error::DestinationUnavailable(error)));
+            let diagnosis = Box::pin(upkeep::diagnose_open_failure(context)).await;
+            return Err(diagnosis.unwrap_or(Error::DestinationUnavailable(error)));
         }
     };
     context.doubts.get_or_init(|| sink.doubts().clone());
@@ -69,7 +69,9 @@ pub(crate) async fn open_sink(context: &Arc<Context>) -> Result<OpenSink, Error>
                     .await?;
         }
     }
-    checkpoint.inspect(|checkpoint| context.set_checkpoint(checkpoint.commit_ts));
+    if let Some(checkpoint) = checkpoint {
+        context.set_checkpoint(checkpoint.commit_ts);
+    }
     context.take_ordered_skips().await?;
     let relay = open_relay(context, checkpoint).await?;
     // Register before looking for pumps. Then a pump that starts in between finds this drainer and
@@ -95,7 +97,7 @@ async fn binlog_options(context: &Context) -> Result<Option<Options>, Error> {
         identity: Identity {
             start,
             captures,
-            settings: format!("cluster {}{}", cluster.id, binlog.selection),
+            settings: format!("cluster {}{}", cluster.id, binlog.selection_text),
         },
         numbering: binlog.numbering,
         definitions: Definitions::new(cluster.compares_bytes),

@@ -56,9 +56,8 @@ impl EventFilterSettings {
             // An early index drop arrives before its DDL. Apply the drop only if the DDL will be
             // applied. The drop borrows another event's commit_ts, so do not check it against
             // `ignored_commits`.
-            return filter_event(event, &self.table_filter)
-                .filter(|_| self.sync_ddl)
-                .and_then(|e| self.event_rules.filter(e));
+            let event = filter_event(event, &self.table_filter)?;
+            return if self.sync_ddl { self.event_rules.filter(event) } else { None };
         }
         let commit_ts = event.commit_ts();
         let is_ignored = self.ignored_commits.contains(&commit_ts);
@@ -77,7 +76,11 @@ impl EventFilterSettings {
             Event::Transaction(_) if is_ignored => None,
             Event::Ddl(ddl) if is_ignored => Some(without_effect(ddl)),
             Event::Ddl(ddl) if !self.sync_ddl => {
-                tracing::info!(%commit_ts, query = ddl.query, "skipped a DDL, because sync-ddl is false");
+                tracing::info!(
+                    %commit_ts,
+                    query = ddl.query,
+                    "skipped a DDL, because sync-ddl is false"
+                );
                 Some(without_effect(ddl))
             }
             event => self.event_rules.filter(event),

@@ -61,9 +61,7 @@ const KNOWN_EVENTS: [&str; 29] = [
 
 impl ChangeFilter for EventRules {
     fn leaves_out_changes(&self, database: &str, table: &str) -> bool {
-        ["insert", "update", "delete"]
-            .iter()
-            .any(|kind| self.ignores(database, table, kind, false, ""))
+        ["insert", "update", "delete"].iter().any(|kind| self.ignores(database, table, kind, None))
     }
 }
 
@@ -134,7 +132,7 @@ impl EventRules {
                         ChangeKind::Update { .. } => "update",
                         ChangeKind::Delete(_) => "delete",
                     };
-                    !self.ignores(&change.table.schema, &change.table.table.name, kind, false, "")
+                    !self.ignores(&change.table.schema, &change.table.table.name, kind, None)
                 });
                 (!txn.changes.is_empty()).then_some(Event::Transaction(txn))
             }
@@ -142,14 +140,14 @@ impl EventRules {
                 ddl.changes.retain(|change| !self.ignores_early_index_drop(change));
                 (!ddl.changes.is_empty()).then_some(Event::Ddl(ddl))
             }
-            Event::Ddl(mut ddl) => match split_batch(&ddl).filter(|_| !self.judges_whole_batches) {
-                Some(mut parts) => {
+            Event::Ddl(mut ddl) => match split_batch(&ddl) {
+                Some(mut parts) if !self.judges_whole_batches => {
                     parts.retain(|part| !self.ignores_ddl(part));
                     join_batch(&mut ddl, parts);
                     Some(Event::Ddl(ddl))
                 }
-                None if self.ignores_ddl(&ddl) => Some(without_effect(ddl)),
-                None => Some(Event::Ddl(ddl)),
+                _ if self.ignores_ddl(&ddl) => Some(without_effect(ddl)),
+                _ => Some(Event::Ddl(ddl)),
             },
         }
     }
@@ -159,7 +157,7 @@ impl EventRules {
         let (schema, table) = changed_table(ddl);
         // Match against the SQL as the user typed it, not against TiDB's normalized form.
         let text = if ddl.user_query.is_empty() { &ddl.query } else { &ddl.user_query };
-        let is_ignored = self.ignores(&schema, &table, kind, true, text);
+        let is_ignored = self.ignores(&schema, &table, kind, Some(text.as_str()));
         if is_ignored {
             tracing::info!(commit_ts = %ddl.commit_ts, query = ddl.query, "skipped a DDL, because \
                 a binlog-filter-rule matches");
@@ -180,19 +178,10 @@ impl EventRules {
             let name = &index.name;
             let dropped =
                 if index.primary { "PRIMARY KEY".to_owned() } else { format!("INDEX {name}") };
-            self.ignores(
-                schema,
-                table,
-                "alter table",
-                true,
-                &format!("ALTER TABLE {table} DROP {dropped}"),
-            ) || self.ignores(
-                schema,
-                table,
-                "drop index",
-                true,
-                &format!("DROP INDEX {name} ON {table}"),
-            )
+            let alter_table = format!("ALTER TABLE {table} DROP {dropped}");
+            let drop_index = format!("DROP INDEX {name} ON {table}");
+            self.ignores(schema, table, "alter table", Some(&alter_table))
+                || self.ignores(schema, table, "drop index", Some(&drop_index))
         })
     }
 
@@ -203,19 +192,13 @@ impl EventRules {
     }
 
     /// Whether a rule may leave out rows or DDLs of this table.
-    pub(crate) fn concern(&self, schema: &str, table: &str) -> bool {
+    pub(crate) fn may_skip_events_of(&self, schema: &str, table: &str) -> bool {
         self.rules_of(schema, table)
             .any(|rule| !rule.ignored_events.is_empty() || !rule.ignored_sql.is_empty())
     }
 
-    fn ignores(
-        &self,
-        schema: &str,
-        table: &str,
-        event_kind: &str,
-        is_ddl: bool,
-        query: &str,
-    ) -> bool {
+    fn ignores(&self, schema: &str, table: &str, event_kind: &str, ddl_text: Option<&str>) -> bool {
+        let is_ddl = ddl_text.is_some();
         let matching_rules = || self.rules_of(schema, table);
         let all_of_kind = if is_ddl { "all ddl" } else { "all dml" };
         let none_of_kind = if is_ddl { "none ddl" } else { "none dml" };
@@ -238,7 +221,8 @@ impl EventRules {
                 _ => {}
             }
         }
-        is_ddl && matching_rules().flat_map(|rule| &rule.ignored_sql).any(|sql| sql.is_match(query))
+        let Some(query) = ddl_text else { return false };
+        matching_rules().flat_map(|rule| &rule.ignored_sql).any(|sql| sql.is_match(query))
     }
 }
 
@@ -377,25 +361,25 @@ mod tests {
             &["^drop\\s+view"],
         )
         .unwrap();
-        for (schema, table, event, ddl, query, ignored) in [
-            ("shop1", "orders", "delete", false, "", true),
-            ("SHOP1", "ORDERS", "delete", false, "", true),
-            ("shop1", "orders", "insert", false, "", false),
-            ("shop", "orders", "delete", false, "", false),
-            ("shop1", "x", "delete", false, "", false),
-            ("shop1", "orders", "truncate table", true, "TRUNCATE TABLE `orders`", true),
-            ("shop1", "o", "drop view", true, "DROP VIEW `o`", true),
+        for (schema, table, event, ddl_text, ignored) in [
+            ("shop1", "orders", "delete", None, true),
+            ("SHOP1", "ORDERS", "delete", None, true),
+            ("shop1", "orders", "insert", None, false),
+            ("shop", "orders", "delete", None, false),
+            ("shop1", "x", "delete", None, false),
+            ("shop1", "orders", "truncate table", Some("TRUNCATE TABLE `orders`"), true),
+            ("shop1", "o", "drop view", Some("DROP VIEW `o`"), true),
         ] {
             assert_eq!(
-                r.ignores(schema, table, event, ddl, query),
+                r.ignores(schema, table, event, ddl_text),
                 ignored,
                 "{schema}.{table} {event}"
             );
         }
         let first = rules("s", "", &["none ddl", "all"], &[]).unwrap();
         assert!(
-            first.ignores("s", "t", "insert", false, "")
-                && !first.ignores("s", "t", "drop table", true, "")
+            first.ignores("s", "t", "insert", None)
+                && !first.ignores("s", "t", "drop table", Some(""))
         );
     }
 
@@ -460,9 +444,7 @@ mod tests {
             rules("s", "t", &["drop everything"], &[]).unwrap_err().contains("drop everything")
         );
         assert!(rules("s", "t", &[], &["("]).unwrap_err().contains("no regular expression"));
-        assert!(
-            rules("s[!x-z]", "t", &["all"], &[]).unwrap().ignores("sa", "t", "insert", false, "")
-        );
+        assert!(rules("s[!x-z]", "t", &["all"], &[]).unwrap().ignores("sa", "t", "insert", None));
     }
 
     #[test]

@@ -62,7 +62,7 @@ impl Routes {
                 return refuse(format!("[[syncer.route]] has two routes for {source}. Remove one"));
             }
             if let Some(other) = routes.sources.insert(target.key(), source.clone()) {
-                return Err(one_target(&source, &other, &target));
+                return Err(target_conflict(&source, &other, &target));
             }
         }
         Ok(routes)
@@ -81,18 +81,18 @@ impl Routes {
     }
 
     /// Fails if a route has reserved the target for another source.
-    fn own_target(&self, source: &Name) -> Result<Name, Error> {
+    fn checked_target(&self, source: &Name) -> Result<Name, Error> {
         let target = self.target(source);
         let owner = self.source(&target);
         if owner.key() == source.key() {
             Ok(target)
         } else {
-            Err(one_target(source, &owner, &target))
+            Err(target_conflict(source, &owner, &target))
         }
     }
 
     pub(crate) fn pair(&self, table: &TableRef) -> Result<TablePair, Error> {
-        let target = self.own_target(&Name::of(table))?;
+        let target = self.checked_target(&Name::of(table))?;
         Ok(TablePair::new(table, &target.database, &target.table))
     }
 
@@ -100,7 +100,7 @@ impl Routes {
         if self.targets.is_empty() {
             return Ok(());
         }
-        let mut known: HashMap<TableId, TablePair> = HashMap::new();
+        let mut cache: HashMap<TableId, TablePair> = HashMap::new();
         for event in events {
             let changes = match event {
                 Event::Transaction(transaction) => &mut transaction.changes,
@@ -114,14 +114,14 @@ impl Routes {
                     Arc::ptr_eq(&pair.source.table, &table.table)
                         && pair.source.schema == table.schema
                 };
-                *table = match known.get(&table.table.id).filter(is_current) {
+                *table = match cache.get(&table.table.id).filter(is_current) {
                     Some(pair) => pair.target.clone(),
-                    None => known
-                        .entry(table.table.id)
-                        .insert_entry(self.pair(table)?)
-                        .get()
-                        .target
-                        .clone(),
+                    None => {
+                        let pair = self.pair(table)?;
+                        let target = pair.target.clone();
+                        cache.insert(table.table.id, pair);
+                        target
+                    }
                 };
             }
         }
@@ -132,8 +132,8 @@ impl Routes {
         for doubt in &mut remarks.doubts {
             let Name { database, table } = self.target(&Name::new(&doubt.database, &doubt.table));
             // The tables of a database may lie anywhere.
-            let is_spread = table == Doubt::ANY && !self.targets.is_empty();
-            doubt.database = if is_spread { table.clone() } else { database };
+            let covers_all_databases = table == Doubt::ANY && !self.targets.is_empty();
+            doubt.database = if covers_all_databases { table.clone() } else { database };
             doubt.table = table;
         }
         for value in &mut remarks.sequences {
@@ -147,23 +147,24 @@ impl Routes {
         let is_of_database = ddl.changes.iter().any(|change| {
             matches!(change, CreateDatabase(_) | AlterDatabase { .. } | DropDatabase { .. })
         });
-        ddl.query = match is_of_database {
-            true => rename_databases(&ddl.query, |name| {
+        ddl.query = if is_of_database {
+            rename_databases(&ddl.query, |name| {
                 Some(self.targets.get(&Name::new(name, "").key())?.database.clone())
-            }),
-            false => rename_tables(&ddl.query, &ddl.schema, |database, table| {
+            })
+        } else {
+            rename_tables(&ddl.query, &ddl.schema, |database, table| {
                 let Name { database, table } = self.target(&Name::new(database, table));
                 (database, table)
-            }),
+            })
         };
         ddl.schema = self.target(&Name::new(&ddl.schema, "")).database;
         for change in std::mem::take(&mut ddl.changes) {
-            ddl.changes.extend(self.changes_of(change)?);
+            ddl.changes.extend(self.route_change(change)?);
         }
         Ok(())
     }
 
-    fn changes_of(&self, mut change: SchemaChange) -> Result<Vec<SchemaChange>, Error> {
+    fn route_change(&self, mut change: SchemaChange) -> Result<Vec<SchemaChange>, Error> {
         let (database, tables) = match &mut change {
             SchemaChange::CreateDatabase(database)
             | SchemaChange::AlterDatabase { after: database, .. } => (Some(database), Vec::new()),
@@ -185,7 +186,7 @@ impl Routes {
             *table = self.pair(table)?.target;
         }
         if let Some(database) = database {
-            let name = self.own_target(&Name::new(&database.name, ""))?.database;
+            let name = self.checked_target(&Name::new(&database.name, ""))?.database;
             *database = Arc::new(Database { name, ..Database::clone(database) });
         }
         let SchemaChange::DropDatabase { database, tables } = change else {
@@ -193,16 +194,19 @@ impl Routes {
         };
         // The database stays if routes put single tables into it.
         let stays = self
-            .databases_of_tables()
+            .databases_of_moved_tables()
             .any(|name| name.to_lowercase() == database.name.to_lowercase());
         let (single, tables): (Vec<_>, Vec<_>) =
             tables.into_iter().partition(|table| stays || *table.schema != database.name);
-        let drop_database = (!stays).then_some(SchemaChange::DropDatabase { database, tables });
-        Ok(single.into_iter().map(SchemaChange::DropTable).chain(drop_database).collect())
+        let mut changes: Vec<_> = single.into_iter().map(SchemaChange::DropTable).collect();
+        if !stays {
+            changes.push(SchemaChange::DropDatabase { database, tables });
+        }
+        Ok(changes)
     }
 
     /// The databases that get single tables of other databases. No DDL of the source creates them.
-    pub(crate) fn databases_of_tables(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn databases_of_moved_tables(&self) -> impl Iterator<Item = &str> {
         let moves = |(source, target): &(&Name, &Name)| {
             self.target(&Name::new(&source.database, "")).key().database != target.key().database
         };
@@ -217,7 +221,7 @@ fn look_up(map: &BTreeMap<Name, Name>, name: &Name) -> Name {
     map.get(&name.key()).cloned().or_else(of_database).unwrap_or_else(|| name.clone())
 }
 
-fn one_target(a: &Name, b: &Name, target: &Name) -> Error {
+fn target_conflict(a: &Name, b: &Name, target: &Name) -> Error {
     Error::Config(format!(
         "{a} and {b} have one target, {target}. Give {a} another one in [[syncer.route]], or \
          filter it out"
@@ -247,7 +251,7 @@ mod tests {
             let Ok(routes) = Routes::new(chosen) else { continue };
             let mut targets: Vec<Name> = tables
                 .iter()
-                .filter_map(|table| Some(routes.own_target(table).ok()?.key()))
+                .filter_map(|table| Some(routes.checked_target(table).ok()?.key()))
                 .collect();
             targets.sort();
             assert!(targets.windows(2).all(|pair| pair[0] != pair[1]), "{routes:?}");
@@ -266,7 +270,7 @@ mod tests {
             };
             let database = Arc::new(Database { name: database.into(), ..Database::default() });
             let changes = routes
-                .changes_of(SchemaChange::DropDatabase { database, tables: vec![table] })
+                .route_change(SchemaChange::DropDatabase { database, tables: vec![table] })
                 .unwrap();
             let dropped = changes.iter().map(|change| match change {
                 SchemaChange::DropDatabase { database, .. } => database.name.clone(),

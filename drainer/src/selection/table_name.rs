@@ -28,7 +28,7 @@ impl Name {
     }
 
     /// Whether a doubt is about this table, by its name or among others.
-    pub(crate) fn is_in(&self, doubt: &Doubt) -> bool {
+    pub(crate) fn is_affected_by(&self, doubt: &Doubt) -> bool {
         let fits = |doubted: &str, own: &str| {
             doubted == Doubt::ANY || doubted.to_lowercase() == own.to_lowercase()
         };

@@ -16,6 +16,7 @@ use serde::Serialize;
 use crate::context::Context;
 use crate::selection::table_name::Name;
 use crate::serving::report;
+use crate::table_states::Detail;
 use crate::upkeep::orders;
 
 type ArcContext = Arc<Context>;
@@ -111,10 +112,8 @@ async fn status(State(context): State<ArcContext>) -> Response {
     let unreachable = members
         .iter()
         .filter_map(|m| {
-            Some((
-                m.id.to_string(),
-                m.unreachable_for.filter(|duration| duration.as_secs() > 0)?.as_secs(),
-            ))
+            let seconds = m.unreachable_for?.as_secs();
+            (seconds > 0).then(|| (m.id.to_string(), seconds))
         })
         .collect();
     let status = Status {
@@ -126,12 +125,15 @@ async fn status(State(context): State<ArcContext>) -> Response {
         last_ts: context.position().raw(),
         ts_map: "",
         state: context.node.state().as_str(),
-        destination: report::without_credentials(&context.settings.destination, context.cluster.id),
+        destination: report::describe_destination(
+            &context.settings.destination,
+            context.cluster.id,
+        ),
         waits_for: context.waits_for(),
         unreachable,
         accepted_gaps: context.reader_state.accepted_gaps(),
         skips: context.reader_state.skips(),
-        tables: context.tables.reports(false),
+        tables: context.tables.reports(Detail::Summary),
         tables_in_doubt: context
             .tables_in_doubt()
             .into_iter()
@@ -221,7 +223,7 @@ async fn tables(State(context): State<ArcContext>) -> Response {
     let reply = Reply {
         message: context.waits_for(),
         code: SUCCESS,
-        data: Some(context.tables.reports(true)),
+        data: Some(context.tables.reports(Detail::WithKeys)),
     };
     json_response(serde_json::to_string(&reply))
 }

@@ -13,6 +13,7 @@ use crate::context::Context;
 use crate::settings::checked::Settings;
 use crate::settings::destination::Output;
 use crate::settings::kafka;
+use crate::table_states::Detail;
 
 /// A pump that is unreachable for a shorter time may just be restarting.
 const UNREACHABLE_AFTER: Duration = Duration::from_secs(3);
@@ -47,7 +48,8 @@ fn written_paths(settings: &Settings) -> Vec<PathBuf> {
 /// The drainer's state now. This waits for neither the destination nor the network.
 pub(crate) fn current(context: &Context) -> Report {
     let members = context.stream_status().map(|status| status.members()).unwrap_or_default();
-    let problems = members.iter().filter_map(unreachable).chain(context.disks.problem()).collect();
+    let problems =
+        members.iter().filter_map(unreachable_warning).chain(context.disks.problem()).collect();
     let sources = members.into_iter().map(|member| Source {
         id: member.id,
         host: member.host,
@@ -65,12 +67,12 @@ pub(crate) fn current(context: &Context) -> Report {
         problems,
         disks: context.disks.value().unwrap_or_default(),
         role: Role::Drainer(DrainerReport {
-            destination: without_credentials(&context.settings.destination, context.cluster.id),
+            destination: describe_destination(&context.settings.destination, context.cluster.id),
             sources: sources.collect(),
             gaps: context.reader_state.accepted_gaps().into_iter().collect(),
             skips: context.reader_state.skips().len(),
             doubts: context.tables_in_doubt(),
-            tables: context.tables.reports(false),
+            tables: context.tables.reports(Detail::Summary),
             compare_every: context.settings.source.as_ref().and_then(|source| source.compare_every),
         }),
     }
@@ -86,14 +88,16 @@ pub(crate) fn metrics_text(context: &Context) -> String {
     context.metrics.text() + for_alerts.as_str()
 }
 
-fn unreachable(pump: &MemberStatus) -> Option<String> {
-    pump.unreachable_for.filter(|time| *time >= UNREACHABLE_AFTER)?;
+fn unreachable_warning(pump: &MemberStatus) -> Option<String> {
+    if pump.unreachable_for? < UNREACHABLE_AFTER {
+        return None;
+    }
     let effect = if pump.is_replica { "" } else { ", so replication waits for it" };
     Some(format!("Pump {} does not answer{effect}. Start it again, or check the network.", pump.id))
 }
 
 /// Names the destination, without its account.
-pub(crate) fn without_credentials(destination: &Output, cluster: ClusterId) -> String {
+pub(crate) fn describe_destination(destination: &Output, cluster: ClusterId) -> String {
     match destination {
         Output::Database(database) => match database.as_ref() {
             Destination::Sqlite(file) => format!("SQLite file {}", file.display()),
@@ -109,7 +113,7 @@ pub(crate) fn without_credentials(destination: &Output, cluster: ClusterId) -> S
         Output::Topic(topic) => {
             format!(
                 "Kafka topic {}",
-                kafka::of_cluster(topic.as_ref().clone(), cluster).producer.topic
+                kafka::with_default_topic(topic.as_ref().clone(), cluster).producer.topic
             )
         }
     }
@@ -129,6 +133,6 @@ mod tests {
         to.user = "ann".to_owned();
         to.password = "s3cret".to_owned();
         let destination = config.check(|_| None).unwrap().destination;
-        assert_eq!(without_credentials(&destination, ClusterId(1)), "database at db, port 3306");
+        assert_eq!(describe_destination(&destination, ClusterId(1)), "database at db, port 3306");
     }
 }

@@ -95,10 +95,10 @@ impl Settings {
             late_rows: false,
             recycle_bin: self.recycle_bin.clone(),
             source_compares_bytes,
-            change_filter: Some(std::sync::Arc::new(RoutedRules(
-                self.event_filter.event_rules.clone(),
-                self.routes.clone(),
-            ))),
+            change_filter: Some(std::sync::Arc::new(RoutedRules {
+                rules: self.event_filter.event_rules.clone(),
+                routes: self.routes.clone(),
+            })),
             expects_repairs: self.source.is_some(),
         }
     }
@@ -110,12 +110,18 @@ impl Settings {
 
 /// The event rules for a sink, which knows tables by their names in the destination.
 #[derive(Debug)]
-struct RoutedRules(EventRules, Routes);
+struct RoutedRules {
+    rules: EventRules,
+    routes: Routes,
+}
 
 impl ChangeFilter for RoutedRules {
     fn leaves_out_changes(&self, database: &str, table: &str) -> bool {
-        let source = (!self.0.is_empty()).then(|| self.1.source(&Name::new(database, table)));
-        source.is_some_and(|source| self.0.leaves_out_changes(&source.database, &source.table))
+        if self.rules.is_empty() {
+            return false;
+        }
+        let source = self.routes.source(&Name::new(database, table));
+        self.rules.leaves_out_changes(&source.database, &source.table)
     }
 }
 
@@ -147,8 +153,8 @@ impl Config {
                 Error::Config(format!("bad {name} {text:?}: write host:port, without a scheme"))
             })
         };
-        let (addr, advertise_addr) =
-            (parse("addr", &addr_text)?, parse("advertise-addr", advertise_text)?);
+        let addr = parse("addr", &addr_text)?;
+        let advertise_addr = parse("advertise-addr", advertise_text)?;
         if advertise_addr.host.is_empty() || advertise_addr.host == "0.0.0.0" {
             tracing::warn!(%advertise_addr, "pumps cannot reach this drainer at this address; set \
                 advertise-addr");

@@ -136,7 +136,8 @@ binlog_cli::settings! {
         }
         FILTER => {
             /// Skip these databases.
-            ignore_schemas: Vec<String> = list("DB,…").default("INFORMATION_SCHEMA,PERFORMANCE_SCHEMA,mysql"),
+            ignore_schemas: Vec<String> =
+                list("DB,…").default("INFORMATION_SCHEMA,PERFORMANCE_SCHEMA,mysql"),
             /// If false, do not replicate DDL.
             sync_ddl: bool = switch().default("true"),
             /// Replicate only these databases. A name that begins with ~ is a regular expression.

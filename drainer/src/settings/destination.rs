@@ -129,13 +129,14 @@ fn parse_upload(to: &Destination, data_dir: &Path) -> Result<UploadOptions, Erro
     let object_age = match to.object_age.trim() {
         "" => DEFAULT_OBJECT_AGE,
         // Without a unit, the number would be days.
-        text => parse_retention(text).ok().filter(|_| text.parse::<u64>().is_err()).ok_or_else(
-            || {
-                Error::Config(format!(
+        text => match parse_retention(text) {
+            Ok(age) if text.parse::<u64>().is_err() => age,
+            _ => {
+                return refuse(format!(
                     "invalid object-age {text:?}: write a duration such as \"30s\" or \"5m\""
-                ))
-            },
-        )?,
+                ));
+            }
+        },
     };
     let object_bytes = to.object_size.unwrap_or(DEFAULT_OBJECT_SIZE).0;
     if object_bytes == 0 {

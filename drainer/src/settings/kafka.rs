@@ -11,7 +11,7 @@ use crate::{Destination, Error};
 
 const MAX_TOPIC_CHARS: usize = 249;
 
-/// Checks the settings. The topic is empty if it has the default name: see [`of_cluster`].
+/// Checks the settings. The topic is empty if it has the default name: see [`with_default_topic`].
 pub(crate) fn parse(
     to: &Destination,
     data_dir: &Path,
@@ -51,7 +51,7 @@ pub(crate) fn parse(
 }
 
 /// Fills in the default name of the topic.
-pub(crate) fn of_cluster(
+pub(crate) fn with_default_topic(
     mut destination: TopicDestination,
     cluster: ClusterId,
 ) -> TopicDestination {

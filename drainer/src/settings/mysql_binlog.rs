@@ -25,7 +25,7 @@ pub(crate) struct BinlogSettings {
     pub(crate) numbering: Option<Numbering>,
     pub(crate) accepts_doubts_through: CommitTs,
     /// The settings that decide which groups the files have.
-    pub(crate) selection: String,
+    pub(crate) selection_text: String,
 }
 
 impl fmt::Debug for BinlogSettings {
@@ -69,7 +69,7 @@ impl BinlogSettings {
                 "-copy, -compare-every and -repair need a database as the destination",
             ),
         ];
-        if let Some((_, text)) = problems.iter().find(|(is_there, _)| *is_there) {
+        if let Some((_, text)) = problems.iter().find(|(applies, _)| *applies) {
             return refuse(*text);
         }
         let numbering = Numbering::new(config.mysql_numbering);
@@ -84,13 +84,13 @@ impl BinlogSettings {
             file_size: config.mysql_file_size,
             numbering,
             accepts_doubts_through: CommitTs::new(config.accept_doubts_through),
-            selection: selection(&config.syncer),
+            selection_text: selection_text(&config.syncer),
         }))
     }
 }
 
 /// The server UUID derives from this text, so its form must never change.
-fn selection(syncer: &Syncer) -> String {
+fn selection_text(syncer: &Syncer) -> String {
     let sorted = |mut names: Vec<String>| {
         names.sort();
         names.join(" ")
@@ -144,6 +144,6 @@ mod tests {
     fn the_text_of_the_default_selection_is_frozen() {
         let frozen = ", without databases INFORMATION_SCHEMA PERFORMANCE_SCHEMA mysql, sync-ddl \
                       true, unknown-ddl store";
-        assert_eq!(selection(&Syncer::default()), frozen);
+        assert_eq!(selection_text(&Syncer::default()), frozen);
     }
 }

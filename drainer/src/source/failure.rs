@@ -8,7 +8,7 @@ use crate::error::Error;
 pub(crate) enum Failure {
     /// A server is down or busy. The work can continue later.
     #[error("{0}")]
-    Passing(String),
+    Transient(String),
     /// The destination has no room.
     #[error("{0}")]
     Full(String),
@@ -17,34 +17,36 @@ pub(crate) enum Failure {
     Outdated(String),
     /// An operator must help.
     #[error("{0}")]
-    Lasting(String),
+    Permanent(String),
 }
 
 impl Failure {
-    fn of(may_pass: bool, error: &impl ToString) -> Self {
-        if may_pass {
-            Failure::Passing(error.to_string())
+    fn of(is_transient: bool, error: &impl ToString) -> Self {
+        if is_transient {
+            Failure::Transient(error.to_string())
         } else {
-            Failure::Lasting(error.to_string())
+            Failure::Permanent(error.to_string())
         }
     }
 
-    pub(crate) fn ddl() -> Self {
+    pub(crate) fn changed_by_ddl() -> Self {
         Failure::Outdated("a DDL has changed the table meanwhile".to_owned())
     }
 
-    pub(crate) fn collected() -> Self {
+    pub(crate) fn snapshot_collected() -> Self {
         Failure::Outdated("TiKV's GC has passed the snapshot".to_owned())
     }
 }
 
 impl From<binlog_snapshot::Error> for Failure {
     fn from(error: binlog_snapshot::Error) -> Self {
+        if error.is_too_old() {
+            return Failure::snapshot_collected();
+        }
+        if matches!(error, binlog_snapshot::Error::CopyIncomplete { .. }) {
+            return Failure::Outdated(error.to_string());
+        }
         match error.cause() {
-            _ if error.is_too_old() => Failure::collected(),
-            _ if matches!(error, binlog_snapshot::Error::CopyIncomplete { .. }) => {
-                Failure::Outdated(error.to_string())
-            }
             Some(cause) if is_full(cause) => Failure::Full(error.to_string()),
             cause => Failure::of(
                 cause.is_some_and(|cause| classify(cause) != ErrorClass::Permanent),
@@ -74,12 +76,15 @@ impl From<binlog_cluster::Error> for Failure {
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
-        Failure::Lasting(error.to_string())
+        Failure::Permanent(error.to_string())
     }
 }
 
 impl From<Failure> for Error {
     fn from(failure: Failure) -> Self {
-        Error::Upkeep { may_pass: matches!(failure, Failure::Passing(_)), why: failure.to_string() }
+        Error::Upkeep {
+            is_transient: matches!(failure, Failure::Transient(_)),
+            why: failure.to_string(),
+        }
     }
 }

@@ -57,44 +57,51 @@ impl Source {
             None => {
                 let ids = reader.server_ids().await;
                 if ids.is_empty() {
-                    return Err(Failure::Passing(format!(
+                    return Err(Failure::Transient(format!(
                         "-source {server} does not say to which cluster it belongs"
                     )));
                 }
                 cluster.registry.tidb_servers().await?.iter().any(|ours| ids.contains(&ours.ddl_id))
             }
         };
-        is_ours.then_some(reader).ok_or_else(|| {
-            Failure::Lasting(format!(
+        if !is_ours {
+            return Err(Failure::Permanent(format!(
                 "-source {server} is no TiDB of cluster {}, whose binlogs the pumps have. Check \
                  -source and -pd-urls",
                 cluster.id
-            ))
-        })
+            )));
+        }
+        Ok(reader)
     }
 
     pub(crate) async fn reader_at(&self, at: CommitTs) -> Result<SnapshotReader, Failure> {
         let mut reader = self.reader().await?;
-        reader.read_at(at).await?.then_some(reader).ok_or_else(Failure::collected)
+        if !reader.read_at(at).await? {
+            return Err(Failure::snapshot_collected());
+        }
+        Ok(reader)
     }
 
-    fn service(&self) -> String {
+    fn gc_service_name(&self) -> String {
         format!("drainer-{}", self.context.node.id())
     }
 
     /// Holds TiKV's GC at `wanted`, or as early as it still can. Returns that moment.
-    pub(crate) async fn hold(&self, wanted: CommitTs) -> Result<CommitTs, Failure> {
+    pub(crate) async fn hold_gc(&self, wanted: CommitTs) -> Result<CommitTs, Failure> {
         let (hold, kept) =
-            KeptVersions::since(self.pd.clone(), self.service(), wanted.ts(), HOLD_FOR).await?;
+            KeptVersions::since(self.pd.clone(), self.gc_service_name(), wanted.ts(), HOLD_FOR)
+                .await?;
         *self.hold.lock() = Some(hold);
         Ok(kept.into())
     }
 
     /// Lets TiKV's GC go on, also if an earlier run has held it.
-    pub(crate) async fn release(&self) {
+    pub(crate) async fn release_gc(&self) {
         *self.hold.lock() = None;
-        if let Err(error) =
-            self.pd.update_service_safe_point(&self.service(), Duration::ZERO, Ts::ZERO).await
+        if let Err(error) = self
+            .pd
+            .update_service_safe_point(&self.gc_service_name(), Duration::ZERO, Ts::ZERO)
+            .await
         {
             tracing::warn!(%error, "cannot release TiKV's GC; the hold ends by itself within an \
                 hour");
@@ -110,10 +117,11 @@ pub(crate) async fn expect_no_ddl(
 ) -> Result<(), Failure> {
     for json in reader.running_ddl_jobs().await? {
         let job = JobStep::parse(json.into()).ok();
+        // A job that cannot be parsed may concern any table.
         if let Some(table) =
             tables.iter().find(|table| job.as_ref().is_none_or(|job| job.may_have_changed(table)))
         {
-            return Err(Failure::Passing(format!("a DDL is changing {}", Name::of(table))));
+            return Err(Failure::Transient(format!("a DDL is changing {}", Name::of(table))));
         }
     }
     Ok(())

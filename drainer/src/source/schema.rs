@@ -20,7 +20,7 @@ pub(crate) struct Schema {
     pub(crate) objects: BTreeMap<Name, TableRef>,
 }
 
-pub(crate) fn has_rows(object: &&TableRef) -> bool {
+pub(crate) fn stores_rows(object: &&TableRef) -> bool {
     object.table.kind == TableKind::Table && !object.table.temporary
 }
 
@@ -32,10 +32,10 @@ impl Schema {
     ) -> Result<Self, Failure> {
         let snapshot = SchemaSnapshot::read(&TikvClient::new(pd.clone()), at.ts()).await;
         let snapshot = snapshot.map_err(|error| {
-            Failure::Passing(format!("cannot read the schema from TiKV: {error}"))
+            Failure::Transient(format!("cannot read the schema from TiKV: {error}"))
         })?;
         let unreadable =
-            |error| Failure::Lasting(format!("cannot read the schema from TiKV: {error}"));
+            |error| Failure::Permanent(format!("cannot read the schema from TiKV: {error}"));
         let filter = &settings.event_filter.table_filter;
         let mut schema = Schema { at, ..Schema::default() };
         let mut database = None::<Arc<str>>;
@@ -47,7 +47,9 @@ impl Schema {
                 let is_wanted = filter.needs_database(&found.name)
                     && !found.name.eq_ignore_ascii_case(&settings.checkpoint_schema);
                 database = is_wanted.then(|| found.name.as_str().into());
-                schema.databases.extend(is_wanted.then(|| Arc::new(found)));
+                if is_wanted {
+                    schema.databases.push(Arc::new(found));
+                }
             } else if let Some(database) = &database {
                 let json = binlog_catalog::packed::unpack_json(&object.json);
                 let table =
@@ -62,7 +64,7 @@ impl Schema {
     }
 
     pub(crate) fn tables(&self) -> Vec<&TableRef> {
-        self.objects.values().filter(has_rows).collect()
+        self.objects.values().filter(stores_rows).collect()
     }
 
     pub(crate) fn views(&self) -> Vec<&TableRef> {
@@ -70,12 +72,12 @@ impl Schema {
     }
 
     pub(crate) fn table(&self, name: &Name) -> Result<&TableRef, Failure> {
-        self.objects.get(&name.key()).filter(has_rows).ok_or_else(|| unknown_table(name))
+        self.objects.get(&name.key()).filter(stores_rows).ok_or_else(|| unknown_table(name))
     }
 }
 
 pub(crate) fn unknown_table(name: impl std::fmt::Display) -> Failure {
-    Failure::Lasting(format!(
+    Failure::Permanent(format!(
         "the source has no table {name}, or the drainer's filter leaves it out"
     ))
 }

@@ -18,7 +18,7 @@ use crate::source::Source;
 use crate::source::failure::Failure;
 
 /// How long to wait for a replication that does not move.
-const MAX_STANDSTILL: Duration = Duration::from_secs(120);
+const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The connections that write a copy beside the replication.
 pub(super) const SIDE_WRITERS: usize = 2;
@@ -81,7 +81,7 @@ impl Access {
     }
 
     /// Waits until the destination has everything through `position`.
-    pub(super) async fn reach(&self, position: CommitTs) -> Result<(), Failure> {
+    pub(super) async fn wait_until_applied(&self, position: CommitTs) -> Result<(), Failure> {
         let mut last = self.context.applied_through();
         let mut moved_at = Instant::now();
         while last < position {
@@ -89,8 +89,8 @@ impl Access {
             if self.context.applied_through() > last {
                 last = self.context.applied_through();
                 moved_at = Instant::now();
-            } else if moved_at.elapsed() > MAX_STANDSTILL {
-                return Err(Failure::Passing(format!(
+            } else if moved_at.elapsed() > STALL_TIMEOUT {
+                return Err(Failure::Transient(format!(
                     "the replication waits for {}",
                     self.context.waits_for()
                 )));
@@ -112,24 +112,19 @@ impl Access {
     }
 
     /// Says why a table may differ on purpose.
-    pub(super) fn purpose(&self, name: &Name) -> Option<&'static str> {
+    pub(super) fn reason_to_differ(&self, name: &Name) -> Option<&'static str> {
         let target = self.context.settings.routes.target(name);
+        let rules = &self.context.settings.event_filter.event_rules;
         if self.settings.has_own_definitions {
             Some("sync-ddl or sync-mode leaves its definition to you")
-        } else if self
-            .context
-            .settings
-            .event_filter
-            .event_rules
-            .concern(&name.database, &name.table)
-        {
+        } else if rules.may_skip_events_of(&name.database, &name.table) {
             Some("an event rule leaves out some of its changes")
         } else {
             let is_skipped = self
                 .doubts
                 .list()
                 .iter()
-                .any(|doubt| doubt.cause == DoubtCause::Skip && target.is_in(doubt));
+                .any(|doubt| doubt.cause == DoubtCause::Skip && target.is_affected_by(doubt));
             is_skipped.then_some("an operator has skipped a change")
         }
     }

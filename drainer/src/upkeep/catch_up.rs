@@ -44,11 +44,13 @@ impl<'a> CatchUp<'a> {
         while self.position < through {
             let mut batch =
                 stream.next().await.map_err(|error| Failure::Outdated(error.to_string()))?;
-            if let Some(doubt) = batch.remarks.doubts.iter().find(|doubt| self.table.is_in(doubt)) {
+            if let Some(doubt) =
+                batch.remarks.doubts.iter().find(|doubt| self.table.is_affected_by(doubt))
+            {
                 return Err(Failure::Outdated(doubt.reason.clone()));
             }
             if batch.events.iter().any(|event| matches!(event, Event::Ddl(_))) {
-                return Err(Failure::ddl());
+                return Err(Failure::changed_by_ddl());
             }
             if !batch.events.is_empty() {
                 self.route.apply(&mut batch.events)?;
@@ -64,10 +66,10 @@ impl<'a> CatchUp<'a> {
     fn stream(&self, through: CommitTs) -> EventStream {
         let context = &self.access.context;
         let settings = &self.access.context.settings;
-        let exactly = |name: &str| format!("~^{}$", regex::escape(name));
+        let exact_pattern = |name: &str| format!("~^{}$", regex::escape(name));
         let table = TablePattern {
-            database: exactly(&self.table.database),
-            table: exactly(&self.table.table),
+            database: exact_pattern(&self.table.database),
+            table: exact_pattern(&self.table.table),
         };
         let tables = Some(TableSelection { do_tables: vec![table], ..TableSelection::default() });
         let options = StreamOptions {
@@ -86,7 +88,7 @@ impl<'a> CatchUp<'a> {
         let key = self.table.key();
         let is_ours = move |database: &str, table: &str| Name::new(database, table).key() == key;
         let wants_table = is_ours.clone();
-        let concerns = move |event: &Event| match event {
+        let is_relevant = move |event: &Event| match event {
             Event::Transaction(transaction) => !transaction.changes.is_empty(),
             Event::Ddl(ddl) => ddl
                 .changes
@@ -94,7 +96,7 @@ impl<'a> CatchUp<'a> {
                 .flat_map(|change| change.tables())
                 .any(|table| is_ours(&table.schema, &table.table.name)),
         };
-        let filter = EventFilter::new(move |event| Some(event).filter(&concerns))
+        let filter = EventFilter::new(move |event| is_relevant(&event).then_some(event))
             .with_table_filter(wants_table);
         EventStream::open_with(
             options,

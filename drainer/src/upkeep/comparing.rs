@@ -8,7 +8,7 @@ use binlog_types::{Backoff, CommitTs, Doubt, DoubtCause};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::access::Access;
-use super::progress::{Progress, show};
+use super::progress::{Progress, report_activity};
 use super::{repairs, views};
 use crate::selection::table_name::Name;
 use crate::source::expect_no_ddl;
@@ -33,7 +33,7 @@ pub(super) async fn run(
     let mut attempts = 1;
     let (position, mut differences) = loop {
         match Box::pin(attempt(access, schema, name, order.at)).await {
-            Err(Failure::Passing(why) | Failure::Outdated(why)) if attempts < MAX_ATTEMPTS => {
+            Err(Failure::Transient(why) | Failure::Outdated(why)) if attempts < MAX_ATTEMPTS => {
                 tracing::info!(table = %name, why, "trying the comparison again")
             }
             result => break result?,
@@ -48,19 +48,22 @@ pub(super) async fn run(
         let is_lossy =
             tables.with(name, |state| std::mem::take(&mut state.is_lossy)).unwrap_or(false);
         let is_importing = repairs::is_importing(access, position).await?;
-        let ends = |doubt: &Doubt| {
+        let is_resolved = |doubt: &Doubt| {
             let may_get_rows = is_importing && doubt.cause == DoubtCause::Import;
             !may_get_rows && repairs::ends_if_equal(doubt, position, is_lossy)
         };
-        access.doubts.settle(&target.to_string(), position, ends);
+        access.doubts.settle(&target.to_string(), position, is_resolved);
         tables.with(name, |state| {
-            (state.equal_as_of, state.differences, state.problem) = (Some(position), None, None)
+            state.equal_as_of = Some(position);
+            state.differences = None;
+            state.problem = None;
         });
         return Ok(access.doubts.save().await?);
     }
-    let purpose = access.purpose(name);
-    differences.extend(purpose.map(|purpose| format!("this may be on purpose: {purpose}")));
-    if purpose.is_none() {
+    let reason_to_differ = access.reason_to_differ(name);
+    if let Some(reason) = reason_to_differ {
+        differences.push(format!("this may be on purpose: {reason}"));
+    } else {
         access.doubts.add(Doubt::new(
             (&target.database, &target.table),
             position,
@@ -72,8 +75,8 @@ pub(super) async fn run(
         state.differences = Some((position, differences));
         state.problem = None;
         if order.repairs
-            && purpose.is_none()
-            && repairs::take_turn(state, position, access.settings.repairs_per_day)
+            && reason_to_differ.is_none()
+            && repairs::try_use_quota(state, position, access.settings.repairs_per_day)
         {
             state.copy.get_or_insert(CopyOrder::Repair);
         }
@@ -88,7 +91,8 @@ async fn attempt(
     earliest: CommitTs,
 ) -> Result<(CommitTs, Vec<String>), Failure> {
     let context = &access.context;
-    access.reach(access.hold(earliest.max(context.applied_through())).await?).await?;
+    let held_at = access.hold_gc(earliest.max(context.applied_through())).await?;
+    access.wait_until_applied(held_at).await?;
     let mut reader = access.reader().await?;
     let mut replica = Side::connect(&access.destination).await?;
     let pause = access.pause().await;
@@ -96,9 +100,9 @@ async fn attempt(
     let position = pause.position;
     let last_ddl = context.tables.lock().last_ddl;
     drop(pause);
-    pinned.map_err(|_| Failure::Passing("the destination does not answer".to_owned()))??;
+    pinned.map_err(|_| Failure::Transient("the destination does not answer".to_owned()))??;
     if !reader.read_at(position).await? {
-        return Err(Failure::collected());
+        return Err(Failure::snapshot_collected());
     }
     if schema.at <= last_ddl {
         *schema = access.schema(position).await?;
@@ -109,7 +113,7 @@ async fn attempt(
         let differences = views::differences(access, &mut reader, schema, name).await?;
         // A DDL may have dropped what the view reads.
         return if context.tables.lock().last_ddl > last_ddl {
-            Err(Failure::ddl())
+            Err(Failure::changed_by_ddl())
         } else {
             Ok((position, differences))
         };
@@ -129,7 +133,7 @@ async fn attempt(
                 "a DDL in the destination may be waiting for the comparison".to_owned(),
             ));
         }
-        show(context, name, position, text)
+        report_activity(context, name, position, text)
     };
     let comparison = Comparison { table: &table, rate: access.settings.compare_rate, rows: &rows };
     let progress = Progress { title: format!("comparing {name}"), rows: &rows, expected_rows };

@@ -30,7 +30,7 @@ pub(super) async fn create_all(
         // A new TiDB has the empty database `test`, for which few accounts have privileges.
         let ddl = ddl_of(schema.at, vec![SchemaChange::CreateDatabase(database.clone())]);
         match creator.apply(routes, ddl).await {
-            Err(Failure::Lasting(why))
+            Err(Failure::Permanent(why))
                 if objects.iter().all(|object| *object.schema != database.name) =>
             {
                 tracing::warn!(
@@ -45,14 +45,16 @@ pub(super) async fn create_all(
     }
     for object in creation_order(objects) {
         match definition(reader, schema, object).await {
-            Err(Failure::Lasting(why)) if object.table.kind == TableKind::View => {
+            Err(Failure::Permanent(why)) if object.table.kind == TableKind::View => {
                 tracing::warn!(view = %Name::of(object), why, "left out a view that does not work \
                     in the source")
             }
             text => creator.create(reader, routes, object, text?).await?,
         }
     }
-    creator.refused_views().into_iter().for_each(|doubt| access.doubts.add(doubt));
+    for doubt in creator.refused_views() {
+        access.doubts.add(doubt);
+    }
     access.doubts.save().await?;
     creator.close().await
 }
@@ -87,7 +89,7 @@ pub(super) async fn create_copy(
     let target = Name::of(&table.target);
     let text = reader.create_table_statement(&source.database, &source.table).await?;
     let text = copy_statement(&text, &backtick(&source.table))
-        .ok_or_else(|| Failure::Lasting(format!("cannot read this definition: {text}")))?;
+        .ok_or_else(|| Failure::Permanent(format!("cannot read this definition: {text}")))?;
     let text = with_own_check_names(&text, &copy.table);
     // A default may name a sequence, so the other routes count, too.
     let mut routes = access.context.settings.routes.pairs();
@@ -103,33 +105,30 @@ pub(super) async fn create_copy(
             &target.database,
             &target.table,
         ));
-        columns.extend(
-            session
-                .fetch_texts(&format!("SELECT name FROM pragma_table_info({name})"))
-                .await?
-                .into_iter()
-                .flatten()
-                .flatten(),
-        );
+        let rows =
+            session.fetch_texts(&format!("SELECT name FROM pragma_table_info({name})")).await?;
+        columns.extend(rows.into_iter().flatten().flatten());
     } else if let Some(replica) = session.describe(&target.database, &target.table).await? {
         let wanted = session.describe(&copy.database, &copy.table).await?.unwrap_or_default();
         // Later DDLs name the source's partitions in a TiDB.
-        if has_all_of(&replica, &wanted) && !(session.is_tidb() && table.source.table.partitioned) {
+        let needs_source_partitions = session.is_tidb() && table.source.table.partitioned;
+        if is_compatible(&replica, &wanted) && !needs_source_partitions {
             let [new, old] = [copy, &target].map(|name| mysql_table(&name.database, &name.table));
             session.execute(&format!("DROP TABLE {new}")).await?;
             session.execute(&format!("CREATE TABLE {new} LIKE {old}")).await?;
-            raise_counter(session, &new, &text).await?;
+            raise_auto_increment(session, &new, &text).await?;
         } else {
             tracing::info!(table = %target, "the copy gets the definition of the source");
         }
         columns.extend(replica.columns.into_iter().map(|column| column.name));
     }
     columns.retain(|name| table.source.table.column(name).is_none());
-    creator.close().await.map(|()| columns)
+    creator.close().await?;
+    Ok(columns)
 }
 
 /// Whether a replica differs from `wanted` only by further indexes that refuse no row.
-fn has_all_of(replica: &Table, wanted: &Table) -> bool {
+fn is_compatible(replica: &Table, wanted: &Table) -> bool {
     let keys = |table: &Table| {
         table.indexes.iter().map(|index| (index.unique, index.columns.clone())).collect::<Vec<_>>()
     };
@@ -137,16 +136,18 @@ fn has_all_of(replica: &Table, wanted: &Table) -> bool {
     let needed = keys(wanted);
     replica.columns == wanted.columns
         && needed.iter().all(|key| found.contains(key))
-        && found.iter().all(|key| !key.0 || needed.contains(key))
+        && found.iter().all(|key @ (is_unique, _)| !*is_unique || needed.contains(key))
 }
 
 /// Lets AUTO_INCREMENT continue above the ids that the source has used, also for deleted rows.
-async fn raise_counter(
+async fn raise_auto_increment(
     session: &mut Session,
     table: &str,
     create_table: &str,
 ) -> Result<(), Failure> {
-    if let Some(next) = next_auto_increment(create_table).filter(|_| !session.is_sqlite()) {
+    if !session.is_sqlite()
+        && let Some(next) = next_auto_increment(create_table)
+    {
         session.execute(&format!("ALTER TABLE {table} AUTO_INCREMENT = {next}")).await?;
     }
     Ok(())
@@ -188,7 +189,7 @@ impl Creator {
         let quoted = mysql_table(&target.database, &target.table);
         match object.table.kind {
             TableKind::Table if !self.session.is_tidb() => {
-                raise_counter(&mut self.session, &quoted, &text).await?
+                raise_auto_increment(&mut self.session, &quoted, &text).await?
             }
             TableKind::Sequence
                 if self.session.has_table(&target.database, &target.table).await? =>

@@ -17,16 +17,21 @@ use super::{definitions, privileges};
 use crate::selection::table_name::Name;
 use crate::source::expect_no_ddl;
 use crate::source::failure::Failure;
-use crate::source::schema::{Schema, has_rows};
+use crate::source::schema::{Schema, stores_rows};
 
 const MAX_SNAPSHOTS: u32 = 3;
 
 /// Refuses a copy that cannot succeed. Writes nothing.
-pub(super) async fn check(access: &Access, is_resumed: bool) -> Result<(), Failure> {
+pub(super) async fn check_access(access: &Access) -> Result<Schema, Failure> {
     access.reader().await?.close().await;
     let schema = access.schema(access.now().await?).await?;
     privileges::check(access, &Vec::from_iter(schema.objects.values())).await?;
-    if is_resumed { Ok(()) } else { survey(access, &schema).await.map(drop) }
+    Ok(schema)
+}
+
+/// Fails if a table of `schema` already has rows in the destination. Writes nothing.
+pub(super) async fn check_empty(access: &Access, schema: &Schema) -> Result<(), Failure> {
+    survey(access, schema).await.map(drop)
 }
 
 /// Returns the snapshot that the destination has now. Waits as long as a server is down or full.
@@ -41,7 +46,7 @@ pub(super) async fn run(access: &Access, journal: &mut Journal) -> Result<Commit
     loop {
         match Box::pin(attempt(access, journal)).await {
             Ok(snapshot) => return Ok(snapshot),
-            Err(Failure::Passing(why) | Failure::Full(why)) => {
+            Err(Failure::Transient(why) | Failure::Full(why)) => {
                 tracing::warn!(why, "the first copy waits");
                 context.set_startup_wait(format!("the first copy: {why}"));
                 sleep(backoff.next_pause()).await;
@@ -52,7 +57,7 @@ pub(super) async fn run(access: &Access, journal: &mut Journal) -> Result<Commit
                 journal.discard(context).await?;
             }
             Err(why) => {
-                return Err(Failure::Lasting(format!(
+                return Err(Failure::Permanent(format!(
                     "the first copy has stopped, and the same command continues it: {why}"
                 )));
             }
@@ -66,8 +71,8 @@ async fn attempt(access: &Access, journal: &mut Journal) -> Result<CommitTs, Fai
     let selection = Some(Selection::of(&context.settings));
     let schema = match journal.work {
         Some(Work::First { snapshot, has_tables: true, .. }) if journal.selection == selection => {
-            if access.hold(snapshot).await? > snapshot {
-                return Err(Failure::collected());
+            if access.hold_gc(snapshot).await? > snapshot {
+                return Err(Failure::snapshot_collected());
             }
             tracing::info!(%snapshot, "continuing the first copy");
             access.schema(snapshot).await?
@@ -82,10 +87,8 @@ async fn attempt(access: &Access, journal: &mut Journal) -> Result<CommitTs, Fai
     let mut reader = access.reader_at(schema.at).await?;
     let mut tables = Vec::new();
     for table in schema.tables() {
-        tables.push((
-            reader.table_size(&table.schema, &table.table.name).await?.rows,
-            context.settings.routes.pair(table)?,
-        ));
+        let size = reader.table_size(&table.schema, &table.table.name).await?;
+        tables.push((size.rows, context.settings.routes.pair(table)?));
     }
     reader.close().await;
     // A fill begins with the last tables, and the largest take longest.
@@ -106,23 +109,31 @@ async fn attempt(access: &Access, journal: &mut Journal) -> Result<CommitTs, Fai
         let mut states = context.tables.lock();
         let state = states.entry(&Name::of(&table.source));
         state.copied_as_of = Some(schema.at);
-        state.is_lossy = doubts.iter().any(|doubt| Name::of(&table.target).is_in(doubt));
+        state.is_lossy = doubts.iter().any(|doubt| Name::of(&table.target).is_affected_by(doubt));
     }
     context.tables.save()?;
-    doubts.into_iter().for_each(|doubt| access.doubts.add(doubt));
+    for doubt in doubts {
+        access.doubts.add(doubt);
+    }
     let rows = fill.rows.load(Ordering::Relaxed);
     let seconds = started_at.elapsed().as_secs();
-    tracing::info!(tables = tables.len(), rows, seconds, snapshot = %schema.at, "the first copy is complete");
+    tracing::info!(
+        tables = tables.len(),
+        rows,
+        seconds,
+        snapshot = %schema.at,
+        "the first copy is complete"
+    );
     Ok(schema.at)
 }
 
 /// Takes a snapshot, and creates its tables.
 async fn begin(access: &Access, journal: &mut Journal) -> Result<Schema, Failure> {
-    let snapshot = access.hold(access.now().await?).await?;
+    let snapshot = access.hold_gc(access.now().await?).await?;
     let schema = access.schema(snapshot).await?;
     let mut reader = access.reader_at(snapshot).await?;
     expect_no_ddl(&mut reader, &Vec::from_iter(schema.objects.values())).await?;
-    let (missing, undo) = survey(access, &schema).await?;
+    let Survey { missing, undo } = survey(access, &schema).await?;
     let work = |has_tables| Some(Work::First { snapshot, undo: undo.clone(), has_tables });
     journal.save(&access.context, work(false)).await?;
     tracing::info!(%snapshot, tables = missing.len(), "the first copy creates the tables");
@@ -133,12 +144,16 @@ async fn begin(access: &Access, journal: &mut Journal) -> Result<Schema, Failure
     Ok(schema)
 }
 
-/// Returns the objects that the destination lacks, and the statements that would take the copy
-/// back.
-async fn survey<'a>(
-    access: &Access,
-    schema: &'a Schema,
-) -> Result<(Vec<&'a TableRef>, Vec<String>), Failure> {
+/// What a first copy finds in the destination.
+struct Survey<'a> {
+    /// The objects that the copy must create.
+    missing: Vec<&'a TableRef>,
+    /// The statements that roll the copy back.
+    undo: Vec<String>,
+}
+
+/// Looks for the objects of `schema` in the destination. Fails if a table already has rows.
+async fn survey<'a>(access: &Access, schema: &'a Schema) -> Result<Survey<'a>, Failure> {
     let mut session = access.session().await?;
     let mut missing = Vec::new();
     let mut undo = Vec::new();
@@ -154,23 +169,21 @@ async fn survey<'a>(
             };
             undo.push(format!("DROP {kind} IF EXISTS {quoted}"));
             missing.push(object);
-        } else if has_rows(&object) {
-            undo.push(format!(
-                "{} {quoted}",
-                if session.is_sqlite() { "DELETE FROM" } else { "TRUNCATE TABLE" }
-            ));
-            filled.extend(
-                session.has_rows(&name.database, &name.table).await?.then(|| name.to_string()),
-            );
+        } else if stores_rows(&object) {
+            let clear = if session.is_sqlite() { "DELETE FROM" } else { "TRUNCATE TABLE" };
+            undo.push(format!("{clear} {quoted}"));
+            if session.has_rows(&name.database, &name.table).await? {
+                filled.push(name.to_string());
+            }
         }
     }
     session.close().await;
     if !filled.is_empty() {
         let names = filled.join(", ");
-        return Err(Failure::Lasting(format!(
+        return Err(Failure::Permanent(format!(
             "these tables already have rows in the destination: {names}. Empty them or filter them \
              out, or start without -copy"
         )));
     }
-    Ok((missing, undo))
+    Ok(Survey { missing, undo })
 }

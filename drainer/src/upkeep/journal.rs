@@ -92,7 +92,7 @@ impl TableCopy {
         Name::new(&self.target.database, &format!("_binlog_copy_{}", self.snapshot))
     }
 
-    pub(super) fn at(&self, stage: Stage) -> Work {
+    pub(super) fn at_stage(&self, stage: Stage) -> Work {
         Work::Again(Box::new(TableCopy { stage, ..self.clone() }))
     }
 }
@@ -144,7 +144,7 @@ impl Journal {
             own_table(&table).select_column(&mut session, "journal", &of_cluster).await?.pop();
         let saved = text.map_or(Ok(Saved::default()), |text| parse_versioned(&text));
         let Saved { selection, work, .. } = saved
-            .map_err(|why| Failure::Lasting(format!("cannot read the table {table}: {why}")))?;
+            .map_err(|why| Failure::Permanent(format!("cannot read the table {table}: {why}")))?;
         context.keep_binlogs_after(work.as_ref().map(Work::snapshot));
         Ok(Journal { selection, work, session, table })
     }
@@ -156,7 +156,7 @@ impl Journal {
     ) -> Result<(), Failure> {
         let saved = Saved { version: VERSION, selection: self.selection.clone(), work };
         let text =
-            serde_json::to_string(&saved).map_err(|error| Failure::Lasting(error.to_string()))?;
+            serde_json::to_string(&saved).map_err(|error| Failure::Permanent(error.to_string()))?;
         let values = format!("'{}', {}", context.cluster.id, self.session.text_literal(&text));
         own_table(&self.table).create(&mut self.session).await?;
         own_table(&self.table).replace(&mut self.session, &values).await?;
@@ -176,11 +176,9 @@ impl Journal {
         match self.work.clone() {
             None => return Ok(()),
             Some(Work::First { snapshot, undo, .. }) => {
-                self.save(
-                    context,
-                    Some(Work::First { snapshot, undo: undo.clone(), has_tables: false }),
-                )
-                .await?;
+                // From here on, a run after a crash must not resume this copy.
+                let abandoned = Work::First { snapshot, undo: undo.clone(), has_tables: false };
+                self.save(context, Some(abandoned)).await?;
                 self.forget_progress().await?;
                 for sql in undo {
                     self.session.execute_ddl(None, &sql, true).await?;

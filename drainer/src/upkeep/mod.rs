@@ -17,6 +17,7 @@ mod repairs;
 mod table_copy;
 mod views;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -47,14 +48,20 @@ pub(crate) struct Upkeep {
     started_at: CommitTs,
 }
 
+/// What to do with a table.
+#[derive(Clone, Copy)]
+enum Order {
+    Copy,
+    Compare(CompareOrder),
+}
+
 /// Names the missing privileges, if they may be why the destination does not open.
-pub(crate) async fn explain(context: &Arc<Context>) -> Option<Error> {
+pub(crate) async fn diagnose_open_failure(context: &Arc<Context>) -> Option<Error> {
     let access = Access::of(context).filter(|access| access.settings.copy)?;
-    first_copy::check(&access, true)
-        .await
-        .err()
-        .filter(|failure| matches!(failure, Failure::Lasting(_)))
-        .map(Error::from)
+    match first_copy::check_access(&access).await {
+        Err(failure @ Failure::Permanent(_)) => Some(failure.into()),
+        _ => None,
+    }
 }
 
 impl Upkeep {
@@ -75,8 +82,11 @@ impl Upkeep {
             *context.tables.lock() = States::default();
         }
         let mut journal = Journal::open(context, destination).await?;
-        if let Some(access) = access.as_ref().filter(|_| needs_first_copy) {
-            first_copy::check(access, journal.work.is_some()).await?;
+        if needs_first_copy && let Some(access) = &access {
+            let schema = first_copy::check_access(access).await?;
+            if journal.work.is_none() {
+                first_copy::check_empty(access, &schema).await?;
+            }
         } else {
             Box::pin(finish_earlier_run(context, &mut journal, destination, checkpoint)).await?;
         }
@@ -87,7 +97,7 @@ impl Upkeep {
             return Ok(None);
         };
         if !needs_first_copy {
-            Box::pin(follow_selection(&access, &mut journal, checkpoint)).await?;
+            Box::pin(update_selection(&access, &mut journal, checkpoint)).await?;
         }
         Ok(Some(Upkeep { started_at: access.now().await?, access, journal, needs_first_copy }))
     }
@@ -105,19 +115,23 @@ impl Upkeep {
         }
         let mut schema = Schema::default();
         let mut plan_at = Instant::now();
-        let mut has_worked = true;
+        let mut needs_clean_up = true;
         loop {
             if Instant::now() >= plan_at {
-                let planned = Box::pin(self.plan()).await.inspect_err(
-                    |error| tracing::warn!(%error, "cannot plan comparisons and repairs"),
-                );
-                plan_at = Instant::now()
-                    + if planned.is_ok() { PLAN_INTERVAL } else { PLAN_RETRY_INTERVAL };
+                let interval = match Box::pin(self.plan()).await {
+                    Ok(()) => PLAN_INTERVAL,
+                    Err(error) => {
+                        tracing::warn!(%error, "cannot plan comparisons and repairs");
+                        PLAN_RETRY_INTERVAL
+                    }
+                };
+                plan_at = Instant::now() + interval;
             }
-            if let Some((name, comparison)) = self.next_order() {
-                Box::pin(self.carry_out(&mut schema, &name, comparison)).await;
-                has_worked = true;
-            } else if std::mem::take(&mut has_worked) {
+            if let Some((name, order)) = self.next_order() {
+                Box::pin(self.carry_out(&mut schema, &name, order)).await;
+                needs_clean_up = true;
+            } else if needs_clean_up {
+                needs_clean_up = false;
                 schema = Schema::default();
                 self.clean_up().await;
             } else {
@@ -148,7 +162,7 @@ impl Upkeep {
 
     /// The next table, with its comparison, or else for a copy. Copies go first, and of them the
     /// unfinished one.
-    fn next_order(&self) -> Option<(Name, Option<CompareOrder>)> {
+    fn next_order(&self) -> Option<(Name, Order)> {
         let states = self.access.context.tables.lock();
         let unfinished = match &self.journal.work {
             Some(Work::Again(copy)) => states.tables.get(&copy.table.key()),
@@ -157,7 +171,7 @@ impl Upkeep {
         if let Some(state) =
             unfinished.into_iter().chain(states.tables.values()).find(|state| state.copy.is_some())
         {
-            return Some((state.name.clone(), None));
+            return Some((state.name.clone(), Order::Copy));
         }
         // Somebody may be waiting for the newest order.
         let state = states
@@ -165,24 +179,17 @@ impl Upkeep {
             .values()
             .rev()
             .max_by_key(|state| state.comparison.map(|order| order.at))?;
-        state.comparison.map(|order| (state.name.clone(), Some(order)))
+        state.comparison.map(|order| (state.name.clone(), Order::Compare(order)))
     }
 
-    async fn carry_out(
-        &mut self,
-        schema: &mut Schema,
-        name: &Name,
-        comparison: Option<CompareOrder>,
-    ) {
-        let problem = match comparison {
-            Some(order) => {
+    async fn carry_out(&mut self, schema: &mut Schema, name: &Name, order: Order) {
+        let problem = match order {
+            Order::Compare(order) => {
                 let order = CompareOrder { at: order.at.max(self.started_at), ..order };
-                comparing::run(&self.access, schema, name, order)
-                    .await
-                    .err()
-                    .map(|why| format!("{}: {why}", TableReport::NOT_COMPARED))
+                let compared = comparing::run(&self.access, schema, name, order).await;
+                compared.err().map(|why| format!("{}: {why}", TableReport::NOT_COMPARED))
             }
-            None => {
+            Order::Copy => {
                 let copied = match self.access.context.tables.with(name, |state| state.is_view) {
                     Some(true) => views::create(&self.access, name).await,
                     _ => table_copy::run(&self.access, &mut self.journal, name).await,
@@ -193,10 +200,16 @@ impl Upkeep {
         self.access.context.tables.with(name, |state| {
             state.activity = None;
             // A newer order needs a newer snapshot.
-            state.comparison.take_if(|order| Some(*order) == comparison);
+            if let Order::Compare(finished) = order
+                && state.comparison == Some(finished)
+            {
+                state.comparison = None;
+            }
             if let Some(problem) = problem {
                 tracing::warn!(table = %name, "{problem}");
-                state.copy.take_if(|_| comparison.is_none());
+                if matches!(order, Order::Copy) {
+                    state.copy = None;
+                }
                 state.problem = Some(problem);
             }
         });
@@ -204,7 +217,7 @@ impl Upkeep {
 
     async fn clean_up(&mut self) {
         let context = &self.access.context;
-        self.access.release().await;
+        self.access.release_gc().await;
         let discarded = self.journal.discard(context).await.map_err(Error::from);
         context.keep_binlogs_after(None);
         if let Err(error) = context.tables.save().and(discarded) {
@@ -220,15 +233,18 @@ async fn finish_earlier_run(
     destination: &Destination,
     checkpoint: Option<CommitTs>,
 ) -> Result<(), Failure> {
+    let swaps_at_checkpoint = |stage: &Stage| match stage {
+        Stage::Swapping { position, .. } => Some(*position) == checkpoint,
+        _ => false,
+    };
     match &journal.work {
         Some(Work::First { .. }) if checkpoint.is_some() => end_first_copy(context, journal).await,
-        Some(Work::First { .. }) => Err(Failure::Lasting(
+        Some(Work::First { .. }) => Err(Failure::Permanent(
             "the first copy into this destination is not complete. Continue it with -source and \
              -copy"
                 .to_owned(),
         )),
-        Some(Work::Again(copy)) if matches!(copy.stage, Stage::Swapping { position, .. } if Some(position) == checkpoint) =>
-        {
+        Some(Work::Again(copy)) if swaps_at_checkpoint(&copy.stage) => {
             tracing::info!(table = %copy.table, "finishing the swap of a copy");
             // A RENAME of the killed run waits for its lock for at most a second.
             sleep(Duration::from_secs(2)).await;
@@ -250,9 +266,8 @@ async fn create_routed_databases(
     context: &Context,
     destination: &Destination,
 ) -> Result<(), Failure> {
-    for database in
-        context.settings.routes.databases_of_tables().collect::<std::collections::BTreeSet<_>>()
-    {
+    let databases: BTreeSet<&str> = context.settings.routes.databases_of_moved_tables().collect();
+    for database in databases {
         let mut session = Session::open(destination).await?;
         session.create_database(database).await?;
         session.close().await;
@@ -261,13 +276,13 @@ async fn create_routed_databases(
 }
 
 /// Checks the source, and adds the tables that the filter or the routes have not selected before.
-async fn follow_selection(
+async fn update_selection(
     access: &Access,
     journal: &mut Journal,
     checkpoint: Option<CommitTs>,
 ) -> Result<(), Failure> {
     match access.reader().await {
-        Err(Failure::Passing(why)) => {
+        Err(Failure::Transient(why)) => {
             tracing::warn!(why, "-source does not answer; the replication does not need it")
         }
         reader => reader?.close().await,
@@ -279,7 +294,7 @@ async fn follow_selection(
     journal.discard(&access.context).await?;
     if let Some(checkpoint) = checkpoint {
         let added = new_tables::add(access, journal.selection.as_ref(), checkpoint).await;
-        access.release().await;
+        access.release_gc().await;
         added?;
     }
     journal.selection = selection;

@@ -11,7 +11,7 @@ use super::journal::Selection;
 use super::{definitions, privileges};
 use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
-use crate::source::schema::has_rows;
+use crate::source::schema::stores_rows;
 
 /// `earlier` is the selection of the last run with `-source`.
 pub(super) async fn add(
@@ -20,7 +20,8 @@ pub(super) async fn add(
     checkpoint: CommitTs,
 ) -> Result<(), Failure> {
     let earlier = earlier.and_then(Selection::parse);
-    let schema = access.schema(access.hold(checkpoint).await?).await?;
+    let held_at = access.hold_gc(checkpoint).await?;
+    let schema = access.schema(held_at).await?;
     let present = access.schema(access.now().await?).await?;
     let mut session = access.session().await?;
     let mut missing = Vec::new();
@@ -31,12 +32,14 @@ pub(super) async fn add(
             !filter.allows(&name.database, &name.table) || routes.target(&name) != Name::of(&target)
         });
         // A killed run may have renamed or dropped any other table after its checkpoint.
-        let is_lasting = schema.at == checkpoint
+        let should_exist = schema.at == checkpoint
             && present.objects.get(key).is_some_and(|now| now.table.id == object.table.id);
-        let is_missing = (is_new || is_lasting)
+        let is_missing = (is_new || should_exist)
             && !session.has_table(&target.schema, &target.table.name).await?;
-        missing.extend((is_missing && !access.settings.has_own_definitions).then_some(object));
-        if (is_new || is_missing) && has_rows(&object) {
+        if is_missing && !access.settings.has_own_definitions {
+            missing.push(object);
+        }
+        if (is_new || is_missing) && stores_rows(&object) {
             access.doubts.add(doubt_about(
                 &target,
                 checkpoint,

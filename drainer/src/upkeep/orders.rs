@@ -13,9 +13,9 @@ use crate::selection::table_name::Name;
 use crate::settings::destination::Output;
 use crate::source::failure::Failure;
 use crate::source::schema::{Schema, unknown_table};
-use crate::table_states::{CopyOrder, States, TableState};
+use crate::table_states::{CompareOrder, CopyOrder, States, TableState};
 
-async fn present(context: &Arc<Context>) -> Result<Schema, Error> {
+async fn current_schema(context: &Arc<Context>) -> Result<Schema, Error> {
     let Some(access) = Access::of(context) else {
         return refuse("this needs a drainer into a database, with -source mysql://USER@HOST:PORT");
     };
@@ -24,9 +24,14 @@ async fn present(context: &Arc<Context>) -> Result<Schema, Error> {
 
 /// The tables, and the views if the destination can have any.
 fn objects<'a>(context: &Context, schema: &'a Schema) -> Vec<&'a TableRef> {
-    let is_sqlite = matches!(&context.settings.destination, Output::Database(to) if matches!(**to, Destination::Sqlite(_)));
+    let is_sqlite = match &context.settings.destination {
+        Output::Database(database) => matches!(**database, Destination::Sqlite(_)),
+        _ => false,
+    };
     let mut objects = schema.tables();
-    objects.extend(schema.views().into_iter().filter(|_| !is_sqlite));
+    if !is_sqlite {
+        objects.extend(schema.views());
+    }
     objects
 }
 
@@ -36,7 +41,7 @@ fn find<'a>(objects: &[&'a TableRef], table: &str) -> Result<&'a TableRef, Failu
     match (found.next(), found.next()) {
         (Some(object), None) => Ok(object),
         (None, _) => Err(unknown_table(table)),
-        _ => Err(Failure::Lasting(format!("two tables have the name {table}"))),
+        _ => Err(Failure::Permanent(format!("two tables have the name {table}"))),
     }
 }
 
@@ -48,7 +53,7 @@ fn state_of<'a>(states: &'a mut States, object: &TableRef) -> &'a mut TableState
 
 /// Orders a copy of `DATABASE.TABLE`. Returns its name as the source spells it.
 pub(crate) async fn copy(context: &Arc<Context>, table: &str) -> Result<Vec<Name>, Error> {
-    let schema = present(context).await?;
+    let schema = current_schema(context).await?;
     let object = find(&objects(context, &schema), table)?;
     let name = Name::of(object);
     match &mut state_of(&mut context.tables.lock(), object).copy {
@@ -57,7 +62,8 @@ pub(crate) async fn copy(context: &Arc<Context>, table: &str) -> Result<Vec<Name
         }
         order => *order = Some(CopyOrder::Operator),
     }
-    context.tables.save().map(|()| vec![name])
+    context.tables.save()?;
+    Ok(vec![name])
 }
 
 /// Orders a comparison of one table or view, or of all that get all their rows. Returns their
@@ -66,7 +72,7 @@ pub(crate) async fn compare(
     context: &Arc<Context>,
     table: Option<&str>,
 ) -> Result<Vec<Name>, Error> {
-    let schema = present(context).await?;
+    let schema = current_schema(context).await?;
     let rules = &context.settings.event_filter.event_rules;
     let mut objects = objects(context, &schema);
     match table {
@@ -75,13 +81,15 @@ pub(crate) async fn compare(
             objects.retain(|object| !rules.leaves_out_changes(&object.schema, &object.table.name))
         }
     }
+    let order = CompareOrder { at: schema.at, repairs: false };
     for object in &objects {
-        state_of(&mut context.tables.lock(), object).order_comparison(schema.at, false);
+        state_of(&mut context.tables.lock(), object).order_comparison(order);
     }
     let names = objects.into_iter().map(Name::of).collect();
     // A table that has left the filter leaves without a DDL.
     context.tables.lock().tables.retain(|key, state| {
         schema.objects.contains_key(key) || state.copy.is_some() || state.comparison.is_some()
     });
-    context.tables.save().map(|()| names)
+    context.tables.save()?;
+    Ok(names)
 }

@@ -7,9 +7,9 @@ use super::access::Access;
 use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 
-const OWN_TABLES: [&str; 6] = ["SELECT", "INSERT", "UPDATE", "DELETE", "CREATE", "DROP"];
+const BASIC_PRIVILEGES: [&str; 6] = ["SELECT", "INSERT", "UPDATE", "DELETE", "CREATE", "DROP"];
 /// Without TRIGGER, a swap would not even see the triggers that it drops.
-const REPLICAS: [&str; 4] = ["ALTER", "INDEX", "REFERENCES", "TRIGGER"];
+const REPLICA_PRIVILEGES: [&str; 4] = ["ALTER", "INDEX", "REFERENCES", "TRIGGER"];
 
 /// Fails with all GRANT statements that are missing.
 pub(super) async fn check(access: &Access, objects: &[&TableRef]) -> Result<(), Failure> {
@@ -19,12 +19,16 @@ pub(super) async fn check(access: &Access, objects: &[&TableRef]) -> Result<(), 
     for table in ["tidb", "tidb_ddl_job"] {
         source.require(&["SELECT"], "mysql", Some(table));
     }
-    destination.require(&OWN_TABLES, &settings.checkpoint_schema, None);
+    destination.require(&BASIC_PRIVILEGES, &settings.checkpoint_schema, None);
     for object in objects {
         let name = Name::of(object);
         let target = settings.routes.pair(object)?.target;
         source.require(&["SELECT"], &name.database, Some(&name.table));
-        destination.require(&[&OWN_TABLES[..], &REPLICAS].concat(), &target.schema, None);
+        destination.require(
+            &[&BASIC_PRIVILEGES[..], &REPLICA_PRIVILEGES].concat(),
+            &target.schema,
+            None,
+        );
         if object.table.kind == TableKind::View {
             source.require(&["SHOW VIEW"], &name.database, Some(&name.table));
             destination.require(&["CREATE VIEW"], &target.schema, None);
@@ -37,7 +41,7 @@ pub(super) async fn check(access: &Access, objects: &[&TableRef]) -> Result<(), 
     if advice.is_empty() {
         Ok(())
     } else {
-        Err(Failure::Lasting(format!("a copy needs more privileges. {}", advice.join(" "))))
+        Err(Failure::Permanent(format!("a copy needs more privileges. {}", advice.join(" "))))
     }
 }
 

@@ -30,22 +30,22 @@ impl Progress<'_> {
         mut show: impl FnMut(String) -> Result<(), Failure>,
     ) -> Result<T, Failure> {
         tokio::pin!(work);
-        let mut first = 0;
-        let mut first_at = Instant::now();
+        let mut baseline_rows = 0;
+        let mut baseline_at = Instant::now();
         let mut logged_at = Instant::now();
         loop {
             let rows = self.rows.load(Ordering::Relaxed);
             // The rows of earlier runs say nothing about the speed. A second pass begins at zero.
-            if first == 0 || rows < first {
-                first = rows;
-                first_at = Instant::now();
+            if baseline_rows == 0 || rows < baseline_rows {
+                baseline_rows = rows;
+                baseline_at = Instant::now();
             }
             let text = match self.expected_rows {
-                all if all <= rows => format!("{}: {rows} rows", self.title),
-                all => format!(
-                    "{}: {rows} of about {all} rows{}",
+                total if total <= rows => format!("{}: {rows} rows", self.title),
+                total => format!(
+                    "{}: {rows} of about {total} rows{}",
                     self.title,
-                    time_left(first_at.elapsed(), rows - first, all - first)
+                    time_left(baseline_at.elapsed(), rows - baseline_rows, total - baseline_rows)
                 ),
             };
             if logged_at.elapsed() >= LOG_INTERVAL {
@@ -62,7 +62,7 @@ impl Progress<'_> {
 }
 
 /// Shows the activity of a table. Fails if the replication has met a DDL of it above `after`.
-pub(super) fn show(
+pub(super) fn report_activity(
     context: &Context,
     name: &Name,
     after: CommitTs,
@@ -72,5 +72,5 @@ pub(super) fn show(
         state.activity = Some(activity);
         state.changed_at
     });
-    if changed_at.is_some_and(|at| at <= after) { Ok(()) } else { Err(Failure::ddl()) }
+    if changed_at.is_some_and(|at| at <= after) { Ok(()) } else { Err(Failure::changed_by_ddl()) }
 }

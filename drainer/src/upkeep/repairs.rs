@@ -8,7 +8,7 @@ use binlog_types::{CommitTs, Doubt, DoubtCause};
 use super::access::Access;
 use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
-use crate::table_states::{CopyOrder, TableState};
+use crate::table_states::{CompareOrder, CopyOrder, TableState};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 /// Nothing tells when an older BR has written its last file. So an import counts as running for
@@ -17,7 +17,7 @@ const IMPORT_TIME: Duration = Duration::from_secs(600);
 /// Pumps note a running import every two seconds.
 const IMPORT_SILENCE: Duration = Duration::from_secs(30);
 /// A doubt about more tables is left to the operator. The list of doubts could not name them all.
-const MAX_NAMED_TABLES: usize = 2000;
+const MAX_EXPANDED_TABLES: usize = 2000;
 
 pub(super) fn time_between(earlier: CommitTs, later: CommitTs) -> Duration {
     Duration::from_millis(later.ts().physical().saturating_sub(earlier.ts().physical()))
@@ -41,28 +41,33 @@ pub(super) fn ends_if_equal(doubt: &Doubt, position: CommitTs, is_lossy: bool) -
 }
 
 /// Counts a copy of the table, unless it has had `per_day` within a day.
-pub(super) fn take_turn(state: &mut TableState, now: CommitTs, per_day: u32) -> bool {
-    let has_turn = has_turn(state, now, per_day);
-    state.repairs.extend(has_turn.then_some(now));
-    has_turn
+pub(super) fn try_use_quota(state: &mut TableState, now: CommitTs, per_day: u32) -> bool {
+    if !has_quota(state, now, per_day) {
+        return false;
+    }
+    state.repairs.push(now);
+    true
 }
 
-fn has_turn(state: &mut TableState, now: CommitTs, per_day: u32) -> bool {
+fn has_quota(state: &mut TableState, now: CommitTs, per_day: u32) -> bool {
     state.repairs.retain(|at| time_between(*at, now) < DAY);
     state.repairs.len() < per_day as usize
 }
 
-/// Orders what a doubt needs, if that is due. `repairs_differences` is `-repair`.
-fn plan(
-    state: &mut TableState,
-    doubt: &Doubt,
-    now: CommitTs,
+/// The settings that limit automatic copies.
+#[derive(Clone, Copy)]
+struct Policy {
+    /// `-repair`.
     repairs_differences: bool,
+    /// `-repairs-per-day`.
     per_day: u32,
-) {
+}
+
+/// Orders the copy or the comparison that can resolve `doubt`, if the next attempt is due.
+fn plan(state: &mut TableState, doubt: &Doubt, now: CommitTs, policy: Policy) {
     let needs_copy = match doubt.cause {
         DoubtCause::Value | DoubtCause::Differs if state.is_lossy => return,
-        DoubtCause::Differs if repairs_differences => true,
+        DoubtCause::Differs if policy.repairs_differences => true,
         DoubtCause::Value
         | DoubtCause::Definition
         | DoubtCause::RenamedIntoFilter
@@ -79,7 +84,7 @@ fn plan(
         state.repairs.last().map_or(state.tried_at, |copied_at| state.tried_at.max(*copied_at));
     let pause = time_between(doubt.since, tried_at).clamp(IMPORT_TIME, DAY);
     let is_due = tried_at < doubt.since || time_between(tried_at, now) >= pause;
-    if !is_due || state.copy.is_some() || !has_turn(state, now, per_day) {
+    if !is_due || state.copy.is_some() || !has_quota(state, now, policy.per_day) {
         return;
     }
     state.tried_at = now;
@@ -87,7 +92,7 @@ fn plan(
         state.repairs.push(now);
         state.copy = Some(CopyOrder::Repair);
     } else {
-        state.order_comparison(now, true);
+        state.order_comparison(CompareOrder { at: now, repairs: true });
     }
 }
 
@@ -108,14 +113,13 @@ pub(super) async fn plan_all(access: &Access) -> Result<(), Failure> {
     let mut by_table: BTreeMap<Name, Vec<Doubt>> = BTreeMap::new();
     for doubt in doubts {
         if doubt.table != Doubt::ANY {
-            by_table
-                .entry(context.settings.routes.source(&Name::new(&doubt.database, &doubt.table)))
-                .or_default()
-                .push(doubt);
+            let name = context.settings.routes.source(&Name::new(&doubt.database, &doubt.table));
+            by_table.entry(name).or_default().push(doubt);
         } else if matches!(doubt.cause, DoubtCause::Import | DoubtCause::Gap) {
-            name_tables(access, &doubt).await?;
+            expand_doubt(access, &doubt).await?;
         }
     }
+    let policy = Policy { repairs_differences: settings.repair, per_day: settings.repairs_per_day };
     for (name, mut doubts) in by_table {
         let mut states = context.tables.lock();
         let last_ddl = states.last_ddl;
@@ -124,16 +128,18 @@ pub(super) async fn plan_all(access: &Access) -> Result<(), Failure> {
             state.is_view = true;
             // A later DDL may have created what the view reads.
             if state.tried_at < last_ddl {
-                doubts.iter_mut().for_each(|doubt| doubt.since = doubt.since.max(last_ddl));
+                for doubt in &mut doubts {
+                    doubt.since = doubt.since.max(last_ddl);
+                }
             }
         }
         let mut planned = state.clone();
-        doubts.iter().for_each(|doubt| {
-            plan(&mut planned, doubt, now, settings.repair, settings.repairs_per_day)
-        });
+        for doubt in &doubts {
+            plan(&mut planned, doubt, now, policy);
+        }
         if planned != *state {
             state.tried_at = planned.tried_at;
-            if access.purpose(&name).is_none() {
+            if access.reason_to_differ(&name).is_none() {
                 *state = planned;
             }
         }
@@ -160,11 +166,9 @@ pub(super) fn compare_new_tables(access: &Access) {
     if access.settings.repairs_per_day == 0 {
         return;
     }
-    for name in due.iter().filter(|name| access.purpose(name).is_none()) {
-        access
-            .context
-            .tables
-            .with(name, |state| state.order_comparison(now, access.settings.repair));
+    let order = CompareOrder { at: now, repairs: access.settings.repair };
+    for name in due.iter().filter(|name| access.reason_to_differ(name).is_none()) {
+        access.context.tables.with(name, |state| state.order_comparison(order));
     }
 }
 
@@ -175,7 +179,7 @@ pub(super) fn compare_suspects(access: &Access, started_at: CommitTs) {
     let now = access.context.applied_through();
     for (database, table) in access.doubts.take_suspects(started_at) {
         let name = context.settings.routes.source(&Name::new(&database, &table));
-        if access.settings.repairs_per_day == 0 || access.purpose(&name).is_some() {
+        if access.settings.repairs_per_day == 0 || access.reason_to_differ(&name).is_some() {
             continue;
         }
         let mut states = context.tables.lock();
@@ -186,21 +190,21 @@ pub(super) fn compare_suspects(access: &Access, started_at: CommitTs) {
             && time_between(state.tried_at, now) >= IMPORT_TIME
         {
             state.tried_at = now;
-            state.order_comparison(now, access.settings.repair);
+            state.order_comparison(CompareOrder { at: now, repairs: access.settings.repair });
         }
     }
 }
 
 /// Replaces a doubt about unknown tables with one about each table.
-async fn name_tables(access: &Access, doubt: &Doubt) -> Result<(), Failure> {
+async fn expand_doubt(access: &Access, doubt: &Doubt) -> Result<(), Failure> {
     let context = &access.context;
     let position = access.context.applied_through();
     let schema = access.schema(position).await?;
     let names =
         schema.tables().into_iter().map(|table| context.settings.routes.target(&Name::of(table)));
-    let names: Vec<Name> = names.filter(|name| name.is_in(doubt)).collect();
-    if names.len() > MAX_NAMED_TABLES {
-        return Err(Failure::Lasting(format!(
+    let names: Vec<Name> = names.filter(|name| name.is_affected_by(doubt)).collect();
+    if names.len() > MAX_EXPANDED_TABLES {
+        return Err(Failure::Permanent(format!(
             "{} stands for too many tables. Run `binlogctl compare`, and then `binlogctl trust`",
             doubt.name()
         )));
@@ -238,8 +242,7 @@ mod tests {
                 &mut state,
                 &Doubt::new(("d", "t"), minute(since(*now)), cause, ""),
                 minute(*now),
-                false,
-                3,
+                Policy { repairs_differences: false, per_day: 3 },
             );
             state.copy.take().is_some() || state.comparison.take().is_some()
         };

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use binlog_catalog::TableRef;
 use binlog_catalog::meta::is_being_imported;
 use binlog_database::Session;
 use binlog_snapshot::{Fill, Swap, SwapOutcome, TablePair};
@@ -12,10 +13,10 @@ use tokio::time::{Instant, sleep, timeout};
 use super::access::{Access, SIDE_WRITERS};
 use super::catch_up::CatchUp;
 use super::journal::{Journal, Stage, TableCopy, Work};
-use super::progress::{Progress, show};
+use super::progress::{Progress, report_activity};
 use super::{definitions, privileges};
 use crate::context::Context;
-use crate::pause::Tables;
+use crate::pause::PauseOutcome;
 use crate::selection::table_name::Name;
 use crate::source::expect_no_ddl;
 use crate::source::failure::Failure;
@@ -29,9 +30,9 @@ const MAX_SNAPSHOTS: u32 = 5;
 const SHORT_ROUND: Duration = Duration::from_millis(200);
 const MAX_ROUNDS: u32 = 20;
 /// How long the last round may hold the replication.
-const MAX_LAST_ROUND: Duration = Duration::from_secs(30);
+const LAST_ROUND_TIMEOUT: Duration = Duration::from_secs(30);
 /// Each attempt to swap a table that a reader holds costs the replication a second.
-const SWAP_INTERVAL: Duration = Duration::from_secs(10);
+const SWAP_RETRY_INTERVAL: Duration = Duration::from_secs(10);
 const MAX_SWAP_ATTEMPTS: u32 = 360;
 
 /// Carries out the order of a table. After a failure, the destination has the old table.
@@ -50,17 +51,19 @@ pub(super) async fn run(
         };
         let is_filling =
             matches!(&journal.work, Some(Work::Again(copy)) if copy.stage == Stage::Filling);
-        if journal.work.is_some() && !(is_filling && matches!(failure, Failure::Passing(_))) {
+        let can_resume = is_filling && matches!(failure, Failure::Transient(_));
+        if journal.work.is_some() && !can_resume {
             snapshots += 1;
             journal.discard(context).await?;
         }
         attempts += 1;
         // The replication needs the room of a full destination more.
-        if matches!(failure, Failure::Lasting(_) | Failure::Full(_))
+        if matches!(failure, Failure::Permanent(_) | Failure::Full(_))
             || attempts == MAX_ATTEMPTS
             || snapshots == MAX_SNAPSHOTS
         {
-            return journal.discard(context).await.and(Err(failure));
+            journal.discard(context).await?;
+            return Err(failure);
         }
         tracing::warn!(table = %name, %failure, "trying the copy again");
         context
@@ -79,14 +82,14 @@ async fn attempt(
 ) -> Result<(), Failure> {
     let context = &access.context;
     let now = access.now().await?;
-    let resumed = resumable(access, journal, name).await?;
+    let resumed = resume_or_discard(access, journal, name).await?;
     let snapshot = resumed.unwrap_or(now);
     context.keep_binlogs_after(Some(snapshot));
-    if access.hold(snapshot).await? > snapshot {
-        return Err(Failure::collected());
+    if access.hold_gc(snapshot).await? > snapshot {
+        return Err(Failure::snapshot_collected());
     }
-    access.reach(now).await?;
-    show(context, name, snapshot, "preparing its copy".to_owned())?;
+    access.wait_until_applied(now).await?;
+    report_activity(context, name, snapshot, "preparing its copy".to_owned())?;
     let table = context.settings.routes.pair(access.schema(snapshot).await?.table(name)?)?;
     let copy = TableCopy {
         snapshot,
@@ -102,24 +105,21 @@ async fn attempt(
         let limit = access.settings.repair_max_size;
         let too_large = (size.bytes > limit.0)
             .then(|| format!("it has {}, and repair-max-size is {limit}", ByteSize(size.bytes)));
-        expect_order(order, access.purpose(name).or(too_large.as_deref()))?;
+        check_objection(order, access.reason_to_differ(name).or(too_large.as_deref()))?;
         privileges::check(access, &[&table.source]).await?;
         expect_no_ddl(&mut reader, &[&table.source]).await?;
         if is_being_imported(&table.source.table.json) {
-            return Err(Failure::Passing("an import is filling the table".to_owned()));
+            return Err(Failure::Transient("an import is filling the table".to_owned()));
         }
-        journal.save(context, Some(copy.at(Stage::Creating))).await?;
-        let own_columns =
+        journal.save(context, Some(copy.at_stage(Stage::Creating))).await?;
+        let extra_columns =
             Box::pin(definitions::create_copy(access, &mut reader, &table, &temporary)).await?;
-        show(context, name, snapshot, "preparing its copy".to_owned())?;
-        expect_order(
-            order,
-            own_columns
-                .first()
-                .map(|column| format!("a copy would lose the destination's column {column}"))
-                .as_deref(),
-        )?;
-        journal.save(context, Some(copy.at(Stage::Filling))).await?;
+        report_activity(context, name, snapshot, "preparing its copy".to_owned())?;
+        let objection = extra_columns
+            .first()
+            .map(|column| format!("a copy would lose the destination's column {column}"));
+        check_objection(order, objection.as_deref())?;
+        journal.save(context, Some(copy.at_stage(Stage::Filling))).await?;
     }
     reader.close().await;
     tracing::info!(table = %name, %snapshot, resumed = resumed.is_some(), "copying a table");
@@ -128,24 +128,17 @@ async fn attempt(
     let progress =
         Progress { title: format!("copying {name}"), rows: &fill.rows, expected_rows: size.rows };
     let doubts = progress
-        .watch(Box::pin(fill.run(&filled)), |text| show(context, name, snapshot, text))
+        .watch(Box::pin(fill.run(&filled)), |text| report_activity(context, name, snapshot, text))
         .await?;
-    journal.save(context, Some(copy.at(Stage::CatchingUp))).await?;
+    journal.save(context, Some(copy.at_stage(Stage::CatchingUp))).await?;
     journal.forget_progress().await?;
-    access.release().await;
+    access.release_gc().await;
     let [TablePair { target: filled, .. }] = filled;
-    Box::pin(catch_up_and_swap(
-        access,
-        journal,
-        &copy,
-        &TablePair { source: filled, target: table.target },
-        &doubts,
-    ))
-    .await
+    Box::pin(catch_up_and_swap(access, journal, &copy, &filled, &table.target, &doubts)).await
 }
 
 /// Returns the snapshot of a copy that can go on. Discards any other copy.
-async fn resumable(
+async fn resume_or_discard(
     access: &Access,
     journal: &mut Journal,
     name: &Name,
@@ -163,14 +156,15 @@ async fn resumable(
             return Ok(Some(copy.snapshot));
         }
     }
-    journal.discard(&access.context).await.map(|()| None)
+    journal.discard(&access.context).await?;
+    Ok(None)
 }
 
 /// Fails if there is a reason against a copy, and no operator has ordered it.
-fn expect_order(order: CopyOrder, reason: Option<&str>) -> Result<(), Failure> {
-    match (order, reason) {
+fn check_objection(order: CopyOrder, objection: Option<&str>) -> Result<(), Failure> {
+    match (order, objection) {
         (CopyOrder::Repair, Some(reason)) => {
-            Err(Failure::Lasting(format!("{reason}. `binlogctl copy-table` copies it anyway")))
+            Err(Failure::Permanent(format!("{reason}. `binlogctl copy-table` copies it anyway")))
         }
         _ => Ok(()),
     }
@@ -181,22 +175,23 @@ async fn catch_up_and_swap(
     access: &Access,
     journal: &mut Journal,
     copy: &TableCopy,
-    tables: &TablePair,
+    filled: &TableRef,
+    replica: &TableRef,
     doubts: &[Doubt],
 ) -> Result<(), Failure> {
     let context = &access.context;
-    let show = |text: &str| show(context, &copy.table, copy.snapshot, text.to_owned());
+    let show = |text: &str| report_activity(context, &copy.table, copy.snapshot, text.to_owned());
     let mut catch_up = CatchUp::open(access, copy).await?;
     for _ in 0..MAX_SWAP_ATTEMPTS {
         show("its copy catches up")?;
         let mut session = access.session().await?;
         let planned_at = context.applied_through();
-        let mut swap = Swap::plan(&mut session, &tables.source, &tables.target).await?;
-        let mut is_fresh = true;
+        let mut swap = Swap::plan(&mut session, filled, replica).await?;
+        let mut is_plan_fresh = true;
         for _ in 0..MAX_ROUNDS {
             let started_at = Instant::now();
             catch_up.advance(context.applied_through()).await?;
-            is_fresh &= started_at.elapsed() < SWAP_INTERVAL;
+            is_plan_fresh &= started_at.elapsed() < SWAP_RETRY_INTERVAL;
             if started_at.elapsed() < SHORT_ROUND {
                 break;
             }
@@ -204,47 +199,53 @@ async fn catch_up_and_swap(
         let pause = access.pause().await;
         let paused_at = Instant::now();
         show("its copy takes its place")?;
-        expect_order(copy.order, access.purpose(&copy.table))?;
-        let last_round = timeout(MAX_LAST_ROUND, catch_up.advance(pause.position)).await;
+        check_objection(copy.order, access.reason_to_differ(&copy.table))?;
+        let last_round = timeout(LAST_ROUND_TIMEOUT, catch_up.advance(pause.position)).await;
         last_round.map_err(|_| Failure::Outdated("the copy does not catch up".to_owned()))??;
         // Planning can take long in a server with many tables, so it is in the pause only if it
         // must be.
-        if !is_fresh || context.tables.lock().last_ddl > planned_at {
-            swap = Swap::plan(&mut session, &tables.source, &tables.target).await?;
+        if !is_plan_fresh || context.tables.lock().last_ddl > planned_at {
+            swap = Swap::plan(&mut session, filled, replica).await?;
         }
-        let swapping = copy.at(Stage::Swapping {
+        let swapping = copy.at_stage(Stage::Swapping {
             position: pause.position,
             swap,
             doubts: [doubts, &catch_up.doubts()].concat(),
         });
-        pause.set(Tables::Unknown);
+        pause.set_outcome(PauseOutcome::Unknown);
         let swapped = async {
             journal.save(context, Some(swapping)).await?;
             finish_swap(context, journal, session).await
         };
-        let Ok(refusal) = Box::pin(swapped).await.inspect_err(
-            |failure| tracing::error!(table = %copy.table, %failure, "cannot finish a swap"),
-        ) else {
-            // This stops the drainer. Its next start needs the journal as it is.
-            drop(pause);
-            return std::future::pending().await;
+        let refusal = match Box::pin(swapped).await {
+            Ok(refusal) => refusal,
+            Err(failure) => {
+                tracing::error!(table = %copy.table, %failure, "cannot finish a swap");
+                // This stops the drainer. Its next start needs the journal as it is.
+                drop(pause);
+                return std::future::pending().await;
+            }
         };
-        pause.set(Tables::Swapped);
+        pause.set_outcome(PauseOutcome::Swapped);
         drop(pause);
         match refusal {
             None => {
-                tracing::info!(table = %copy.table, paused_ms = paused_at.elapsed().as_millis(), "the copy has replaced the table");
+                tracing::info!(
+                    table = %copy.table,
+                    paused_ms = paused_at.elapsed().as_millis(),
+                    "the copy has replaced the table"
+                );
                 catch_up.close().await;
                 return Ok(());
             }
-            Some(Failure::Passing(why)) => {
+            Some(Failure::Transient(why)) => {
                 show(&format!("its copy waits for a reader of the destination: {why}"))?
             }
             Some(failure) => return Err(failure),
         }
-        sleep(SWAP_INTERVAL).await;
+        sleep(SWAP_RETRY_INTERVAL).await;
     }
-    Err(Failure::Lasting("a reader of the destination has held the table for an hour".to_owned()))
+    Err(Failure::Permanent("a reader of the destination has held the table for an hour".to_owned()))
 }
 
 /// Does the swap that the journal has, while the replication stands at its position. If the
@@ -258,34 +259,27 @@ pub(super) async fn finish_swap(
     let Stage::Swapping { position, swap, doubts: new_doubts } = &copy.stage else {
         return Ok(None);
     };
-    let lost = match swap.run(session).await? {
-        SwapOutcome::Done(lost) => lost,
+    let failed_additions = match swap.run(session).await? {
+        SwapOutcome::Done(failed_additions) => failed_additions,
         SwapOutcome::Refused(error) => {
-            return journal
-                .save(context, Some(copy.at(Stage::CatchingUp)))
-                .await
-                .map(|()| Some(error.into()));
+            journal.save(context, Some(copy.at_stage(Stage::CatchingUp))).await?;
+            return Ok(Some(error.into()));
         }
     };
     let doubts = context.doubts.get().cloned().unwrap_or_default();
     // An import may still be running. Only a later comparison ends its doubt.
-    let ends = |doubt: &Doubt| {
+    let is_resolved = |doubt: &Doubt| {
         copy.order == CopyOrder::Operator
             || !matches!(doubt.cause, DoubtCause::Import | DoubtCause::Other)
     };
-    doubts.settle(&copy.target.to_string(), *position, ends);
-    let lost = lost
-        .iter()
-        .map(|error| (DoubtCause::Other, format!("its copy lacks a key or a trigger: {error}")));
-    for (cause, reason) in
-        new_doubts.iter().map(|doubt| (doubt.cause, doubt.reason.clone())).chain(lost)
-    {
-        doubts.add(Doubt::new(
-            (&copy.target.database, &copy.target.table),
-            *position,
-            cause,
-            reason,
-        ));
+    doubts.settle(&copy.target.to_string(), *position, is_resolved);
+    let Name { database, table } = &copy.target;
+    for doubt in new_doubts {
+        doubts.add(Doubt::new((database, table), *position, doubt.cause, &doubt.reason));
+    }
+    for error in &failed_additions {
+        let reason = format!("its copy lacks a key or a trigger: {error}");
+        doubts.add(Doubt::new((database, table), *position, DoubtCause::Other, reason));
     }
     doubts.save().await?;
     journal.save(context, None).await?;

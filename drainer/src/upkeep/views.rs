@@ -37,17 +37,17 @@ pub(super) async fn differences(
     let view = find(schema, name)?;
     let target = access.context.settings.routes.target(&Name::of(view));
     let mut session = access.session().await?;
-    let problem = problem(&mut session, view, &target).await;
+    let problem = find_problem(&mut session, view, &target).await;
     session.close().await;
     let Some(problem) = problem? else { return Ok(Vec::new()) };
     // TiDB shows only a view that works.
     match definition(reader, schema, view).await {
-        Err(Failure::Lasting(_)) => Ok(Vec::new()),
+        Err(Failure::Permanent(_)) => Ok(Vec::new()),
         text => text.map(|_| vec![problem]),
     }
 }
 
-async fn problem(
+async fn find_problem(
     session: &mut Session,
     view: &TableRef,
     target: &Name,
@@ -68,7 +68,7 @@ async fn problem(
     let select =
         format!("SELECT {list} FROM {} LIMIT 0", mysql_table(&target.database, &target.table));
     match session.fetch_texts(&select).await.map_err(Failure::from) {
-        Err(Failure::Lasting(why)) => Ok(Some(format!("the view does not work: {why}"))),
+        Err(Failure::Permanent(why)) => Ok(Some(format!("the view does not work: {why}"))),
         answer => answer.map(|_| None),
     }
 }
@@ -78,7 +78,7 @@ pub(super) async fn create(access: &Access, name: &Name) -> Result<(), Failure> 
     let mut attempts = 1;
     loop {
         match Box::pin(attempt(access, name)).await {
-            Err(Failure::Passing(why) | Failure::Outdated(why)) if attempts < MAX_ATTEMPTS => {
+            Err(Failure::Transient(why) | Failure::Outdated(why)) if attempts < MAX_ATTEMPTS => {
                 tracing::info!(view = %name, why, "trying to create the view again")
             }
             result => return result,
@@ -91,8 +91,8 @@ pub(super) async fn create(access: &Access, name: &Name) -> Result<(), Failure> 
 async fn attempt(access: &Access, name: &Name) -> Result<(), Failure> {
     let context = &access.context;
     let routes = &context.settings.routes;
-    let position = access.hold(access.now().await?).await?;
-    access.reach(position).await?;
+    let position = access.hold_gc(access.now().await?).await?;
+    access.wait_until_applied(position).await?;
     let schema = access.schema(position).await?;
     let mut reader = access.reader_at(position).await?;
     let wanted = find(&schema, name)?;
@@ -101,17 +101,17 @@ async fn attempt(access: &Access, name: &Name) -> Result<(), Failure> {
     let doubts = access.doubts.list();
     let was_refused = |view: &TableRef| {
         let target = routes.target(&Name::of(view));
-        doubts.iter().any(|doubt| doubt.cause == DoubtCause::View && target.is_in(doubt))
+        doubts.iter().any(|doubt| doubt.cause == DoubtCause::View && target.is_affected_by(doubt))
     };
     let is_wanted = |view: &TableRef| view.table.id == wanted.table.id;
     let mut views = schema.views();
     views.retain(|view| {
-        is_wanted(view) || was_refused(view) && access.purpose(&Name::of(view)).is_none()
+        is_wanted(view) || (was_refused(view) && access.reason_to_differ(&Name::of(view)).is_none())
     });
     let mut statements = Vec::new();
     for view in creation_order(&views) {
         match definition(&mut reader, &schema, view).await {
-            Err(Failure::Lasting(_)) if !is_wanted(view) => {}
+            Err(Failure::Permanent(_)) if !is_wanted(view) => {}
             text => statements.push((view, text?.replacen("CREATE ", "CREATE OR REPLACE ", 1))),
         }
     }
@@ -119,7 +119,7 @@ async fn attempt(access: &Access, name: &Name) -> Result<(), Failure> {
     let mut creator = Creator::open(access, position).await?;
     let pause = access.pause().await;
     if context.tables.lock().last_ddl > position {
-        return Err(Failure::ddl());
+        return Err(Failure::changed_by_ddl());
     }
     for (view, text) in &statements {
         creator.create(&mut reader, routes, view, text.clone()).await?;
@@ -128,9 +128,11 @@ async fn attempt(access: &Access, name: &Name) -> Result<(), Failure> {
     let mut result = Ok(());
     for (view, _) in statements {
         let target = routes.target(&Name::of(view));
-        match refusals.iter().find(|doubt| target.is_in(doubt)) {
-            None => note_creation(access, view, position),
-            Some(doubt) if is_wanted(view) => result = Err(Failure::Lasting(doubt.reason.clone())),
+        match refusals.iter().find(|doubt| target.is_affected_by(doubt)) {
+            None => record_creation(access, view, position),
+            Some(doubt) if is_wanted(view) => {
+                result = Err(Failure::Permanent(doubt.reason.clone()))
+            }
             Some(_) => {}
         }
     }
@@ -140,7 +142,7 @@ async fn attempt(access: &Access, name: &Name) -> Result<(), Failure> {
     creator.close().await.and(result)
 }
 
-fn note_creation(access: &Access, view: &TableRef, position: CommitTs) {
+fn record_creation(access: &Access, view: &TableRef, position: CommitTs) {
     let name = Name::of(view);
     tracing::info!(view = %name, %position, "created the view again");
     access.doubts.settle(
