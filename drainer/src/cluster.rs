@@ -31,7 +31,7 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// `None`: there is a relay log, and the source is gone.
+    /// Connects. With a relay log, returns `None` if PD does not answer within [`SOURCE_TIMEOUT`].
     pub(crate) async fn connect(settings: &Settings) -> Result<Option<Self>, Error> {
         if let Some(dir) = &settings.cluster_dir {
             let cluster = EmbeddedCluster::open_or_create(dir)

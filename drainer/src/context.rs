@@ -22,7 +22,7 @@ use crate::reader_state::ReaderStateFile;
 use crate::settings::checked::Settings;
 use crate::table_states::TableStates;
 
-/// A destination that has work for this long without a pause is what the drainer waits for.
+/// Once the destination has been busy for this long, the status names it as the bottleneck.
 const BUSY_AFTER: Duration = Duration::from_secs(3);
 
 /// Sends the result of a request to the task that made it. An error is a text for operators.
@@ -48,7 +48,7 @@ pub(crate) struct Context {
     pub(crate) stop: CancellationToken,
     /// Makes the drainer look for pumps in the registry at once.
     pub(crate) discovery_requests: mpsc::Sender<ReplySender>,
-    /// Until then, no pump has binlogs that the stream does not read.
+    /// When the list of pumps expires. Until then, no pump outside the list can have binlogs.
     pub(crate) members_valid_until: watch::Sender<Instant>,
     /// The commit_ts values to skip: those in `ignore-txn-commit-ts`, and those that operators
     /// added at run time.
@@ -58,9 +58,9 @@ pub(crate) struct Context {
     /// The pumps that the stream reads.
     pub(crate) members: Mutex<Vec<Member>>,
     pub(crate) tables: TableStates,
-    /// The imports of this run that name no table.
+    /// A doubt for each import seen in this run whose tables are unknown.
     pub(crate) imports: Mutex<Vec<Doubt>>,
-    /// How far MySQL's binlog is, if that is the destination.
+    /// The durable end of MySQL's binlog files, if they are the destination.
     pub(crate) binlog_tail: watch::Sender<binlog_sink::mysql_binlog::Tail>,
     pub(crate) pauses: mpsc::Sender<PauseRequest>,
     /// The snapshot of the first copy, once it is complete.
@@ -150,6 +150,7 @@ impl Context {
         self.checkpoint().max(CommitTs::new(self.start_position.load(Ordering::SeqCst)))
     }
 
+    /// Makes the pumps keep the binlogs after the snapshot of a running copy. `None` ends that.
     pub(crate) fn keep_binlogs_after(&self, copy_snapshot: Option<CommitTs>) {
         *self.copy_snapshot.lock() = copy_snapshot;
     }

@@ -12,8 +12,13 @@
 //! `fetch` reads, merges and decodes the next batches while `apply` hands the previous ones to the
 //! sink. The checkpoint covers only events that are durable in the destination. It advances even if
 //! nothing is committed. [`Drainer::start`] and [`Drainer::run_until`] show the order of starting
-//! and stopping. With a relay log, `apply` writes the events to it first. With `-source`, `upkeep`
-//! copies and compares tables beside them.
+//! and stopping.
+//!
+//! `fetch` and `apply` are in `replication`, and use the filters and routes of `selection`. With a
+//! relay log, `apply` first writes the events to `relay`. `membership` talks to the registry, and
+//! `serving` answers HTTP and gRPC. With `-source`, `upkeep` copies and compares tables. With
+//! `-mysql-addr`, `mysql_server` serves MySQL's binlog. All tasks share one `context`, which has
+//! the `settings`.
 //!
 //! **Invariant:** everything at or below a saved checkpoint was applied, or skipped because a
 //! setting or an operator says so.

@@ -1,11 +1,12 @@
-//! Lets another task hold the replication at an exact position.
+//! Lets another task pause the replication at an exact position.
 
 use binlog_types::CommitTs;
 use tokio::sync::{oneshot, watch};
 
 pub(crate) type PauseRequest = oneshot::Sender<Pause>;
 
-/// While this exists, the checkpoint is at `position`, and this run has applied nothing above it.
+/// A guard that keeps the replication paused. While it exists, the checkpoint is at `position`, and
+/// this run has applied nothing above it.
 #[derive(Debug)]
 pub(crate) struct Pause {
     pub(crate) position: CommitTs,

@@ -332,8 +332,8 @@ impl Drainer {
                 let _ = self.context.node.request(Action::Pause);
             }
             _ = state_changes.wait_for(is_stopping) => cause = StopCause::Request,
-            // This also ends, without an error, when the applying task fails. Stopping then finds
-            // that error.
+            // The fetching task also ends, without an error, when the applying task fails. `stop`
+            // then returns the applying task's error.
             end = &mut self.fetching => {
                 fetching_ended = true;
                 failure = task_error("fetch", end);
@@ -391,7 +391,7 @@ impl Drainer {
                 }
             }
         }
-        // Only now, so that a running swap has ended.
+        // Abort the upkeep only after the applying task, which waits for a running swap to end.
         self.upkeep.abort();
         // Wait for the heartbeat task first: an in-flight heartbeat could overwrite the final
         // registry entry.

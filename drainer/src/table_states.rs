@@ -1,8 +1,8 @@
-//! What the drainer has found out about each table, and which copies and comparisons wait. Names
-//! are the source's.
+//! The results of copies and comparisons for each table, and the orders that are waiting. Tables
+//! have their names in the source.
 //!
-//! The states are in `tables.json` in the data directory. Without that file, a replica is still
-//! right, but unproven.
+//! The states are saved in `tables.json` in the data directory. Losing that file does not harm the
+//! replica, but its tables count as never compared.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -20,7 +20,7 @@ use crate::selection::table_name::Name;
 /// The version of this file's format, and of the journal's.
 pub(crate) const VERSION: u32 = 1;
 
-/// Who wants a copy.
+/// Who has ordered a copy: an operator, or the drainer itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum CopyOrder {
@@ -44,26 +44,26 @@ pub(crate) struct TableState {
     pub(crate) comparison: Option<CompareOrder>,
     pub(crate) equal_as_of: Option<CommitTs>,
     pub(crate) copied_as_of: Option<CommitTs>,
-    /// What the last comparison has found, and where.
+    /// The position of the last comparison, and the differences that it found.
     pub(crate) differences: Option<(CommitTs, Vec<String>)>,
     /// Why the last copy or comparison has failed.
     pub(crate) problem: Option<String>,
-    /// When the drainer last looked after one of its doubts.
+    /// When the drainer last tried to resolve a doubt about the table.
     pub(crate) tried_at: CommitTs,
-    /// When the drainer has begun to copy it without an order, within a day.
+    /// When the drainer ordered copies of the table by itself, within the last 24 hours.
     pub(crate) repairs: Vec<CommitTs>,
-    /// The destination has changed values of the last copy. Another one would not be better.
+    /// Whether the destination coerced values in the last copy. Copying again would not help.
     pub(crate) is_lossy: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_view: bool,
-    /// When the source created it. `None`: the comparison that follows the creation is ordered, or
-    /// none is due.
+    /// When the source created the table. Set only while a new table waits for its first comparison
+    /// to be ordered.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) created_at: Option<CommitTs>,
-    /// Its last DDL in this run.
+    /// The commit_ts of the table's last DDL in this run.
     #[serde(skip)]
     pub(crate) changed_at: CommitTs,
-    /// The progress of its copy or comparison.
+    /// The progress of the running copy or comparison, as a text for operators.
     #[serde(skip)]
     pub(crate) activity: Option<String>,
 }
@@ -111,7 +111,8 @@ impl TableState {
 pub(crate) struct States {
     /// By [`Name::key`].
     pub(crate) tables: BTreeMap<Name, TableState>,
-    /// The last DDL that the sink has got. A run after a crash sees some again.
+    /// The commit_ts of the newest DDL passed to the sink. After a crash, DDLs up to here may be
+    /// replayed.
     pub(crate) last_ddl: CommitTs,
     /// When the schedule last ordered a comparison.
     pub(crate) scheduled_at: CommitTs,
@@ -125,7 +126,7 @@ struct Saved {
     tables: Vec<TableState>,
 }
 
-/// Parses JSON that has the field `version`.
+/// Parses JSON, and refuses it if its field `version` is above [`VERSION`].
 pub(crate) fn parse_versioned<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     let json: serde_json::Value = serde_json::from_str(text).map_err(|error| error.to_string())?;
     if json["version"].as_u64() > Some(VERSION.into()) {
@@ -144,7 +145,8 @@ impl States {
             .or_insert_with(|| TableState { name: name.clone(), ..TableState::default() })
     }
 
-    /// Returns the new tables whose time of creation `is_due`, each only once.
+    /// Returns the new tables for whose creation time `is_due` is true. Returns each table only
+    /// once.
     pub(crate) fn take_created(&mut self, is_due: impl Fn(CommitTs) -> bool) -> Vec<Name> {
         let mut names = Vec::new();
         for state in self.tables.values_mut() {
@@ -156,7 +158,7 @@ impl States {
         names
     }
 
-    /// Returns whether more has changed than the positions of the DDL.
+    /// Updates the states for a DDL. Returns whether they must be saved at once.
     fn follow(&mut self, ddl: &Ddl) -> bool {
         let mut renamed = Vec::new();
         let mut needs_save = false;
@@ -173,14 +175,14 @@ impl States {
                         needs_save |= self.tables.remove(&Name::of(table).key()).is_some();
                     }
                 }
-                // The next planning saves this. A save for each of many new tables would be too
-                // slow.
+                // The upkeep task saves this later. One save for each of many new tables would be
+                // too slow.
                 SchemaChange::CreateTable(table)
                     if is_new && table.table.kind == TableKind::Table && !table.table.temporary =>
                 {
                     self.entry(&Name::of(table)).created_at = Some(ddl.commit_ts);
                 }
-                // The destination converts the values by its own rules.
+                // The destination converts values by its own rules, so the result may differ.
                 SchemaChange::AlterTable { before, after }
                     if converts_values(&before.table, &after.table) =>
                 {
@@ -203,6 +205,7 @@ impl States {
     }
 }
 
+/// Whether an ALTER TABLE changes a column's type, so that its values are converted.
 fn converts_values(before: &Table, after: &Table) -> bool {
     // TiDB gives a converted column a new id, also when the same statement renames it.
     let is_gone = |old: &&binlog_catalog::Column| after.columns.iter().all(|new| new.id != old.id);
@@ -218,7 +221,7 @@ fn converts_values(before: &Table, after: &Table) -> bool {
 pub(crate) struct TableStates {
     path: PathBuf,
     states: Mutex<States>,
-    /// What the file has.
+    /// The states that were last written to the file.
     saved: Mutex<States>,
 }
 
@@ -281,7 +284,8 @@ impl TableStates {
         self.states.lock()
     }
 
-    /// Reads or changes the state of a table. `None`: a DDL has dropped or renamed it.
+    /// Calls `visit` with the state of a table. Returns `None` if there is no state, for example
+    /// because a DDL has dropped or renamed the table.
     pub(crate) fn with<T>(
         &self,
         name: &Name,
@@ -296,7 +300,7 @@ impl TableStates {
         if needs_save { self.save() } else { Ok(()) }
     }
 
-    /// The keys of differing rows are the users' data, so only guarded endpoints ask for them.
+    /// Returns a report for each table.
     pub(crate) fn reports(&self, detail: Detail) -> Vec<TableReport> {
         self.lock().tables.values().map(|state| state.report(detail)).collect()
     }

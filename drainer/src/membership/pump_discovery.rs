@@ -16,8 +16,9 @@ const UNREACHABLE_AFTER: Duration = Duration::from_secs(10);
 /// How often the warning about an unreachable pump is repeated.
 const WARN_INTERVAL: Duration = Duration::from_secs(30);
 
-/// How long the drainer reads on after it has asked for the list of pumps. A new pump that cannot
-/// notify this drainer waits 12 seconds before it takes binlogs. So the stream passes none of them.
+/// How long the stream may advance after the list of pumps was read. A new pump that cannot notify
+/// this drainer waits 12 seconds before it accepts binlogs. By then the list has expired, so the
+/// stream cannot skip that pump's binlogs.
 const MEMBERS_VALID_FOR: Duration = Duration::from_secs(10);
 
 /// Runs until the drainer stops. Sends every new list of pumps to the fetching task, and waits

@@ -37,7 +37,7 @@ struct DatabaseInfo {
 #[derive(Debug)]
 pub(super) struct Catalog {
     definitions: Definitions,
-    /// The name, the character set and the collation, by the name in lower case.
+    /// By the name in lower case.
     databases: BTreeMap<String, DatabaseInfo>,
     /// By the [`Name::key`] of the target.
     tables: BTreeMap<Name, TablePair>,
@@ -92,7 +92,8 @@ impl Catalog {
         self.tables.values().map(|pair| &pair.target)
     }
 
-    /// For each column: name, type, NULL, key, default, extra, collation, comment.
+    /// Returns a row for each column of a table: name, type, nullable, key, default, extra,
+    /// collation, comment.
     fn columns(&self, TableRef { table, .. }: &TableRef) -> Vec<Vec<Option<String>>> {
         let key = table.key_columns().unwrap_or_default();
         let written = replicated_columns(table, binlog_database::DbKind::MySql);
@@ -128,7 +129,8 @@ impl Catalog {
         table.columns.iter().filter(|column| column.is_visible()).map(describe).collect()
     }
 
-    /// Answers a SHOW, up to its LIKE or WHERE.
+    /// Answers a SHOW about databases or tables. Leaves a final LIKE or WHERE clause in `words`.
+    /// `database` is the session's current one.
     pub(super) fn show(
         &self,
         words: &mut Cursor<'_>,
@@ -160,8 +162,8 @@ impl Catalog {
             );
             Relation::new(&columns, names_in(name.clone()).map(|table| [table, "BASE TABLE"]))
         } else if words.take("table status") {
-            // Debezium reads a table into memory if it has few rows. So an unknown number must be a
-            // large one.
+            // The row count is unknown. Report a large one, because Debezium reads a small table
+            // into memory at once.
             Relation::new(
                 TABLE_STATUS_HEADER,
                 names_in(take_database(words, database))

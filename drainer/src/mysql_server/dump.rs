@@ -17,19 +17,22 @@ use tokio::time::{Instant, sleep_until};
 
 use super::wire::{CommandError, Packets, Wire};
 
+/// The command `COM_BINLOG_DUMP`.
 pub(super) const BY_POSITION: u8 = 0x12;
+/// The command `COM_BINLOG_DUMP_GTID`.
 pub(super) const BY_GTID: u8 = 0x1e;
-/// One step skips at most this many events, so that the client gets its heartbeats.
+/// One step reads at most this many events, so that the client gets heartbeats while events are
+/// skipped.
 const MAX_STEP_EVENTS: usize = 100_000;
 
 #[derive(Debug)]
 pub(super) struct Request {
     /// Whether to wait for new events at the end.
     waits_at_end: bool,
-    /// Empty: the first file that the client needs.
+    /// The file to start in. Empty: the first file that the client needs.
     file: String,
     offset: u64,
-    /// The groups that the client has.
+    /// The GTIDs that the client has already executed. `None` in a request by position.
     gtids: Option<GtidSet>,
 }
 
@@ -107,7 +110,7 @@ struct Dump {
     dir: PathBuf,
     request: Request,
     reader: Option<FileReader>,
-    /// Whether the client has the present group.
+    /// Whether the current group is skipped, because the client already has its GTID.
     is_skipping: bool,
     /// Whether the client expects a checksum in the next event.
     has_checksum: bool,
@@ -131,7 +134,7 @@ fn add_heartbeat(out: &mut Packets, server_id: u32, position: Position) {
 }
 
 impl Dump {
-    /// Tells the client which file follows.
+    /// Opens a file at `start`, and announces it to the client with an artificial ROTATE event.
     fn open_file(
         &mut self,
         out: &mut Packets,
@@ -180,8 +183,8 @@ impl Dump {
                 .as_ref()
                 .is_some_and(|gtids| gtids.next(*uuid).number > tail.end.gtids.next(*uuid).number)
         };
-        // A client may be ahead in the present UUID, because another drainer is faster. An earlier
-        // UUID has ended.
+        // A client may have more GTIDs of the current UUID, from a faster drainer. But an earlier
+        // UUID gets no more GTIDs here, so a client with more has a different history.
         if let Some(uuid) = tail.end.gtids.uuids().filter(|uuid| *uuid != tail.uuid).find(is_ahead)
         {
             return Err(io::Error::other(format!(
@@ -216,6 +219,7 @@ impl Dump {
                     .is_some_and(|(gtid, gtids)| gtids.contains(gtid));
             }
             if !self.is_skipping {
+                // A heartbeat moves the client's position past the skipped events.
                 if was_skipping {
                     add_heartbeat(out, tail.server_id, position);
                 }
@@ -228,7 +232,7 @@ impl Dump {
     }
 }
 
-/// What the client has said in user variables.
+/// The options that the client has set in user variables before its request.
 pub(super) struct ClientOptions {
     pub(super) has_checksum: bool,
     pub(super) heartbeat: Option<Duration>,
@@ -256,6 +260,7 @@ pub(super) async fn run(
         let result;
         let end = tail.end.position;
         let server_id = tail.server_id;
+        // Reading blocks. So another thread takes the state and the buffer, and hands them back.
         let step = tokio::task::spawn_blocking(move || (dump.step(&mut out, &tail), dump, out));
         (result, dump, wire.out) = step.await.map_err(io::Error::other)?;
         let position = result.map_err(|error| CommandError::Reply(1236, error.to_string()))?;
@@ -274,7 +279,7 @@ pub(super) async fn run(
         tokio::select! {
             _ = tails.wait_for(|tail| tail.end.position > position) => {}
             () = sleep_until(heartbeat_at), if options.heartbeat.is_some() => {}
-            // A client says nothing more, except goodbye.
+            // During a dump, a client sends nothing but its request to quit.
             _ = wire.stream.read_u8() => {
                 return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
             }

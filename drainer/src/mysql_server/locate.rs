@@ -6,7 +6,8 @@ use binlog_types::CommitTs;
 use crate::context::Context;
 use crate::settings::destination::Output;
 
-/// Describes the end of the last group at or before `place`. This reads up to one whole file.
+/// Finds the last group at or before `place`, which is a commit_ts, a GTID or `FILE:POSITION`.
+/// Returns the end of that group in all three forms. May read one whole file.
 pub(crate) fn locate(context: &Context, place: &str) -> Result<serde_json::Value, String> {
     let (Output::Files(files), Some(_)) = (&context.settings.destination, &context.settings.binlog)
     else {

@@ -1,8 +1,8 @@
 //! Greets a client, and checks its password:
 //! <https://dev.mysql.com/doc/dev/mysql-server/latest/page_protocol_connection_phase.html>.
 //!
-//! The drainer knows the password. So `caching_sha2_password` always takes its short way, and no
-//! client sends it.
+//! The drainer knows the password in plain text. So `caching_sha2_password` always uses fast
+//! authentication, and no client has to send the password itself.
 
 use std::io;
 
@@ -19,6 +19,7 @@ const SHA2: &str = "caching_sha2_password";
 const NATIVE: &str = "mysql_native_password";
 const MAX_PACKET_BYTES: usize = 16 << 10;
 
+// Capability flags.
 const WITH_DATABASE: u32 = 0x8;
 const PROTOCOL_41: u32 = 0x200;
 const TLS: u32 = 0x800;
@@ -44,6 +45,7 @@ impl Response {
             String::from_utf8_lossy(text).into_owned()
         };
         let flags = packet.try_get_u32_le().ok().filter(|flags| flags & PROTOCOL_41 != 0)?;
+        // Skip the maximum packet size, the character set and the filler.
         packet = packet.get(28..)?;
         let user = take_text(&mut packet);
         let len = packet.try_get_u8().ok()?;
@@ -55,6 +57,7 @@ impl Response {
     }
 }
 
+/// Computes the response by which a client proves that it knows `password`.
 fn scramble(plugin: &str, password: &str, salt: &[u8]) -> Vec<u8> {
     let algorithm = if plugin == SHA2 { &SHA256 } else { &SHA1_FOR_LEGACY_USE_ONLY };
     let hash = |bytes: &[u8]| digest(algorithm, bytes).as_ref().to_vec();
@@ -65,8 +68,8 @@ fn scramble(plugin: &str, password: &str, salt: &[u8]) -> Vec<u8> {
     once.iter().zip(mask).map(|(a, b)| a ^ b).collect()
 }
 
-/// Returns the connection, and the database that the client has chosen. The caller sends the last
-/// answer.
+/// Authenticates a client. Returns the connection, and the database that the client has chosen. The
+/// caller sends the final OK packet.
 pub(super) async fn login(
     mut wire: Wire,
     id: u32,
@@ -77,13 +80,14 @@ pub(super) async fn login(
     SystemRandom::new()
         .fill(&mut salt)
         .map_err(|_| io::Error::other("the system gives no random numbers"))?;
-    // Some clients take the salt for a text.
+    // Keep the salt printable, because some clients treat it as a string.
     let salt = salt.map(|byte| b'0' + byte % 64);
     let flags = BASIC_CAPABILITIES
         | WITH_DATABASE
         | PROTOCOL_41
         | PLUGINS
         | if account.tls.is_on() { TLS } else { 0 };
+    // The greeting: a HandshakeV10 packet.
     wire.out.add(|out| {
         out.extend(
             [&[10], SERVER_VERSION.as_bytes(), &[0], &id.to_le_bytes(), &salt[..8], &[0]].concat(),
@@ -115,10 +119,11 @@ pub(super) async fn login(
     };
     let plugin = if response.plugin == SHA2 { SHA2 } else { NATIVE };
     if plugin == NATIVE && (response.plugin != NATIVE || response.scramble.is_empty()) {
+        // An AuthSwitchRequest packet.
         wire.out.add(|out| out.extend([&[0xfe], NATIVE.as_bytes(), &[0], &salt, &[0]].concat()));
         response.scramble = wire.exchange(MAX_PACKET_BYTES).await?;
     }
-    // Hashes take the same time to compare, however much of a guess is right.
+    // Compare hashes, so that the timing does not reveal how much of a guess is right.
     let given = digest(&SHA256, &response.scramble);
     let wanted = digest(&SHA256, &scramble(plugin, &account.password, &salt));
     if given.as_ref() != wanted.as_ref() || response.user != account.user {

@@ -1,4 +1,15 @@
-//! Serves MySQL's binlog, and first snapshots, over MySQL's protocol.
+//! Acts as a MySQL server, from which replicas and CDC tools read the binlog and their initial
+//! snapshot.
+//!
+//! [`run`] accepts the connections, which share a `server`. `wire` frames their packets, and
+//! `login` authenticates the client. Then a `session` answers each command:
+//!
+//! - `dump` streams the binlog files.
+//! - `statement` parses SQL. A SELECT of a table goes to the source, at the session's `snapshot`.
+//! - The drainer answers other queries itself, from `variables` and `catalog`. `relation` filters
+//!   and sends these results.
+//!
+//! `locate` converts positions for the HTTP endpoint `/locate`.
 
 mod catalog;
 mod dump;
@@ -34,11 +45,12 @@ use crate::source::Source;
 use crate::source::failure::Failure;
 
 const MAX_SESSIONS: usize = 100;
-/// With more connections that have not logged in, the oldest ends. So silent ones keep nobody out.
+/// The most connections that are still logging in. One more closes the oldest, so that silent
+/// connections cannot lock out other clients.
 const MAX_LOGINS: usize = 200;
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Checks the TLS files and the source.
+/// Creates the server's shared state. Checks the TLS files and the source.
 pub(crate) async fn open(context: &Arc<Context>) -> Result<Arc<Server>, Error> {
     let (Output::Files(files), Some(settings)) =
         (&context.settings.destination, context.settings.binlog.clone())
@@ -65,7 +77,7 @@ pub(crate) async fn open(context: &Arc<Context>) -> Result<Arc<Server>, Error> {
     }))
 }
 
-/// Never ends. Dropping it ends all sessions.
+/// Accepts clients forever. Dropping the future closes all sessions.
 pub(crate) async fn run(server: Arc<Server>, listener: TcpListener) {
     let mut tasks = JoinSet::new();
     let mut logins = VecDeque::<oneshot::Sender<()>>::new();
@@ -81,7 +93,9 @@ pub(crate) async fn run(server: Arc<Server>, listener: TcpListener) {
                 continue;
             }
         };
+        // Reap the tasks of closed connections.
         while tasks.try_join_next().is_some() {}
+        // Dropping a slot aborts its login.
         let (login_slot, evicted) = oneshot::channel();
         logins.retain(|login| !login.is_closed());
         logins.push_front(login_slot);

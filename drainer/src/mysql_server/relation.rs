@@ -1,4 +1,4 @@
-//! A small table that the drainer makes itself. SQLite evaluates the queries on it, in memory.
+//! A small result set that the drainer builds itself. An in-memory SQLite evaluates queries on it.
 
 use binlog_catalog::internals::Cursor;
 use binlog_catalog::sql::backtick;
@@ -13,7 +13,7 @@ use sqlx::{
 use super::statement::rewrite_expressions;
 use super::wire::{CommandError, Packets};
 
-/// A query makes each row longer by at most about its own length.
+/// Limits the size of a result: a query can lengthen each row by about the length of its own text.
 const MAX_QUERY_BYTES: usize = 8 << 10;
 
 #[derive(Debug, Default)]
@@ -23,7 +23,8 @@ pub(super) struct Relation {
 }
 
 impl Relation {
-    /// `columns` has commas between the names. What a row lacks at its end is NULL.
+    /// Builds a relation from comma-separated column names and rows. Pads short rows with NULL, and
+    /// truncates long ones.
     pub(super) fn new<R: IntoIterator<Item: ToString>>(
         columns: &str,
         rows: impl IntoIterator<Item = R>,
@@ -48,6 +49,7 @@ impl Relation {
         Self::with_nulls(columns, Vec::new())
     }
 
+    /// Sends the relation as a result set.
     pub(super) fn send(&self, out: &mut Packets) {
         let column = |(index, name): (usize, &String)| {
             let is_number =
@@ -84,7 +86,8 @@ impl Relation {
         Ok(self)
     }
 
-    /// Runs `SELECT list FROM self clauses`. An empty list selects all columns.
+    /// Runs `SELECT list FROM self clauses`. An empty list selects all columns. `value_of` looks up
+    /// a variable.
     pub(super) async fn select(
         self,
         list: Cursor<'_>,
@@ -92,6 +95,7 @@ impl Relation {
         value_of: impl Fn(&str) -> Result<Option<String>, CommandError>,
     ) -> Result<Self, CommandError> {
         let words = || list.rest().iter().chain(clauses.rest());
+        // Refuse queries that could make the result huge. Each HEX doubles a value.
         let repeats_variable = self.rows.len() > 1 && words().any(|word| word.is_symbol('@'));
         if repeats_variable
             || words().any(|word| word.is_word("hex"))
@@ -102,7 +106,8 @@ impl Relation {
             ));
         }
         let literal = |value: Option<&str>| value.map_or("NULL".to_owned(), sqlite_text);
-        // A variable becomes a column, so that the result has its name.
+        // Each variable becomes a column of a subquery, so that the result's column is named after
+        // the variable.
         let mut variables = String::from("0");
         let mut add_variable = |name: &str, text: &str| {
             variables.push_str(&format!(

@@ -1,4 +1,4 @@
-//! What all sessions share.
+//! The state that all sessions share, including their hold on TiKV's GC.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -22,7 +22,8 @@ pub(crate) struct Server {
     pub(super) dir: PathBuf,
     pub(super) tls: Handshake,
     pub(super) source: Option<Source>,
-    /// The moments of the sessions. TiKV's GC is held at the oldest.
+    /// The commit_ts of each session's snapshot, with the guard that `hold_gc` has returned. TiKV's
+    /// GC is held at the oldest one.
     pub(super) holds: Mutex<BTreeMap<CommitTs, Weak<()>>>,
 }
 
@@ -46,10 +47,11 @@ impl Server {
         Ok(hold)
     }
 
-    /// Lets TiKV's GC follow the sessions. Never ends with a source.
+    /// Periodically moves the hold on TiKV's GC to the oldest snapshot in use, or releases it if
+    /// there is none. Runs forever, unless there is no `-source`.
     pub(super) async fn release_holds(self: Arc<Self>) {
         let Some(source) = &self.source else { return };
-        // A killed run may have left its hold.
+        // Always update the hold in the first round, because a killed run may have left one.
         let mut is_first_round = true;
         loop {
             let mut holds = self.holds.lock().await;

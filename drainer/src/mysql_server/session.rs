@@ -1,8 +1,8 @@
 //! Answers the commands of one client.
 //!
-//! A session gets its moment with its first lock, transaction, read or question for the position.
-//! Within a lock or a transaction, the moment stays. Outside, reads are at the position that the
-//! session was told last.
+//! A session takes a [`Snapshot`] when it first locks, begins a transaction, reads a table, or asks
+//! for the binlog position. During a lock or a transaction, the snapshot is fixed. At other times,
+//! reads use the snapshot whose position the client was told last.
 
 use std::io;
 use std::time::Duration;
@@ -20,7 +20,7 @@ use super::variables::Variables;
 use super::wire::{AUTOCOMMIT, CommandError, IN_TRANSACTION, Wire};
 
 const MAX_PACKET_BYTES: usize = 1 << 20;
-/// An idle session may hold TiKV's GC.
+/// An idle session is closed after this time, because it may be holding TiKV's GC.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(3600);
 const MIN_HEARTBEAT: Duration = Duration::from_millis(10);
 
@@ -135,8 +135,8 @@ impl<'a> Session<'a> {
         .await
     }
 
-    /// Returns the session's moment. `is_new`: take a later one, unless a lock or a transaction
-    /// keeps it.
+    /// Returns the session's snapshot, and takes one if there is none. Never renews the snapshot
+    /// during a lock or a transaction.
     async fn snapshot(&mut self, purpose: SnapshotUse) -> Result<&mut Snapshot, CommandError> {
         if purpose != SnapshotUse::Read && !self.is_locked && !self.is_in_transaction {
             self.snapshot = None;
@@ -193,6 +193,7 @@ impl<'a> Session<'a> {
             || (words.rest().last().is_some_and(|word| word.is_word("lock")) && words.take("flush"))
         {
             self.snapshot(SnapshotUse::Begin).await?;
+            // This is LOCK TABLES, or FLUSH TABLES WITH READ LOCK. It only fixes the snapshot.
             self.is_locked = true;
         } else if words.take("unlock") {
             self.is_locked = false;
@@ -209,7 +210,8 @@ impl<'a> Session<'a> {
             // These change nothing in a session that only reads.
         } else if words.take_any(&["commit", "rollback"]) {
             self.is_in_transaction = false;
-            // Debezium commits between its question for the position and its reads.
+            // Keep a snapshot whose position the client knows: Debezium asks for the position,
+            // commits, and then reads the tables.
             let is_reported = self.snapshot.as_ref().is_some_and(|snapshot| snapshot.is_reported);
             if !self.is_locked && !is_reported {
                 self.snapshot = None;
@@ -224,7 +226,8 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
-    /// Brings the variables up to date that a statement may ask for.
+    /// Updates the variables that change over time. Computes a GTID set only if the statement in
+    /// `words` mentions it.
     async fn refresh_variables(&mut self, words: Cursor<'_>) -> Result<(), CommandError> {
         let context = &self.server.context;
         let mentions =
@@ -329,6 +332,7 @@ impl<'a> Session<'a> {
         }
     }
 
+    /// Answers SHOW BINARY LOGS.
     fn binary_logs(&self) -> io::Result<Relation> {
         let dir = &self.server.dir;
         let end = self.server.context.binlog_tail.borrow().end.position;

@@ -1,4 +1,5 @@
-//! The moment of a session: a point in the files, and the source's tables at its commit_ts.
+//! The snapshot of a session: a position in the binlog files, and the source's tables at the same
+//! commit_ts.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,17 +18,17 @@ use crate::selection::table_name::Name;
 use crate::source::expect_no_ddl;
 use crate::source::failure::Failure;
 
-/// How long a session waits for the files to reach the present. After that, it takes an earlier
-/// moment.
+/// How long a session waits for the files to reach the current time. After that, it takes an older
+/// snapshot.
 const FRESH_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long it waits for a moment without a running DDL.
+/// How long a session retries to get a snapshot at which no DDL is running.
 const DDL_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(super) struct Snapshot {
     pub(super) point: Point,
-    /// Whether the client has been told its position.
+    /// Whether the client has been told the snapshot's position.
     pub(super) is_reported: bool,
-    /// `None`: the present command uses it.
+    /// Since when no command has used the snapshot. `None`: the current command uses it.
     unused_since: Option<Instant>,
     tables: Option<Tables>,
     gc_hold: Option<Arc<()>>,
@@ -39,12 +40,12 @@ pub(super) struct Tables {
 }
 
 impl Snapshot {
-    /// Takes the present end of the files. This works while the source is down.
+    /// Takes a snapshot at the current end of the files. This works while the source is down.
     pub(super) async fn at_end_of_files(server: &Server) -> Result<Self, Failure> {
         Self::wait_for(server, CommitTs::ZERO).await
     }
 
-    /// Takes a moment at which the tables can be read.
+    /// Takes a current snapshot, and opens its tables. Retries while a DDL is running.
     pub(super) async fn for_reading(server: &Server) -> Result<Self, Failure> {
         let Some(source) = &server.source else {
             return Self::at_end_of_files(server).await;
@@ -62,6 +63,8 @@ impl Snapshot {
         }
     }
 
+    /// Waits up to [`FRESH_TIMEOUT`] for the files to reach `wanted`. Then takes a snapshot at
+    /// their end.
     async fn wait_for(server: &Server, wanted: CommitTs) -> Result<Self, Failure> {
         let mut tails = server.context.binlog_tail.subscribe();
         let reached = tails
@@ -79,7 +82,8 @@ impl Snapshot {
         Ok(Snapshot { point, is_reported: false, unused_since: None, tables: None, gc_hold })
     }
 
-    /// Call this after each command. A client that only pings must not hold TiKV's GC for ever.
+    /// Releases the tables and the hold on TiKV's GC if no command has used them for `limit`.
+    /// Otherwise, a client that only pings would hold GC forever. Call this after each command.
     pub(super) fn release_if_unused(&mut self, limit: Duration) {
         let unused_since = *self.unused_since.get_or_insert_with(Instant::now);
         if unused_since.elapsed() > limit {
@@ -88,6 +92,7 @@ impl Snapshot {
         }
     }
 
+    /// Returns the tables of the snapshot. Connects to the source on first use.
     pub(super) async fn tables(&mut self, server: &Server) -> Result<&mut Tables, Failure> {
         self.unused_since = None;
         let tables = match self.tables.take() {
@@ -99,7 +104,8 @@ impl Snapshot {
                 let schema = source.schema(at).await?;
                 let mut reader = source.reader_at(at).await?;
                 expect_no_ddl(&mut reader, &schema.tables()).await?;
-                // A replica cannot add an index twice, so the last step of ADD INDEX counts, too.
+                // `expect_no_ddl` allows ADD INDEX. But once that job is done, the schema shows the
+                // index before the binlog has its DDL. A replica would then add the index twice.
                 let jobs = reader.running_ddl_jobs().await?;
                 if jobs.into_iter().any(|job| {
                     binlog_catalog::meta::JobStep::parse(job.into()).is_ok_and(|job| job.is_done())

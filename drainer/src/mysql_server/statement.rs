@@ -1,7 +1,7 @@
 //! Parses the statements of a client.
 //!
-//! **Invariant:** no text of a client reaches a database. A query is written anew from its tokens,
-//! and only from those that can neither write, nor lock, nor name a second table.
+//! **Invariant:** a client's SQL never reaches a database verbatim. A query is rebuilt from its
+//! tokens. Tokens that could write, lock, or name a second table are refused.
 
 use binlog_catalog::internals::{Cursor, string_value};
 use binlog_catalog::sql::{Token, TokenKind, backtick, tokens};
@@ -9,6 +9,7 @@ use binlog_catalog::sql::{Token, TokenKind, backtick, tokens};
 use super::wire::CommandError;
 use crate::selection::table_name::Name;
 
+/// The keywords that an expression must not contain.
 const FORBIDDEN: [&str; 16] = [
     "select",
     "from",
@@ -27,7 +28,7 @@ const FORBIDDEN: [&str; 16] = [
     "procedure",
     "window",
 ];
-/// The only words that may stand before a bracket.
+/// The keywords and function names that may precede `(`. All other function calls are refused.
 const ALLOWED_BEFORE_PARENTHESIS: [&str; 28] = [
     "where",
     "and",
@@ -60,7 +61,7 @@ const ALLOWED_BEFORE_PARENTHESIS: [&str; 28] = [
 ];
 const MAX_TOKENS: usize = 20_000;
 
-/// Splits a text that has one statement.
+/// Splits a statement into tokens. Fails if `sql` contains several statements.
 pub(super) fn tokenize(sql: &str) -> Result<Vec<Token<'_>>, CommandError> {
     let mut words: Vec<Token<'_>> = tokens(sql).take(MAX_TOKENS + 1).collect();
     if words.len() > MAX_TOKENS {
@@ -88,7 +89,7 @@ pub(super) fn take_value(cursor: &mut Cursor<'_>) -> Option<String> {
     }
 }
 
-/// Takes a table's name, in any kind of quotes. `database` is the session's.
+/// Takes a table name, in any kind of quotes. An unqualified name belongs to `database`.
 pub(super) fn take_table(cursor: &mut Cursor<'_>, database: &str) -> Option<Name> {
     let first = take_value(cursor)?;
     if !cursor.take(".") {
@@ -117,8 +118,9 @@ pub(super) fn take_variable(cursor: &mut Cursor<'_>) -> Option<String> {
     Some(name.to_lowercase())
 }
 
-/// Writes expressions anew. `variable` gets the name and the text of each variable, and returns
-/// what stands for it.
+/// Rebuilds SQL expressions from their tokens, and refuses unsafe tokens. `quote` writes a string
+/// literal. `variable` returns the SQL that replaces a variable, given its normalised name and its
+/// original text.
 pub(super) fn rewrite_expressions(
     mut cursor: Cursor<'_>,
     quote: fn(&str) -> String,
@@ -136,7 +138,8 @@ pub(super) fn rewrite_expressions(
         }
         cursor.skip(1);
         let is_call = cursor.is_at("(");
-        // TiDB ends a word at other characters than we do, and after a number.
+        // TiDB may see two tokens in a word that has non-ASCII characters or begins with a number,
+        // such as `1e0INTO`. Refuse such words, because they could hide a keyword.
         let is_plain = |text: &str| {
             text.is_ascii()
                 && (!text.starts_with(|c: char| c.is_ascii_digit())
@@ -155,8 +158,9 @@ pub(super) fn rewrite_expressions(
             TokenKind::Symbol(symbol) if "(),.*+-/%<>=!".contains(symbol) => symbol.to_string(),
             _ => return Err(CommandError::unsupported(&format!("{} in a query", word.text))),
         };
-        // Neighbours stay together, as in `>=` and `1.5`, unless they would begin a comment, become
-        // one text, or hide a keyword behind an exponent.
+        // Adjacent tokens get no space between them, as in `>=` and `1.5`. The exceptions are
+        // tokens that would start a comment, merge into one string, or hide a keyword behind an
+        // exponent.
         let is_attached = last.is_some_and(|last| {
             last.end() == word.start
                 && !matches!(last.kind, TokenKind::Text | TokenKind::Symbol('/'))
@@ -193,7 +197,7 @@ impl<'a> Select<'a> {
         Ok(Select { list: Cursor::new(list), table, clauses: cursor })
     }
 
-    /// The query for the source, in which the table has this quoted name.
+    /// Returns the query to run in the source. `table` is the quoted name to put after FROM.
     pub(super) fn for_source(&self, table: &str) -> Result<String, CommandError> {
         let rewrite = |words: Cursor<'_>| {
             rewrite_expressions(words, binlog_database::literal::text, |_, text| {

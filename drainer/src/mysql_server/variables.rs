@@ -9,7 +9,7 @@ use binlog_formats::mysql_binlog::event::SERVER_VERSION;
 use super::statement::{take_value, take_variable};
 use super::wire::CommandError;
 
-/// What clients ask of a MySQL before they read its binlog. No session can change these.
+/// The system variables that clients check before they read the binlog. No session can change them.
 const FIXED: &str = "log_bin=ON log_replica_updates=ON log_slave_updates=ON binlog_format=ROW \
     binlog_row_image=FULL binlog_row_metadata=FULL binlog_row_value_options= binlog_checksum=CRC32 \
     binlog_transaction_compression=OFF gtid_mode=ON enforce_gtid_consistency=ON read_only=ON \
@@ -46,7 +46,8 @@ impl Variables {
         self.0.get(name).map_or("", String::as_str)
     }
 
-    /// The value in an expression. `None` is NULL.
+    /// Returns a variable's value as a SELECT shows it: most switches become 1 or 0. `None` is
+    /// NULL.
     pub(super) fn value(&self, name: &str) -> Result<Option<String>, CommandError> {
         match self.0.get(name).map(String::as_str) {
             Some(switch @ ("ON" | "OFF")) if !name.contains("gtid") => {
@@ -59,7 +60,8 @@ impl Variables {
         }
     }
 
-    /// Runs what follows SET. It ignores the settings that change no answer, such as timeouts.
+    /// Executes a SET statement, given its tokens after SET. Ignores settings that affect no
+    /// result, such as timeouts.
     pub(super) fn set(&mut self, mut words: Cursor<'_>) -> Result<(), CommandError> {
         if words.take_any(&["transaction", "session transaction"]) {
             return if words.has_ahead("timestamp") {

@@ -17,7 +17,7 @@ use crate::source::failure::Failure;
 /// A longer payload continues in the next packet.
 const MAX_PAYLOAD: usize = 0xff_ffff;
 pub(super) const BUFFER_BYTES: usize = 256 << 10;
-/// A client that does not take one buffer in this time is gone.
+/// The connection is closed if the client does not read one buffer within this time.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(600);
 pub(super) const UTF8MB4: u8 = 45;
 // Server status flags.
@@ -27,9 +27,9 @@ pub(super) const AUTOCOMMIT: u16 = 2;
 /// Why a command has failed.
 #[derive(Debug)]
 pub(super) enum CommandError {
-    /// MySQL's error code, and the message for the client.
+    /// The client gets this MySQL error code and message, and the session continues.
     Reply(u16, String),
-    /// The connection cannot go on.
+    /// An I/O error, which ends the session.
     Io(io::Error),
 }
 
@@ -59,7 +59,7 @@ impl From<Failure> for CommandError {
 pub(super) struct Packets {
     bytes: Vec<u8>,
     sequence: u8,
-    /// The session's flags, for the ends of answers.
+    /// The server status flags for OK and EOF packets.
     pub(super) status: u16,
 }
 
@@ -75,6 +75,7 @@ impl Packets {
         [a, b, c, sequence]
     }
 
+    /// Adds a packet, whose payload `write` appends to the buffer. Splits a long payload.
     pub(super) fn add(&mut self, write: impl FnOnce(&mut Vec<u8>)) {
         let start = self.bytes.len();
         self.bytes.extend([0; 4]);
@@ -111,9 +112,8 @@ impl Packets {
         });
     }
 
-    /// Begins a result. Each column has its name, and the name of its type. `length_of` gets a
-    /// column's name. Connector/J reads BIT(1) right only with its length, and without the binary
-    /// flag.
+    /// Begins a result set with its column definitions. `length_of` returns the declared length of
+    /// the column with a given name.
     pub(super) fn columns(
         &mut self,
         columns: &[ResultColumn],
@@ -158,6 +158,7 @@ impl Packets {
         self.eof();
     }
 
+    /// Adds a row of a result set. `None` is NULL.
     pub(super) fn row<'a>(&mut self, values: impl Iterator<Item = Option<&'a [u8]>>) {
         self.add(|out| {
             for value in values {
@@ -170,13 +171,14 @@ impl Packets {
     }
 }
 
+/// A client's connection, with its output buffer.
 pub(super) struct Wire {
     pub(super) stream: Connection,
     pub(super) out: Packets,
 }
 
 impl Wire {
-    /// Sends what waits, and reads the client's next packet.
+    /// Sends the buffered packets, and reads the client's next packet.
     pub(super) async fn exchange(&mut self, max_bytes: usize) -> io::Result<Vec<u8>> {
         self.flush().await?;
         let header = self.stream.read_u32_le().await?;
@@ -191,7 +193,7 @@ impl Wire {
         Ok(payload)
     }
 
-    /// Tells the client why its connection ends, and returns that as an error.
+    /// Sends a last error packet. Returns an error with which the caller ends the connection.
     pub(super) async fn send_fatal_error(&mut self, code: u16, message: &str) -> io::Error {
         self.out.error(code, message);
         self.flush().await.err().unwrap_or_else(|| io::Error::other(message))

@@ -1,4 +1,4 @@
-//! Lets tasks use a value whose methods wait for the disk.
+//! Runs the relay log's blocking I/O outside the async threads.
 
 use tokio::task::spawn_blocking;
 
@@ -12,8 +12,8 @@ pub(crate) async fn run_blocking<R: Send + 'static>(
     Ok(spawn_blocking(work).await.map_err(|_| Error::TaskPanicked("relay log"))??)
 }
 
-/// A value that is used only on threads that may block. After an error it is gone, because it may
-/// be in any state.
+/// A value that is used only on threads that may block. An error drops the value, because its state
+/// may be inconsistent.
 #[derive(Debug)]
 pub(crate) struct Blocking<T>(Option<T>);
 

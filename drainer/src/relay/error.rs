@@ -58,6 +58,7 @@ pub enum RelayError {
         "the relay log ends at commit_ts {end}, but a drainer that was killed before this log \
          began may have applied changes up to {needed}"
     )]
+    /// The log ends before changes that the destination may already have.
     EndsEarly {
         /// The end of the log.
         end: CommitTs,
@@ -73,7 +74,7 @@ pub enum RelayError {
         /// The destination's checkpoint.
         checkpoint: CommitTs,
     },
-    /// It is not known where the destination is.
+    /// The destination has no checkpoint from which to apply the log.
     #[error("{0}")]
     NoCheckpoint(String),
     /// An event does not fit into a record.
@@ -91,7 +92,7 @@ pub enum RelayError {
 }
 
 impl RelayError {
-    /// For `map_err`.
+    /// Returns a closure that adds the action and the path to an I/O error.
     pub(super) fn file(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
         move |source| LogError::file(action, path)(source).into()
     }

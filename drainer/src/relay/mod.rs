@@ -4,7 +4,9 @@
 //! destination has a state that the source never had. Normally the next start repairs that. If the
 //! source is gone, [`recover`] repairs it from the relay log.
 //!
-//! `binlog_formats::relay` reads the files.
+//! `writer` appends to the log, and `recovery` applies it. Both first check with `survey` that the
+//! log is complete. `blocking` keeps their I/O off the async threads. `binlog_formats::relay`
+//! parses the files.
 //!
 //! **Invariant:** the sink gets an event only when the log has all events of its commit_ts, and
 //! they are durable.

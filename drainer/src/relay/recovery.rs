@@ -98,7 +98,8 @@ pub(super) fn open_reader(
     Ok((Reader::open(dir, start, end.commit_ts, TimeZone::system())?, end.commit_ts))
 }
 
-/// The Go version's log does not name its cluster. So the checkpoint table must have a single row.
+/// Reads the cluster's id from the checkpoint table, which must have a single row. The Go version's
+/// log does not name its cluster.
 async fn cluster_of_checkpoint(
     settings: &Settings,
     destination: &Destination,
@@ -134,10 +135,10 @@ struct Recovery<'a> {
     position: CommitTs,
     /// The events that wait for the sink.
     events: Vec<Event>,
-    /// For the events of the Go version. It is opened for the first one.
+    /// Maps events of the Go version to the destination's tables. Opened on first use.
     mapper: Option<TableMapper>,
     has_run_ddl: bool,
-    /// The keyless tables that the log has warned about.
+    /// The keyless tables for which a warning has been logged.
     keyless_tables: HashSet<String>,
 }
 
@@ -150,7 +151,7 @@ impl Recovery<'_> {
             }
             for decoded in events {
                 match decoded {
-                    // It only borrows the commit_ts of the next event.
+                    // Never skip an early index drop: it only borrows the next event's commit_ts.
                     Decoded::Exact(Event::Ddl(ddl)) if ddl.early_index_drop => {
                         self.events.push(Event::Ddl(ddl))
                     }

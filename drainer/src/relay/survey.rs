@@ -16,12 +16,13 @@ pub(super) struct Survey {
     /// The end of the last complete commit_ts, which is not below the checkpoint. What follows is
     /// left by a crash.
     pub(super) end: Bookmark,
-    /// `None`: the Go version has written the log last. Then the checks rely on the records alone.
+    /// The range that the log covers. `None` if the Go version wrote the log last; the checks then
+    /// rely on the records alone.
     pub(super) coverage: Option<Coverage>,
 }
 
 impl Survey {
-    /// Reads the whole log. `coverage` is what its directory has.
+    /// Reads and checks the whole log. `coverage` is the one that is saved in `dir`.
     pub(super) fn take(
         dir: &Path,
         coverage: Option<Coverage>,
@@ -32,7 +33,8 @@ impl Survey {
             list_files(dir)?.iter().map(|file| file.name.index).find(|index| *index >= first_file);
         let file = file.ok_or_else(|| RelayError::NoLog { dir: dir.to_owned() })?;
         let start = Bookmark { commit_ts: checkpoint, file, offset: 0 };
-        // If the checkpoint is above the coverage, the records between them show who has moved it.
+        // If the checkpoint is above the coverage, also read the records in between. They show
+        // whether the Go version has moved the checkpoint.
         let commit_ts = coverage.map_or(checkpoint, |coverage| coverage.through.min(checkpoint));
         let mut reader =
             Reader::open(dir, Bookmark { commit_ts, ..start }, CommitTs::MAX, TimeZone::UTC)?;

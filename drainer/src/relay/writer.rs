@@ -193,9 +193,9 @@ impl Writer {
         Ok(Ready::Events(events))
     }
 
-    /// Call this before saving the checkpoint `next`. Deletes the files that are a retention older
-    /// than `saved`, the current checkpoint. Returns `next`, which is not `consistent` if an
-    /// earlier run may have applied more.
+    /// Call this before saving the checkpoint `next`. Deletes the files that end at least
+    /// `retention` before `saved`, the current checkpoint. Returns `next`, with `consistent`
+    /// cleared if an earlier run may have applied later events.
     pub(crate) fn prepare_checkpoint(
         &mut self,
         saved: CommitTs,
@@ -232,8 +232,8 @@ impl Writer {
         truncate_and_sync(&self.path, self.complete.offset)
     }
 
-    /// The transactions of one commit_ts share a record. So the Go version, too, applies all of
-    /// them or none.
+    /// Appends a message. The transactions of one commit_ts share a record, so that the Go version,
+    /// too, applies all of them or none.
     fn append(&mut self, commit_ts: CommitTs, message: &Binlog) -> Result<(), RelayError> {
         let bytes = message.encode_to_vec();
         let is_ddl = message.ddl_data.is_some();
@@ -275,8 +275,8 @@ impl Writer {
     }
 }
 
-/// The writer deletes files. So it refuses a directory that may have more than this drainer's relay
-/// log.
+/// Refuses a directory that may contain more than this drainer's relay log, because the writer
+/// deletes files.
 fn check_owner(
     dir: &Path,
     coverage: Option<Coverage>,
@@ -322,7 +322,8 @@ fn is_empty(file: &FileInfo) -> bool {
     fs::metadata(&file.path).is_ok_and(|metadata| metadata.len() == 0)
 }
 
-/// Also syncs the file: a killed drainer may have left records that are not durable yet.
+/// Truncates a file to `len`. Syncs it, because a killed drainer may have left records that are not
+/// durable yet.
 fn truncate_and_sync(path: &Path, len: u64) -> Result<(), RelayError> {
     let file = OpenOptions::new().write(true).open(path);
     file.and_then(|file| file.set_len(len).and_then(|()| file.sync_all()))

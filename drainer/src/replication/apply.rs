@@ -52,7 +52,8 @@ pub(crate) struct Applier {
     is_mid_transaction: bool,
     /// Receives the position from which a new drainer starts.
     start_position: mpsc::Receiver<CommitTs>,
-    /// The missing binlogs that this run has made a doubt of.
+    /// The reasons of the doubts about missing binlogs that this run has raised. Each is raised
+    /// only once.
     reported_gaps: HashSet<String>,
 }
 
@@ -79,7 +80,8 @@ impl Applier {
     }
 
     /// Runs until there are no more batches, then saves the checkpoint. After a stop request, keeps
-    /// submitting batches for up to `stop_timeout`. The next start applies the rest.
+    /// submitting batches for up to `stop_timeout`. The next start fetches any remaining ones
+    /// again.
     pub(crate) async fn run(
         mut self,
         mut batches: mpsc::Receiver<EventBatch>,
@@ -162,8 +164,9 @@ impl Applier {
     }
 
     fn can_submit(&self) -> bool {
-        // A sink for TiDB sometimes waits for a checkpoint at its last event. That needs the rest
-        // of the transaction.
+        // A sink for TiDB sometimes has no room until a checkpoint covers its last event. No
+        // checkpoint can lie within a transaction, so the remaining chunks must be submitted
+        // anyway.
         let is_database = matches!(self.context.settings.destination, Output::Database(_));
         self.queue.sink.has_room()
             || (is_database && self.is_mid_transaction && self.queue.unfinished() == 0)
@@ -199,8 +202,8 @@ impl Applier {
             self.submit_events(events, CommitTs::ZERO, SchemaVersion(0), batches).await?;
             return Err(Error::InDoubt(doubt));
         }
-        // The relay log drops a DDL that is not applied. But the operator may have made that change
-        // by hand.
+        // The relay log drops a skipped DDL, so the sink never sees it. Make the sink reread the
+        // tables, because the operator may have run the DDL by hand.
         let is_skipped_ddl =
             |event: &Event| matches!(event, Event::Ddl(ddl) if ddl.changes.is_empty());
         if self.relay.is_some() && events.iter().any(is_skipped_ddl) {
@@ -219,6 +222,8 @@ impl Applier {
         self.submit_events(events, complete_through, schema_version, batches).await
     }
 
+    /// Returns the first doubt before which MySQL's binlog must stop. Other destinations never stop
+    /// for a doubt.
     async fn doubt_to_stop_at(
         &mut self,
         mut doubts: Vec<Doubt>,

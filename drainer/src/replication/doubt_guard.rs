@@ -1,11 +1,15 @@
-//! Keeps MySQL's binlog from passing a doubt in silence. Its clients have no way to learn of one.
+//! Stops MySQL's binlog before a table comes into doubt, because the binlog has no way to warn its
+//! clients.
 
 use binlog_catalog::Event;
 use binlog_sink::{Doubts, Sink};
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 
-/// Returns the first doubt before which the stream must stop. A skip or a gap is an operator's
-/// order, and only starts a new UUID. `found` has the doubts that came with `events`.
+/// Returns the first doubt before which the stream must stop. `found` has the doubts that came with
+/// `events`.
+///
+/// A skip or a gap does not stop the stream, because an operator has approved it. It only starts a
+/// new server UUID.
 pub(crate) async fn check(
     sink: &mut Sink,
     mut found: Vec<Doubt>,

@@ -63,8 +63,9 @@ async fn fetch(
         }
     };
     crate::replication::imports::watch(Arc::clone(context), after).await;
-    // A start at the present enters the registry only as a saved checkpoint. See
-    // `registrar::check_first_start`.
+    // Publish only a configured start position. A start at the present must first be saved as a
+    // checkpoint. Otherwise, after a crash, `registrar::check_first_start` would take the
+    // checkpoint for lost.
     if context.settings.initial_commit_ts.is_some() {
         context.set_start_position(after);
     }
@@ -88,7 +89,7 @@ async fn fetch(
         needed_tables: Some(settings.event_filter.needed_tables()),
         memory_budget: settings.memory_budget,
         unknown_ddl: settings.unknown_ddl,
-        // The original's messages have them.
+        // Kafka's messages contain the values of virtual columns, as in the Go version.
         virtual_values: matches!(settings.destination, Output::Topic(_)),
         observer: Some(context.metrics.receive_observer()),
         skipped_commits: context.skipped_commits.clone(),

@@ -13,8 +13,9 @@ use crate::settings::checked::Settings;
 /// The schema in which reparo keeps its state. docs/design/restoring.md describes its tables.
 const SCHEMA: &str = "tidb_binlog_reparo";
 
-/// If the last restore into the destination has made a copy of these tables, saves its end as the
-/// checkpoint, with its doubts. A start at the present would lose the changes since then.
+/// Saves the end of the last restore as the checkpoint, and takes over the restore's doubts. Does
+/// so only if the restore is complete, and covers the drainer's tables. A start at the present
+/// would lose the changes since the restore.
 pub(crate) async fn continue_restore(
     sink: &mut Sink,
     destination: &Destination,

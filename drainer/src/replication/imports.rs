@@ -7,10 +7,10 @@ use binlog_types::{CommitTs, Range};
 
 use crate::context::Context;
 
-/// Looks once, and then in the background until the drainer stops. The destination has everything
-/// through `after`.
+/// Checks the registry for imports after the position `after`. Then keeps checking in a background
+/// task until the drainer stops.
 pub(crate) async fn watch(context: Arc<Context>, after: CommitTs) {
-    // An operator may end a doubt, so each import counts only once.
+    // Raise one doubt for each import, so that it does not return after an operator has ended it.
     let mut seen_imports = HashSet::new();
     doubt_new_imports(&context, after, &mut seen_imports).await;
     tokio::spawn(context.stop.clone().run_until_cancelled_owned(async move {
@@ -23,7 +23,7 @@ pub(crate) async fn watch(context: Arc<Context>, after: CommitTs) {
 
 async fn doubt_new_imports(context: &Context, after: CommitTs, seen_imports: &mut HashSet<String>) {
     let Some(doubts) = context.doubts.get() else { return };
-    // The list of pumps comes from the same registry, and its task reports failures.
+    // Ignore errors. Pump discovery reads the same registry, and reports them.
     for (name, import) in context.cluster.registry.imports().await.unwrap_or_default() {
         if let Some(doubt) = import.doubt_in(Range { after, through: CommitTs::MAX })
             && seen_imports.insert(name)

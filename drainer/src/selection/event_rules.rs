@@ -14,8 +14,8 @@ use crate::settings::config::{FilterRule, MigrateRule};
 #[derive(Clone, Debug, Default)]
 pub(crate) struct EventRules {
     rules: Vec<Rule>,
-    /// Whether the last table of a batch of CREATE TABLE decides for all. The GTID numbering 1
-    /// depends on that.
+    /// Whether a batch of CREATE TABLE is kept or skipped as a whole, by the rules for its last
+    /// table. Version 1 of the GTID numbering depends on that.
     pub(crate) judges_whole_batches: bool,
 }
 
@@ -197,6 +197,7 @@ impl EventRules {
             .any(|rule| !rule.ignored_events.is_empty() || !rule.ignored_sql.is_empty())
     }
 
+    /// Whether the rules skip an event. `ddl_text` is `None` for a row change.
     fn ignores(&self, schema: &str, table: &str, event_kind: &str, ddl_text: Option<&str>) -> bool {
         let is_ddl = ddl_text.is_some();
         let matching_rules = || self.rules_of(schema, table);

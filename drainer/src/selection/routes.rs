@@ -80,7 +80,7 @@ impl Routes {
         look_up(&self.sources, target)
     }
 
-    /// Fails if a route has reserved the target for another source.
+    /// Returns the target of `source`. Fails if a route has reserved that name for another source.
     fn checked_target(&self, source: &Name) -> Result<Name, Error> {
         let target = self.target(source);
         let owner = self.source(&target);
@@ -96,6 +96,7 @@ impl Routes {
         Ok(TablePair::new(table, &target.database, &target.table))
     }
 
+    /// Renames the databases and tables in `events`.
     pub(crate) fn apply(&self, events: &mut [Event]) -> Result<(), Error> {
         if self.targets.is_empty() {
             return Ok(());
@@ -131,7 +132,8 @@ impl Routes {
     pub(crate) fn apply_to_remarks(&self, mut remarks: Remarks) -> Result<Remarks, Error> {
         for doubt in &mut remarks.doubts {
             let Name { database, table } = self.target(&Name::new(&doubt.database, &doubt.table));
-            // The tables of a database may lie anywhere.
+            // Routes may move tables to any database. So a doubt about all tables of one database
+            // must cover all databases.
             let covers_all_databases = table == Doubt::ANY && !self.targets.is_empty();
             doubt.database = if covers_all_databases { table.clone() } else { database };
             doubt.table = table;
@@ -164,6 +166,8 @@ impl Routes {
         Ok(())
     }
 
+    /// Renames the objects in a change. A DROP DATABASE may turn into several changes, if routes
+    /// have moved tables into or out of the database.
     fn route_change(&self, mut change: SchemaChange) -> Result<Vec<SchemaChange>, Error> {
         let (database, tables) = match &mut change {
             SchemaChange::CreateDatabase(database)
@@ -214,7 +218,8 @@ impl Routes {
     }
 }
 
-/// The route of a table wins over that of its database.
+/// Maps a name, or returns it unchanged if it has no route. A table's route takes precedence over
+/// that of its database.
 fn look_up(map: &BTreeMap<Name, Name>, name: &Name) -> Name {
     let of_database =
         || Some(Name::new(&map.get(&Name::new(&name.database, "").key())?.database, &name.table));

@@ -27,7 +27,7 @@ impl Name {
         Name { database: self.database.to_lowercase(), table: self.table.to_lowercase() }
     }
 
-    /// Whether a doubt is about this table, by its name or among others.
+    /// Whether a doubt covers this table, by its name or by a wildcard.
     pub(crate) fn is_affected_by(&self, doubt: &Doubt) -> bool {
         let fits = |doubted: &str, own: &str| {
             doubted == Doubt::ANY || doubted.to_lowercase() == own.to_lowercase()

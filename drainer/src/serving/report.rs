@@ -18,7 +18,7 @@ use crate::table_states::Detail;
 /// A pump that is unreachable for a shorter time may just be restarting.
 const UNREACHABLE_AFTER: Duration = Duration::from_secs(3);
 
-/// Keeps the sample of the disks fresh, until the drainer stops.
+/// Periodically measures the free disk space, until the drainer stops.
 pub(crate) async fn run(context: Arc<Context>) {
     let paths = written_paths(&context.settings);
     let measure = |path: &PathBuf| match FreeSpace::of(path) {

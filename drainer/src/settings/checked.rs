@@ -40,11 +40,11 @@ pub(crate) struct Settings {
     pub(crate) cluster_dir: Option<PathBuf>,
     /// Where to start without a checkpoint. None: now.
     pub(crate) initial_commit_ts: Option<CommitTs>,
-    /// Whether the user has left the start open, so that it may be the end of a restore.
+    /// Whether the drainer may start at the end of a restore: `-initial-commit-ts` is not set.
     pub(crate) follows_restore: bool,
     pub(crate) source: Option<SourceSettings>,
     pub(crate) routes: Routes,
-    /// With this, the destination's files are MySQL's binlog.
+    /// Set if the destination is MySQL's binlog.
     pub(crate) binlog: Option<BinlogSettings>,
     pub(crate) synced_after: Duration,
     pub(crate) memory_budget: usize,

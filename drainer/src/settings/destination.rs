@@ -128,7 +128,7 @@ fn parse_upload(to: &Destination, data_dir: &Path) -> Result<UploadOptions, Erro
         to.dir.parse().map_err(|error| Error::Config(format!("dir in [syncer.to]: {error}")))?;
     let object_age = match to.object_age.trim() {
         "" => DEFAULT_OBJECT_AGE,
-        // Without a unit, the number would be days.
+        // Refuse a number without a unit, which `parse_retention` would read as days.
         text => match parse_retention(text) {
             Ok(age) if text.parse::<u64>().is_err() => age,
             _ => {

@@ -16,7 +16,7 @@ const FILE_SIZES: std::ops::RangeInclusive<u64> = 4096..=1 << 30;
 
 #[derive(Clone)]
 pub(crate) struct BinlogSettings {
-    /// `None`: the drainer only writes the files.
+    /// The address to listen on. `None`: the drainer only writes the files.
     pub(crate) addr: Option<HostPort>,
     pub(crate) user: String,
     pub(crate) password: String,
@@ -24,7 +24,7 @@ pub(crate) struct BinlogSettings {
     pub(crate) file_size: ByteSize,
     pub(crate) numbering: Option<Numbering>,
     pub(crate) accepts_doubts_through: CommitTs,
-    /// The settings that decide which groups the files have.
+    /// Describes the settings that decide which transactions and DDLs the files contain.
     pub(crate) selection_text: String,
 }
 
@@ -35,7 +35,7 @@ impl fmt::Debug for BinlogSettings {
 }
 
 impl BinlogSettings {
-    /// `None`: the drainer has another destination.
+    /// Validates the settings. Returns `None` if the drainer has another destination.
     pub(crate) fn parse(
         config: &Config,
         env: &impl Fn(&str) -> Option<String>,
@@ -89,7 +89,8 @@ impl BinlogSettings {
     }
 }
 
-/// The server UUID derives from this text, so its form must never change.
+/// Describes the filters and routes. The server UUID derives from this text, so its form must never
+/// change.
 fn selection_text(syncer: &Syncer) -> String {
     let sorted = |mut names: Vec<String>| {
         names.sort();

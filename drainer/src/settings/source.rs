@@ -28,7 +28,7 @@ pub(crate) struct SourceSettings {
 }
 
 impl SourceSettings {
-    /// `None`: there is no `-source`.
+    /// Validates the settings. Returns `None` if there is no `-source`.
     pub(crate) fn parse(
         config: &Config,
         env: &impl Fn(&str) -> Option<String>,
@@ -86,7 +86,7 @@ impl SourceSettings {
         let password = decrypt("source.encrypted_password", &source.encrypted_password, env)?
             .unwrap_or_else(|| source.password.clone());
         let every = config.compare_every.trim();
-        // Without a unit, the number would be days.
+        // Refuse a number without a unit, which `parse_retention` would read as days.
         let compare_every = parse_retention(every)
             .ok()
             .filter(|time| !time.is_zero() && every.parse::<u64>().is_err());

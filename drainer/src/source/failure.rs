@@ -9,7 +9,7 @@ pub(crate) enum Failure {
     /// A server is down or busy. The work can continue later.
     #[error("{0}")]
     Transient(String),
-    /// The destination has no room.
+    /// The destination is out of disk space.
     #[error("{0}")]
     Full(String),
     /// The work must begin again, with a new snapshot.

@@ -1,4 +1,7 @@
-//! Reads the TiDB of `-source` at a moment, and holds TiKV's GC there.
+//! Reads snapshots of the TiDB that `-source` names, for `upkeep` and `mysql_server`.
+//!
+//! [`Source`] opens the connections, and holds TiKV's GC at a snapshot. `schema` reads the table
+//! definitions of a snapshot from TiKV. `failure` classifies errors by how the work can continue.
 
 pub(crate) mod failure;
 pub(crate) mod schema;
@@ -19,7 +22,7 @@ use crate::context::Context;
 use crate::selection::table_name::Name;
 use crate::settings::source::SourceSettings;
 
-/// How long TiKV keeps a snapshot for a drainer that has stopped.
+/// How long TiKV's GC stays held after the drainer has stopped.
 const HOLD_FOR: Duration = Duration::from_secs(3600);
 
 #[derive(Debug)]
@@ -31,7 +34,7 @@ pub(crate) struct Source {
 }
 
 impl Source {
-    /// `None`: there is no `-source`.
+    /// Returns the drainer's source, or `None` if there is no `-source`.
     pub(crate) fn of(context: &Arc<Context>) -> Option<Self> {
         let settings = context.settings.source.clone()?;
         let pd = context.cluster.pd.clone()?;
@@ -86,7 +89,8 @@ impl Source {
         format!("drainer-{}", self.context.node.id())
     }
 
-    /// Holds TiKV's GC at `wanted`, or as early as it still can. Returns that moment.
+    /// Holds TiKV's GC at `wanted`, in place of any earlier hold. Returns where GC is held, which
+    /// is later than `wanted` if GC has already passed it.
     pub(crate) async fn hold_gc(&self, wanted: CommitTs) -> Result<CommitTs, Failure> {
         let (hold, kept) =
             KeptVersions::since(self.pd.clone(), self.gc_service_name(), wanted.ts(), HOLD_FOR)
@@ -95,7 +99,7 @@ impl Source {
         Ok(kept.into())
     }
 
-    /// Lets TiKV's GC go on, also if an earlier run has held it.
+    /// Releases the hold on TiKV's GC, including one that an earlier run has left.
     pub(crate) async fn release_gc(&self) {
         *self.hold.lock() = None;
         if let Err(error) = self
@@ -109,8 +113,9 @@ impl Source {
     }
 }
 
-/// Fails if a DDL was running on one of the tables at the reader's moment. TiDB then shows a change
-/// that has no commit_ts yet. A job keeps its row in `mysql.tidb_ddl_job` until after that commit.
+/// Fails if a DDL was running on one of `tables` at the reader's snapshot. The snapshot may then
+/// show the DDL's effect, although its commit_ts is later. The check sees every such job, because a
+/// job stays in `mysql.tidb_ddl_job` until after its commit.
 pub(crate) async fn expect_no_ddl(
     reader: &mut SnapshotReader,
     tables: &[&TableRef],

@@ -20,6 +20,7 @@ pub(crate) struct Schema {
     pub(crate) objects: BTreeMap<Name, TableRef>,
 }
 
+/// Whether an object is an ordinary table, and no view, sequence or temporary table.
 pub(crate) fn stores_rows(object: &&TableRef) -> bool {
     object.table.kind == TableKind::Table && !object.table.temporary
 }
@@ -38,12 +39,14 @@ impl Schema {
             |error| Failure::Permanent(format!("cannot read the schema from TiKV: {error}"));
         let filter = &settings.event_filter.table_filter;
         let mut schema = Schema { at, ..Schema::default() };
+        // Each database precedes its tables. `None` while those of a skipped database pass.
         let mut database = None::<Arc<str>>;
         for object in &snapshot.objects {
             if object.kind() == ObjectKind::Database {
                 let found =
                     meta::parse_database(&object.json, snapshot.version).map_err(unreadable)?;
-                // A source that is itself a replica has a checkpoint. It must not replace ours.
+                // A source that is itself a replica has a checkpoint schema. A copy of that schema
+                // would overwrite this drainer's checkpoint.
                 let is_wanted = filter.needs_database(&found.name)
                     && !found.name.eq_ignore_ascii_case(&settings.checkpoint_schema);
                 database = is_wanted.then(|| found.name.as_str().into());

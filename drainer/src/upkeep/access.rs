@@ -17,10 +17,10 @@ use crate::settings::destination::Output;
 use crate::source::Source;
 use crate::source::failure::Failure;
 
-/// How long to wait for a replication that does not move.
+/// How long to wait while the replication makes no progress.
 const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// The connections that write a copy beside the replication.
+/// The number of connections that write a copy while the replication runs.
 pub(super) const SIDE_WRITERS: usize = 2;
 
 #[derive(Debug)]
@@ -39,7 +39,7 @@ impl std::ops::Deref for Access {
 }
 
 impl Access {
-    /// `None`: there is no `-source`.
+    /// Creates the access. Returns `None` without `-source`, or if the destination is no database.
     pub(super) fn of(context: &Arc<Context>) -> Option<Self> {
         let Output::Database(destination) = &context.settings.destination else { return None };
         Some(Access {
@@ -53,7 +53,8 @@ impl Access {
         Ok(Box::pin(Session::open(&self.destination)).await?)
     }
 
-    /// The options of a sink beside that of the replication.
+    /// Returns the options for a second sink, which leaves the checkpoint to the replication's
+    /// sink.
     pub(super) fn sink_options(&self) -> SinkOptions {
         let Context { settings, cluster, .. } = &*self.context;
         SinkOptions {
@@ -66,6 +67,7 @@ impl Access {
         }
     }
 
+    /// Returns the default settings for a fill at `snapshot`.
     pub(super) fn fill(&self, snapshot: CommitTs) -> Fill {
         let settings = &self.context.settings;
         Fill {
@@ -99,19 +101,22 @@ impl Access {
         Ok(())
     }
 
-    /// Holds the replication. The caller must first [reach](Access::reach) a timestamp that it has
-    /// taken in this run, because a killed run may have applied changes above its checkpoint.
+    /// Pauses the replication until the result is dropped.
+    ///
+    /// First call [`Access::wait_until_applied`] with a timestamp taken in this run. Before that
+    /// point, the destination may be ahead of the pause's position, because a killed run may have
+    /// applied changes above its checkpoint.
     pub(super) async fn pause(&self) -> Pause {
         let (request, pause) = oneshot::channel();
         drop(self.context.pauses.send(request).await);
         match pause.await {
             Ok(pause) => pause,
-            // The drainer stops, and ends this task.
+            // The drainer is stopping, and will abort this task.
             Err(_) => std::future::pending().await,
         }
     }
 
-    /// Says why a table may differ on purpose.
+    /// Returns why a table may differ from the source on purpose, or `None` if it should be equal.
     pub(super) fn reason_to_differ(&self, name: &Name) -> Option<&'static str> {
         let target = self.context.settings.routes.target(name);
         let rules = &self.context.settings.event_filter.event_rules;

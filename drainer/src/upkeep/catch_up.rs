@@ -1,4 +1,5 @@
-//! Applies the changes of a table after its snapshot to its copy.
+//! Brings the copy of a table up to date. A second stream reads the changes since the copy's
+//! snapshot.
 
 use binlog_catalog::{Event, Start};
 use binlog_proto::store::{Selection, TablePattern, TableSelection};
@@ -17,9 +18,10 @@ const MEMORY_BUDGET: usize = 32 << 20;
 pub(super) struct CatchUp<'a> {
     access: &'a Access,
     table: Name,
+    /// Redirects the table's changes to the copy.
     route: Routes,
     sink: Sink,
-    /// The copy equals the source here.
+    /// The commit_ts at which the copy equals the source.
     position: CommitTs,
 }
 
@@ -34,8 +36,8 @@ impl<'a> CatchUp<'a> {
         Ok(CatchUp { access, table: copy.table.clone(), route, sink, position: copy.snapshot })
     }
 
-    /// Brings the copy to a position that the replication has reached. So the list of pumps is
-    /// complete for it.
+    /// Applies the changes up to `through`. The replication must have reached `through`: only then
+    /// are all pumps known that have binlogs up to there.
     pub(super) async fn advance(&mut self, through: CommitTs) -> Result<(), Failure> {
         if through <= self.position {
             return Ok(());
@@ -63,6 +65,7 @@ impl<'a> CatchUp<'a> {
         Ok(())
     }
 
+    /// Opens a stream of the table's row changes and DDLs.
     fn stream(&self, through: CommitTs) -> EventStream {
         let context = &self.access.context;
         let settings = &self.access.context.settings;
@@ -112,7 +115,7 @@ impl<'a> CatchUp<'a> {
     }
 
     pub(super) async fn close(self) {
-        // All its rows are durable, so an error does no harm.
+        // All rows are already durable, so an error does no harm.
         let _ = self.sink.close().await;
     }
 }

@@ -19,10 +19,12 @@ use crate::table_states::{CompareOrder, CopyOrder};
 const MAX_ATTEMPTS: u32 = 5;
 /// How long the destination may take to open a snapshot, while the replication waits.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(5);
-/// A DDL of another table that takes this long may be waiting for our locks, through a foreign key.
+/// The comparison gives way if a DDL in the destination takes this long. Even a DDL of another
+/// table may be waiting for the comparison's locks, through a foreign key.
 const MAX_DDL_WAIT: Duration = Duration::from_secs(1);
 
-/// Carries out an order, and notes the result. `schema` is that of the last comparison.
+/// Compares a table, and records the result in its state and in the doubts. `schema` is a cache
+/// that successive comparisons share.
 pub(super) async fn run(
     access: &Access,
     schema: &mut Schema,
@@ -84,6 +86,8 @@ pub(super) async fn run(
     Ok(access.doubts.save().await?)
 }
 
+/// Compares once, at `earliest` or later. Returns the position of the comparison, and the
+/// differences.
 async fn attempt(
     access: &Access,
     schema: &mut Schema,
@@ -108,7 +112,7 @@ async fn attempt(
         *schema = access.schema(position).await?;
     }
     if context.tables.with(name, |state| state.is_view) == Some(true) {
-        // Its snapshot would hold up a DDL.
+        // A view needs no snapshot of the replica, and an open one would block DDLs.
         replica.close().await;
         let differences = views::differences(access, &mut reader, schema, name).await?;
         // A DDL may have dropped what the view reads.
@@ -139,10 +143,11 @@ async fn attempt(
     let progress = Progress { title: format!("comparing {name}"), rows: &rows, expected_rows };
     let differences =
         progress.watch(Box::pin(comparison.run(&mut source, &mut replica)), &mut show).await;
-    // A snapshot of MySQL does not hide a DDL that came before the first read.
+    // Check for a DDL once more. MySQL's snapshot does not hide a DDL that ran before the first
+    // read of the table.
     show("compared".to_owned())?;
     let differences = differences?;
-    // Otherwise a side may be in the middle of its rows, and is only dropped.
+    // After a difference, a side may still have unread rows. So it is dropped, not closed.
     if differences.is_empty() {
         tokio::join!(source.close(), replica.close());
     }

@@ -1,5 +1,5 @@
-//! Creates empty tables, views and sequences in the destination. A sink does it, as for a DDL of
-//! the source.
+//! Creates empty tables, views and sequences in the destination. The statements go through a sink,
+//! which translates them like any DDL of the source.
 
 use binlog_catalog::ddl::{creation_order, rename_tables};
 use binlog_catalog::{Ddl, Event, SchemaChange, Table, TableKind, TableRef};
@@ -59,7 +59,8 @@ pub(super) async fn create_all(
     creator.close().await
 }
 
-/// The statement that creates an object. A view names each table as `schema` spells it.
+/// Returns the CREATE statement of an object. In a view, table names get the letter case that they
+/// have in `schema`.
 pub(super) async fn definition(
     reader: &mut SnapshotReader,
     schema: &Schema,
@@ -76,9 +77,10 @@ pub(super) async fn definition(
     }))
 }
 
-/// Creates the table `copy`, without foreign keys. If the replica has the right columns and keys,
-/// the copy gets its definition, so that its own indexes and options stay. Returns the columns that
-/// only the replica has.
+/// Creates the table `copy`, without foreign keys. Returns the columns that only the replica has.
+///
+/// If the replica has the right columns and keys, the copy gets the replica's definition. This
+/// keeps indexes and options that were added in the destination.
 pub(super) async fn create_copy(
     access: &Access,
     reader: &mut SnapshotReader,
@@ -91,7 +93,7 @@ pub(super) async fn create_copy(
     let text = copy_statement(&text, &backtick(&source.table))
         .ok_or_else(|| Failure::Permanent(format!("cannot read this definition: {text}")))?;
     let text = with_own_check_names(&text, &copy.table);
-    // A default may name a sequence, so the other routes count, too.
+    // Keep the other routes, because a column's default may name a routed sequence.
     let mut routes = access.context.settings.routes.pairs();
     routes.retain(|(from, _)| *from != source.key());
     routes.push((source, copy.clone()));
@@ -110,7 +112,7 @@ pub(super) async fn create_copy(
         columns.extend(rows.into_iter().flatten().flatten());
     } else if let Some(replica) = session.describe(&target.database, &target.table).await? {
         let wanted = session.describe(&copy.database, &copy.table).await?.unwrap_or_default();
-        // Later DDLs name the source's partitions in a TiDB.
+        // TiDB gets later DDLs with the source's partition names, so the copy needs those.
         let needs_source_partitions = session.is_tidb() && table.source.table.partitioned;
         if is_compatible(&replica, &wanted) && !needs_source_partitions {
             let [new, old] = [copy, &target].map(|name| mysql_table(&name.database, &name.table));
@@ -127,7 +129,8 @@ pub(super) async fn create_copy(
     Ok(columns)
 }
 
-/// Whether a replica differs from `wanted` only by further indexes that refuse no row.
+/// Whether `replica` has the columns and indexes of `wanted`. It may have additional indexes, but
+/// no unique ones.
 fn is_compatible(replica: &Table, wanted: &Table) -> bool {
     let keys = |table: &Table| {
         table.indexes.iter().map(|index| (index.unique, index.columns.clone())).collect::<Vec<_>>()

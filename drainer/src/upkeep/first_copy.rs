@@ -1,7 +1,7 @@
 //! Copies all tables at one snapshot, before the replication begins there.
 //!
-//! Nobody reads these tables yet, so they get their names at once. DDLs after the snapshot come
-//! with the binlogs.
+//! Nobody reads these tables yet, so they are filled under their final names. The replication
+//! applies the DDLs after the snapshot.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -19,9 +19,11 @@ use crate::source::expect_no_ddl;
 use crate::source::failure::Failure;
 use crate::source::schema::{Schema, stores_rows};
 
+/// How often the first copy may start from scratch.
 const MAX_SNAPSHOTS: u32 = 3;
 
-/// Refuses a copy that cannot succeed. Writes nothing.
+/// Checks that `-source` is the right cluster, and that both accounts have the privileges for a
+/// copy. Returns the current schema. Writes nothing.
 pub(super) async fn check_access(access: &Access) -> Result<Schema, Failure> {
     access.reader().await?.close().await;
     let schema = access.schema(access.now().await?).await?;
@@ -34,7 +36,8 @@ pub(super) async fn check_empty(access: &Access, schema: &Schema) -> Result<(), 
     survey(access, schema).await.map(drop)
 }
 
-/// Returns the snapshot that the destination has now. Waits as long as a server is down or full.
+/// Runs or resumes the first copy, and returns its snapshot. Keeps retrying while a server is down
+/// or full.
 pub(super) async fn run(access: &Access, journal: &mut Journal) -> Result<CommitTs, Failure> {
     let context = &access.context;
     while context.members.lock().is_empty() {
@@ -91,7 +94,8 @@ async fn attempt(access: &Access, journal: &mut Journal) -> Result<CommitTs, Fai
         tables.push((size.rows, context.settings.routes.pair(table)?));
     }
     reader.close().await;
-    // A fill begins with the last tables, and the largest take longest.
+    // A fill takes its tables from the end of the list. Let it start with the largest, which take
+    // longest.
     tables.sort_by_key(|(rows, _)| *rows);
     let (sizes, tables): (Vec<u64>, Vec<_>) = tables.into_iter().unzip();
     let fill = access.fill(schema.at);

@@ -1,4 +1,5 @@
-//! Notes the running copy in the destination, beside the checkpoint.
+//! Records the running copy in a table beside the checkpoint, so that a restart can resume it or
+//! clean up.
 //!
 //! **Invariant:** the journal names a table before a copy creates or fills it, and a swap before it
 //! begins.
@@ -50,23 +51,28 @@ impl Selection {
     }
 }
 
+/// The running copy.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Work {
+    /// The first copy of all tables.
     First {
         snapshot: CommitTs,
-        /// The statements that give the destination its tables from before the copy.
+        /// The statements that roll the copy back: they drop or empty its tables.
         undo: Vec<String>,
-        /// Whether all tables exist, with the rows that the progress names.
+        /// Whether the fill can resume: all tables exist, and their rows match the progress table.
         has_tables: bool,
     },
+    /// A new copy of one table.
     Again(Box<TableCopy>),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct TableCopy {
     pub(super) snapshot: CommitTs,
+    /// The table's name in the source.
     pub(super) table: Name,
+    /// The table's name in the destination.
     pub(super) target: Name,
     pub(super) order: CopyOrder,
     pub(super) stage: Stage,
@@ -77,7 +83,7 @@ pub(super) struct TableCopy {
 pub(super) enum Stage {
     Creating,
     Filling,
-    /// Nothing notes how far this has come, so a crash starts the copy again.
+    /// This stage saves no progress, so the copy starts over after a crash.
     CatchingUp,
     Swapping {
         position: CommitTs,
@@ -87,11 +93,13 @@ pub(super) enum Stage {
 }
 
 impl TableCopy {
-    /// Each snapshot has its own name. So no statement of a killed run reaches a later copy.
+    /// Returns the name of the copy until the swap. The name contains the snapshot, so that a late
+    /// statement of a killed run cannot write to a newer copy.
     pub(super) fn temporary_name(&self) -> Name {
         Name::new(&self.target.database, &format!("_binlog_copy_{}", self.snapshot))
     }
 
+    /// Returns the journal entry for this copy at `stage`.
     pub(super) fn at_stage(&self, stage: Stage) -> Work {
         Work::Again(Box::new(TableCopy { stage, ..self.clone() }))
     }
@@ -149,6 +157,8 @@ impl Journal {
         Ok(Journal { selection, work, session, table })
     }
 
+    /// Saves `work` and the selection. Makes the pumps keep the binlogs after the snapshot of
+    /// `work`.
     pub(super) async fn save(
         &mut self,
         context: &Context,
@@ -165,7 +175,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Drops the progress of the running copy. Its rows stay.
+    /// Drops the progress table of the running copy. The copied rows stay.
     pub(super) async fn forget_progress(&mut self) -> Result<(), Failure> {
         let Some(work) = &self.work else { return Ok(()) };
         Ok(Fill::forget(&mut self.session, &self.table.database, work.snapshot()).await?)
@@ -184,7 +194,7 @@ impl Journal {
                     self.session.execute_ddl(None, &sql, true).await?;
                 }
             }
-            // This comes first, because a full disk may have no room for the journal.
+            // Drop the copy before saving the journal, because the disk may be full.
             Some(Work::Again(copy)) => {
                 own_table(&copy.temporary_name()).remove(&mut self.session).await?;
                 self.forget_progress().await?;

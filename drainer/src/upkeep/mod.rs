@@ -1,7 +1,16 @@
 //! Copies, compares and repairs the tables of a replica. docs/design/upkeep.md explains the method.
 //!
-//! One task does all of it, for one table at a time. It takes its orders from
-//! [`crate::table_states`].
+//! One task, [`Upkeep::run`], does this work for one table at a time. An *order* is a request to
+//! copy or compare a table. Orders wait in [`crate::table_states`].
+//!
+//! - `orders` adds an operator's orders. `repairs` adds orders for tables in doubt, such as those
+//!   that `new_tables` finds after a change of the filter.
+//! - `first_copy` copies all tables before the replication starts.
+//! - `table_copy` copies one table again, and `catch_up` brings that copy up to date.
+//! - `comparing` compares a table. `views` checks or recreates a view.
+//! - Both kinds of copy check their `privileges`, create tables with `definitions`, and record
+//!   their steps in the `journal`.
+//! - `access` connects to the source and the destination, and `progress` reports to the operator.
 
 mod access;
 mod catch_up;
@@ -35,8 +44,9 @@ use crate::source::failure::Failure;
 use crate::source::schema::Schema;
 use crate::table_states::{CompareOrder, States};
 
-/// How often to look at the doubts and the schedule, and how soon after a failure.
+/// How often the doubts and the schedule are checked for new orders.
 const PLAN_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval after such a check has failed.
 const PLAN_RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]
@@ -44,7 +54,7 @@ pub(crate) struct Upkeep {
     access: Access,
     journal: Journal,
     needs_first_copy: bool,
-    /// No earlier run has applied a change above this.
+    /// PD's timestamp at the start of this run. No earlier run has applied a change above it.
     started_at: CommitTs,
 }
 
@@ -55,7 +65,8 @@ enum Order {
     Compare(CompareOrder),
 }
 
-/// Names the missing privileges, if they may be why the destination does not open.
+/// Looks for a more helpful error after the destination has failed to open, such as a list of
+/// missing privileges. Does so only with `-copy`.
 pub(crate) async fn diagnose_open_failure(context: &Arc<Context>) -> Option<Error> {
     let access = Access::of(context).filter(|access| access.settings.copy)?;
     match first_copy::check_access(&access).await {
@@ -140,13 +151,15 @@ impl Upkeep {
         }
     }
 
+    /// Adds the orders that the schedule and the doubts call for.
     async fn plan(&mut self) -> Result<(), Error> {
         let context = &self.access.context;
         let every = self.access.settings.compare_every;
         let now = context.applied_through();
         let is_due = |every| {
             let states = context.tables.lock();
-            // A new round must not keep the last tables of a slow one waiting.
+            // Wait until the last round has finished. Otherwise, its last tables might never get
+            // their turn.
             repairs::time_between(states.scheduled_at, now) >= every
                 && states.tables.values().all(|state| state.comparison.is_none())
         };
@@ -160,8 +173,7 @@ impl Upkeep {
         context.tables.save().and(planned.map_err(Error::from))
     }
 
-    /// The next table, with its comparison, or else for a copy. Copies go first, and of them the
-    /// unfinished one.
+    /// Chooses the next order: first an interrupted copy, then other copies, then comparisons.
     fn next_order(&self) -> Option<(Name, Order)> {
         let states = self.access.context.tables.lock();
         let unfinished = match &self.journal.work {
@@ -173,7 +185,7 @@ impl Upkeep {
         {
             return Some((state.name.clone(), Order::Copy));
         }
-        // Somebody may be waiting for the newest order.
+        // Take the newest order first, because an operator may be waiting for its result.
         let state = states
             .tables
             .values()
@@ -199,7 +211,7 @@ impl Upkeep {
         };
         self.access.context.tables.with(name, |state| {
             state.activity = None;
-            // A newer order needs a newer snapshot.
+            // Keep an order that has arrived meanwhile, because it needs a newer snapshot.
             if let Order::Compare(finished) = order
                 && state.comparison == Some(finished)
             {
@@ -226,7 +238,8 @@ impl Upkeep {
     }
 }
 
-/// Finishes the steps of a killed run that the replication cannot go on without.
+/// Finishes what a killed run has left half done, as far as the replication needs it: the end of
+/// the first copy, or a swap.
 async fn finish_earlier_run(
     context: &Context,
     journal: &mut Journal,
@@ -246,7 +259,8 @@ async fn finish_earlier_run(
         )),
         Some(Work::Again(copy)) if swaps_at_checkpoint(&copy.stage) => {
             tracing::info!(table = %copy.table, "finishing the swap of a copy");
-            // A RENAME of the killed run waits for its lock for at most a second.
+            // A RENAME of the killed run may still be waiting for its lock. It times out after one
+            // second.
             sleep(Duration::from_secs(2)).await;
             table_copy::finish_swap(context, journal, Session::open(destination).await?)
                 .await
@@ -256,7 +270,8 @@ async fn finish_earlier_run(
     }
 }
 
-/// The checkpoint must be saved before.
+/// Removes the first copy's progress table and journal entry. Call this only after the checkpoint
+/// is saved.
 async fn end_first_copy(context: &Context, journal: &mut Journal) -> Result<(), Failure> {
     journal.forget_progress().await?;
     journal.save(context, None).await

@@ -1,7 +1,7 @@
 //! Finds the tables that a wider filter or another route adds to a replica.
 //!
-//! The destination gets them empty and in doubt. So their changes apply, and a repair brings their
-//! earlier rows.
+//! These tables are created empty, and put in doubt. The replication can then apply their changes,
+//! and a repair copies their older rows.
 
 use binlog_catalog::doubt_about;
 use binlog_types::{CommitTs, DoubtCause};
@@ -13,6 +13,7 @@ use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 use crate::source::schema::stores_rows;
 
+/// Creates the selected objects that the destination lacks, and puts the new tables in doubt.
 /// `earlier` is the selection of the last run with `-source`.
 pub(super) async fn add(
     access: &Access,
@@ -31,7 +32,8 @@ pub(super) async fn add(
         let is_new = earlier.as_ref().is_some_and(|(filter, routes)| {
             !filter.allows(&name.database, &name.table) || routes.target(&name) != Name::of(&target)
         });
-        // A killed run may have renamed or dropped any other table after its checkpoint.
+        // Expect an old table only if the source still has it under the same name. Otherwise, a
+        // killed run may already have applied its RENAME or DROP, after the checkpoint.
         let should_exist = schema.at == checkpoint
             && present.objects.get(key).is_some_and(|now| now.table.id == object.table.id);
         let is_missing = (is_new || should_exist)

@@ -66,8 +66,8 @@ pub(crate) async fn copy(context: &Arc<Context>, table: &str) -> Result<Vec<Name
     Ok(vec![name])
 }
 
-/// Orders a comparison of one table or view, or of all that get all their rows. Returns their
-/// names.
+/// Orders a comparison of one table or view. Without `table`, selects all whose row changes no
+/// event rule skips. Returns the selected names.
 pub(crate) async fn compare(
     context: &Arc<Context>,
     table: Option<&str>,
@@ -86,7 +86,7 @@ pub(crate) async fn compare(
         state_of(&mut context.tables.lock(), object).order_comparison(order);
     }
     let names = objects.into_iter().map(Name::of).collect();
-    // A table that has left the filter leaves without a DDL.
+    // Forget the tables that the filter no longer selects. No DDL would remove their states.
     context.tables.lock().tables.retain(|key, state| {
         schema.objects.contains_key(key) || state.copy.is_some() || state.comparison.is_some()
     });

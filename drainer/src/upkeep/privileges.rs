@@ -7,11 +7,13 @@ use super::access::Access;
 use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 
+/// Needed for the drainer's own tables, and for the replicated ones.
 const BASIC_PRIVILEGES: [&str; 6] = ["SELECT", "INSERT", "UPDATE", "DELETE", "CREATE", "DROP"];
-/// Without TRIGGER, a swap would not even see the triggers that it drops.
+/// Needed in addition for the replicated tables. Without TRIGGER, a swap cannot see a table's
+/// triggers, and would silently lose them.
 const REPLICA_PRIVILEGES: [&str; 4] = ["ALTER", "INDEX", "REFERENCES", "TRIGGER"];
 
-/// Fails with all GRANT statements that are missing.
+/// Checks the privileges for copying `objects`. The error lists the GRANT statements to run.
 pub(super) async fn check(access: &Access, objects: &[&TableRef]) -> Result<(), Failure> {
     let settings = &access.context.settings;
     let mut source = grants_in(&Destination::MySql(access.settings.server.clone())).await?;

@@ -1,4 +1,4 @@
-//! Shows how far a copy or a comparison is, and ends it when a DDL makes it useless.
+//! Reports the progress of a copy or a comparison, and aborts it when a DDL changes its table.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -23,7 +23,8 @@ pub(super) struct Progress<'a> {
 }
 
 impl Progress<'_> {
-    /// Runs `work`. Meanwhile `show` gets a text many times a second, and may end the work.
+    /// Runs `work`, and calls `show` with a progress text many times a second. An error from `show`
+    /// aborts the work.
     pub(super) async fn watch<T>(
         self,
         work: impl Future<Output = Result<T, binlog_snapshot::Error>>,
@@ -35,7 +36,8 @@ impl Progress<'_> {
         let mut logged_at = Instant::now();
         loop {
             let rows = self.rows.load(Ordering::Relaxed);
-            // The rows of earlier runs say nothing about the speed. A second pass begins at zero.
+            // Measure the speed from the first count on, which includes the rows of earlier runs.
+            // Start over when the count drops, as in the second pass of a comparison.
             if baseline_rows == 0 || rows < baseline_rows {
                 baseline_rows = rows;
                 baseline_at = Instant::now();
@@ -61,7 +63,8 @@ impl Progress<'_> {
     }
 }
 
-/// Shows the activity of a table. Fails if the replication has met a DDL of it above `after`.
+/// Sets the activity that the status shows for a table. Fails if a DDL with a commit_ts above
+/// `after` has changed, dropped or renamed the table.
 pub(super) fn report_activity(
     context: &Context,
     name: &Name,

@@ -1,4 +1,4 @@
-//! Decides which tables in doubt the drainer compares or copies without an order.
+//! Decides which tables in doubt the drainer compares or copies by itself.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,12 +11,14 @@ use crate::source::failure::Failure;
 use crate::table_states::{CompareOrder, CopyOrder, TableState};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
-/// Nothing tells when an older BR has written its last file. So an import counts as running for
-/// this long.
+/// How long an import is assumed to run, because an older BR does not signal its end. This is also
+/// the shortest pause between two attempts to resolve a doubt.
 const IMPORT_TIME: Duration = Duration::from_secs(600);
-/// Pumps note a running import every two seconds.
+/// An import has ended if no pump has reported it for this long. Pumps report a running import
+/// every two seconds.
 const IMPORT_SILENCE: Duration = Duration::from_secs(30);
-/// A doubt about more tables is left to the operator. The list of doubts could not name them all.
+/// A doubt that covers more tables than this is left to the operator, because the list of doubts
+/// cannot hold them all.
 const MAX_EXPANDED_TABLES: usize = 2000;
 
 pub(super) fn time_between(earlier: CommitTs, later: CommitTs) -> Duration {
@@ -27,7 +29,8 @@ pub(super) fn time_between(earlier: CommitTs, later: CommitTs) -> Duration {
 pub(super) fn ends_if_equal(doubt: &Doubt, position: CommitTs, is_lossy: bool) -> bool {
     match doubt.cause {
         DoubtCause::Import => time_between(doubt.since, position) >= IMPORT_TIME,
-        // Unless the table is a copy, the cause may lie in its definition, and change later rows.
+        // A wrong column type may have caused the doubt, and would also coerce later rows. Only a
+        // copy rules that out, and `is_lossy` says that the doubt stems from a copy.
         DoubtCause::Value => is_lossy,
         DoubtCause::RenamedIntoFilter
         | DoubtCause::DdlUnderWrites
@@ -40,7 +43,7 @@ pub(super) fn ends_if_equal(doubt: &Doubt, position: CommitTs, is_lossy: bool) -
     }
 }
 
-/// Counts a copy of the table, unless it has had `per_day` within a day.
+/// Counts a repair against the table's daily quota. Returns false if the quota is used up.
 pub(super) fn try_use_quota(state: &mut TableState, now: CommitTs, per_day: u32) -> bool {
     if !has_quota(state, now, per_day) {
         return false;
@@ -49,6 +52,7 @@ pub(super) fn try_use_quota(state: &mut TableState, now: CommitTs, per_day: u32)
     true
 }
 
+/// Whether the table has had fewer than `per_day` repairs in the last 24 hours. Forgets older ones.
 fn has_quota(state: &mut TableState, now: CommitTs, per_day: u32) -> bool {
     state.repairs.retain(|at| time_between(*at, now) < DAY);
     state.repairs.len() < per_day as usize
@@ -79,7 +83,7 @@ fn plan(state: &mut TableState, doubt: &Doubt, now: CommitTs, policy: Policy) {
         DoubtCause::Conversion | DoubtCause::MisplacedRows => false,
         _ => return,
     };
-    // The pause between two attempts is as long as the doubt was old, so it doubles.
+    // Back off exponentially: the pause is the age that the doubt had at the last attempt.
     let tried_at =
         state.repairs.last().map_or(state.tried_at, |copied_at| state.tried_at.max(*copied_at));
     let pause = time_between(doubt.since, tried_at).clamp(IMPORT_TIME, DAY);
@@ -133,6 +137,7 @@ pub(super) async fn plan_all(access: &Access) -> Result<(), Failure> {
                 }
             }
         }
+        // Plan on a clone, because a table that differs on purpose must get no order.
         let mut planned = state.clone();
         for doubt in &doubts {
             plan(&mut planned, doubt, now, policy);
@@ -153,9 +158,11 @@ pub(super) async fn is_importing(access: &Access, position: CommitTs) -> Result<
     Ok(last_seen.is_some_and(|last_seen| time_between(last_seen, position) < IMPORT_SILENCE))
 }
 
-/// Orders a comparison of each table that was created a while ago. Tools that import files create
-/// their tables first, and some leave no other trace. A difference may as well be the destination's
-/// own rows, so a copy needs `-repair`.
+/// Orders a comparison of each table that was created [`IMPORT_TIME`] ago. This finds imports,
+/// because some import tools leave no other trace than their CREATE TABLE.
+///
+/// A difference may also come from rows that somebody has written to the destination. So the table
+/// is copied only with `-repair`.
 pub(super) fn compare_new_tables(access: &Access) {
     let now = access.context.applied_through();
     let due = access
@@ -172,8 +179,8 @@ pub(super) fn compare_new_tables(access: &Access) {
     }
 }
 
-/// Orders a comparison of each table in which a DELETE has found no row. Changes up to `started_at`
-/// may be repeated ones.
+/// Orders a comparison of each table in which a DELETE has found no row. Ignores DELETEs up to
+/// `started_at`, because an earlier run may already have applied them.
 pub(super) fn compare_suspects(access: &Access, started_at: CommitTs) {
     let context = &access.context;
     let now = access.context.applied_through();
@@ -184,7 +191,7 @@ pub(super) fn compare_suspects(access: &Access, started_at: CommitTs) {
         }
         let mut states = context.tables.lock();
         let state = states.entry(&name);
-        // A table that is known to differ has its doubt.
+        // Skip a table that is known to differ, because it is already in doubt.
         if state.differences.is_none()
             && state.copy.is_none()
             && time_between(state.tried_at, now) >= IMPORT_TIME
@@ -195,7 +202,7 @@ pub(super) fn compare_suspects(access: &Access, started_at: CommitTs) {
     }
 }
 
-/// Replaces a doubt about unknown tables with one about each table.
+/// Replaces a doubt that names no table with one doubt for each table that it covers.
 async fn expand_doubt(access: &Access, doubt: &Doubt) -> Result<(), Failure> {
     let context = &access.context;
     let position = access.context.applied_through();
@@ -209,7 +216,8 @@ async fn expand_doubt(access: &Access, doubt: &Doubt) -> Result<(), Failure> {
             doubt.name()
         )));
     }
-    // While we have the lock, no rename reaches the sink.
+    // The names are valid unless a DDL has followed `position`. The lock keeps further DDLs from
+    // reaching the sink meanwhile.
     let states = context.tables.lock();
     if states.last_ddl <= position {
         for name in names {

@@ -22,20 +22,22 @@ use crate::source::expect_no_ddl;
 use crate::source::failure::Failure;
 use crate::table_states::CopyOrder;
 
-/// With their pauses, the attempts outlast a restart of a server.
+/// With the backoff, this many attempts last long enough for a server to restart.
 const MAX_ATTEMPTS: u32 = 30;
 /// How often a copy may read the table from its start.
 const MAX_SNAPSHOTS: u32 = 5;
-/// After a round of catching up that is this short, the next one runs in a pause.
+/// A copy catches up in rounds. Once a round is shorter than this, the replication pauses for the
+/// last round.
 const SHORT_ROUND: Duration = Duration::from_millis(200);
 const MAX_ROUNDS: u32 = 20;
-/// How long the last round may hold the replication.
+/// How long the last round may keep the replication paused.
 const LAST_ROUND_TIMEOUT: Duration = Duration::from_secs(30);
-/// Each attempt to swap a table that a reader holds costs the replication a second.
+/// The time between two attempts to swap a table that a reader has locked. Each attempt pauses the
+/// replication for a second.
 const SWAP_RETRY_INTERVAL: Duration = Duration::from_secs(10);
 const MAX_SWAP_ATTEMPTS: u32 = 360;
 
-/// Carries out the order of a table. After a failure, the destination has the old table.
+/// Copies the table `name`, with retries. After a failure, the destination still has the old table.
 pub(super) async fn run(
     access: &Access,
     journal: &mut Journal,
@@ -57,7 +59,7 @@ pub(super) async fn run(
             journal.discard(context).await?;
         }
         attempts += 1;
-        // The replication needs the room of a full destination more.
+        // Give up if the destination is full, so that the replication gets the copy's disk space.
         if matches!(failure, Failure::Permanent(_) | Failure::Full(_))
             || attempts == MAX_ATTEMPTS
             || snapshots == MAX_SNAPSHOTS
@@ -137,7 +139,8 @@ async fn attempt(
     Box::pin(catch_up_and_swap(access, journal, &copy, &filled, &table.target, &doubts)).await
 }
 
-/// Returns the snapshot of a copy that can go on. Discards any other copy.
+/// Returns the snapshot of the journal's copy, if that is a copy of `name` whose fill can resume.
+/// Otherwise, discards the journal's copy.
 async fn resume_or_discard(
     access: &Access,
     journal: &mut Journal,
@@ -160,7 +163,8 @@ async fn resume_or_discard(
     Ok(None)
 }
 
-/// Fails if there is a reason against a copy, and no operator has ordered it.
+/// Fails if there is an objection to an automatic repair. An operator's order overrides the
+/// objection.
 fn check_objection(order: CopyOrder, objection: Option<&str>) -> Result<(), Failure> {
     match (order, objection) {
         (CopyOrder::Repair, Some(reason)) => {
@@ -170,7 +174,8 @@ fn check_objection(order: CopyOrder, objection: Option<&str>) -> Result<(), Fail
     }
 }
 
-/// `tables` has the copy as its source.
+/// Brings the table `filled` up to date, and replaces `replica` with it. `doubts` are those that
+/// the fill has raised.
 async fn catch_up_and_swap(
     access: &Access,
     journal: &mut Journal,
@@ -202,8 +207,8 @@ async fn catch_up_and_swap(
         check_objection(copy.order, access.reason_to_differ(&copy.table))?;
         let last_round = timeout(LAST_ROUND_TIMEOUT, catch_up.advance(pause.position)).await;
         last_round.map_err(|_| Failure::Outdated("the copy does not catch up".to_owned()))??;
-        // Planning can take long in a server with many tables, so it is in the pause only if it
-        // must be.
+        // Plan again only if the plan may be stale. Planning is slow in a server with many tables,
+        // and the replication is paused.
         if !is_plan_fresh || context.tables.lock().last_ddl > planned_at {
             swap = Swap::plan(&mut session, filled, replica).await?;
         }
@@ -221,7 +226,8 @@ async fn catch_up_and_swap(
             Ok(refusal) => refusal,
             Err(failure) => {
                 tracing::error!(table = %copy.table, %failure, "cannot finish a swap");
-                // This stops the drainer. Its next start needs the journal as it is.
+                // Ending the pause with an unknown outcome stops the drainer. Do not return: the
+                // caller would discard the journal, which the next start needs to finish the swap.
                 drop(pause);
                 return std::future::pending().await;
             }
@@ -248,8 +254,9 @@ async fn catch_up_and_swap(
     Err(Failure::Permanent("a reader of the destination has held the table for an hour".to_owned()))
 }
 
-/// Does the swap that the journal has, while the replication stands at its position. If the
-/// destination refuses it, and nothing has changed, returns why.
+/// Runs the swap that is saved in the journal. The replication must be paused at the swap's
+/// position. Returns `Ok(Some(why))` if the destination has refused the swap, and nothing has
+/// changed.
 pub(super) async fn finish_swap(
     context: &Context,
     journal: &mut Journal,

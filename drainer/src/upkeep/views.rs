@@ -1,5 +1,5 @@
-//! Checks that the destination has a view, and creates it again. A view has no rows, so this is all
-//! that a comparison and a copy do with one.
+//! Compares and copies views. A view has no rows. So a comparison only checks that the view works
+//! in the destination, and a copy recreates it.
 
 use std::time::Duration;
 
@@ -40,13 +40,14 @@ pub(super) async fn differences(
     let problem = find_problem(&mut session, view, &target).await;
     session.close().await;
     let Some(problem) = problem? else { return Ok(Vec::new()) };
-    // TiDB shows only a view that works.
+    // SHOW CREATE fails in TiDB if the view is broken there, too. That is no difference.
     match definition(reader, schema, view).await {
         Err(Failure::Permanent(_)) => Ok(Vec::new()),
         text => text.map(|_| vec![problem]),
     }
 }
 
+/// Queries the view in the destination. Returns why that fails, or `None` if it works.
 async fn find_problem(
     session: &mut Session,
     view: &TableRef,
@@ -57,7 +58,8 @@ async fn find_problem(
     }
     let columns: Vec<String> =
         view.table.columns.iter().map(|column| backtick(&column.name)).collect();
-    // A server makes up its own name for a column that is an expression.
+    // Select the columns by name only if all names are plain. Each server makes up its own name for
+    // a column that is an expression.
     let has_plain_names = view
         .table
         .columns
@@ -97,7 +99,7 @@ async fn attempt(access: &Access, name: &Name) -> Result<(), Failure> {
     let mut reader = access.reader_at(position).await?;
     let wanted = find(&schema, name)?;
 
-    // The view may read other views that the destination has refused.
+    // Also retry the other views that the destination has refused, because this view may read them.
     let doubts = access.doubts.list();
     let was_refused = |view: &TableRef| {
         let target = routes.target(&Name::of(view));
