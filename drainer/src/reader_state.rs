@@ -429,10 +429,12 @@ mod tests {
         let intact = format!("{:?}", FileContent::read(&path).unwrap());
         for bit in 0..binlog_testdisk::bits(&path) {
             binlog_testdisk::flip_bit(&path, bit);
-            assert!(
-                FileContent::read(&path).ok().is_none_or(|found| format!("{found:?}") == intact),
-                "bit {bit}"
-            );
+            match FileContent::read(&path) {
+                Ok(found) => assert_eq!(format!("{found:?}"), intact, "bit {bit}"),
+                Err(error) => {
+                    assert!(error.to_string().contains("is unreadable"), "bit {bit}: {error}")
+                }
+            }
             binlog_testdisk::flip_bit(&path, bit);
         }
     }
@@ -458,8 +460,10 @@ mod tests {
     #[test]
     fn malformed_settings_are_refused() {
         for gap in ["p:5", "p:9-5", "p:a-5", "5-9"] {
-            assert!(AcceptSettings::parse(&[gap.to_owned()], &[]).is_err(), "{gap}");
+            let error = AcceptSettings::parse(&[gap.to_owned()], &[]).unwrap_err().to_string();
+            assert!(error.contains("invalid accept-gap"), "{gap}: {error}");
         }
-        assert!(AcceptSettings::parse(&[], &["p:77".to_owned()]).is_err());
+        let error = AcceptSettings::parse(&[], &["p:77".to_owned()]).unwrap_err().to_string();
+        assert!(error.contains("invalid accept-store"), "{error}");
     }
 }

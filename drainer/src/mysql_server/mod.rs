@@ -143,7 +143,7 @@ mod tests {
         let _ = statement::tokenize(&text).map(|words| {
             variables::Variables::new().set(binlog_catalog::internals::Cursor::new(&words))
         });
-        if let Some(sql) = statement::tests::passed_on(&text) {
+        if let Ok(sql) = statement::tests::passed_on(&text) {
             let words = statement::tokenize(&sql).unwrap();
             assert_eq!(
                 words.iter().filter(|word| word.is_word("select") || word.is_word("from")).count(),

@@ -212,10 +212,13 @@ impl<'a> Select<'a> {
 pub(super) mod tests {
     use super::*;
 
-    pub(in crate::mysql_server) fn passed_on(sql: &str) -> Option<String> {
-        let words = tokenize(sql).ok()?;
+    pub(in crate::mysql_server) fn passed_on(sql: &str) -> Result<String, CommandError> {
+        let words = tokenize(sql)?;
         let mut words = Cursor::new(&words);
-        words.take("select").then(|| Select::parse(words, "d").ok()?.for_source("T").ok())?
+        if !words.take("select") {
+            return Err(CommandError::Reply(1290, "no SELECT".to_owned()));
+        }
+        Select::parse(words, "d")?.for_source("T")
     }
 
     #[test]
@@ -229,7 +232,7 @@ pub(super) mod tests {
             ),
             ("SELECT /*+ SET_VAR(tidb_snapshot='') */ 1--/**/1 FROM t # x", "SELECT 1- - 1 FROM T"),
         ] {
-            assert_eq!(passed_on(sql).as_deref(), Some(expected));
+            assert_eq!(passed_on(sql).unwrap(), expected);
         }
         for rest in [
             "; DELETE FROM t",
@@ -246,7 +249,8 @@ pub(super) mod tests {
             "WHERE SLEEP/**/(9)",
             "WHERE @a := 1",
         ] {
-            assert_eq!(passed_on(&format!("SELECT * FROM t {rest}")), None, "{rest}");
+            let result = passed_on(&format!("SELECT * FROM t {rest}"));
+            assert!(matches!(result, Err(CommandError::Reply(1235, _))), "{rest}: {result:?}");
         }
     }
 }

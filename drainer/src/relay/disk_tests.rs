@@ -131,7 +131,10 @@ fn a_flipped_bit_never_changes_what_a_recovery_applies() {
     let intact = load().unwrap();
     for bit in 0..bits(&coverage) {
         flip_bit(&coverage, bit);
-        assert!(load().ok().is_none_or(|found| found == intact), "bit {bit}");
+        match load() {
+            Ok(found) => assert!(found == intact, "bit {bit}"),
+            Err(error) => assert!(matches!(error, LogError::File { .. }), "bit {bit}: {error}"),
+        }
         flip_bit(&coverage, bit);
     }
 }

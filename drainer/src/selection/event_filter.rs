@@ -188,9 +188,8 @@ mod tests {
             event_rules: EventRules::default(),
             sync_ddl: true,
         };
-        assert!(
-            matches!(selection.filter(early_drop.clone()), Some(Event::Ddl(d)) if d.changes.len() == 1)
-        );
+        let filtered = selection.filter(early_drop.clone());
+        assert!(matches!(filtered, Some(Event::Ddl(d)) if d.changes.len() == 1));
         selection.sync_ddl = false;
         assert!(selection.filter(early_drop.clone()).is_none());
         selection.sync_ddl = true;

@@ -439,8 +439,10 @@ mod tests {
 
     #[test]
     fn invalid_rules_are_refused() {
-        assert!(rules("", "t", &[], &[]).is_err());
-        assert!(rules("a*b", "t", &[], &[]).is_err());
+        assert!(rules("", "t", &[], &[]).unwrap_err().contains("source.schema must not be empty"));
+        assert!(
+            rules("a*b", "t", &[], &[]).unwrap_err().contains("may only be the last character")
+        );
         assert!(
             rules("s", "t", &["drop everything"], &[]).unwrap_err().contains("drop everything")
         );
@@ -462,9 +464,8 @@ mod tests {
         };
         let rules = rules("shop", "log", &["create table"], &[]).unwrap();
         let released = EventRules { judges_whole_batches: true, ..rules.clone() };
-        assert!(
-            matches!(released.filter(Event::Ddl(batch.clone())), Some(Event::Ddl(ddl)) if ddl.changes.len() == 2)
-        );
+        let whole = released.filter(Event::Ddl(batch.clone()));
+        assert!(matches!(whole, Some(Event::Ddl(ddl)) if ddl.changes.len() == 2));
         let Some(Event::Ddl(left)) = rules.filter(Event::Ddl(batch)) else { panic!("no DDL") };
         assert_eq!(
             (left.query.as_str(), left.changes),

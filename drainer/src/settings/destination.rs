@@ -320,7 +320,8 @@ mod tests {
         }
         assert_eq!(parse_read_timeout(&serde_json::Value::Null).unwrap(), Duration::from_secs(60));
         for text in ["x", "5y", "-1s", "0s", "1m3"] {
-            assert!(parse_read_timeout(&serde_json::Value::from(text)).is_err(), "{text}");
+            let error = parse_read_timeout(&serde_json::Value::from(text)).unwrap_err().to_string();
+            assert!(error.contains("invalid read-timeout"), "{text}: {error}");
         }
     }
 }

@@ -102,12 +102,9 @@ async fn an_order_for_a_stopped_drainer_leaves_the_table_in_doubt_until_it_is_tr
     })
     .await;
     let metrics = http(&drainer.addr, "GET /metrics").await;
-    assert!(
-        metrics
-            .lines()
-            .any(|line| line.starts_with("binlog_drainer_tables_in_doubt{") && line.ends_with(" 1")),
-        "{metrics}"
-    );
+    let counts_one_doubt =
+        |line: &str| line.starts_with("binlog_drainer_tables_in_doubt{") && line.ends_with(" 1");
+    assert!(metrics.lines().any(counts_one_doubt), "{metrics}");
     assert!(http(&drainer.addr, "PUT /trust/d.other").await.contains("is not in doubt"));
     assert!(http(&drainer.addr, "PUT /trust/d.k").await.contains("is no longer in doubt"));
     drainer.crash().await;
