@@ -250,7 +250,8 @@ mod tests {
         let backup = location("backups/monday");
         let other = location("other");
         BackupDirectory::create(&backup).unwrap().write("d.a%2Eb-schema.sql", "x").unwrap();
-        assert!(binlog_range::Backup::read(&backup.full_path()).is_err());
+        let error = binlog_range::Backup::read(&backup.full_path()).unwrap_err().to_string();
+        assert!(error.contains("it has neither `metadata`"), "{error}");
         let next = BackupDirectory::create(&backup).unwrap();
         next.finish(&[], Some(CommitTs::new(470640824479907845)), 0, 0).unwrap();
         let names: Vec<String> =
