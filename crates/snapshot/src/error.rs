@@ -38,7 +38,7 @@ pub enum Error {
     BackupRunning { path: PathBuf },
     /// TiKV's GC has passed the snapshot.
     #[error("TiDB no longer has all rows of {time}")]
-    BackupTooOld { time: String },
+    SnapshotCollected { time: String },
     /// A backup has TIMESTAMPs, and does not say in which time zone.
     #[error("{backup} does not name the time zone of {table}")]
     UnknownTimeZone { backup: PathBuf, table: String },
@@ -85,7 +85,7 @@ impl Error {
 
     /// Whether TiKV's GC has passed the snapshot, before or during a statement.
     pub fn is_too_old(&self) -> bool {
-        matches!(self, Error::BackupTooOld { .. })
+        matches!(self, Error::SnapshotCollected { .. })
             || matches!(self.cause().and_then(server_code), Some(8055 | 9006))
     }
 

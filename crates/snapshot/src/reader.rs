@@ -82,7 +82,7 @@ impl SnapshotReader {
     pub async fn connect_at(server: &MySqlDestination, position: CommitTs) -> Result<Self, Error> {
         let mut reader = Self::connect(server).await?;
         if !reader.read_at(position).await? {
-            return Err(Error::BackupTooOld { time: binlog_types::local_time(position.ts()) });
+            return Err(Error::SnapshotCollected { time: binlog_types::local_time(position.ts()) });
         }
         Ok(reader)
     }

@@ -41,7 +41,7 @@ impl From<Snapshot> for Error {
             Snapshot::Output { path, source } => Error::Output { path, source },
             Snapshot::BackupExists { path } => Error::BackupExists { path },
             Snapshot::BackupRunning { path } => Error::BackupRunning { path },
-            Snapshot::BackupTooOld { time } => Error::BackupTooOld { time },
+            Snapshot::SnapshotCollected { time } => Error::BackupTooOld { time },
             Snapshot::UnknownTimeZone { backup, table } => Error::UnknownTimeZone { backup, table },
             Snapshot::NotCreated { object, why, statement } => {
                 Error::NotCreated { object, why, statement }

@@ -80,7 +80,7 @@ impl Dump<'_> {
                 while readers.len() < self.connections.min(queue.len()) {
                     let mut reader = SnapshotReader::connect(self.server).await?;
                     if !reader.read_at(position).await? {
-                        return Err(Error::BackupTooOld { time: local_time(position.ts()) });
+                        return Err(Error::SnapshotCollected { time: local_time(position.ts()) });
                     }
                     readers.push(reader);
                 }
