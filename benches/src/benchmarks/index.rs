@@ -166,8 +166,8 @@ fn look_up(
     let mut found_after = None;
     loop {
         let batch = scan.next_batch(1 << 20)?;
-        read = read + batch.read_bytes;
-        skipped = skipped + batch.skipped_bytes;
+        read += batch.read_bytes;
+        skipped += batch.skipped_bytes;
         if batch.fragments.iter().any(|fragment| fragment.commit_ts == row.commit_ts) {
             found_after.get_or_insert(begun.elapsed());
         }
@@ -224,8 +224,8 @@ pub(super) fn run(session: &mut Session) -> anyhow::Result<Report> {
     let mut longest = Duration::ZERO;
     for row in samples.choose_multiple(&mut rng, LOOKUPS) {
         let (row_read, row_skipped, found_after, elapsed) = look_up(&store, &directory, *row)?;
-        read = read + row_read;
-        skipped = skipped + row_skipped;
+        read += row_read;
+        skipped += row_skipped;
         slowest = slowest.max(found_after);
         longest = longest.max(elapsed);
     }

@@ -74,8 +74,8 @@ fn changes(
     let mut sum = 0;
     for id in 0..rows {
         changes.push(insert_row(table, id + 1, &row(id, &text)).unwrap());
-        left = left + 1;
-        sum = sum + id;
+        left += 1;
+        sum += id;
         // These rows are mostly in an earlier chunk.
         let old = id - 3000;
         if old >= 0 && old % rarely == 0 {

@@ -84,7 +84,7 @@ impl<'a> Reader<'a> {
                 self.unfinished.take().as_ref() == Some(&expected.body),
                 "the payload is what was written"
             );
-            self.whole = self.whole + 1;
+            self.whole += 1;
             self.next = 0;
         }
     }

@@ -202,7 +202,7 @@ async fn servers_convert_values_as_tidb_does() {
     let before = in_db(table.primary_key(&["id"]).build());
     let after = changed(&before, |t| {
         for (column, (.., new)) in t.columns.iter_mut().skip(1).zip(&pairs) {
-            column.id = column.id + 1000;
+            column.id += 1000;
             column.ty = (*new).clone();
         }
     });
