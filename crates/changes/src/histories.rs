@@ -26,13 +26,13 @@ const FILTER_BYTES: usize = 8 << 20;
 pub struct HistoryEntry {
     /// Its transaction.
     pub record: RecordId,
-    /// What the caller of [`RowHistories::add`] has said about it.
+    /// The tag passed to [`RowHistories::add`].
     pub tag: u8,
     /// `None`: the row is inserted.
     pub before: Option<Image>,
     /// `None`: the row is deleted.
     pub after: Option<Image>,
-    /// The entry before this one belongs to another row.
+    /// Whether this is the first entry of its row.
     pub is_first: bool,
 }
 

@@ -5,8 +5,10 @@
 //! by default the row is left unchanged. Every statement is guarded by the row's expected current
 //! values, so it never overwrites a change that the binlogs do not show.
 //!
-//! `selector` and `builder` collect the changes. `history`, `rows` and `plan` decide about each
-//! row. `script` writes the plan as SQL, and `database` runs it.
+//! `selector` and `builder` collect the changes, and `tables` follows later DDL. `history`, `rows`
+//! and `plan` decide about each row. `script` writes the plan as SQL. `database` runs it: `parts`
+//! cuts the plan into transactions, `part_writer` commits them, and `undo_table` saves the
+//! progress.
 
 mod builder;
 mod conversions;

@@ -23,10 +23,10 @@ pub(super) type SharedPlan = Arc<Mutex<PartPlan>>;
 pub(super) struct Part {
     pub(super) groups: Vec<GuardedGroup>,
     pub(super) rows: u64,
-    /// These are all rows of [`Step::Exchange`].
+    /// The part has all rows of [`Step::Exchange`].
     pub(super) is_exchange: bool,
-    /// These are halves of updates, so none may be skipped.
-    pub(super) has_halves: bool,
+    /// Each change is the DELETE or the INSERT of a split UPDATE. Skipping one could lose the row.
+    pub(super) has_split_updates: bool,
 }
 
 /// What the parts are for.
@@ -56,7 +56,7 @@ pub(super) fn parts(plan: &SharedPlan, server: DbKind, purpose: Purpose) -> Prod
             server,
             writes,
             max_rows,
-            kind: (None, false),
+            kind: PartKind::default(),
             changes: Vec::new(),
             rows: 0,
             bytes: 0,
@@ -64,15 +64,26 @@ pub(super) fn parts(plan: &SharedPlan, server: DbKind, purpose: Purpose) -> Prod
         let may_skip = plan.plan.rules.skip_conflicts || plan.plan.rules.has_unseen_run;
         if matches!(purpose, Purpose::OneTransaction) && !(may_skip && plan.has_small_exchange) {
             plan.plan.for_each_change(|net, change| {
-                cutter.add((None, may_skip && is_half(net, &change)), change)
+                let has_split_updates = may_skip && is_half(net, &change);
+                cutter.add(PartKind { step: None, has_split_updates }, change)
             })?;
         } else {
             plan.for_each(done, |step, change| {
-                cutter.add((writes.then_some(step), false), change)
+                cutter.add(
+                    PartKind { step: writes.then_some(step), has_split_updates: false },
+                    change,
+                )
             })?;
         }
         cutter.end_part()
     })
+}
+
+/// What all changes of a part have in common.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+struct PartKind {
+    step: Option<Step>,
+    has_split_updates: bool,
 }
 
 struct Cutter<'a> {
@@ -80,19 +91,19 @@ struct Cutter<'a> {
     server: DbKind,
     writes: bool,
     max_rows: u64,
-    /// The step of the open part, and whether it has halves.
-    kind: (Option<Step>, bool),
+    /// The kind of the open part.
+    kind: PartKind,
     changes: Vec<GuardedChange>,
     rows: u64,
     bytes: usize,
 }
 
 impl Cutter<'_> {
-    fn add(&mut self, kind: (Option<Step>, bool), change: GuardedChange) -> Result<(), Error> {
+    fn add(&mut self, kind: PartKind, change: GuardedChange) -> Result<(), Error> {
         split_copies(change, self.max_rows, |change| {
             let is_full = self.rows + change.copies > self.max_rows || self.bytes >= MAX_PART_BYTES;
             // Rows that exchange unique values must change together.
-            if kind != self.kind || is_full && kind.0 != Some(Step::Exchange) {
+            if kind != self.kind || is_full && kind.step != Some(Step::Exchange) {
                 self.end_part()?;
             }
             self.kind = kind;
@@ -113,12 +124,12 @@ impl Cutter<'_> {
             group.statement();
         }
         self.bytes = 0;
-        let (step, has_halves) = self.kind;
+        let PartKind { step, has_split_updates } = self.kind;
         (self.send)(Part {
             groups,
             rows: std::mem::take(&mut self.rows),
             is_exchange: step == Some(Step::Exchange),
-            has_halves,
+            has_split_updates,
         })
     }
 }

@@ -56,8 +56,11 @@ impl RowWriter<'_> {
             return Box::pin(self.exchange(&part.groups, on_conflict)).await;
         }
         for group in &part.groups {
-            self.write_group(group, if part.has_halves { OnConflict::Stop } else { on_conflict })
-                .await?;
+            self.write_group(
+                group,
+                if part.has_split_updates { OnConflict::Stop } else { on_conflict },
+            )
+            .await?;
         }
         Ok(())
     }

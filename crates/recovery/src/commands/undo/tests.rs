@@ -253,7 +253,8 @@ async fn a_single_transaction_is_undone() {
         run(&server, &sql);
         assert_ne!(count(), without);
         // Once more: the rows are there, and nothing is overwritten.
-        assert!(server.sql(&sql).is_err());
+        let error = server.sql(&sql).unwrap_err().to_string();
+        assert!(error.contains("Duplicate entry"), "{error}");
     }
 }
 

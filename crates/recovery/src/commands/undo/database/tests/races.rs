@@ -107,12 +107,14 @@ async fn an_undo_in_one_transaction_says_that_it_changed_nothing() {
 async fn an_undo_is_not_repeated_after_a_failed_attempt_to_take_it_back() {
     let server = server(|_| None);
     let settings = settings(&server);
-    run_until(&settings, deleted_log(), &server, 100).await.unwrap_err();
+    let result = run_until(&settings, deleted_log(), &server, 100).await;
+    assert!(matches!(stopped(&result), (100, UndoError::Signal)), "{result:?}");
     let id = server.sql(&format!("SELECT id FROM {SCHEMA}.undo")).unwrap().trim().to_owned();
     let mut back = settings.clone();
     (back.undo_id, back.selection_text, back.skip_conflicts) = (Some(id), "back".to_owned(), true);
     let stopped_at_once = &Context::stopped_at_once();
-    open(&back).await.unwrap().run(deleted_log(), &back, stopped_at_once).await.unwrap_err();
+    let result = open(&back).await.unwrap().run(deleted_log(), &back, stopped_at_once).await;
+    assert!(matches!(stopped(&result), (0, UndoError::Signal)), "{result:?}");
 
     let repeated = run(&settings, deleted_log()).await;
     assert!(matches!(stopped(&repeated), (0, UndoError::AlreadyRun { .. })), "{repeated:?}");
@@ -128,7 +130,8 @@ async fn an_undo_is_not_repeated_after_a_failed_attempt_to_take_it_back() {
 async fn an_interrupted_undo_resumes_only_in_parts() {
     let server = server(|_| None);
     let mut settings = settings(&server);
-    run_until(&settings, deleted_log(), &server, 100).await.unwrap_err();
+    let result = run_until(&settings, deleted_log(), &server, 100).await;
+    assert!(matches!(stopped(&result), (100, UndoError::Signal)), "{result:?}");
     settings.batch_rows = None;
     let refused = run(&settings, deleted_log()).await;
     assert!(
