@@ -85,8 +85,8 @@ fn changes(
         }
         if old >= 0 && old % rarely == 25 {
             changes.push(delete_row(table, old + 1, &row(old, &text)).unwrap());
-            left = left - 1;
-            sum = sum - old;
+            left -= 1;
+            sum -= old;
         }
     }
     (changes, left, changed, sum)

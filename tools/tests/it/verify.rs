@@ -124,7 +124,7 @@ fn a_corrupt_range_is_named_and_fails() {
     let through: u64 = through.parse().unwrap();
     // A block of 32 KiB holds seven of them. The range begins with the last commit before the
     // block.
-    assert!(after % 10 == 0 && through > after && through - after < 100, "{place}");
+    assert!(after.is_multiple_of(10) && through > after && through - after < 100, "{place}");
     assert!(what.contains(dir.path().to_str().unwrap()) && what.contains(".sst"), "{what}");
     assert!(err.contains("1 range(s) of binlogs are corrupt or missing"), "{err}");
 }
