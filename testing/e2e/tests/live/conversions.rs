@@ -111,6 +111,8 @@ fn scenario(old: &Type, new: &Type, fitting: &[&str]) -> Result<Scenario> {
             .enumerate()
             .map(|(id, value)| format!("({id}, {value}, {value})"))
             .collect();
+        // Without the strict mode, an ALTER may store a TIMESTAMP that TiDB then refuses to update.
+        let attempt = if table == "every" { "-- try: " } else { "" };
         lines.extend([
             format!("-- may-doubt: {database}.{table}"),
             format!("CREATE TABLE {table} (n INT, a {0} NULL, b {0} NULL)", old.sql),
@@ -123,8 +125,8 @@ fn scenario(old: &Type, new: &Type, fitting: &[&str]) -> Result<Scenario> {
             ),
             "SET sql_mode = ''".to_owned(),
             // The destination must find each row by its converted values.
-            format!("UPDATE {table} SET n = n + 100"),
-            format!("DELETE FROM {table} WHERE n = 99"),
+            format!("{attempt}UPDATE {table} SET n = n + 100"),
+            format!("{attempt}DELETE FROM {table} WHERE n = 99"),
         ]);
     }
     Scenario::parse(&database, &lines.join("\n"))
