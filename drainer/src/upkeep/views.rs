@@ -67,8 +67,12 @@ async fn find_problem(
         .all(|column| column.name.chars().all(|c| c.is_alphanumeric() || c == '_'));
     let list =
         if has_plain_names && !columns.is_empty() { columns.join(", ") } else { "*".to_owned() };
-    let select =
-        format!("SELECT {list} FROM {} LIMIT 0", mysql_table(&target.database, &target.table));
+    // TiDB resolves the alias of a WITH in a view only if the session uses the view's database.
+    let select = format!(
+        "USE {}; SELECT {list} FROM {} LIMIT 0",
+        backtick(&target.database),
+        mysql_table(&target.database, &target.table)
+    );
     match session.fetch_texts(&select).await.map_err(Failure::from) {
         Err(Failure::Permanent(why)) => Ok(Some(format!("the view does not work: {why}"))),
         answer => answer.map(|_| None),
