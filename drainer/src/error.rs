@@ -76,11 +76,10 @@ pub enum Error {
         "the swap of a copy may be half done. Start the drainer again, and it finishes the swap"
     )]
     SwapUnfinished,
-    /// MySQL's binlog has reached a doubt.
+    /// The drainer writes MySQL's binlog, and a table may differ from the source from here on.
     #[error("MySQL's binlog stops before a table in doubt: {0}. To go on, start with \
              -accept-doubts-through {since}, and give the clients a new snapshot of the table",
             since = .0.since)]
-    /// The drainer writes MySQL's binlog, and a table may differ from the source from here on.
     InDoubt(binlog_types::Doubt),
     /// The destination refused a change.
     #[error("cannot apply the binlogs after commit_ts {after}: {source}")]

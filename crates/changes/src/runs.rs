@@ -31,7 +31,7 @@ pub(crate) fn write_run<K: AsRef<[u8]>, V: AsRef<[u8]>>(
     Ok(out.get_mut().drain())
 }
 
-/// The error for bytes that [`write_run`] has not written.
+/// The error for a corrupt run.
 pub(crate) fn damaged() -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, "another program changed a temporary file")
 }
@@ -66,8 +66,8 @@ impl Merge {
         Ok(merge)
     }
 
-    /// Returns the next entry. `wants_value` gets its tag, and whether it is the last one of its
-    /// key.
+    /// Returns the next entry. The callback `wants_value` gets the entry's `tag` and `is_last`, and
+    /// decides whether to read the value.
     pub(crate) fn next(
         &mut self,
         wants_value: impl FnOnce(u8, bool) -> bool,

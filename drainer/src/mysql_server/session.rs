@@ -192,8 +192,8 @@ impl<'a> Session<'a> {
         } else if words.take_any(&["lock tables", "lock table"])
             || (words.rest().last().is_some_and(|word| word.is_word("lock")) && words.take("flush"))
         {
-            self.snapshot(SnapshotUse::Begin).await?;
             // This is LOCK TABLES, or FLUSH TABLES WITH READ LOCK. It only fixes the snapshot.
+            self.snapshot(SnapshotUse::Begin).await?;
             self.is_locked = true;
         } else if words.take("unlock") {
             self.is_locked = false;

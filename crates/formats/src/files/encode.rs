@@ -46,12 +46,12 @@ pub(crate) enum NextRecord {
 pub(crate) struct Encoder {
     /// The time zone in which TIMESTAMPs are written.
     zone: TimeZone,
-    /// The tables whose definitions are already in the current file, number `file_index`.
+    /// The tables whose definitions are already in the current file.
     layouts: HashMap<TableId, Layout>,
     file_index: u64,
-    /// The early index drops that the next record will carry. They get no record of their own,
-    /// because a restarted drainer may produce different ones. That would break the writer, which
-    /// counts records to skip those that it has already written.
+    /// The early index drops that the next record will carry. After a restart, the writer skips the
+    /// written records by their count. A restarted drainer may drop other indexes early, so these
+    /// drops must not be records of their own.
     early_index_drops: Vec<DdlDetails>,
 }
 

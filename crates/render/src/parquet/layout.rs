@@ -65,8 +65,8 @@ impl Layout {
         head.chain(values).chain([(OTHER_VALUES.to_owned(), Kind::Text)])
     }
 
-    /// Appends the cells of a change that fits this layout. Returns the number of values in
-    /// [`OTHER_VALUES`].
+    /// Appends the cells of a change that fits this layout. Returns how many of its values went
+    /// into the column [`OTHER_VALUES`].
     pub(crate) fn push_cells(
         &self,
         out: &mut Vec<u8>,
@@ -115,7 +115,7 @@ fn images(change: &RowChange) -> (&'static str, [Option<&Row>; 2]) {
 }
 
 /// Returns the columns for which `change` has a value, with their positions. A virtual column has
-/// none, for example.
+/// no value, for example.
 fn columns_with_values(change: &RowChange) -> impl Iterator<Item = (usize, &Column)> {
     let (_, images) = images(change);
     change.table.table.columns.iter().enumerate().filter(move |(index, column)| {

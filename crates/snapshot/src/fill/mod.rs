@@ -65,8 +65,8 @@ impl Fill {
     /// doubt for each table in which the destination has coerced a value.
     ///
     /// # Errors
-    /// If a server fails. Another run continues, unless GC has passed the snapshot or the count is
-    /// wrong.
+    /// If a server fails. The next run resumes the fill, unless GC has passed the snapshot or the
+    /// row count is wrong.
     pub async fn run(&self, tables: &[TablePair]) -> Result<Vec<Doubt>, Error> {
         let mut session = Session::open(&self.destination).await.map_err(Error::copy)?;
         let progress = ProgressTable::create(&mut session, &self.own_schema, self.snapshot).await?;
@@ -106,8 +106,8 @@ impl Fill {
         Ok(doubts)
     }
 
-    /// Drops the progress table of the fill at `snapshot`. A batch that a killed run has left in
-    /// flight then fails, because it cannot write its progress entry.
+    /// Drops the progress table of the fill at `snapshot`. A killed run may still have a batch in
+    /// flight. That batch then fails, because it cannot write its progress entry.
     ///
     /// # Errors
     /// If the destination cannot be written.

@@ -179,8 +179,7 @@ fn compare_images(
             (Some(row), _) => (ChangeKind::Delete(row), net.added_copies.unsigned_abs()),
         }
     } else {
-        // For the comparison, fill columns that were added later with their defaults, as existing
-        // rows got them.
+        // An ADD COLUMN gives its default to all existing rows. Do the same for the comparison.
         let filled_before = convert(&net.before, true)?;
         let kind = match (convert(&net.before, false)?, convert(&net.after, true)?) {
             (None, None) => return Ok(None),

@@ -92,8 +92,8 @@ impl PartPlan {
     /// Assigns each change of the plan to a step.
     ///
     /// # Errors
-    /// [`UndoError::TooManyExchanges`] if the undo `has_parts`, and the rows of [`Step::Exchange`]
-    /// do not fit into one.
+    /// [`UndoError::TooManyExchanges`] if the undo commits in parts, and the rows of
+    /// [`Step::Exchange`] do not fit into one part.
     pub(super) fn new(mut plan: UndoPlan, has_parts: bool) -> Result<Self, Error> {
         let mut exchanges = 0;
         let mut exchange_bytes = 0;
@@ -144,7 +144,7 @@ impl PartPlan {
         })
     }
 
-    /// Calls `each` for the changes after the first `done` rows, in their order.
+    /// Passes the remaining changes to `each`, in order. `done` is the number of rows to skip.
     pub(super) fn for_each(
         &mut self,
         done: u64,
