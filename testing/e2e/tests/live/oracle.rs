@@ -187,7 +187,7 @@ impl Oracle {
 fn read_source(source: SqlClient, verdict: &mut Verdict) -> Result<Contents> {
     loop {
         let error = match Contents::read(source) {
-            Err(error) if format!("{error:#}").contains("Data is corrupted") => error,
+            Err(error) if reports_corrupt_row(&error) => error,
             result => return result,
         };
         // The outermost context is the name of the table.
@@ -199,6 +199,12 @@ fn read_source(source: SqlClient, verdict: &mut Verdict) -> Result<Contents> {
         ))?;
         ensure!(verdict.corrupt.insert(name), "{error:#}");
     }
+}
+
+/// Without the strict mode, an ALTER to TIMESTAMP may store a year that TiDB cannot read again.
+fn reports_corrupt_row(error: &anyhow::Error) -> bool {
+    let text = format!("{error:#}");
+    text.contains("Data is corrupted") || text.contains("Incorrect datetime value")
 }
 
 fn quoted(database: &str, table: &str) -> String {
