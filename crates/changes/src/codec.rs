@@ -16,6 +16,14 @@ pub fn put_row(out: &mut Vec<u8>, row: &Row) {
     }
 }
 
+/// Appends the encoding of a row that may be missing.
+pub fn put_optional_row(out: &mut Vec<u8>, row: Option<&Row>) {
+    out.put_u8(row.is_some().into());
+    if let Some(row) = row {
+        put_row(out, row);
+    }
+}
+
 /// Appends the encoding of a value. Two encodings are equal if and only if the values are
 /// identical.
 pub fn put_value(out: &mut Vec<u8>, value: &Value) {
@@ -85,6 +93,15 @@ pub(crate) fn take_row(input: &mut Bytes) -> Option<Row> {
     Some(row)
 }
 
+/// Decodes what [`put_optional_row`] wrote. Returns `None` if the bytes are invalid.
+pub fn take_optional_row(input: &mut Bytes) -> Option<Option<Row>> {
+    match take_u8(input)? {
+        0 => Some(None),
+        1 => take_row(input).map(Some),
+        _ => None,
+    }
+}
+
 /// Decodes one column. Returns `Some(None)` for an absent value, and `None` for invalid bytes.
 fn take_value(input: &mut Bytes) -> Option<Option<Value>> {
     let tag = take_u8(input)?;
@@ -117,15 +134,33 @@ fn take_value(input: &mut Bytes) -> Option<Option<Value>> {
     }))
 }
 
-pub(crate) fn take_u8(input: &mut Bytes) -> Option<u8> {
+/// Appends a number as one byte.
+pub fn put_u8(out: &mut Vec<u8>, number: u8) {
+    out.put_u8(number);
+}
+
+/// Decodes what [`put_u8`] wrote. Returns `None` if bytes are missing.
+pub fn take_u8(input: &mut Bytes) -> Option<u8> {
     input.try_get_u8().ok()
 }
 
-pub(crate) fn take_u32(input: &mut Bytes) -> Option<u32> {
+/// Appends a number as four bytes, which sort as the numbers do.
+pub fn put_u32(out: &mut Vec<u8>, number: u32) {
+    out.put_u32(number);
+}
+
+/// Decodes what [`put_u32`] wrote. Returns `None` if bytes are missing.
+pub fn take_u32(input: &mut Bytes) -> Option<u32> {
     input.try_get_u32().ok()
 }
 
-pub(crate) fn take_u64(input: &mut Bytes) -> Option<u64> {
+/// Appends a number as eight bytes, which sort as the numbers do.
+pub fn put_u64(out: &mut Vec<u8>, number: u64) {
+    out.put_u64(number);
+}
+
+/// Decodes what [`put_u64`] wrote. Returns `None` if bytes are missing.
+pub fn take_u64(input: &mut Bytes) -> Option<u64> {
     input.try_get_u64().ok()
 }
 

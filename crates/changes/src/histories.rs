@@ -1,33 +1,58 @@
 //! Sorts changes by their rows, so that a reader gets the history of one row after the other.
 
 use std::hash::{BuildHasher as _, RandomState};
-use std::io;
-use std::ops::Range;
+use std::path::PathBuf;
 
-use binlog_catalog::RowChange;
-use binlog_disk::{Span, Spool};
+use binlog_catalog::{Row, RowChange, TableRef};
 use binlog_types::{CommitTs, RecordId, StartTs};
-use bytes::{BufMut as _, Bytes};
+use bytes::Bytes;
 
-use crate::codec::{put_row, take_row, take_u8, take_u32, take_u64};
+use crate::codec::{
+    put_optional_row, put_u8, put_u32, put_u64, take_optional_row, take_u8, take_u32, take_u64,
+};
 use crate::error::Error;
 use crate::limits::MemoryLimits;
 use crate::net_changes::Image;
-use crate::runs::{Merge, damaged, write_run};
-use crate::versions::TableVersions;
+use crate::runs::damaged;
+use crate::sorter::Sorter;
+use crate::versions::{TableVersions, VersionId};
 
-/// The largest run. More memory would not save work, because the changes of a row are not combined.
-const MAX_RUN_BYTES: usize = 32 << 20;
 /// The size of the filter of followed rows. With a million rows, one in 64 others passes it.
 const FILTER_BYTES: usize = 8 << 20;
+
+/// What a change does to the row with one key.
+#[derive(Clone, Debug, PartialEq)]
+pub struct KeyedChange<'a> {
+    /// Identifies the row among the rows of all tables.
+    pub key: Vec<u8>,
+    /// `None`: the row is inserted.
+    pub before: Option<&'a Row>,
+    /// `None`: the row is deleted.
+    pub after: Option<&'a Row>,
+}
+
+/// What the caller knows about a change, besides its images.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ChangeLabel {
+    /// Its transaction.
+    pub record: RecordId,
+    /// Comes back as [`HistoryEntry::tag`].
+    pub tag: u8,
+    /// Comes back as [`HistoryEntry::link`].
+    pub link: u64,
+    /// Whether its row is followed from now on.
+    pub is_selected: bool,
+}
 
 /// One change of a row.
 #[derive(Debug)]
 pub struct HistoryEntry {
     /// Its transaction.
     pub record: RecordId,
-    /// The tag passed to [`RowHistories::add`].
+    /// The tag with which it was added.
     pub tag: u8,
+    /// A number by which the caller ties changes of several rows. 0 from [`RowHistories::add`].
+    pub link: u64,
     /// `None`: the row is inserted.
     pub before: Option<Image>,
     /// `None`: the row is deleted.
@@ -42,15 +67,13 @@ pub struct HistoryEntry {
 pub struct RowHistories {
     /// The definitions that the images refer to.
     pub versions: TableVersions,
-    max_bytes: usize,
     /// A bit for the hash of each followed row.
     followed: Vec<u8>,
     hasher: RandomState,
-    /// The keys and values of the entries that are in no run.
-    buffer: Vec<u8>,
-    entries: Vec<(Range<usize>, u8, Range<usize>)>,
-    spool: Spool,
-    runs: Vec<Span>,
+    /// The encoding of the latest entry. It is kept for its memory.
+    encoded: Vec<u8>,
+    entries: Sorter,
+    temp_dir: PathBuf,
 }
 
 impl RowHistories {
@@ -58,17 +81,16 @@ impl RowHistories {
     pub fn new(limits: &MemoryLimits) -> Self {
         RowHistories {
             versions: TableVersions::default(),
-            max_bytes: limits.max_bytes.min(MAX_RUN_BYTES),
             followed: vec![0; FILTER_BYTES],
             hasher: RandomState::new(),
-            buffer: Vec::new(),
-            entries: Vec::new(),
-            spool: Spool::new(&limits.temp_dir),
-            runs: Vec::new(),
+            encoded: Vec::new(),
+            entries: Sorter::new(limits),
+            temp_dir: limits.temp_dir.clone(),
         }
     }
 
-    /// Adds a change, in stream order. With `follow`, its row is followed from now on.
+    /// Adds a change, in stream order. With `follow`, its row is followed from now on. Keys are
+    /// equal only if their values are identical.
     pub fn add(
         &mut self,
         record: RecordId,
@@ -78,52 +100,47 @@ impl RowHistories {
     ) -> Result<(), Error> {
         let version_id = self.versions.add(&change.table);
         let Some(version) = self.versions.get(version_id) else { return Ok(()) };
+        let label = ChangeLabel { record, tag, link: 0, is_selected: follow };
         for (key, before, after) in version.changed_rows(&change.kind) {
-            let hash = self.hasher.hash_one(&key) as usize;
-            let byte = &mut self.followed[hash / 8 % FILTER_BYTES];
-            let bit = 1 << (hash % 8);
-            if !follow && *byte & bit == 0 {
-                continue;
-            }
-            *byte |= bit;
-            let start = self.buffer.len();
-            let out = &mut self.buffer;
-            out.put_slice(&key);
-            out.put_u64(record.commit_ts.raw());
-            out.put_u64(record.start_ts.raw());
-            out.put_u32(version_id);
-            for image in [before, after] {
-                out.put_u8(image.is_some().into());
-                image.into_iter().for_each(|row| put_row(out, row));
-            }
-            self.entries.push((start..start + key.len(), tag, start + key.len()..out.len()));
+            self.add_entry(version_id, &KeyedChange { key, before, after }, label)?;
         }
-        if self.buffer.len() + size_of_val(&self.entries[..]) > self.max_bytes {
-            self.write_run()
-        } else {
-            Ok(())
-        }
-    }
-
-    /// The sort is stable, so the changes of a row keep their order.
-    fn sort(&mut self) {
-        self.entries.sort_by_key(|(key, ..)| &self.buffer[key.clone()]);
-    }
-
-    fn write_run(&mut self) -> Result<(), Error> {
-        self.sort();
-        let entries = self
-            .entries
-            .drain(..)
-            .map(|(key, tag, value)| (&self.buffer[key], tag, &self.buffer[value]));
-        let run = write_run(&mut self.spool, entries).map_err(|source| self.error(source))?;
-        self.runs.push(run);
-        self.buffer.clear();
         Ok(())
     }
 
-    fn error(&self, source: io::Error) -> Error {
-        Error { directory: self.spool.directory().to_owned(), source }
+    /// Adds a change under a key that the caller has made, in stream order.
+    pub fn add_keyed(
+        &mut self,
+        table: &TableRef,
+        change: &KeyedChange<'_>,
+        label: ChangeLabel,
+    ) -> Result<(), Error> {
+        let version = self.versions.add(table);
+        self.add_entry(version, change, label)
+    }
+
+    fn add_entry(
+        &mut self,
+        version: VersionId,
+        change: &KeyedChange<'_>,
+        label: ChangeLabel,
+    ) -> Result<(), Error> {
+        let hash = self.hasher.hash_one(&change.key) as usize;
+        let byte = &mut self.followed[hash / 8 % FILTER_BYTES];
+        let bit = 1 << (hash % 8);
+        if !label.is_selected && *byte & bit == 0 {
+            return Ok(());
+        }
+        *byte |= bit;
+        let out = &mut self.encoded;
+        out.clear();
+        put_u64(out, label.record.commit_ts.raw());
+        put_u64(out, label.record.start_ts.raw());
+        put_u8(out, label.tag);
+        put_u64(out, label.link);
+        put_u32(out, version);
+        put_optional_row(out, change.before);
+        put_optional_row(out, change.after);
+        self.entries.add(&change.key, out)
     }
 
     /// Calls `each` for all changes: by table, by key, and then in stream order. The order does not
@@ -132,40 +149,61 @@ impl RowHistories {
         &mut self,
         mut each: impl FnMut(&TableVersions, HistoryEntry) -> Result<(), E>,
     ) -> Result<(), E> {
-        if !self.runs.is_empty() && !self.entries.is_empty() {
-            self.write_run()?;
-            self.buffer = Vec::new();
-            self.entries = Vec::new();
-        }
-        self.sort();
         let mut last_key = Vec::new();
-        let mut pass_on = |key: &[u8], tag, value: Vec<u8>| {
-            let entry =
-                decode(value.into(), tag, last_key != key).ok_or_else(|| self.error(damaged()))?;
+        self.entries.for_each(|key, value| {
+            let entry = decode(&mut Bytes::copy_from_slice(value), last_key != key)
+                .ok_or_else(|| Error { directory: self.temp_dir.clone(), source: damaged() })?;
             key.clone_into(&mut last_key);
             each(&self.versions, entry)
-        };
-        for (key, tag, value) in &self.entries {
-            pass_on(&self.buffer[key.clone()], *tag, self.buffer[value.clone()].to_vec())?;
-        }
-        let mut merge = Merge::open(&self.runs).map_err(|source| self.error(source))?;
-        while let Some(entry) = merge.next(|_, _| true).map_err(|source| self.error(source))? {
-            pass_on(&entry.key, entry.tag, entry.value.unwrap_or_default())?;
-        }
-        Ok(())
+        })
     }
 }
 
-fn decode(mut input: Bytes, tag: u8, is_first: bool) -> Option<HistoryEntry> {
-    let input = &mut input;
+fn decode(input: &mut Bytes, is_first: bool) -> Option<HistoryEntry> {
     let record = RecordId {
         commit_ts: CommitTs::new(take_u64(input)?),
         start_ts: StartTs::new(take_u64(input)?),
     };
+    let tag = take_u8(input)?;
+    let link = take_u64(input)?;
     let version = take_u32(input)?;
-    let mut image = || match take_u8(input)? {
-        0 => Some(None),
-        _ => Some(Some(Image { version, row: take_row(input)? })),
-    };
-    Some(HistoryEntry { record, tag, before: image()?, after: image()?, is_first })
+    let before = take_optional_row(input)?.map(|row| Image { version, row });
+    let after = take_optional_row(input)?.map(|row| Image { version, row });
+    Some(HistoryEntry { record, tag, link, before, after, is_first })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use binlog_catalog::Value;
+
+    use super::*;
+
+    #[test]
+    fn changes_come_back_by_the_callers_keys_with_their_labels() {
+        let table = TableRef { schema: "d".into(), table: Arc::default() };
+        let row = vec![Some(Value::Int(1))];
+        for max_bytes in [0, 1 << 20] {
+            let limits = MemoryLimits { max_bytes, ..MemoryLimits::default() };
+            let mut rows = RowHistories::new(&limits);
+            for (link, key, is_selected) in
+                [(1, 9, false), (2, 9, true), (3, 5, true), (4, 9, false)]
+            {
+                let change = KeyedChange { key: vec![key], before: None, after: Some(&row) };
+                let label =
+                    ChangeLabel { record: RecordId::default(), tag: key, link, is_selected };
+                rows.add_keyed(&table, &change, label).unwrap();
+            }
+            let mut seen = Vec::new();
+            rows.for_each::<Error>(|_, entry| {
+                assert!(entry.before.is_none());
+                assert_eq!(entry.after.unwrap().row, row);
+                seen.push((entry.link, entry.tag, entry.is_first));
+                Ok(())
+            })
+            .unwrap();
+            assert_eq!(seen, [(3, 5, true), (2, 9, true), (4, 9, false)]);
+        }
+    }
 }

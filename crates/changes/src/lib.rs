@@ -7,25 +7,30 @@
 //! - [`LastImages`] keeps only the last image, so that a restore writes each row once.
 //! - [`RowHistories`] keeps every change, sorted by row. An undo must know which transaction
 //!   changed which column.
+//! - [`Sorter`] sorts any bytes by their keys.
 //!
-//! All three spill rows that exceed the memory `limits` to temporary files, as sorted `runs`.
-//! `codec` encodes the rows, and `versions` knows which columns identify a row.
+//! All four spill rows that exceed the memory `limits` to temporary files, as sorted `runs`.
+//! `codec` encodes the rows, and `versions` knows which columns identify a row. `equal_values`
+//! compares keys as the database does.
 
 pub mod codec;
+pub mod equal_values;
 mod error;
 mod histories;
 mod last_images;
 mod limits;
 mod net_changes;
 mod runs;
+mod sorter;
 mod versions;
 
 #[doc(hidden)]
 pub mod internals;
 
 pub use error::Error;
-pub use histories::{HistoryEntry, RowHistories};
+pub use histories::{ChangeLabel, HistoryEntry, KeyedChange, RowHistories};
 pub use last_images::{LastImages, MAX_TRANSACTION_BYTES, OrderedImages, Step, TableImages};
 pub use limits::MemoryLimits;
 pub use net_changes::{Image, NetChange, NetChangeBuilder, NetChanges, UnselectedChanges};
+pub use sorter::Sorter;
 pub use versions::{TableVersion, TableVersions, VersionId};

@@ -18,6 +18,15 @@ pub(crate) fn write_run<K: AsRef<[u8]>, V: AsRef<[u8]>>(
     spool: &mut Spool,
     entries: impl IntoIterator<Item = (K, u8, V)>,
 ) -> io::Result<Span> {
+    extend_run(spool, entries)?;
+    Ok(spool.drain())
+}
+
+/// Appends entries to the run that is in the queue of `spool`.
+pub(crate) fn extend_run<K: AsRef<[u8]>, V: AsRef<[u8]>>(
+    spool: &mut Spool,
+    entries: impl IntoIterator<Item = (K, u8, V)>,
+) -> io::Result<()> {
     let mut out = BufWriter::with_capacity(1 << 18, spool);
     for (key, tag, value) in entries {
         out.write_all(&[tag])?;
@@ -27,8 +36,7 @@ pub(crate) fn write_run<K: AsRef<[u8]>, V: AsRef<[u8]>>(
             out.write_all(part)?;
         }
     }
-    out.flush()?;
-    Ok(out.get_mut().drain())
+    out.flush()
 }
 
 /// The error for a corrupt run.
