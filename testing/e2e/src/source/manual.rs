@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use binlog_catalog::encode::{Mutation, delete_row, insert_row, prewrite_value, update_row};
 use binlog_catalog::meta::{job_type, table_json};
-use binlog_catalog::{Row, Table};
+use binlog_catalog::{Database, Row, Table};
 use binlog_types::{SchemaVersion, TableId};
 use bytes::Bytes;
 
@@ -62,7 +62,69 @@ impl Source {
         table: &Table,
         changes: Vec<Mutation>,
     ) -> anyhow::Result<()> {
-        self.commit_together(vec![prewrite_value(self.version, vec![(table.id, changes)])]).await
+        self.commit_in_tables(vec![(table.id, changes)]).await
+    }
+
+    /// Like [`Source::commit_untracked`], with the changes of several tables.
+    ///
+    /// # Errors
+    /// When a pump refuses a binlog.
+    pub async fn commit_in_tables(
+        &mut self,
+        changes: Vec<(TableId, Vec<Mutation>)>,
+    ) -> anyhow::Result<()> {
+        self.commit_together(vec![prewrite_value(self.version, changes)]).await
+    }
+
+    /// Creates an untracked database of this name.
+    ///
+    /// # Errors
+    /// When a pump refuses a binlog.
+    pub async fn create_named(&mut self, name: &str) -> anyhow::Result<Database> {
+        let database = Database {
+            id: self.id(),
+            name: name.to_owned(),
+            charset: "utf8mb4".to_owned(),
+            collate: "utf8mb4_bin".to_owned(),
+            version: self.next_version(),
+        };
+        let query = format!("CREATE DATABASE `{name}`");
+        self.run_on_database(&database, job_type::CREATE_SCHEMA, query).await?;
+        Ok(database)
+    }
+
+    /// Runs a DDL job of this `kind`, after which an untracked table is as `table.json` says.
+    ///
+    /// # Errors
+    /// When a pump refuses a binlog.
+    pub async fn define(
+        &mut self,
+        database: &Database,
+        kind: u8,
+        table: &Table,
+        query: &str,
+    ) -> anyhow::Result<()> {
+        self.run_untracked(kind, database, Some((table.id, table)), query).await
+    }
+
+    /// Runs any DDL job on untracked objects. `table` has the table's id before the job, and its
+    /// definition after it.
+    ///
+    /// # Errors
+    /// When a pump refuses a binlog.
+    pub async fn run_untracked(
+        &mut self,
+        kind: u8,
+        database: &Database,
+        table: Option<(TableId, &Table)>,
+        query: &str,
+    ) -> anyhow::Result<()> {
+        // TiDB makes a schema version for each step of a job.
+        self.version.0 += 4;
+        match table {
+            Some((id, table)) => self.run_on(database, kind, table, id, query.to_owned()).await,
+            None => self.run_on_database(database, kind, query.to_owned()).await,
+        }
     }
 
     /// Inserts, updates and deletes rows in one transaction, so that each handle then has the given
