@@ -282,7 +282,6 @@ fn statement_kind(query: &str) -> &'static str {
         (Verb::Alter, Some(Object::Table)) => "alter table",
         (Verb::Drop, Some(Object::Database)) => "drop database",
         (Verb::Drop, Some(Object::Table)) => "drop table",
-        (Verb::Drop, None) if cursor.is_at("tables") => "drop table",
         (Verb::Drop, Some(Object::Index)) => "drop index",
         (Verb::Drop, Some(Object::View)) => "drop view",
         (Verb::Rename, Some(Object::Table)) => "rename table",
@@ -430,6 +429,9 @@ mod tests {
                 "create view",
             ),
             ("ALTER TABLE `t` ADD INDEX `i`(`a`)", "alter table"),
+            ("ALTER IGNORE TABLE `t` DROP `a`", "alter table"),
+            ("RENAME TABLES `a` TO `b`", "rename table"),
+            ("DROP TABLES `a`", "drop table"),
             ("CREATE SEQUENCE `s`", ""),
             ("/* new */ CREATE TABLE`view`(`a` INT)", "create table"),
         ] {

@@ -43,8 +43,11 @@ impl Verb {
         Self::take(&mut Cursor::new(&first))
     }
 
-    /// Takes a verb, if one comes next.
+    /// Takes a verb, if one comes next. `ALTER IGNORE` is `ALTER`: TiDB's grammar drops the word.
     pub fn take(cursor: &mut Cursor<'_>) -> Option<Self> {
+        if cursor.take("alter ignore") {
+            return Some(Verb::Alter);
+        }
         VERBS.into_iter().find_map(|(keyword, verb)| cursor.take(keyword).then_some(verb))
     }
 }
@@ -54,7 +57,7 @@ impl Verb {
 pub enum Object {
     /// `DATABASE` or `SCHEMA`.
     Database,
-    /// `TABLE`.
+    /// `TABLE` or `TABLES`.
     Table,
     /// `VIEW`.
     View,
@@ -64,10 +67,11 @@ pub enum Object {
     Index,
 }
 
-const OBJECTS: [(&str, Object); 6] = [
+const OBJECTS: [(&str, Object); 7] = [
     ("database", Object::Database),
     ("schema", Object::Database),
     ("table", Object::Table),
+    ("tables", Object::Table),
     ("view", Object::View),
     ("sequence", Object::Sequence),
     ("index", Object::Index),
@@ -90,6 +94,8 @@ impl Object {
             if cursor.take_any(&["placement", "user", "role", "binding", "resource"]) {
                 return None;
             }
+            // The value in `DEFINER = tables` is no keyword.
+            cursor.take("=");
             cursor.take_token()?;
         }
         None
@@ -124,8 +130,8 @@ impl DdlKind {
         let after_verb = cursor.position();
         let object = match verb {
             Verb::Create | Verb::Alter | Verb::Drop => Object::take_after_modifiers(cursor)?,
-            Verb::Recover | Verb::Flashback => Object::take(cursor)?,
-            Verb::Truncate | Verb::Rename => {
+            Verb::Rename | Verb::Recover | Verb::Flashback => Object::take(cursor)?,
+            Verb::Truncate => {
                 cursor.take("table");
                 Object::Table
             }
@@ -148,6 +154,11 @@ mod tests {
             ("ALTER SEQUENCE s RESTART", plain(Verb::Alter, Object::Sequence)),
             ("TRUNCATE view", plain(Verb::Truncate, Object::Table)),
             ("RENAME TABLE a TO b", plain(Verb::Rename, Object::Table)),
+            ("RENAME TABLES a TO b", plain(Verb::Rename, Object::Table)),
+            ("DROP TABLES view, b", plain(Verb::Drop, Object::Table)),
+            ("ALTER IGNORE TABLE t DROP c", plain(Verb::Alter, Object::Table)),
+            ("CREATE DEFINER = tables@h VIEW v", modified(Verb::Create, Object::View)),
+            ("RENAME USER a TO b", None),
             ("RECOVER TABLE t", plain(Verb::Recover, Object::Table)),
             ("CREATE UNIQUE INDEX i ON t (a)", modified(Verb::Create, Object::Index)),
             ("CREATE DEFINER = `table`@`%` VIEW v", modified(Verb::Create, Object::View)),

@@ -99,6 +99,7 @@ mod tests {
                 tables(&[("d", "v")]),
             ),
             ("use `d`; DROP TABLE IF EXISTS a, `e`.`b`", tables(&[("d", "a"), ("e", "b")])),
+            ("RENAME TABLES a TO b", tables(&[("", "a"), ("", "b")])),
             ("TRUNCATE t", tables(&[("", "t")])),
             (
                 "use `d`; RENAME TABLE a TO b, `e`.c TO d.d",

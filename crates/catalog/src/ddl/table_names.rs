@@ -69,8 +69,8 @@ fn mentions<'a>(words: &'a [Token<'a>]) -> (Vec<Mention>, &'a [Token<'a>]) {
         // Other statements name tables, too, such as ADMIN REPAIR TABLE.
         cursor.skip(1);
     }
-    let object = if matches!(verb, Some(Verb::Truncate | Verb::Rename)) {
-        cursor.take_any(&["table", "tables"]);
+    let object = if verb == Some(Verb::Truncate) {
+        cursor.take("table");
         Some(Object::Table)
     } else {
         Object::take_after_modifiers(&mut cursor)
