@@ -4,6 +4,7 @@
 //! keeps each list with the period in which it applied. Readers check their filter against these
 //! periods, because a table that was not captured would look as if it had no changes.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use binlog_proto::store::{CapturedPeriod, CapturedResponse};
@@ -182,6 +183,21 @@ impl CapturedTables {
         Ok(())
     }
 
+    /// The entries of the lists in `range` that all `pumps` have captured throughout it. Empty if
+    /// they have captured all tables, or no entry in common.
+    #[doc(hidden)]
+    pub fn common_entries(pumps: &[&Self], range: Range) -> Vec<String> {
+        let is_common = |entry: &String| {
+            let do_tables = TableList(vec![entry.clone()]).patterns();
+            let wanted = FilterLists { do_tables, ..FilterLists::default() };
+            pumps.iter().all(|pump| pump.check(&wanted, range).is_ok())
+        };
+        let periods = pumps.iter().flat_map(|pump| pump.periods_in(range));
+        let entries: BTreeSet<String> =
+            periods.flat_map(|period| period.tables.0.clone()).collect();
+        entries.into_iter().filter(is_common).collect()
+    }
+
     /// Serialises the periods for the store, as JSON with a version.
     pub fn to_bytes(&self) -> Vec<u8> {
         serde_json::to_vec(&Stored { version: VERSION, periods: self.clone() })
@@ -275,6 +291,13 @@ mod tests {
                 "{name} in {range}"
             );
         }
+    }
+
+    #[test]
+    fn the_common_entries_were_captured_all_the_time() {
+        let range = Range { after: CommitTs::ZERO, through: CommitTs::MAX };
+        let entries = CapturedTables::common_entries(&[&changed_twice()], range);
+        assert_eq!(entries, ["crm.c*", "shop.orders"]);
     }
 
     #[test]

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use regex::{Regex, RegexBuilder};
 
+use crate::undo_marks::is_undo_mark;
+
 /// The system databases: TiDB's own, and the ones where drainer and reparo keep progress and
 /// dropped tables. If that progress were replicated, another cluster would mistake it for its own.
 pub const SYSTEM_SCHEMAS: [&str; 8] = [
@@ -36,6 +38,7 @@ pub struct TableFilter {
     ignore_dbs: Vec<Regex>,
     ignore_tables: Vec<(Regex, Regex)>,
     lists: FilterLists,
+    has_undo_marks: bool,
 }
 
 /// The patterns of a [`TableFilter`], from which it can be built again. Tables are given as
@@ -135,7 +138,23 @@ impl TableFilter {
                 ignore_dbs: ignore_dbs.to_vec(),
                 ignore_tables: ignore_tables.to_vec(),
             },
+            has_undo_marks: false,
         })
+    }
+
+    /// Also allows the table whose rows mark the transactions of an undo, whatever the lists say.
+    /// A stream with this filter has the mark in the first chunk of its transaction. That moves the
+    /// chunks' boundaries, so a sink must not use it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_undo_marks(self) -> Self {
+        TableFilter { has_undo_marks: true, ..self }
+    }
+
+    /// Whether this filter comes from [`TableFilter::with_undo_marks`].
+    #[doc(hidden)]
+    pub fn has_undo_marks(&self) -> bool {
+        self.has_undo_marks
     }
 
     /// The patterns of this filter.
@@ -175,7 +194,8 @@ impl TableFilter {
     pub fn ignoring(self, tables: &[(String, String)]) -> Result<Self, regex::Error> {
         let FilterLists { do_dbs, do_tables, ignore_dbs, mut ignore_tables } = self.lists;
         ignore_tables.extend_from_slice(tables);
-        Self::new(&do_dbs, &do_tables, &ignore_dbs, &ignore_tables)
+        let filter = Self::new(&do_dbs, &do_tables, &ignore_dbs, &ignore_tables)?;
+        Ok(TableFilter { has_undo_marks: self.has_undo_marks, ..filter })
     }
 
     /// Whether the filter allows the database, or might allow one of its tables.
@@ -197,6 +217,9 @@ impl TableFilter {
 
     /// Whether a table passes the filter. With an empty table name: whether the database does.
     pub fn allows(&self, schema: &str, table: &str) -> bool {
+        if self.has_undo_marks && is_undo_mark(schema, table) {
+            return true;
+        }
         let matches_database = |list: &[Regex]| list.iter().any(|r| r.is_match(schema));
         let matches_table = |list: &[(Regex, Regex)]| {
             list.iter().any(|(d, t)| d.is_match(schema) && t.is_match(table))

@@ -1,7 +1,12 @@
-//! The parts with which our other crates read SQL.
+//! The parts with which our other crates read SQL, foreign keys and the marks of undos.
 //!
 //! This module is internal: its items may change in any release.
 
+pub use crate::cascades::{Cascade, QualifiedName, cascades_in, reachable_cascades};
 pub use crate::cursor::Cursor;
 pub use crate::ddl::kind::{DdlKind, Object, Verb};
 pub use crate::ddl::literals::string_value;
+pub use crate::row::Partitioning;
+pub use crate::undo_marks::{
+    DDL_UNDO_FINISHED, DDL_UNDO_PREFIX, REPARO_SCHEMA, SCRATCH_PREFIX, UndoMark, is_undo_mark,
+};

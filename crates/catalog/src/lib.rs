@@ -12,6 +12,7 @@
 #[doc(hidden)]
 pub mod accidents;
 mod captured;
+mod cascades;
 pub mod codec;
 mod cursor;
 #[doc(hidden)]
@@ -32,6 +33,7 @@ pub mod packed;
 mod row;
 pub mod sql;
 mod tidb_clauses;
+mod undo_marks;
 mod value;
 
 pub use captured::{CapturedTables, TableList};

@@ -96,6 +96,7 @@ pub struct PackedTable {
     pub version: SchemaVersion,
     pub kind: TableKind,
     pub partitioned: bool,
+    pub(crate) has_foreign_keys: bool,
     content: Content,
 }
 
@@ -122,7 +123,9 @@ impl PackedTable {
 
     fn new(table: &Table, content: Content) -> Self {
         let Table { id, version, kind, partitioned, .. } = *table;
-        PackedTable { id, name: table.name.as_str().into(), version, kind, partitioned, content }
+        let name = table.name.as_str().into();
+        let has_foreign_keys = !table.foreign_keys.is_empty();
+        PackedTable { id, name, version, kind, partitioned, has_foreign_keys, content }
     }
 
     /// Returns the table. As long as somebody keeps the result, further calls return the same

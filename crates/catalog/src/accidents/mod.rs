@@ -19,6 +19,7 @@ use std::collections::{HashMap, VecDeque};
 
 use binlog_types::{CommitTs, RecordId, TableId};
 
+use crate::undo_marks::{REPARO_SCHEMA, SCRATCH_PREFIX, UndoMark};
 use crate::{ChangeKind, Ddl, Event, Row, SYSTEM_SCHEMAS, SchemaChange, TableRef, Transaction};
 use sample::Sample;
 use statements::Loss;
@@ -33,8 +34,6 @@ pub const MIN_FACTOR: u64 = 5;
 pub const USUAL_RANK: usize = 5;
 /// The maximum number of DDLs that the detector remembers.
 const MAX_STATEMENTS: usize = 200;
-/// Each transaction of an undo or a restore also changes a table in this database.
-const REPARO_SCHEMA: &str = "tidb_binlog_reparo";
 
 /// The deletes or the updates of one transaction in one table.
 #[derive(Debug)]
@@ -81,7 +80,7 @@ struct OpenTransaction {
 }
 
 /// Finds the accidents in a stream. Pass it all DDLs, and the transactions for which
-/// [`Detector::needs`] is true.
+/// [`Detector::needs`] is true. Leave the marks of undos in them.
 #[derive(Debug, Default)]
 pub struct Detector {
     rankings: HashMap<(TableId, AccidentKind), Ranking>,
@@ -166,7 +165,7 @@ impl Detector {
         lost: &[TableId],
     ) {
         for Loss { kind, database, table } in statements::losses(database, query) {
-            if is_system(&database) {
+            if is_internal(&database, &table) {
                 continue;
             }
             let statement = query
@@ -201,13 +200,16 @@ impl Detector {
             self.end_transaction();
             self.open.record = record;
         }
+        for commit_ts in UndoMark::of(txn).filter_map(UndoMark::undone_ddl) {
+            self.set_statement_undone(commit_ts);
+        }
         self.open.restored_rows += self.follow(txn);
         for changes in txn.changes.chunk_by(|one, next| one.table.table.id == next.table.table.id) {
             let table = &changes[0].table;
             self.open.is_from_reparo |= *table.schema == *REPARO_SCHEMA;
             let is_small = txn.chunk == crate::Chunk::WHOLE
                 && (txn.changes.len() as u64) < MIN_ROWS / MIN_FACTOR;
-            if is_small || is_system(&table.schema) {
+            if is_small || is_internal(&table.schema, &table.table.name) {
                 continue;
             }
             for change in changes {
@@ -229,6 +231,21 @@ impl Detector {
         if txn.chunk.through.is_none() {
             self.end_transaction();
         }
+    }
+
+    fn set_statement_undone(&mut self, commit_ts: CommitTs) {
+        for (accident, _) in &mut self.statements {
+            if accident.record.commit_ts == commit_ts {
+                accident.undone = Undone::Yes;
+            }
+        }
+    }
+
+    /// Whether a DDL above `after` is not undone. The detector then needs every mark of an undo.
+    pub fn needs_marks(&self, after: CommitTs) -> bool {
+        let newest_first = self.statements.iter().rev().map(|(accident, _)| accident);
+        let mut recent = newest_first.take_while(|accident| accident.record.commit_ts > after);
+        recent.any(|accident| accident.undone != Undone::Yes)
     }
 
     /// Ranks the last transaction. Call this at the end of the stream, because a filter may have
@@ -312,6 +329,9 @@ pub fn deletes_data(query: &str) -> bool {
     !statements::losses("", query).is_empty()
 }
 
-fn is_system(database: &str) -> bool {
-    SYSTEM_SCHEMAS.iter().any(|schema| schema.eq_ignore_ascii_case(database))
+/// Whether the table belongs to TiDB or to one of our programs.
+fn is_internal(database: &str, table: &str) -> bool {
+    database.starts_with(SCRATCH_PREFIX)
+        || table.starts_with(SCRATCH_PREFIX)
+        || SYSTEM_SCHEMAS.iter().any(|schema| schema.eq_ignore_ascii_case(database))
 }

@@ -77,6 +77,9 @@ fn an_undo_is_no_accident_but_a_second_mistake_is() {
 fn only_statements_that_delete_data_are_accidents() {
     for (query, expected) in [
         ("DROP TABLE IF EXISTS t, e.u", "drop d.t, drop e.u"),
+        ("DROP TABLES t, e.u", "drop d.t, drop e.u"),
+        ("TRUNCATE tables", "truncate d.tables"),
+        ("ALTER IGNORE TABLE t DROP c", "drop_column d.t"),
         ("DROP DATABASE e", "drop e.*"),
         ("use `e`; TRUNCATE t;", "truncate e.t"),
         ("ALTER TABLE t ADD c INT, DROP `index`", "drop_column d.t"),
@@ -87,6 +90,7 @@ fn only_statements_that_delete_data_are_accidents() {
             "ALTER TABLE t DROP INDEX i, ALTER c DROP DEFAULT, MODIFY `drop` INT COMMENT 'drop it'",
             "",
         ),
+        ("DROP TABLE _reparo_7_t, _reparo_7.t", ""),
         ("DROP VIEW v", ""),
         ("DROP INDEX i ON t", ""),
         ("DROP TABLE tidb_binlog_reparo.restore", ""),
@@ -99,5 +103,31 @@ fn only_statements_that_delete_data_are_accidents() {
             .map(|found| format!("{} {}", found.kind.name(), found.table))
             .collect();
         assert_eq!(found.join(", "), expected, "{query}");
+    }
+}
+
+#[test]
+fn the_last_mark_of_its_undo_ends_the_accident_of_a_ddl() {
+    let mut detector = Detector::default();
+    let record = RecordId { commit_ts: CommitTs::new(7), start_ts: StartTs::new(6) };
+    detector.add_statement(record, "d", "TRUNCATE t", &[]);
+    let table = TableBuilder::new(TableId(2), "undo", SchemaVersion(1)).build();
+    let table = TableRef { schema: REPARO_SCHEMA.into(), table: table.into() };
+    for (id, state, expected) in [
+        ("ddl-7", "ddl", Undone::No),
+        ("ddl-8", "ddl-finished", Undone::No),
+        ("ddl-7", "ddl-finished", Undone::Yes),
+    ] {
+        assert!(detector.needs_marks(CommitTs::ZERO));
+        let row = [id, state].map(|text| Some(Value::Text(text.into())));
+        let kind = ChangeKind::Insert(row.to_vec());
+        detector.add_transaction(&Transaction {
+            start_ts: StartTs::new(8),
+            commit_ts: CommitTs::new(9),
+            schema_version: SchemaVersion(1),
+            chunk: Chunk::WHOLE,
+            changes: vec![RowChange { table: table.clone(), kind }],
+        });
+        assert_eq!(detector.accidents()[0].undone, expected, "{id} {state}");
     }
 }

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use super::payload::{Content, Cursor, PayloadReader};
 use super::{Interpreter, Start};
 use crate::row::Plan;
+use crate::undo_marks::is_undo_mark;
 use crate::{Chunk, Ddl, Error, RowChange, TableRef, Transaction};
 
 /// A chunk ends once its encoded rows reach this size.
@@ -97,6 +98,19 @@ impl LargeTransaction {
 }
 
 impl Interpreter {
+    /// Puts the mark of an undo into the first chunk of a large transaction. A capture sorts the
+    /// tables by id, so the mark may be anywhere in the record.
+    #[doc(hidden)]
+    pub fn put_undo_marks_first(&mut self) {
+        self.puts_undo_marks_first = true;
+    }
+
+    fn has_undo_marks(&mut self, id: TableId, commit_ts: CommitTs, version: SchemaVersion) -> bool {
+        // An unknown table is reported when its rows are decoded.
+        let Ok(Some(table)) = self.current_table(commit_ts, id, version) else { return false };
+        is_undo_mark(&table.schema, &table.table.name)
+    }
+
     /// Starts decoding a record whose payload is too large for memory. Read all its chunks before
     /// the next call of [`Interpreter::interpret`].
     ///
@@ -158,6 +172,11 @@ impl Interpreter {
         let ids = tables.iter().map(|rows| TableId(rows.table));
         if let Some(ddl) = self.ddl_before_rows(start_ts, commit_ts, schema_version, ids)? {
             return Ok(InterpretedLarge::EarlyIndexDrop(ddl));
+        }
+        if self.puts_undo_marks_first {
+            tables.sort_by_cached_key(|rows| {
+                !self.has_undo_marks(TableId(rows.table), commit_ts, schema_version)
+            });
         }
         let changes = tables.iter().map(|rows| rows.count[SEQUENCE]).sum();
         let tables = tables.into_iter();

@@ -5,12 +5,14 @@ use binlog_types::TableId;
 use bytes::Bytes;
 use prost::Message;
 
-use super::tests::{event, interpreter_at, row, table};
+use super::tests::{DB, event, interpreter_at, job, row, table};
 use std::sync::Arc;
 
 use super::*;
 use crate::encode::{Mutation, delete_row, insert_row, prewrite_value, update_row};
-use crate::{RowChange, Transaction};
+use crate::meta::{database_json, database_object, job_type};
+use crate::undo_marks::REPARO_SCHEMA;
+use crate::{Database, RowChange, Transaction};
 
 #[derive(Debug)]
 pub(super) struct InMemory(pub(super) Vec<u8>);
@@ -148,4 +150,27 @@ fn a_large_record_asks_for_missing_versions() {
         ..PrewriteBody::default()
     };
     assert!(matches!(begin(&mut interpreter, ddl.encode_to_vec()), Ok(InterpretedLarge::NoRows)));
+}
+
+#[test]
+fn the_mark_of_an_undo_comes_first_only_for_readers_that_ask() {
+    let version = SchemaVersion(3);
+    let undo = table(12, "undo", 2);
+    let mark = insert_row(&undo, 0, &row(1, "running")).unwrap();
+    let tables = vec![(TableId(11), mixed(9000, 1)), (undo.id, vec![mark])];
+    let body = body(prewrite_value(version, tables));
+    let database = Database { id: DB, name: REPARO_SCHEMA.to_owned(), ..Database::default() };
+    let mut objects = vec![database_object(&database_json(&database), SchemaVersion(1)).unwrap()];
+    objects.extend(job(20, job_type::CREATE_TABLE, 12, 2, Some(&undo)));
+    objects.extend(job(21, job_type::CREATE_TABLE, 11, 3, Some(&table(11, "t", 3))));
+    let mut interpreter = Interpreter::new(Start::Version(version));
+    interpreter.add_schema_objects(objects, version).unwrap();
+    let position_of_mark = |interpreter: &mut Interpreter| {
+        let chunks = parts(interpreter, &body).unwrap();
+        let mut changes = chunks.into_iter().flat_map(|chunk| chunk.changes);
+        changes.position(|change| change.table.table.id == undo.id)
+    };
+    assert_eq!(position_of_mark(&mut interpreter), Some(9000));
+    interpreter.put_undo_marks_first();
+    assert_eq!(position_of_mark(&mut interpreter), Some(0));
 }

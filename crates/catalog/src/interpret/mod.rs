@@ -142,6 +142,7 @@ pub struct Interpreter {
     skipped_rows: u64,
     unknown_ddl: UnknownDdlPolicy,
     selection: TableSelection,
+    puts_undo_marks_first: bool,
     /// DDLs since old schema versions were last deleted.
     ddls_since_forget: usize,
     early: EarlyDdls,
@@ -168,6 +169,7 @@ impl Interpreter {
             skipped_rows: 0,
             unknown_ddl: UnknownDdlPolicy::default(),
             selection: TableSelection::default(),
+            puts_undo_marks_first: false,
             ddls_since_forget: 0,
             early: EarlyDdls::default(),
             partition_writes: PartitionWrites::default(),

@@ -3,11 +3,12 @@
 //! `keys` locates the objects in TiKV. `parse`, `job` and `diff` parse their JSON with the help of
 //! `json_keys` and `json_types`, and `write` generates such JSON. `job_row` and `running_ddl`
 //! inspect unfinished DDLs. `enforced_indexes`, `early_job` and `notice` define what pumps add for
-//! their readers.
+//! their readers. `foreign_keys` reads the actions of foreign keys.
 
 mod diff;
 mod early_job;
 mod enforced_indexes;
+mod foreign_keys;
 mod job;
 mod job_row;
 pub mod job_type;
@@ -24,6 +25,7 @@ pub(crate) use early_job::job_in_effect;
 pub use early_job::may_be_in_effect;
 pub(crate) use enforced_indexes::EnforcedIndexes;
 pub use enforced_indexes::{enforced_indexes_object, may_drop_unique_index};
+pub(crate) use foreign_keys::{ForeignKey, cascading_keys};
 pub use job::{Job, objects_of_job, unreadable_job};
 pub use job_row::{JobStep, with_finished_ts};
 pub use keys::JOB_TABLE_ID;

@@ -27,7 +27,7 @@ pub(crate) use convert::{datum_of, value_of};
 pub(crate) use converter::stored_bytes;
 pub use converter::{ConvertedRow, RowConverter};
 pub(crate) use partition_loss::PartitionLoss;
-pub(crate) use partitioning::Partitioning;
+pub use partitioning::Partitioning;
 pub(crate) use plan::Plan;
 pub use project::Projection;
 

@@ -13,7 +13,7 @@ const DAYS_BEFORE_1970: i64 = 719_528;
 
 /// The partitions of one version of a table.
 #[derive(Debug)]
-pub(crate) struct Partitioning {
+pub struct Partitioning {
     /// The position of the partitioning column in decoded rows.
     offset: usize,
     function: Function,
@@ -43,7 +43,7 @@ enum Method {
 impl Partitioning {
     /// Parses the partitions of `source`, for rows with the columns of `target`. Returns `None` if
     /// the partitioning method or expression is not supported.
-    pub(crate) fn new(source: &Table, target: &Table) -> Option<Self> {
+    pub fn new(source: &Table, target: &Table) -> Option<Self> {
         let json: Json = serde_json::from_slice(&source.json).ok()?;
         let partition = json.get("partition")?;
         let (function, name) = match list(partition, "columns") {
@@ -116,7 +116,7 @@ impl Partitioning {
     }
 
     /// The id of the row's partition, or `None` if no partition accepts the row.
-    pub(crate) fn partition_of(&self, row: &Row) -> Option<i64> {
+    pub fn partition_of(&self, row: &Row) -> Option<i64> {
         let number = self.value_of(row);
         let position = match &self.method {
             // NULL is below every bound.

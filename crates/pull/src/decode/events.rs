@@ -66,6 +66,7 @@ impl EventStream {
         filter: TableFilter,
     ) -> Self {
         let table_filter = filter.clone();
+        let has_undo_marks = filter.has_undo_marks();
         let event_filter = EventFilter::new(move |event| match event {
             // The table filter below has already skipped the rows of other tables.
             Event::Transaction(txn) => (!txn.changes.is_empty()).then_some(Event::Transaction(txn)),
@@ -73,7 +74,11 @@ impl EventStream {
         });
         let event_filter =
             event_filter.with_table_filter(move |schema, table| table_filter.allows(schema, table));
-        Self::open_with(options, members, start, event_filter)
+        let mut stream = Self::open_with(options, members, start, event_filter);
+        if has_undo_marks {
+            stream.interpreter.put_undo_marks_first();
+        }
+        stream
     }
 
     /// Like [`EventStream::open`], with a filter of your own.

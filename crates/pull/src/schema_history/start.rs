@@ -18,7 +18,7 @@ impl SchemaStart {
     /// Returns the position from which a reader needs every schema version: 1024 versions or one
     /// hour before its start. Rows may be written under versions older than the start, and a DDL
     /// job may end before its binlog commits.
-    pub(crate) fn of(start: Start) -> Self {
+    pub fn of(start: Start) -> Self {
         const VERSIONS_BEFORE_START: i64 = 1024;
         const MILLIS_BEFORE_START: u64 = 60 * 60 * 1000;
         match start {

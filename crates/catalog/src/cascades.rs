@@ -1,0 +1,192 @@
+//! Finds the foreign keys along which a change of one table changes others.
+
+use std::collections::HashMap;
+
+use binlog_types::{CommitTs, Range, SchemaVersion};
+
+use crate::history::Versions;
+use crate::meta::{ForeignKey, cascading_keys};
+use crate::packed::PackedTable;
+use crate::{Error, SchemaHistory, Table};
+
+/// The name of a table, with that of its database.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[allow(missing_docs, reason = "the names say it")]
+pub struct QualifiedName {
+    pub database: String,
+    pub table: String,
+}
+
+impl QualifiedName {
+    /// Copies the names.
+    pub fn new(database: &str, table: &str) -> Self {
+        QualifiedName { database: database.to_owned(), table: table.to_owned() }
+    }
+
+    /// The name in lower case, as TiDB compares it.
+    #[must_use]
+    pub fn folded(&self) -> Self {
+        QualifiedName { database: self.database.to_lowercase(), table: self.table.to_lowercase() }
+    }
+}
+
+/// A foreign key with CASCADE or SET NULL, in one version of its table.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Cascade {
+    /// The table whose rows TiDB changes.
+    pub child: QualifiedName,
+    /// The child's columns that refer to the parent.
+    pub columns: Vec<String>,
+    /// The table that the foreign key refers to.
+    pub parent: QualifiedName,
+    /// The parent's columns, in the order of `columns`.
+    pub parent_columns: Vec<String>,
+    /// Whether it has an action ON DELETE. If not, it has one ON UPDATE.
+    pub acts_on_delete: bool,
+    /// When the child had this version.
+    pub period: Range,
+}
+
+impl Cascade {
+    /// Returns the cascades of which `table` is the child.
+    ///
+    /// # Errors
+    /// If the table's foreign keys cannot be parsed.
+    pub fn of_child(database: &str, table: &Table, period: Range) -> Result<Vec<Self>, Error> {
+        let cascade = |key: ForeignKey| Cascade {
+            child: QualifiedName::new(database, &table.name),
+            columns: key.columns,
+            parent: QualifiedName { database: key.parent_database, table: key.parent_table },
+            parent_columns: key.parent_columns,
+            acts_on_delete: key.acts_on_delete,
+            period,
+        };
+        Ok(cascading_keys(table)?.into_iter().map(cascade).collect())
+    }
+}
+
+/// Returns the cascades that existed at some time in `range`. Their periods lie within it.
+///
+/// # Errors
+/// If the foreign keys of a table cannot be parsed.
+pub fn cascades_in(history: &SchemaHistory, range: Range) -> Result<Vec<Cascade>, Error> {
+    // TiDB cannot rename a database, so any version has its name.
+    let database_names: HashMap<i64, &str> = history
+        .databases()
+        .filter_map(|(id, versions)| {
+            let database = versions.values().find_map(|version| version.value.as_ref())?;
+            Some((id, database.name.as_str()))
+        })
+        .collect();
+    let mut cascades = Vec::new();
+    for (_, versions) in history.tables() {
+        let mut database = "";
+        for (version, period) in versions.values().zip(periods(versions, range)) {
+            database = database_names.get(&version.parent_id).unwrap_or(&database);
+            if let Some(table) = &version.value
+                && table.has_foreign_keys
+                && !period.is_empty()
+            {
+                cascades.extend(Cascade::of_child(database, &table.unpack(), period)?);
+            }
+        }
+    }
+    cascades.sort_by(|one, other| one.child.cmp(&other.child));
+    Ok(cascades)
+}
+
+/// Returns, for each version, the part of `range` in which it was the newest. Where a time is not
+/// known, the periods on both sides of it are too long rather than too short.
+fn periods(versions: &Versions<PackedTable>, range: Range) -> Vec<Range> {
+    let mut periods = Vec::with_capacity(versions.len());
+    let mut through = range.through;
+    for (number, version) in versions.iter().rev() {
+        let is_snapshot = *number == SchemaVersion(0);
+        let since = if is_snapshot { CommitTs::ZERO } else { CommitTs::new(version.finished_ts) };
+        periods.push(Range { after: since.max(range.after), through });
+        if since > CommitTs::ZERO {
+            through = through.min(since);
+        }
+    }
+    periods.reverse();
+    periods
+}
+
+/// Returns the cascades that a change of the tables with `is_changed` can set off, directly or
+/// through other tables.
+pub fn reachable_cascades<'a>(
+    cascades: impl IntoIterator<Item = &'a Cascade>,
+    is_changed: impl Fn(&QualifiedName) -> bool,
+) -> Vec<&'a Cascade> {
+    let mut pending = Vec::new();
+    let mut by_parent: HashMap<QualifiedName, Vec<&Cascade>> = HashMap::new();
+    for cascade in cascades {
+        if is_changed(&cascade.parent) {
+            pending.push(cascade);
+        } else {
+            by_parent.entry(cascade.parent.folded()).or_default().push(cascade);
+        }
+    }
+    let mut reached = Vec::new();
+    while let Some(cascade) = pending.pop() {
+        pending.extend(by_parent.remove(&cascade.child.folded()).unwrap_or_default());
+        reached.push(cascade);
+    }
+    reached
+}
+
+#[cfg(test)]
+mod tests {
+    use binlog_proto::store::{ObjectKind, SchemaObject};
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::Database;
+    use crate::meta::{database_json, database_object};
+
+    fn key(parent: &str, on_delete: u8, on_update: u8, version: u8) -> Value {
+        json!({
+            "ref_schema": "D", "ref_table": {"O": parent}, "ref_cols": ["id"], "cols": ["up"],
+            "on_delete": on_delete, "on_update": on_update, "state": 5, "version": version,
+        })
+    }
+
+    /// The tables that a change of `top` reaches. Version n begins at the commit_ts 10 n.
+    fn reached_in(after: u64, through: u64) -> Vec<String> {
+        let mut history = SchemaHistory::default();
+        let database = database_json(&Database { id: 1, name: "d".into(), ..Database::default() });
+        history.insert(database_object(&database, SchemaVersion(0)).unwrap()).unwrap();
+        for (version, id, name, keys) in [
+            (0, 2, "child", vec![key("top", 2, 0, 1), key("child", 3, 0, 1)]),
+            (0, 3, "restricted", vec![key("top", 1, 4, 1)]),
+            (0, 4, "unenforced", vec![key("top", 2, 2, 0)]),
+            (1, 5, "grandchild", vec![key("CHILD", 0, 3, 1)]),
+            (2, 2, "child", vec![]),
+        ] {
+            let object = SchemaObject {
+                kind: ObjectKind::Table as i32,
+                id,
+                parent_id: 1,
+                schema_version: version,
+                finished_ts: 10 * version as u64,
+                json: json!({"id": id, "name": name, "fk_info": keys}).to_string().into(),
+                dropped: false,
+            };
+            history.insert(object).unwrap();
+        }
+        let range = Range { after: CommitTs::new(after), through: CommitTs::new(through) };
+        let cascades = cascades_in(&history, range).unwrap();
+        let reached = reachable_cascades(&cascades, |name| name.table == "top");
+        let mut names: Vec<String> = reached.iter().map(|key| key.child.table.clone()).collect();
+        names.sort();
+        names.dedup();
+        names
+    }
+
+    #[test]
+    fn only_enforced_actions_cascade_and_only_while_they_exist() {
+        assert_eq!(reached_in(0, 9), ["child"]);
+        assert_eq!(reached_in(11, 30), ["child", "grandchild"]);
+        assert!(reached_in(21, 30).is_empty());
+    }
+}

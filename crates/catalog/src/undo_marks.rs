@@ -1,0 +1,57 @@
+//! Recognises the *mark* of an undo: the row with its progress, which each of its transactions
+//! changes together with the user's rows.
+
+use binlog_types::CommitTs;
+
+use crate::{ChangeKind, RowChange, Transaction, Value};
+
+/// The database in which reparo keeps its progress.
+pub const REPARO_SCHEMA: &str = "tidb_binlog_reparo";
+/// The start of the names of the tables and databases that reparo fills and drops for its work.
+pub const SCRATCH_PREFIX: &str = "_reparo_";
+/// The id of the undo of a DDL is this text, followed by the DDL's commit_ts.
+pub const DDL_UNDO_PREFIX: &str = "ddl-";
+/// The state of the undo of a DDL that has brought everything back.
+pub const DDL_UNDO_FINISHED: &str = "ddl-finished";
+
+/// Whether the rows of this table are marks. The other tables of [`REPARO_SCHEMA`] may have copies
+/// of the user's rows, which a pump must not capture unasked.
+pub fn is_undo_mark(database: &str, table: &str) -> bool {
+    database == REPARO_SCHEMA && table == "undo"
+}
+
+/// The first two columns of a mark.
+#[derive(Clone, Copy, Debug)]
+pub struct UndoMark<'a> {
+    /// The undo's id.
+    pub id: &'a str,
+    /// The undo's state after the transaction.
+    pub state: &'a str,
+}
+
+impl<'a> UndoMark<'a> {
+    /// The marks in a transaction, or in one of its chunks.
+    pub fn of(txn: &'a Transaction) -> impl Iterator<Item = Self> {
+        txn.changes.iter().filter_map(Self::of_change)
+    }
+
+    fn of_change(change: &'a RowChange) -> Option<Self> {
+        if !is_undo_mark(&change.table.schema, &change.table.table.name) {
+            return None;
+        }
+        let (ChangeKind::Update { after: row, .. }
+        | ChangeKind::Insert(row)
+        | ChangeKind::Delete(row)) = &change.kind;
+        let text = |offset: usize| match row.get(offset)? {
+            Some(Value::Text(text)) => str::from_utf8(text).ok(),
+            _ => None,
+        };
+        Some(UndoMark { id: text(0)?, state: text(1).unwrap_or_default() })
+    }
+
+    /// The commit_ts of the DDL whose undo ends with this mark.
+    pub(crate) fn undone_ddl(self) -> Option<CommitTs> {
+        let commit_ts = self.id.strip_prefix(DDL_UNDO_PREFIX)?.parse().ok()?;
+        (self.state == DDL_UNDO_FINISHED).then_some(CommitTs::new(commit_ts))
+    }
+}
