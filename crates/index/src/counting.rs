@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::SYSTEM_SCHEMAS;
+use binlog_catalog::internals::is_undo_mark;
 use binlog_proto::store as wire;
 use binlog_types::Range;
 
@@ -15,6 +16,9 @@ use crate::selection::{Counting, SelectedRows};
 pub(crate) struct CountedBlock<'a> {
     pub(crate) entry: &'a BlockEntry,
     pub(crate) counts: &'a BlockCounts,
+    /// Whether the block has a transaction of an undo. The reader must see it, because counts
+    /// cannot tell its rows from those of a mistake.
+    pub(crate) has_undo: bool,
     /// For each table in the file: whether it is a system table.
     pub(crate) is_system: &'a [bool],
     pub(crate) selected: &'a [SelectedRows],
@@ -69,6 +73,7 @@ impl CountedBlock<'_> {
             && range.covers(block)
             && counting.may_count(block)
             && !self.has_changed_tables()
+            && !self.has_undo
     }
 
     /// Whether the name or key of a possibly selected table changed near the time of this block. If
@@ -132,6 +137,12 @@ impl CountedBlock<'_> {
             millis: exactly(of_list(&self.counts.table_longest_millis).at_least),
         }
     }
+}
+
+/// Whether a block has a transaction of an undo. `tables` is the table list of its file.
+pub(crate) fn has_undo(tables: &[TableEntry], block: &BlockEntry) -> bool {
+    let mut changed = block.table_numbers().filter_map(|number| tables.get(number));
+    changed.any(|table| is_undo_mark(&table.database, &table.name))
 }
 
 pub(crate) fn is_system(table: &TableEntry) -> bool {

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use binlog_catalog::accidents::{AccidentKind, MIN_FACTOR, MIN_ROWS, USUAL_RANK};
 use binlog_types::TableId;
 
-use crate::counting::count_at;
+use crate::counting::{count_at, has_undo};
 use crate::format::{BlockCounts, BlockEntry, TableEntry};
 
 /// How many of the blocks with the highest upper bounds a scan reads. For updates, the index gives
@@ -54,6 +54,10 @@ impl LargeChanges {
         counts: &BlockCounts,
         is_selected: impl Fn(usize) -> bool,
     ) {
+        // The batches of an undo would pass for the usual size, and hide the next accident.
+        if has_undo(tables, block) {
+            return;
+        }
         for (position, number) in block.table_numbers().enumerate() {
             let of = |list: &[u64]| count_at(list, position);
             let rows = of(&counts.table_most_rows);
@@ -94,5 +98,31 @@ impl LargeChanges {
         self.0.iter().filter_map(|((table, kind), bounds)| {
             Some((*table, *kind, bounds.lower.0.get(USUAL_RANK - 1)?.rows))
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use binlog_catalog::internals::REPARO_SCHEMA;
+
+    use super::*;
+
+    #[test]
+    fn the_batches_of_an_undo_neither_hide_an_accident_nor_become_usual() {
+        let tables = [(1, "shop", "t"), (2, REPARO_SCHEMA, "undo")].map(|(id, database, name)| {
+            TableEntry { id, database: database.into(), name: name.into(), key_columns: vec![] }
+        });
+        let mut changes = LargeChanges::default();
+        let mut add_block = |first: u64, deleted: u64, changed: Vec<u32>| {
+            let block = BlockEntry { first, tables: changed, ..BlockEntry::default() };
+            let counts = BlockCounts { table_most_deleted: vec![deleted], ..Default::default() };
+            changes.add(&tables, &block, &counts, |_| true);
+        };
+        add_block(1, 100, vec![0]);
+        for first in 2..10 {
+            add_block(first, 1000, vec![0, 1]);
+        }
+        assert_eq!(Vec::from_iter(changes.blocks()), [1]);
+        assert_eq!(changes.usual_rows().count(), 0);
     }
 }

@@ -8,7 +8,7 @@ use binlog_storage::Store;
 use binlog_types::{CommitTs, Range};
 
 use crate::counting::{
-    BlockMaxima, CountSum, CountedBlock, blocks_with_top_transactions, is_system,
+    BlockMaxima, CountSum, CountedBlock, blocks_with_top_transactions, has_undo, is_system,
 };
 use crate::directory::{FileName, IndexDirectory, remove};
 use crate::error::Error;
@@ -241,8 +241,10 @@ fn is_within(range: Range, position: CommitTs) -> bool {
 
 impl OpenFile {
     fn block(&self, index: usize) -> Option<CountedBlock<'_>> {
+        let entry = self.file.outline.blocks.get(index)?;
         Some(CountedBlock {
-            entry: self.file.outline.blocks.get(index)?,
+            entry,
+            has_undo: has_undo(&self.file.outline.tables, entry),
             counts: self.counts.get(index)?,
             is_system: &self.is_system,
             selected: &self.selected,

@@ -3,10 +3,12 @@
 //! The watcher reads right behind the watermark, and counts the rows of most transactions without
 //! decoding them.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use binlog_catalog::accidents::{Accident, AccidentKind, Detector, deletes_data};
+use binlog_catalog::internals::is_undo_mark;
+use binlog_catalog::packed::limit_cache;
 use binlog_proto::PrewriteBody;
 use binlog_proto::binlog::PrewriteValue;
 use binlog_storage::Store;
@@ -18,6 +20,7 @@ use crate::directory::IndexDirectory;
 use crate::error::Error;
 use crate::large_changes::LargeChanges;
 use crate::records::{Payload, RecordReader, StoredRecord};
+use crate::table_names::table_names;
 
 /// After a start, read this far back, so that a restart hides no accident.
 const REREAD_WINDOW: Duration = Duration::from_secs(10 * 60);
@@ -44,6 +47,8 @@ pub struct AccidentWatcher {
     detector: Detector,
     /// The tables of recent accidents. Any of their transactions may be an undo.
     followed: HashSet<TableId>,
+    /// A cache: whether a table has the marks of undos.
+    has_marks: HashMap<TableId, bool>,
     period_start: CommitTs,
 }
 
@@ -76,6 +81,7 @@ impl AccidentWatcher {
             decoder,
             detector,
             followed: HashSet::new(),
+            has_marks: HashMap::new(),
             period_start: start,
         }
     }
@@ -122,7 +128,7 @@ impl AccidentWatcher {
             };
             let has_schema = match body {
                 Some(body) if record.is_ddl => self.add_ddl(&record, &body, through)?,
-                Some(body) if !self.needs_decoding(&body) => true,
+                Some(body) if !self.needs_decoding(&body, through) => true,
                 _ => {
                     let decoded = self.decoder.decode(&record, is_stopped, &mut |txn, _| {
                         self.detector.add_transaction(txn);
@@ -141,15 +147,26 @@ impl AccidentWatcher {
         Ok(())
     }
 
-    /// Whether a transaction changes a followed table, or has enough rows to matter to the
-    /// detector.
-    fn needs_decoding(&self, body: &PrewriteBody) -> bool {
+    /// Whether a transaction changes a followed table, may end the undo of a DDL, or has enough
+    /// rows to matter to the detector.
+    fn needs_decoding(&mut self, body: &PrewriteBody, watermark: CommitTs) -> bool {
+        let needs_marks = self.detector.needs_marks(earlier(watermark, REPORT_WINDOW));
         let value = body.prewrite_value.clone().and_then(|bytes| PrewriteValue::decode(bytes).ok());
         value.iter().flat_map(|value| &value.mutations).any(|rows| {
             let table = TableId(rows.table_id);
             self.followed.contains(&table)
+                || needs_marks && self.may_have_marks(table)
                 || self.detector.needs(table, AccidentKind::Delete, rows.deleted_rows.len() as u64)
                 || self.detector.needs(table, AccidentKind::Update, rows.updated_rows.len() as u64)
+        })
+    }
+
+    fn may_have_marks(&mut self, table: TableId) -> bool {
+        limit_cache(&mut self.has_marks);
+        *self.has_marks.entry(table).or_insert_with(|| {
+            // The table may be so new that the schema history lacks it.
+            let names = table_names(&self.store, table.0).unwrap_or_default();
+            names.is_empty() || names.iter().any(|(database, name)| is_undo_mark(database, name))
         })
     }
 

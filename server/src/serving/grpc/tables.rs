@@ -45,6 +45,8 @@ struct ChangedTable {
 
 impl TableMatcher {
     pub(super) fn new(filter: TableFilter) -> Self {
+        // The last transaction of an undo may change nothing but its mark.
+        let filter = filter.with_undo_marks();
         TableMatcher { filter, results: Mutex::default() }
     }
 
