@@ -12,7 +12,7 @@ use crate::error::Error;
 use crate::key_range::KeyRange;
 use crate::lock_resolver::resolve_locks;
 use crate::recorder::{Batch, Recorder};
-use crate::schema::Schema;
+use crate::schema::{Reach, Schema, Selection};
 use crate::subscriber::Subscriber;
 
 /// Reads the transactions of a cluster from TiKV, in order.
@@ -63,8 +63,8 @@ impl Capture {
         Ok(Self::with_schema(pd, Schema::new(snapshot, None)?, snapshot.ts.into(), ranges, limit))
     }
 
-    /// Creates a capture of the tables that have a selected name. It subscribes only their rows,
-    /// and follows DDLs.
+    /// Creates a capture of the tables that have a selected name. It subscribes only their rows
+    /// and the marks of undos, and follows DDLs.
     ///
     /// # Errors
     /// As [`Capture::new`].
@@ -147,7 +147,7 @@ impl Capture {
 }
 
 /// Finds the key ranges that a capture needs for the selected tables, from `snapshot` up to
-/// `through`.
+/// `through`. They include the marks of undos.
 ///
 /// A table gets new keys by TRUNCATE and by changes of its partitions. So this first captures only
 /// the schema.
@@ -159,6 +159,7 @@ pub async fn ranges_of_tables(
     snapshot: &SchemaSnapshot,
     through: CommitTs,
     tables: TableFilter,
+    reach: Reach,
     limit: MemoryLimit,
 ) -> Result<Vec<KeyRange>, Error> {
     let ranges = |ids: Vec<i64>| {
@@ -169,7 +170,7 @@ pub async fn ranges_of_tables(
             .map(KeyRange::of_table);
         [KeyRange::of_schema()].into_iter().chain(tables).collect()
     };
-    let schema = Schema::new(snapshot, Some(tables))?;
+    let schema = Schema::new(snapshot, Some(Selection::new(tables, reach)))?;
     let mut capture =
         Capture::with_schema(pd, schema, snapshot.ts.into(), ranges(Vec::new()), limit);
     while capture.recorder.complete_through() < through {

@@ -44,5 +44,6 @@ pub use locks::{
     AsyncCommit, Lock, LockResolution, Outcome, PrimaryStatus, Question, SecondaryStatus,
 };
 pub use recorder::Batch;
+pub use schema::Reach;
 pub use store_stream::{Method, StoreStream};
 pub use stores::check_stores;

@@ -42,6 +42,24 @@ impl CheckedRange {
         Ok(checked)
     }
 
+    /// Like [`CheckedRange::open`], for an undo, which often follows its mistake at once. Waits for
+    /// capturing pumps to reach the present. `transaction` is the highest TSO in `-txn`. From TiKV,
+    /// also reads the tables that cascades reach from the selected ones.
+    ///
+    /// # Errors
+    /// As [`CheckedRange::open`], and if the pumps do not reach `transaction` in time.
+    #[doc(hidden)]
+    pub async fn open_for_undo(
+        settings: &RangeSettings,
+        transaction: Option<CommitTs>,
+    ) -> Result<Self, Error> {
+        log_bounds(settings);
+        let feed = Box::pin(RangeFeed::open_for_undo(settings, transaction)).await?;
+        let mut checked = Self::of_feed(feed, settings).await?;
+        checked.check_and_wait(checked.requested_range.after, settings.allow_gaps).await?;
+        Ok(checked)
+    }
+
     /// Like [`CheckedRange::open`], for commands that only show binlogs. If binlogs are missing or
     /// a pump does not answer, logs a warning and continues with the binlogs that are there.
     ///
@@ -74,11 +92,13 @@ impl CheckedRange {
     /// # Errors
     /// When the source cannot be read.
     pub async fn open_unchecked(settings: &RangeSettings) -> Result<Self, Error> {
-        let bounds = &settings.bounds;
-        for note in &bounds.notes {
-            tracing::info!("{note}");
-        }
+        log_bounds(settings);
         let feed = RangeFeed::open(settings).await?;
+        Self::of_feed(feed, settings).await
+    }
+
+    async fn of_feed(feed: RangeFeed, settings: &RangeSettings) -> Result<Self, Error> {
+        let bounds = &settings.bounds;
         let cluster = feed.cluster();
         if let Some(backup) = bounds.cluster.filter(|backup| cluster.0 != 0 && *backup != cluster) {
             let text = format!(
@@ -200,5 +220,11 @@ impl CheckedRange {
         let selection = Selection { tables: self.filter.clone(), keys, counting };
         let reader = self.feed.open_selective_reader(range, self.filter.clone(), selection).await?;
         Ok(reader.with_renames(self.renames.clone()))
+    }
+}
+
+fn log_bounds(settings: &RangeSettings) {
+    for note in &settings.bounds.notes {
+        tracing::info!("{note}");
     }
 }

@@ -22,7 +22,9 @@ pub(crate) mod store_dir;
 mod stores;
 mod tikv;
 
+use binlog_capture::Reach;
 use binlog_catalog::TableFilter;
+use binlog_catalog::internals::Cascade;
 use binlog_index::Selection;
 use binlog_types::{ClusterId, CommitTs, Range, SourceGap};
 
@@ -50,6 +52,28 @@ impl RangeFeed {
     /// When a pump, store or file cannot be read, because binlogs of the range would then be
     /// missing.
     pub async fn open(settings: &RangeSettings) -> Result<Self, Error> {
+        Self::open_reaching(settings, Reach::Named).await
+    }
+
+    /// See [`CheckedRange::open_for_undo`](crate::CheckedRange::open_for_undo).
+    pub(crate) async fn open_for_undo(
+        settings: &RangeSettings,
+        transaction: Option<CommitTs>,
+    ) -> Result<Self, Error> {
+        let feed = Self::open_reaching(settings, Reach::Cascades).await?;
+        match &feed {
+            RangeFeed::Pumps(pumps) if pumps.are_replicas() && !pumps.running.is_empty() => {
+                pumps.wait_for_present(&settings.cluster, transaction).await?;
+            }
+            _ => return Ok(feed),
+        }
+        // Ask the pumps again: they have new watermarks now, and may have new gaps.
+        drop(feed);
+        Self::open_reaching(settings, Reach::Cascades).await
+    }
+
+    /// `reach` matters only for TiKV. The other sources have whole transactions.
+    async fn open_reaching(settings: &RangeSettings, reach: Reach) -> Result<Self, Error> {
         match &settings.source {
             Source::Files { dir, decoding } => {
                 if let Some(zone) = &decoding.time_zone {
@@ -73,7 +97,7 @@ impl RangeFeed {
                 Ok(Self::of_pumps(Box::pin(pumps).await?, settings))
             }
             Source::Tikv => {
-                let directory = Box::pin(tikv::capture_range(settings)).await?;
+                let directory = Box::pin(tikv::capture_range(settings, reach)).await?;
                 let stores = [directory.path().to_owned()];
                 let mut pumps = Box::pin(Pumps::open(
                     &RunningPumps::None,
@@ -106,6 +130,41 @@ impl RangeFeed {
     /// of the destination.
     pub fn is_relay_log(&self) -> bool {
         matches!(self, RangeFeed::Files(files) if files.is_relay_log())
+    }
+
+    /// Whether the changes were captured from TiKV. A transaction then has only the net change of
+    /// each row. False for files, which do not tell.
+    pub fn is_captured(&self) -> bool {
+        matches!(self, RangeFeed::Pumps(pumps) if pumps.are_replicas())
+    }
+
+    /// Whether the pumps have left this table out of their capture at some time in `range`.
+    #[doc(hidden)]
+    pub fn lacks_table(&self, database: &str, table: &str, range: Range) -> bool {
+        matches!(self, RangeFeed::Pumps(pumps) if pumps.lacks_table(database, table, range))
+    }
+
+    /// The values of `-table` that select what the pumps have captured throughout `range`. Empty if
+    /// the source has all tables.
+    #[doc(hidden)]
+    pub fn captured_selection(&self, range: Range) -> Vec<String> {
+        match self {
+            RangeFeed::Pumps(pumps) => pumps.captured_selection(range),
+            RangeFeed::Files(_) => Vec::new(),
+        }
+    }
+
+    /// The foreign keys with CASCADE or SET NULL in `range`. Files have no schema history, and so
+    /// return none.
+    ///
+    /// # Errors
+    /// When the schema history cannot be read.
+    #[doc(hidden)]
+    pub async fn cascades(&self, range: Range) -> Result<Vec<Cascade>, Error> {
+        match self {
+            RangeFeed::Pumps(pumps) => Box::pin(pumps.cascades(range)).await,
+            RangeFeed::Files(_) => Ok(Vec::new()),
+        }
     }
 
     /// A text that identifies the source.

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use binlog_catalog::ddl::{Statement, Subject};
+use binlog_catalog::internals::REPARO_SCHEMA;
 use binlog_catalog::{SchemaHistory, TableFilter, wildcard_pattern};
 use binlog_formats::files::{Archive, Part};
 use binlog_index::Selection;
@@ -58,6 +59,18 @@ impl RequiredNames {
 pub(crate) fn to_wire(filter: &TableFilter) -> Option<TableSelection> {
     let tables = Selection { tables: filter.clone(), ..Selection::default() }.to_wire().tables;
     tables.filter(|tables| !tables.do_databases.is_empty() || !tables.do_tables.is_empty())
+}
+
+/// The tables whose definitions a reader with this filter needs. `None`: all.
+pub(crate) fn schema_of(filter: &TableFilter) -> Option<TableSelection> {
+    let mut tables = to_wire(filter)?;
+    if filter.has_undo_marks() {
+        tables.do_databases.push(REPARO_SCHEMA.to_owned());
+        // These would win over the line above.
+        tables.ignored_databases.clear();
+        tables.ignored_tables.clear();
+    }
+    Some(tables)
 }
 
 /// Checks that all required names are among the known ones.
@@ -135,14 +148,25 @@ pub(crate) fn names_in_schema(
     objects: Vec<SchemaObject>,
     complete_version: SchemaVersion,
 ) -> Result<BTreeSet<TableName>, Error> {
+    Ok(history_of(objects, complete_version)?.names())
+}
+
+/// Makes a schema history of its objects.
+pub(crate) fn history_of(
+    objects: Vec<SchemaObject>,
+    complete_version: SchemaVersion,
+) -> Result<SchemaHistory, Error> {
     let mut history = SchemaHistory::default();
-    let schema_error = |error: binlog_catalog::Error| Error::InvalidRecord {
-        commit_ts: CommitTs::ZERO,
-        why: format!("the schema history is unreadable: {error}"),
-    };
-    objects.into_iter().try_for_each(|object| history.insert(object)).map_err(schema_error)?;
+    for object in objects {
+        history.insert(object).map_err(|error| schema_error(&error))?;
+    }
     history.complete_to(complete_version);
-    Ok(history.names())
+    Ok(history)
+}
+
+pub(crate) fn schema_error(error: &binlog_catalog::Error) -> Error {
+    let why = format!("the schema history is unreadable: {error}");
+    Error::InvalidRecord { commit_ts: CommitTs::ZERO, why }
 }
 
 /// The names in binlog files. Reads the whole range, because the files have no schema history.

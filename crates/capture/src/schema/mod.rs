@@ -7,10 +7,14 @@
 //!
 //! `writes` collects what one transaction has written to the schema. [`Schema::apply`] passes that
 //! to `tables`, which maps the ids in row keys to table definitions. If only some tables are
-//! captured, `only_tables` collects the ids that still need a subscription.
+//! captured, `only_tables` collects the ids that still need a subscription. For a range that has
+//! ended, `selection` collects them in advance.
 
 mod only_tables;
+mod selection;
 mod tables;
+#[cfg(test)]
+mod tests;
 mod writes;
 
 use binlog_catalog::meta::{self, JobStep};
@@ -20,6 +24,8 @@ use binlog_proto::store::{ObjectKind, SchemaObject};
 use binlog_types::{CommitTs, SchemaVersion};
 use bytes::Bytes;
 
+pub use self::selection::Reach;
+pub(crate) use self::selection::Selection;
 pub(crate) use self::tables::RowTarget;
 use self::tables::{DdlStep, Tables};
 pub(crate) use self::writes::SchemaWrites;
@@ -47,7 +53,7 @@ impl Schema {
     /// Starts with a snapshot. With a `selection`, also collects [`Schema::selected_ids`].
     pub(crate) fn new(
         snapshot: &SchemaSnapshot,
-        selection: Option<TableFilter>,
+        selection: Option<Selection>,
     ) -> Result<Self, Error> {
         Self::from_snapshot(Tables::new(selection), snapshot)
     }

@@ -18,6 +18,8 @@ pub(crate) struct OnlyTables {
 
 impl OnlyTables {
     pub(super) fn new(filter: TableFilter) -> Self {
+        // Without the marks, readers would take an undo for an accident.
+        let filter = filter.with_undo_marks();
         OnlyTables { filter, known_ids: HashSet::new(), new_ids: BTreeSet::new() }
     }
 

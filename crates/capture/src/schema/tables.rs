@@ -3,14 +3,16 @@
 use std::collections::{BTreeSet, HashMap, HashSet, hash_map};
 use std::sync::Arc;
 
+use binlog_catalog::internals::is_undo_mark;
 use binlog_catalog::meta::{self, MetaKey};
 use binlog_catalog::packed::{PackedTable, limit_cache, unpack_json};
-use binlog_catalog::{Error, RowConverter, Table, TableFilter};
+use binlog_catalog::{Error, RowConverter, Table};
 use binlog_proto::store::{ObjectKind, SchemaObject};
 use binlog_types::{SchemaVersion, TableId};
 use bytes::Bytes;
 
 use super::only_tables::OnlyTables;
+use super::selection::Selection;
 
 /// TiDB writes to this database all the time, for example statistics. TiDB's binlogs never had
 /// these rows.
@@ -61,14 +63,6 @@ pub(crate) struct RowTarget {
     pub(crate) converter: RowConverter,
 }
 
-/// Collects the tables that had a selected name at any time.
-#[derive(Debug)]
-struct Selection {
-    filter: TableFilter,
-    tables: HashSet<TableId>,
-    key_ids: BTreeSet<i64>,
-}
-
 /// The kind of a DDL's step. Readers learn of the DDL only with its last step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum DdlStep {
@@ -79,27 +73,22 @@ pub(super) enum DdlStep {
 }
 
 impl Tables {
-    pub(super) fn new(selection: Option<TableFilter>) -> Self {
-        let selection = selection.map(|filter| Selection {
-            filter,
-            tables: HashSet::new(),
-            key_ids: BTreeSet::new(),
-        });
+    pub(super) fn new(selection: Option<Selection>) -> Self {
         Tables { selection, ..Tables::default() }
     }
 
     pub(super) fn selected_count(&self) -> usize {
         let is_selected = |entry: &&Entry| {
             let database = self.database_names.get(&entry.database).map_or("", String::as_str);
-            self.only_tables
-                .as_ref()
-                .is_none_or(|only| only.filter.allows(database, &entry.table.name))
+            let name = &entry.table.name;
+            !is_undo_mark(database, name)
+                && self.only_tables.as_ref().is_none_or(|only| only.filter.allows(database, name))
         };
         self.tables.values().filter(is_selected).count()
     }
 
     pub(super) fn selected_ids(&self) -> Vec<i64> {
-        self.selection.iter().flat_map(|selection| &selection.key_ids).copied().collect()
+        self.selection.iter().flat_map(Selection::key_ids).collect()
     }
 
     pub(super) fn target(&mut self, key_id: i64) -> Option<&RowTarget> {
@@ -188,6 +177,10 @@ impl Tables {
                 copy_ids = meta::reorganised_partition_ids(&unpack_json(&object.json));
                 copy_ids.push(object.id);
             }
+            if let Some(selection) = &mut self.selection {
+                let database = self.database_names.get(&database).map_or("", String::as_str);
+                selection.add(database, &table, &key_ids)?;
+            }
             self.insert(Entry { database, table, before_ddl, key_ids, copy_ids });
         }
         Ok(lost_unique_index)
@@ -242,13 +235,6 @@ impl Tables {
             && is_needed(only, database, &entry.table)
         {
             only.add(&entry.key_ids);
-        }
-        if let Some(Selection { filter, tables, key_ids }) = &mut self.selection {
-            let database = self.database_names.get(&entry.database).map_or("", String::as_str);
-            if tables.contains(&id) || filter.allows(database, &entry.table.name) {
-                tables.insert(id);
-                key_ids.extend(&entry.key_ids);
-            }
         }
         self.by_key_id.extend(entry.key_ids.iter().map(|key_id| (*key_id, id)));
         self.by_copy_id.extend(entry.copy_ids.iter().map(|copy_id| (*copy_id, id)));

@@ -2,9 +2,10 @@
 //! others.
 //!
 //! `opening` creates [`Pumps`]. `tables` checks that the wanted tables exist and were captured, and
-//! `watermark` waits for the end of the range. This file finds missing binlogs, and opens the
-//! readers.
+//! `watermark` waits for the end of the range. `cascades` reads the foreign keys. This file finds
+//! missing binlogs, and opens the readers.
 
+mod cascades;
 mod opening;
 mod tables;
 mod watermark;
@@ -181,6 +182,19 @@ impl Pumps {
         }
     }
 
+    /// Like [`Pumps::stream_options`], with the stores' schema history if no running pump has it.
+    fn options_with_schema(&self, range: Range) -> Result<StreamOptions, Error> {
+        let mut options = self.stream_options(range);
+        if self.running.is_empty() {
+            options.schema_source = Some(Arc::new(self.stores.schema_history()?));
+        } else if self.are_replicas()
+            && self.running.iter().all(|pump| range.after < pump.begins_after)
+        {
+            options.stored_histories = self.stores.schema_histories()?.into();
+        }
+        Ok(options)
+    }
+
     /// Starts reading the events of a range that `selection` needs.
     pub(super) async fn open_reader(
         &self,
@@ -214,20 +228,13 @@ impl Pumps {
         }
         let selection = if selection.is_everything() { None } else { Some(Arc::new(selection)) };
         let totals = Arc::new(ScanTotals::default());
-        let mut options = StreamOptions {
+        let options = StreamOptions {
             selection: selection.as_ref().map(|selection| selection.to_wire()),
             needed_tables,
-            only_schema_of: if self.is_display_only { names::to_wire(&filter) } else { None },
+            only_schema_of: if self.is_display_only { names::schema_of(&filter) } else { None },
             observer: Some(Arc::<ScanTotals>::clone(&totals)),
-            ..self.stream_options(range)
+            ..self.options_with_schema(range)?
         };
-        if self.running.is_empty() {
-            options.schema_source = Some(Arc::new(self.stores.schema_history()?));
-        } else if self.are_replicas()
-            && self.running.iter().all(|pump| range.after < pump.begins_after)
-        {
-            options.stored_histories = self.stores.schema_histories()?.into();
-        }
         let mut stream = EventStream::open(options, members, Start::At(range.after), filter);
         if reads_stores {
             stream.add_feeds(self.stores.open_feeds(range, selection.as_ref()));

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::pin::pin;
 use std::time::Duration;
 
-use binlog_capture::{BatchWriter, Capture, MemoryLimit, check_stores, ranges_of_tables};
+use binlog_capture::{BatchWriter, Capture, MemoryLimit, Reach, check_stores, ranges_of_tables};
 use binlog_cluster::PdClient;
 use binlog_storage::{Options, Store};
 use binlog_types::{CommitTs, NodeId, Range, SystemClock, local_time};
@@ -30,7 +30,10 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// store.
 ///
 /// It does not stop at the end of the range, because an undo needs all later changes, too.
-pub(super) async fn capture_range(settings: &RangeSettings) -> Result<TempDir, Error> {
+pub(super) async fn capture_range(
+    settings: &RangeSettings,
+    reach: Reach,
+) -> Result<TempDir, Error> {
     let pd = settings.cluster.pd().await?;
     // Do this first: TiKV's GC may run at any moment.
     let oldest = CommitTs::from(pd.keep_old_versions(SERVICE, SAFE_POINT_TTL).await?);
@@ -72,7 +75,7 @@ pub(super) async fn capture_range(settings: &RangeSettings) -> Result<TempDir, E
     let captured = tokio::task::spawn_blocking(move || {
         runtime.block_on(async {
             tokio::select! {
-                captured = Box::pin(fill_store(&pd, &settings, range, &path)) => {
+                captured = Box::pin(fill_store(&pd, &settings, reach, range, &path)) => {
                     captured.map_err(capture_error)?;
                 }
                 error = keep_versions(&pd, range.after) => return Err(error),
@@ -88,6 +91,7 @@ pub(super) async fn capture_range(settings: &RangeSettings) -> Result<TempDir, E
 async fn fill_store(
     pd: &PdClient,
     settings: &RangeSettings,
+    reach: Reach,
     range: Range,
     path: &Path,
 ) -> Result<(), binlog_capture::Error> {
@@ -98,6 +102,7 @@ async fn fill_store(
         &snapshot,
         range.through,
         settings.tables.clone(),
+        reach,
         limit.clone()
     ));
     let ranges = loop {

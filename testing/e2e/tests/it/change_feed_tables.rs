@@ -1,6 +1,7 @@
 //! Plays recorded change feeds of a real TiKV to pumps that capture only some tables.
 
-use std::process::Command;
+use std::io::{BufRead as _, BufReader};
+use std::process::{Command, Stdio};
 
 use binlog_e2e::{System, program, pull_all};
 use binlog_testkit::{S3Server, assert_same, wait_until};
@@ -144,4 +145,32 @@ fn replicas_must_agree_and_a_wider_selection_counts_only_from_its_start() {
     let error = look(&pumps(&system), point("seed", "end"), &[&other]).unwrap_err();
     let until = error.split("(TSO ").last().and_then(|rest| rest.split(')').next()).unwrap();
     look(&pumps(&system), point("seed", "end"), &[&other, &format!("-after-tso={until}")]).unwrap();
+}
+
+#[test]
+fn an_undo_waits_until_the_capture_has_its_transaction() {
+    let ours = format!("-db={FIRST}");
+    let before = point("seed", "before_delete");
+    let ahead = capturing("seed", 1);
+    ahead.cluster.play_until(Ts::MAX);
+    let after = format!("-after-tso={before}");
+    let changes = look(&pumps(&ahead), point("seed", "end"), &[&ours, &after]).unwrap();
+    let delete = changes.lines().find(|line| line.contains("\"delete\"")).unwrap();
+    let delete: serde_json::Value = serde_json::from_str(delete).unwrap();
+    let commit_ts: u64 = delete["commit_ts"].to_string().trim_matches('"').parse().unwrap();
+
+    let behind = capturing_with("seed", &[&ours]);
+    behind.cluster.play_until(before);
+    let mut command = Command::new(program("reparo"));
+    command.args(["undo", "-from", &pumps(&behind), &ours, &format!("-txn={commit_ts}")]);
+    let mut undo = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut report = String::new();
+    for line in BufReader::new(undo.stderr.take().unwrap()).lines() {
+        report += &line.unwrap();
+        if report.contains("waiting for up to") {
+            behind.cluster.play_until(Ts::MAX);
+        }
+    }
+    undo.wait().unwrap();
+    assert!(report.contains("waiting for up to") && report.contains("can come back"), "{report}");
 }

@@ -51,6 +51,18 @@ impl Pumps {
         self.part_names().into_iter().zip(running.chain(self.stores.captured_tables()))
     }
 
+    /// Whether a pump or a store has not captured the table throughout `range`.
+    pub(crate) fn lacks_table(&self, database: &str, table: &str, range: Range) -> bool {
+        let do_tables = vec![(database.to_owned(), table.to_owned())];
+        let wanted = FilterLists { do_tables, ..FilterLists::default() };
+        self.captured_tables().any(|(_, captured)| captured.check(&wanted, range).is_err())
+    }
+
+    pub(crate) fn captured_selection(&self, range: Range) -> Vec<String> {
+        let pumps: Vec<_> = self.captured_tables().map(|(_, captured)| captured).collect();
+        CapturedTables::common_entries(&pumps, range)
+    }
+
     /// Tells the user which pumps and stores lack tables in `range`.
     pub(crate) fn notes_on_tables(&self, range: Range) -> impl Iterator<Item = String> {
         self.captured_tables().flat_map(move |(name, captured)| {

@@ -2,16 +2,19 @@
 
 use std::time::Duration;
 
-use binlog_types::{CommitTs, SystemClock, local_time};
-use tokio::time::{Instant, sleep};
+use binlog_types::{CommitTs, SystemClock, Ts, local_time};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::Pumps;
 use crate::error::Error;
 use crate::feed::pump_info::{PumpInfo, unreachable_error};
+use crate::settings::ClusterAccess;
 
 /// How long to wait until all running pumps are complete through the end of the range. Without new
 /// binlogs, a pump advances its watermark only every few seconds.
 const WATERMARK_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long to wait for a capture to reach the present. It is usually one or two seconds behind.
+const PRESENT_TIMEOUT: Duration = Duration::from_secs(5);
 /// After this time, log that the command is waiting.
 const LOG_WAIT_AFTER: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -31,6 +34,32 @@ impl Pumps {
         // If the clock of this machine is slow, the pumps know the time better.
         let now_millis = watermarks.fold(SystemClock::handle().unix_millis(), u64::max);
         through.ts().physical() > now_millis + WATERMARK_TIMEOUT.as_millis() as u64
+    }
+
+    /// Waits until a capturing pump has all that has committed so far. A pump that stays behind
+    /// must not prevent the undo of an older mistake, so that is only a warning.
+    ///
+    /// # Errors
+    /// [`Error::EndsAboveWatermark`] if the pump does not even reach `transaction`.
+    pub(crate) async fn wait_for_present(
+        &self,
+        cluster: &ClusterAccess,
+        transaction: Option<CommitTs>,
+    ) -> Result<(), Error> {
+        let present = present(cluster).await?;
+        if let Some(transaction) = transaction {
+            self.wait_for_watermark(transaction).await?;
+        }
+        match timeout(PRESENT_TIMEOUT, self.wait_for_watermark(present)).await {
+            Ok(Err(Error::EndsAboveWatermark { .. })) | Err(_) => {
+                tracing::warn!(
+                    "the capture has not reached the present, {}: the newest changes are not read",
+                    local_time(present.ts())
+                );
+                Ok(())
+            }
+            Ok(result) => result,
+        }
     }
 
     /// Waits until the watermarks of all running pumps have reached `through`. Of replicas, only
@@ -93,4 +122,13 @@ impl Pumps {
         }
         Ok(())
     }
+}
+
+/// The time of PD. If the user has named only pumps, it is that of this machine.
+async fn present(cluster: &ClusterAccess) -> Result<CommitTs, Error> {
+    if cluster.pd_urls.is_empty() {
+        return Ok(Ts::compose(SystemClock::handle().unix_millis(), 0).into());
+    }
+    let pd = cluster.pd().await?;
+    Ok(pd.ts().await?.into())
 }
