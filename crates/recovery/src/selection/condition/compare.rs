@@ -5,6 +5,8 @@ use std::cmp::Ordering;
 
 use binlog_catalog::{Column, Value};
 
+use super::fraction::Fraction;
+
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Literal {
     Null,
@@ -21,6 +23,8 @@ pub(super) enum Operand<'a> {
     Literal(&'a Literal),
     /// An exact number as text.
     Number(Cow<'a, str>),
+    /// The exact result of a calculation.
+    Fraction(Fraction),
     Double(f64),
     Text {
         bytes: Cow<'a, [u8]>,
@@ -69,6 +73,7 @@ impl<'a> Operand<'a> {
         }
         match self {
             Operand::Double(number) => Some(*number != 0.0),
+            Operand::Fraction(number) => Some(!number.is_zero()),
             other => match other.number() {
                 Some(number) => Some(parse_decimal(&number)?.digits.is_some()),
                 None => Some(false),
@@ -91,8 +96,18 @@ impl<'a> Operand<'a> {
         }
     }
 
-    fn double(&self) -> Option<f64> {
+    /// A double counts as the shortest decimal number that stands for it.
+    pub(super) fn fraction(&self) -> Option<Fraction> {
         match self {
+            Operand::Fraction(number) => Some(number.clone()),
+            Operand::Double(number) => Fraction::parse(&format!("{number:e}")),
+            other => Fraction::parse(&other.number()?),
+        }
+    }
+
+    pub(super) fn double(&self) -> Option<f64> {
+        match self {
+            Operand::Fraction(number) => number.to_double(),
             Operand::Double(number) => Some(*number),
             other => other.number()?.parse().ok(),
         }
@@ -143,6 +158,9 @@ pub(super) fn compare(left: &Operand<'_>, right: &Operand<'_>) -> Option<Orderin
     }
     match (left, right) {
         (O::Double(_), _) | (_, O::Double(_)) => left.double()?.partial_cmp(&right.double()?),
+        (O::Fraction(_), _) | (_, O::Fraction(_)) => {
+            Some(left.fraction()?.compare(&right.fraction()?))
+        }
         (O::Number(_) | O::Literal(Literal::Number(_)), _)
         | (_, O::Number(_) | O::Literal(Literal::Number(_)))
             if !matches!(

@@ -23,18 +23,34 @@ pub(super) enum Operator {
     NullSafeEqual,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Arithmetic {
+    Add,
+    Subtract,
+    Multiply,
+    Divide,
+    /// `DIV`.
+    DivideWhole,
+    Remainder,
+}
+
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct ColumnReference {
     pub(super) image: Image,
     pub(super) name: String,
     /// The index of the column. Not known before the condition is bound to a table.
     pub(super) index: usize,
+    /// Whether the condition calculates with the column.
+    pub(super) must_be_number: bool,
 }
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Operand {
     Column(ColumnReference),
     Literal(Literal),
+    Calculation(Arithmetic, Box<Operand>, Box<Operand>),
+    /// `ROUND`, with the number of digits after the point.
+    Round(Box<Operand>, i32),
 }
 
 #[derive(Clone, Debug, PartialEq)]

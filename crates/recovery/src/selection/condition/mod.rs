@@ -2,20 +2,24 @@
 //!
 //! A condition is an SQL expression with columns, literals, `=` `<>` `<` `<=` `>` `>=` `<=>`, `AND`
 //! `OR` `NOT`, `IN (…)`, `BETWEEN`, `LIKE` and `IS NULL`. As in SQL, its result can be true, false
-//! or unknown.
+//! or unknown. `docs/conditions.md` has the grammar.
 //!
 //! - `old.c` is column `c` before the change, and `new.c` is `c` after the change. With a plain
 //!   `c`, the condition matches if it is true for either image.
-//! - Numbers are compared exactly.
+//! - Numbers are compared exactly. `+` `-` `*` `/` `DIV` `%` and `ROUND` are exact, too.
 //! - Dates and times are compared chronologically. TIMESTAMP values are in UTC.
 //! - Strings are compared byte for byte, unless the column's collation ends in `_ci`.
 //!
-//! `parse` turns the text into the tree that `expression` defines. This file binds the tree to a
-//! table's columns, and evaluates it with the rules in `compare`.
+//! `parse` and `parse_operand` turn the text into the tree that `expression` defines. This file
+//! binds the tree to a table's columns, and evaluates it with the rules in `compare` and
+//! `arithmetic`.
 
+mod arithmetic;
 mod compare;
 mod expression;
+mod fraction;
 mod parse;
+mod parse_operand;
 
 use binlog_catalog::{ChangeKind, Row, Table};
 
@@ -49,6 +53,14 @@ pub enum ConditionError {
         /// The column.
         column: String,
     },
+    /// The condition calculates with a column of another type.
+    #[error("the condition calculates with column {column} of table {table}, which is no number")]
+    NoNumber {
+        /// The table.
+        table: String,
+        /// The column.
+        column: String,
+    },
 }
 
 impl Condition {
@@ -69,26 +81,32 @@ impl Condition {
     /// Resolves the condition's column names against `table`.
     ///
     /// # Errors
-    /// [`ConditionError::NoColumn`].
+    /// [`ConditionError::NoColumn`] and [`ConditionError::NoNumber`].
     pub fn bind(&self, schema: &str, table: &Table) -> Result<BoundCondition, ConditionError> {
         let mut root = self.root.clone();
-        let mut missing = None;
+        let mut first_error = None;
         root.for_each_reference(&mut |reference| {
-            let index =
-                table.columns.iter().position(|c| c.name.eq_ignore_ascii_case(&reference.name));
-            match index {
-                Some(index) => reference.index = index,
-                None => {
-                    missing.get_or_insert_with(|| reference.name.clone());
-                }
+            if let Err(error) = reference.bind(schema, table) {
+                first_error.get_or_insert(error);
             }
         });
-        match missing {
-            Some(column) => {
-                Err(ConditionError::NoColumn { table: format!("{schema}.{}", table.name), column })
-            }
-            None => Ok(BoundCondition { root }),
+        first_error.map_or(Ok(BoundCondition { root }), Err)
+    }
+}
+
+impl ColumnReference {
+    fn bind(&mut self, schema: &str, table: &Table) -> Result<(), ConditionError> {
+        let columns = &table.columns;
+        let table = format!("{schema}.{}", table.name);
+        let column = self.name.clone();
+        let Some(index) = columns.iter().position(|c| c.name.eq_ignore_ascii_case(&column)) else {
+            return Err(ConditionError::NoColumn { table, column });
+        };
+        if self.must_be_number && !arithmetic::is_numeric(&columns[index].ty) {
+            return Err(ConditionError::NoNumber { table, column });
         }
+        self.index = index;
+        Ok(())
     }
 }
 
@@ -111,13 +129,23 @@ impl BoundCondition {
     }
 }
 
+impl Operand {
+    fn for_each_reference(&mut self, each: &mut impl FnMut(&mut ColumnReference)) {
+        match self {
+            Operand::Column(reference) => each(reference),
+            Operand::Literal(_) => {}
+            Operand::Calculation(_, left, right) => {
+                left.for_each_reference(each);
+                right.for_each_reference(each);
+            }
+            Operand::Round(number, _) => number.for_each_reference(each),
+        }
+    }
+}
+
 impl Node {
     fn for_each_reference(&mut self, each: &mut impl FnMut(&mut ColumnReference)) {
-        let mut operand = |operand: &mut Operand| {
-            if let Operand::Column(reference) = operand {
-                each(reference);
-            }
-        };
+        let mut operand = |operand: &mut Operand| operand.for_each_reference(each);
         match self {
             Node::All(nodes) | Node::Any(nodes) => {
                 nodes.iter_mut().for_each(|node| node.for_each_reference(each))
@@ -165,10 +193,21 @@ impl<'a> Images<'a> {
     }
 
     fn operand(&self, operand: &'a Operand, row: &'a Row) -> compare::Operand<'a> {
-        let reference = match operand {
-            Operand::Column(reference) => reference,
-            Operand::Literal(literal) => return compare::Operand::Literal(literal),
-        };
+        match operand {
+            Operand::Column(reference) => self.column(reference, row),
+            Operand::Literal(literal) => compare::Operand::Literal(literal),
+            Operand::Calculation(operator, left, right) => {
+                let left = self.operand(left, row);
+                let right = self.operand(right, row);
+                arithmetic::calculate(*operator, &left, &right)
+            }
+            Operand::Round(number, decimals) => {
+                arithmetic::round(&self.operand(number, row), *decimals)
+            }
+        }
+    }
+
+    fn column(&self, reference: &ColumnReference, row: &'a Row) -> compare::Operand<'a> {
         let row = match reference.image {
             Image::Old => self.old,
             Image::New => self.new,
@@ -214,5 +253,7 @@ impl Operator {
     }
 }
 
+#[cfg(test)]
+mod mysql_tests;
 #[cfg(test)]
 mod tests;

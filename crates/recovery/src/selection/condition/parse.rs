@@ -2,13 +2,14 @@
 
 use std::thread;
 
-use sqlparser::ast::{BinaryOperator, Expr, Ident, UnaryOperator, Value};
+use sqlparser::ast::{BinaryOperator, Expr, UnaryOperator, Value};
 use sqlparser::dialect::MySqlDialect;
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::Token;
 
 use super::compare::Literal;
-use super::expression::{ColumnReference, Image, Node, Operand, Operator};
+use super::expression::{Node, Operand, Operator};
+use super::parse_operand::{arithmetic_of, parse_operand};
 
 /// Longer conditions are rejected, because parsing them could overflow the stack.
 const MAX_TEXT_BYTES: usize = 16 << 10;
@@ -53,7 +54,7 @@ fn parse_node(expr: &Expr, depth: usize) -> Result<Node, String> {
                 chain_operands(expr, op).into_iter().map(parse_inner).collect::<Result<_, _>>()?;
             if *op == BinaryOperator::And { Node::All(nodes) } else { Node::Any(nodes) }
         }
-        Expr::BinaryOp { left, op, right } => {
+        Expr::BinaryOp { left, op, right } if arithmetic_of(op).is_none() => {
             Node::Compare(parse_operator(op)?, parse_operand(left)?, parse_operand(right)?)
         }
         Expr::UnaryOp { op: UnaryOperator::Not | UnaryOperator::BangNot, expr } => {
@@ -73,7 +74,7 @@ fn parse_node(expr: &Expr, depth: usize) -> Result<Node, String> {
         Expr::Like { negated, any: false, expr, pattern, escape_char: None } => {
             match parse_operand(pattern)? {
                 Operand::Literal(Literal::Text(pattern)) => {
-                    negate(*negated, Node::Like(parse_operand(expr)?, pattern))
+                    negate(*negated, Node::Like(parse_like_operand(expr)?, pattern))
                 }
                 _ => return Err(format!("LIKE needs a text, not {pattern}")),
             }
@@ -90,9 +91,23 @@ fn parse_node(expr: &Expr, depth: usize) -> Result<Node, String> {
             Value::Null => Node::Constant(None),
             _ => Node::IsNonZero(parse_operand(expr)?),
         },
-        Expr::Identifier(_) | Expr::CompoundIdentifier(_) => Node::IsNonZero(parse_operand(expr)?),
+        Expr::Identifier(_)
+        | Expr::CompoundIdentifier(_)
+        | Expr::BinaryOp { .. }
+        | Expr::UnaryOp { .. }
+        | Expr::Function(_) => Node::IsNonZero(parse_operand(expr)?),
         other => return Err(format!("{other} is not supported here")),
     })
+}
+
+/// Refuses a calculation, because a third has no text.
+fn parse_like_operand(expr: &Expr) -> Result<Operand, String> {
+    match parse_operand(expr)? {
+        Operand::Calculation(..) | Operand::Round(..) => {
+            Err(format!("LIKE needs a text, not {expr}"))
+        }
+        operand => Ok(operand),
+    }
 }
 
 /// Returns the operands of a chain such as `a AND b AND c`. Works without recursion, because chains
@@ -122,59 +137,4 @@ fn parse_operator(op: &BinaryOperator) -> Result<Operator, String> {
         BinaryOperator::Spaceship => Operator::NullSafeEqual,
         other => return Err(format!("the operator {other} is not supported here")),
     })
-}
-
-fn parse_operand(expr: &Expr) -> Result<Operand, String> {
-    let unsupported = || Err(format!("{expr} is neither a column nor a literal"));
-    match expr {
-        Expr::Nested(inner) if !matches!(**inner, Expr::Nested(_)) => parse_operand(inner),
-        Expr::Identifier(name) => Ok(column(Image::Any, name)),
-        Expr::CompoundIdentifier(parts) => match parts.as_slice() {
-            [image, name] if image.value.eq_ignore_ascii_case("old") => {
-                Ok(column(Image::Old, name))
-            }
-            [image, name] if image.value.eq_ignore_ascii_case("new") => {
-                Ok(column(Image::New, name))
-            }
-            _ => Err(format!("{expr}: only old. and new. may stand before a column")),
-        },
-        Expr::UnaryOp { op: op @ (UnaryOperator::Minus | UnaryOperator::Plus), expr: inner } => {
-            match (parse_operand(inner)?, op) {
-                (Operand::Literal(Literal::Number(number)), UnaryOperator::Minus) => {
-                    let number = match number.strip_prefix('-') {
-                        Some(positive) => positive.to_owned(),
-                        None => format!("-{number}"),
-                    };
-                    Ok(Operand::Literal(Literal::Number(number)))
-                }
-                (literal @ Operand::Literal(Literal::Number(_)), _) => Ok(literal),
-                _ => unsupported(),
-            }
-        }
-        Expr::Value(value) => Ok(Operand::Literal(match &value.value {
-            Value::Number(number, _) => Literal::Number(number.clone()),
-            Value::SingleQuotedString(text) | Value::DoubleQuotedString(text) => {
-                Literal::Text(text.clone())
-            }
-            Value::HexStringLiteral(digits) => Literal::Bytes(parse_hex(digits)?),
-            Value::Boolean(truth) => Literal::Number(u8::from(*truth).to_string()),
-            Value::Null => Literal::Null,
-            _ => return unsupported(),
-        })),
-        _ => unsupported(),
-    }
-}
-
-fn column(image: Image, name: &Ident) -> Operand {
-    Operand::Column(ColumnReference { image, name: name.value.clone(), index: usize::MAX })
-}
-
-fn parse_hex(digits: &str) -> Result<Vec<u8>, String> {
-    let error = || format!("0x{digits} does not have two digits for each byte");
-    let nibble = |c: u8| char::from(c).to_digit(16).map(|d| d as u8).ok_or_else(error);
-    let pairs = digits.as_bytes().chunks(2).map(|pair| match pair {
-        [high, low] => Ok(nibble(*high)? << 4 | nibble(*low)?),
-        _ => Err(error()),
-    });
-    pairs.collect()
 }

@@ -107,6 +107,29 @@ fn an_update_matches_by_either_image() {
 }
 
 #[test]
+fn arithmetic_is_exact_where_a_database_rounds_or_overflows() {
+    let before = row(i64::MAX, "a", "0.07", 1);
+    let update = ChangeKind::Update { before, after: row(i64::MAX, "a", "7.00", 1) };
+    for text in [
+        "new.amount=old.amount*100",
+        "new.amount / 3 * 3 = 7 and 1 / 3 > 0.333333333333333333333333333333333333",
+        "id + 1 = 9223372036854775808",
+        "id * id * id * id * id + 1 - id * id * id * id * id = 1",
+        "1e-1 + 2e-1 = 3e-1",
+        "id%2 and not id - id",
+        "amount*-1 in (1, 1-8) and amount--1 between 2 * 4 and 9 - 1",
+        "ratio * 1e308 * 4 is null",
+        &format!("0{} = 64", "+1".repeat(64)),
+    ] {
+        assert!(holds(text, &update), "{text}");
+    }
+    for column in ["name", "at", "state"] {
+        let bound = Condition::parse(&format!("-{column} < 0")).unwrap().bind("d", &table());
+        assert!(matches!(bound, Err(ConditionError::NoNumber { .. })), "{bound:?}");
+    }
+}
+
+#[test]
 fn unsupported_conditions_are_refused() {
     for text in [
         "",
@@ -114,7 +137,14 @@ fn unsupported_conditions_are_refused() {
         "id = 1; drop table t",
         "sleep(10)",
         "id = (select 1)",
-        "id + 1 = 2",
+        "id & 1 = 1",
+        "id + '1' = 2",
+        "id + (id = 1) = 2",
+        "id * 1e401 > 0",
+        "id / 3 like '1%'",
+        "round(id, id) = 1",
+        "round(id, 31) = 1",
+        "round(distinct id) = 1",
         "a.b.c = 1",
         "x.id = 1",
         "id = 0x123",
@@ -154,7 +184,7 @@ proptest! {
 #[test]
 fn the_longest_chain_of_operators_is_an_error() {
     for (operator, expected) in [
-        ("+1", "the operator + is not supported here"),
+        ("+1", "a calculation has more than 64 operations"),
         ("=1", "is neither a column nor a literal"),
         ("::a", "is not supported here"),
         (" IS NULL", "is neither a column nor a literal"),
