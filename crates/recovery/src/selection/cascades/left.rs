@@ -1,0 +1,83 @@
+//! Describes the rows of cascades that an undo leaves out.
+
+use std::collections::BTreeMap;
+
+use binlog_catalog::internals::QualifiedName;
+use binlog_types::RecordId;
+
+use crate::advice::flashback::full_name;
+use crate::selection::transaction_id::TransactionId;
+
+/// More transactions than this do not fit into a printed command.
+const MAX_TRANSACTIONS: usize = 100;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct LeftCascades {
+    tables: BTreeMap<String, LeftRows>,
+    /// Ends one above [`MAX_TRANSACTIONS`].
+    transactions: Vec<RecordId>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct LeftRows {
+    /// Rows that referred to a value which their parent has lost.
+    pub(super) certain: u64,
+    /// Rows that the transaction may as well have changed itself.
+    pub(super) possible: u64,
+    pub(super) is_uncaptured: bool,
+}
+
+impl LeftCascades {
+    /// Notes that the transaction has left-out rows in `table`, and returns the table's counts.
+    pub(super) fn entry(&mut self, record: RecordId, table: &QualifiedName) -> &mut LeftRows {
+        if self.transactions.last() != Some(&record) && self.transactions.len() <= MAX_TRANSACTIONS
+        {
+            self.transactions.push(record);
+        }
+        self.tables.entry(full_name(&table.database, &table.table)).or_default()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.tables.is_empty()
+    }
+
+    /// The tables with left-out rows, as `DB.TABLE`.
+    pub(crate) fn names(&self) -> Vec<String> {
+        self.tables.keys().cloned().collect()
+    }
+
+    /// Those of [`LeftCascades::names`] that an undo from the same source can select.
+    pub(crate) fn tables(&self) -> Vec<String> {
+        let captured = self.tables.iter().filter(|(_, rows)| !rows.is_uncaptured);
+        captured.map(|(name, _)| name.clone()).collect()
+    }
+
+    /// The transactions with left-out rows. `None`: too many to name.
+    pub(crate) fn transactions(&self) -> Option<Vec<TransactionId>> {
+        let ids = self.transactions.iter().copied().map(TransactionId::Both);
+        (self.transactions.len() <= MAX_TRANSACTIONS).then(|| ids.collect())
+    }
+
+    /// A sentence for each table.
+    pub(crate) fn lines(&self) -> Vec<String> {
+        self.tables.iter().map(|(name, rows)| rows.describe(name)).collect()
+    }
+}
+
+impl LeftRows {
+    fn describe(self, table: &str) -> String {
+        if self.is_uncaptured {
+            return format!(
+                "a foreign key may have changed rows of {table} together with the selected ones, \
+                 but the pump does not capture this table. Undo them with -from tikv://, while \
+                 TiKV still has them"
+            );
+        }
+        let verb = if self.possible == 0 { "has changed" } else { "may have changed" };
+        let rows = self.certain + self.possible;
+        format!(
+            "a foreign key {verb} {rows} rows of {table} together with the selected ones, and this \
+             undo leaves them out"
+        )
+    }
+}
