@@ -215,7 +215,9 @@ pub struct LookSettings {
 /// [`Error`] if the range cannot be read or the output cannot be written.
 pub async fn look(settings: &LookSettings, context: &Context) -> Result<LookSummary, Error> {
     let range = CheckedRange::open_with_gaps(&settings.range).await?;
+    let mut search = Search::new(settings, context);
     if range.range.is_empty() {
+        search.filter.check_changed()?;
         return Ok(LookSummary::default());
     }
     let format = settings.format;
@@ -249,8 +251,8 @@ pub async fn look(settings: &LookSettings, context: &Context) -> Result<LookSumm
         writer.flush()?;
         Ok(true)
     };
-    let mut search = Search::new(settings);
     search.run(&range, context, write).await?;
+    search.filter.check_changed()?;
     writer.finish()?;
     if let Some(warning) = search.warning()? {
         tracing::warn!("{warning}");
@@ -270,8 +272,8 @@ pub async fn find_changes(
 ) -> Result<Summary, Error> {
     let range = CheckedRange::open_with_gaps(&settings.range).await?;
     let mut summary = Summary::new(&range);
+    let mut search = Search::new(settings, context);
     if !range.range.is_empty() {
-        let mut search = Search::new(settings);
         let mut mask = EventMask::new(context.masks.clone());
         search
             .run(&range, context, |events| Ok(events.iter().all(|event| each(&mask.apply(event)))))
@@ -279,6 +281,7 @@ pub async fn find_changes(
         summary.notes.extend(search.warning()?);
         summary.gaps.extend(search.gaps);
     }
+    search.filter.check_changed()?;
     Ok(summary)
 }
 
@@ -294,8 +297,10 @@ struct Search {
 }
 
 impl Search {
-    fn new(settings: &LookSettings) -> Self {
-        let filter = ChangeFilter::new(settings.transactions.clone(), settings.condition.clone());
+    fn new(settings: &LookSettings, context: &Context) -> Self {
+        let mut filter =
+            ChangeFilter::new(settings.transactions.clone(), settings.condition.clone());
+        filter.set_changed(context.changed.clone());
         Search {
             followed: settings.key.clone(),
             shows_ddl: filter.selects_all() && settings.format == ChangeFormat::Description,

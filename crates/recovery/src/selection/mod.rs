@@ -1,9 +1,14 @@
 //! Which changes of a range the user means: by transaction, or by a condition on their rows.
 //!
-//! `transaction_id` parses `-txn`, and `condition` evaluates `-where`. `change_filter` applies both
-//! to each change. `undo_options` can narrow an undo to columns, or extend it to dependents.
+//! `transaction_id` parses `-txn`, `changed_columns` parses `-changed`, and `condition` evaluates
+//! `-where`. `change_filter` applies them to each change. `undo_options` can narrow an undo to
+//! columns, or extend it to dependents. `cascades` finds the rows that foreign keys changed with
+//! the selected ones, and `own_undo` recognises the transactions of an undo.
 
+pub(crate) mod cascades;
 pub(crate) mod change_filter;
+pub(crate) mod changed_columns;
 pub(crate) mod condition;
+pub(crate) mod own_undo;
 pub(crate) mod transaction_id;
 pub(crate) mod undo_options;

@@ -24,6 +24,7 @@ use crate::output::text::Format;
 use crate::reading::counts::RowCounts;
 use crate::reading::read_events::read_events;
 use crate::reading::summary::Summary;
+use crate::selection::change_filter::ChangeFilter;
 
 /// What to compare, and how to show it.
 #[derive(Clone, Debug)]
@@ -63,14 +64,18 @@ struct Difference {
     copies: u64,
 }
 
-/// Shows the rows that differ between the start and the end of the range.
+/// Shows the rows that differ between the start and the end of the range. With `-changed`, a
+/// row starts before its first update of that group, and ends after its last one.
 ///
 /// # Errors
 /// [`Error`] if the range cannot be read, or the output cannot be written.
 pub async fn diff(settings: &DiffSettings, context: &Context) -> Result<DiffReport, Error> {
     let range = CheckedRange::open_with_gaps(&settings.range).await?;
     let mut report = DiffReport { summary: Summary::new(&range), ..DiffReport::default() };
+    let mut filter = ChangeFilter::default();
+    filter.set_changed(context.changed.clone());
     if range.range.is_empty() {
+        filter.check_changed()?;
         return Ok(report);
     }
     let format = settings.format;
@@ -94,14 +99,17 @@ pub async fn diff(settings: &DiffSettings, context: &Context) -> Result<DiffRepo
             Event::Ddl(ddl) => tables.add_ddl(ddl, true, &settings.range.tables, &mut ddl_report),
             Event::Transaction(txn) => {
                 for change in &txn.changes {
-                    tables.add_change(change, true);
-                    net_changes.add_change(txn.commit_ts, change, true)?;
+                    if filter.selects(txn, change)? {
+                        tables.add_change(change, true);
+                        net_changes.add_change(txn.commit_ts, change, true)?;
+                    }
                 }
             }
         }
         Ok(true)
     })
     .await?;
+    filter.check_changed()?;
     report.summary.gaps.extend_from_slice(reader.gaps());
     report.losses = ddl_report.losses;
     report.ddls = ddl_report.ddls;
