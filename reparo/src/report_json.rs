@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use binlog_catalog::accidents::{Accident, Undone};
 use binlog_recovery::{
-    Activity, DdlSummary, ProveReport, RowCounts, Summary, TableComparison, TableDigest,
-    TransactionSummary,
+    Activity, Authorship, DdlSummary, LoggedStatement, ProveReport, RowCounts, Summary,
+    TableComparison, TableDigest, TransactionSummary, UpdateGroup,
 };
 use binlog_types::{CommitTs, SourceGap, Ts, utc};
 use serde_json::{Value, json};
@@ -28,6 +28,9 @@ pub(crate) fn activity_json(activity: &Activity) -> Value {
     report["tables"] = tables.collect();
     report["accidents"] =
         activity.accidents.iter().map(|accident| accident_json(activity, accident)).collect();
+    let groups = activity.update_groups().iter();
+    report["update_groups"] = groups.map(|group| group_json(activity, group)).collect();
+    report["ungrouped_updates"] = activity.ungrouped_updates().into();
     report["destructive_ddls"] = statements.collect();
     report["largest_transactions"] = transactions_json(&activity.largest_transactions);
     report["longest_transactions"] = transactions_json(&activity.longest_transactions);
@@ -35,11 +38,6 @@ pub(crate) fn activity_json(activity: &Activity) -> Value {
 }
 
 fn accident_json(activity: &Activity, accident: &Accident) -> Value {
-    let undone = match accident.undone {
-        Undone::No => "no",
-        Undone::Partly => "partly",
-        Undone::Yes => "yes",
-    };
     json!({
         "commit_ts": accident.record.commit_ts.to_string(),
         "time": utc(accident.record.commit_ts.ts()),
@@ -48,9 +46,51 @@ fn accident_json(activity: &Activity, accident: &Accident) -> Value {
         "rows": accident.rows,
         "usual_rows": accident.usual_rows,
         "query": accident.statement,
-        "undone": undone,
+        "undone": undone_name(accident.undone),
         "command": activity.command_for(accident),
+        "who": activity.author_of(accident).map(author_json),
     })
+}
+
+fn group_json(activity: &Activity, group: &UpdateGroup) -> Value {
+    json!({
+        "table": group.table,
+        "columns": group.columns.names(),
+        "rows": group.rows,
+        "transactions": group.transactions,
+        "first_commit_ts": group.first.to_string(),
+        "first_time": utc(group.first.ts()),
+        "last_commit_ts": group.last.to_string(),
+        "last_time": utc(group.last.ts()),
+        "example": group.example,
+        "new": group.is_new,
+        "undone": undone_name(group.undone),
+        "command": activity.command_for_group(group),
+        "who": activity.author_of_group(group).map(author_json),
+    })
+}
+
+fn undone_name(undone: Undone) -> &'static str {
+    match undone {
+        Undone::No => "no",
+        Undone::Partly => "partly",
+        Undone::Yes => "yes",
+    }
+}
+
+fn author_json(author: &Authorship) -> Value {
+    match author {
+        Authorship::Logged(statements) => {
+            json!({"statements": statements.iter().map(statement_json).collect::<Value>()})
+        }
+        Authorship::Unknown { reason, queries } => {
+            json!({"statements": [], "reason": reason, "queries": queries})
+        }
+    }
+}
+
+fn statement_json(LoggedStatement { user, host, statement, start_ts }: &LoggedStatement) -> Value {
+    json!({"user": user, "host": host, "query": statement, "start_ts": start_ts.to_string()})
 }
 
 fn transactions_json(transactions: &[TransactionSummary]) -> Value {

@@ -205,7 +205,7 @@ async fn wrong_names_and_incomplete_undos_are_reported() {
     let refused = run(&["look", &files, mistyped]).unwrap_err();
     assert!(refused.contains(&format!("Did you mean {TABLE}")), "{refused}");
 
-    // `activity` first lists the statements that deleted rows, with the commands that restore them.
+    // `activity` first lists the statements that deleted rows, and ends with commands.
     // These commands must work as printed.
     for source in [&["-from-pump", pd.as_str()][..], &[files.as_str()]] {
         let (activity, _) = run(&[&["activity"], source].concat()).unwrap();
@@ -215,24 +215,25 @@ async fn wrong_names_and_incomplete_undos_are_reported() {
         assert!(activity.to_uppercase().contains("DROP DATABASE"), "{activity}");
     }
     let (activity, _) = run(&["activity", "-from-pump", &pd]).unwrap();
-    let (_, commands) = activity.split_once("were deleted (").unwrap();
-    let command =
-        commands.lines().find(|line| line.trim_start().starts_with("reparo restore ")).unwrap();
+    let (_, delete) = activity.split_once("largest DELETE:").unwrap();
+    let delete_ts = delete.split(' ').skip_while(|word| *word != "commit_ts").nth(1).unwrap();
+    let (commands, _) = run(&["activity", "-from-pump", &pd, "-stop", delete_ts]).unwrap();
+    let command = commands.lines().last().unwrap();
     let programs = program("reparo").parent().unwrap().display().to_string();
     let path = format!("{programs}:{}", std::env::var("PATH").unwrap_or_default());
-    let mut shell = Command::new("bash");
-    output_of(
-        shell.args(["-c", command]).current_dir(folder.path()).env("PATH", path).output().unwrap(),
-    )
-    .unwrap();
-    let file = command.split_whitespace().last().unwrap().strip_prefix("sqlite:").unwrap();
+    let paste = |command: &str| {
+        let mut shell = Command::new("bash");
+        shell.args(["-c", command]).current_dir(folder.path()).env("PATH", &path);
+        output_of(shell.output().unwrap())
+    };
+    // The table was dropped after the stop, so the undo leads on to a restore.
+    let refused = paste(command).unwrap_err();
+    let restore = refused[refused.find("reparo restore ").unwrap()..].lines().next().unwrap();
+    paste(restore).unwrap();
+    let file = folder.path().join(restore.split_once("sqlite:").unwrap().1);
     let mut expected = fixtures::contents("seed", "before_delete").unwrap();
-    expected.tables.retain(|(schema, _), _| schema != "test");
-    assert_same(
-        &expected,
-        &sqlite::contents(&folder.path().join(file)).await,
-        &sqlite::comparison(),
-    );
+    expected.tables.retain(|(schema, table), _| format!("{schema}.{table}") == TABLE);
+    assert_same(&expected, &sqlite::contents(&file).await, &sqlite::comparison());
 
     // If `undo` cannot undo everything, it fails, also with `-dry-run`. It then suggests a restore
     // to the time before the changes.

@@ -2,19 +2,17 @@
 
 use std::fmt;
 
-use binlog_catalog::accidents::{Accident, AccidentKind, Detector, Undone};
+use binlog_catalog::accidents::{Accident, Detector, Undone};
 use binlog_catalog::{Event, Row, Table, TableFilter};
 use binlog_range::{CheckedRange, RowKey, Selection};
 use binlog_types::{Range, local_time};
 
-use crate::advice::common_flags::CommonFlags;
-use crate::advice::suggestions;
 use crate::context::Context;
 use crate::error::Error;
 use crate::reading::read_events::read_events;
 
 /// The maximum number of accidents to print, and to look up in the index. The newest are chosen.
-const MAX_ACCIDENTS: usize = 10;
+pub(super) const MAX_ACCIDENTS: usize = 10;
 
 /// Reads the later changes of each accident's sampled rows, so that `detector` can tell whether the
 /// accident was undone. This is needed if the pumps sent only counts for a part of the range.
@@ -59,12 +57,8 @@ fn key_of(table: &Table, row: &Row) -> Option<RowKey> {
     })
 }
 
-/// Prints the newest accidents, with the commands that undo them.
-pub(crate) fn write(
-    f: &mut fmt::Formatter<'_>,
-    accidents: &[Accident],
-    common: &CommonFlags,
-) -> fmt::Result {
+/// Prints the newest accidents.
+pub(crate) fn write(f: &mut fmt::Formatter<'_>, accidents: &[Accident]) -> fmt::Result {
     let (earlier, shown) = accidents.split_at(accidents.len().saturating_sub(MAX_ACCIDENTS));
     if shown.is_empty() {
         return Ok(());
@@ -73,26 +67,26 @@ pub(crate) fn write(
         0 => writeln!(f, "possible accidents:")?,
         count => writeln!(f, "possible accidents (-format json has {count} earlier ones):")?,
     }
-    for accident @ Accident { record, kind, table, rows, undone, .. } in shown {
-        let commit_ts = record.commit_ts;
-        let what = kind.name().replace('_', " ").to_uppercase();
-        let rows = if kind.can_be_undone() { format!(" of {rows} rows") } else { String::new() };
-        let state = match undone {
-            Undone::No => "",
-            Undone::Partly => " (partly undone)",
-            Undone::Yes => " (undone)",
-        };
-        writeln!(
-            f,
-            "  {}  commit_ts {commit_ts}  {what}{rows} in {table}{state}",
-            local_time(commit_ts.ts())
-        )?;
-        // The commands for DROP and TRUNCATE are printed later, at the end of the report.
-        let has_command =
-            *undone != Undone::Yes && (kind.can_be_undone() || *kind == AccidentKind::DropColumn);
-        if has_command && let Some(command) = suggestions::for_accident(common, accident) {
-            writeln!(f, "    {command}")?;
-        }
+    for accident in shown {
+        let commit_ts = accident.record.commit_ts;
+        let time = local_time(commit_ts.ts());
+        writeln!(f, "  {time}  commit_ts {commit_ts}  {}", describe(accident))?;
     }
     Ok(())
+}
+
+/// Returns a text such as `DELETE of 500 rows in shop.orders`.
+pub(super) fn describe(accident: &Accident) -> String {
+    let Accident { kind, table, rows, undone, .. } = accident;
+    let what = kind.name().replace('_', " ").to_uppercase();
+    let rows = if kind.can_be_undone() { format!(" of {rows} rows") } else { String::new() };
+    format!("{what}{rows} in {table}{}", undone_suffix(*undone))
+}
+
+pub(super) fn undone_suffix(undone: Undone) -> &'static str {
+    match undone {
+        Undone::No => "",
+        Undone::Partly => " (partly undone)",
+        Undone::Yes => " (undone)",
+    }
 }

@@ -11,7 +11,7 @@ use super::report::{Activity, DdlSummary, TransactionSummary};
 const MAX_DDLS: usize = 200;
 
 impl Activity {
-    pub(super) fn add_event(&mut self, event: &Event) {
+    pub(super) fn add_event(&mut self, event: &Event, is_undo: bool) {
         self.summary.counts.add(event);
         let txn = match event {
             Event::Transaction(txn) => txn,
@@ -41,6 +41,10 @@ impl Activity {
             if tables.last() != Some(&name) && !tables.contains(&name) {
                 tables.push(name.clone());
             }
+            if is_undo {
+                let intervals = self.undo_rows.entry(name.clone()).or_default();
+                intervals.entry(interval_start).or_default().add(&change.kind);
+            }
             self.tables
                 .entry(name)
                 .or_default()
@@ -48,7 +52,7 @@ impl Activity {
                 .or_default()
                 .add(&change.kind);
         }
-        self.add_transaction(txn, tables);
+        self.add_transaction(txn, tables, is_undo);
     }
 
     /// Adds changes that the pumps have counted. See [`super::interval::counted_interval`].
@@ -67,7 +71,7 @@ impl Activity {
     }
 
     /// Accumulates a transaction, or one chunk of it. Ranks the transaction after its last chunk.
-    fn add_transaction(&mut self, txn: &Transaction, tables: Vec<String>) {
+    fn add_transaction(&mut self, txn: &Transaction, tables: Vec<String>, is_undo: bool) {
         let commit_ts = txn.commit_ts;
         let start_ts = txn.start_ts;
         if self
@@ -82,6 +86,9 @@ impl Activity {
             start_ts,
             ..Default::default()
         });
+        if is_undo {
+            self.undos.insert(summary.record());
+        }
         summary.rows += txn.changes.len() as u64;
         txn.changes.iter().for_each(|change| summary.kinds.add(&change.kind));
         for table in tables {
@@ -98,7 +105,9 @@ impl Activity {
     pub(super) fn finish_transaction(&mut self) {
         let Some(summary) = self.unfinished.take() else { return };
         let deleted_rows = summary.kinds.deleted;
-        if deleted_rows > self.largest_delete.as_ref().map_or(0, |largest| largest.rows) {
+        let most_deleted = self.largest_delete.as_ref().map_or(0, |largest| largest.rows);
+        let is_undo = self.is_undo(&summary);
+        if deleted_rows > most_deleted && !is_undo {
             self.largest_delete =
                 Some(TransactionSummary { rows: deleted_rows, ..summary.clone() });
         }
@@ -113,6 +122,11 @@ impl Activity {
                 &summary,
                 TransactionSummary::duration_millis,
             );
+        }
+        if is_undo {
+            let ranked = self.largest_transactions.iter().chain(&self.longest_transactions);
+            let records = ranked.map(TransactionSummary::record);
+            self.undos = records.filter(|record| self.undos.contains(record)).collect();
         }
     }
 }

@@ -5,12 +5,14 @@ use std::io::Write as _;
 use std::path::Path;
 use std::{fmt, fs};
 
-use binlog_catalog::accidents::{Accident, Undone};
 use binlog_render::csv_field;
 use binlog_types::{Ts, local_time, utc};
 
-use super::accidents;
+use super::accidents::{self, MAX_ACCIDENTS};
+use super::authors::{Authorship, LoggedStatement};
 use super::chart::interval_time;
+use super::groups::UpdateGroup;
+use super::remedies::Remedy;
 use super::report::{Activity, DdlSummary, TransactionSummary};
 use crate::advice::suggestions;
 use crate::error::Error;
@@ -34,7 +36,8 @@ impl fmt::Display for Activity {
             let statement: String = statement.chars().take(MAX_STATEMENT_CHARS).collect();
             writeln!(f, "  {}  commit_ts {commit_ts}  {statement}", local_time(commit_ts.ts()))?;
         }
-        accidents::write(f, &self.accidents, &self.common_flags)?;
+        accidents::write(f, &self.accidents)?;
+        self.write_groups(f)?;
         let tables = self.busiest_tables();
         let most_rows = self.tables.values().flat_map(BTreeMap::values).map(RowCounts::total).max();
         let most_rows = most_rows.unwrap_or(1).max(1);
@@ -74,9 +77,9 @@ impl fmt::Display for Activity {
         }
         writeln!(f, "largest transactions:")?;
         for transaction in &self.largest_transactions {
-            let TransactionSummary { commit_ts, start_ts, rows, tables, .. } = transaction;
+            let TransactionSummary { commit_ts, start_ts, rows, .. } = transaction;
             let time = local_time(commit_ts.ts());
-            let tables = tables.join(", ");
+            let tables = self.tables_text(transaction);
             writeln!(
                 f,
                 "  {rows:>8} rows  {time}  commit_ts {commit_ts}  start_ts {start_ts}  {tables}"
@@ -87,9 +90,9 @@ impl fmt::Display for Activity {
             writeln!(f, "longest transactions:")?;
         }
         for transaction in &self.longest_transactions {
-            let TransactionSummary { commit_ts, start_ts, rows, tables, .. } = transaction;
+            let TransactionSummary { commit_ts, start_ts, rows, .. } = transaction;
             let time = local_time(commit_ts.ts());
-            let tables = tables.join(", ");
+            let tables = self.tables_text(transaction);
             let seconds = transaction.duration_millis() as f64 / 1000.0;
             writeln!(
                 f,
@@ -97,72 +100,88 @@ impl fmt::Display for Activity {
                  rows  {tables}"
             )?;
         }
-        self.write_commands(f)
+        if let Some(TransactionSummary { commit_ts, rows, tables, .. }) = &self.largest_delete {
+            let time = local_time(commit_ts.ts());
+            writeln!(f, "largest DELETE:")?;
+            writeln!(f, "  {rows:>8} rows  {time}  commit_ts {commit_ts}  {}", tables.join(", "))?;
+        }
+        let remedies = self.remedies();
+        self.write_authors(f, &remedies)?;
+        self.write_commands(f, &remedies)
     }
 }
 
 impl Activity {
-    /// Suggests commands that bring back the rows of the largest DELETE and of the first DROP or
-    /// TRUNCATE.
-    fn write_commands(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.largest_delete.is_none() && self.destructive_ddls.is_empty() {
-            return match suggestions::undo_template(&self.common_flags) {
-                Some(undo) => {
-                    write!(f, "No rows were deleted. To undo another transaction:\n    {undo}")
-                }
-                None => write!(f, "No rows were deleted."),
-            };
+    fn tables_text(&self, transaction: &TransactionSummary) -> String {
+        let origin = if self.is_undo(transaction) { " (an undo by reparo)" } else { "" };
+        transaction.tables.join(", ") + origin
+    }
+
+    fn write_groups(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if !self.has_grouped && self.summary.counts.rows.updated > 0 {
+            return writeln!(f, "to find wrong updates among good ones, add -table DB.TABLE");
         }
-        let can_restore = !self.common_flags.is_tikv;
-        let with_backup =
-            " (if you have a full backup, restore with -full-backup DIR -into mysql://…)";
-        write!(
-            f,
-            "To bring rows back, run one of these{}:",
-            if can_restore { with_backup } else { "" }
-        )?;
-        if let Some(TransactionSummary { commit_ts, rows, tables, .. }) = &self.largest_delete {
-            let time = local_time(commit_ts.ts());
-            let tables = tables.join(", ");
-            let is_undone = |accident: &Accident| {
-                accident.record.commit_ts == *commit_ts && accident.undone == Undone::Yes
-            };
-            if !self.accidents.iter().any(is_undone)
-                && let Some(undo) = suggestions::undo(&self.common_flags, *commit_ts)
-            {
-                write!(
-                    f,
-                    "\n  undo the transaction that deleted {rows} rows of {tables} ({time}), and \
-                     keep everything else:"
-                )?;
-                write!(f, "\n    {undo}")?;
-            }
-            if can_restore {
-                write!(
-                    f,
-                    "\n  restore the state before {rows} rows of {tables} were deleted ({time}):"
-                )?;
-                write!(f, "\n    {}", suggestions::restore(&self.common_flags, *commit_ts, None))?;
-            }
+        if !self.groups.is_empty() {
+            writeln!(f, "updates by changed columns (-changed selects one group):")?;
         }
-        if let Some(DdlSummary { commit_ts, statement }) = self.destructive_ddls.first() {
-            let statement: String = statement.chars().take(MAX_STATEMENT_CHARS).collect();
-            let time = local_time(commit_ts.ts());
-            if can_restore {
-                write!(f, "\n  restore the state before {statement} ({time}):")?;
-                write!(f, "\n    {}", suggestions::restore(&self.common_flags, *commit_ts, None))?;
-            } else {
-                write!(f, "\n  show the FLASHBACK statement for {statement} ({time}):")?;
-                write!(f, "\n    {}", suggestions::show_flashback(&self.common_flags, *commit_ts))?;
+        for group in self.groups.iter().take(self.top) {
+            write_group(f, group)?;
+        }
+        if self.groups.len() > self.top {
+            writeln!(f, "  and {} more groups (-top shows more)", self.groups.len() - self.top)?;
+        }
+        if self.ungrouped_updates > 0 {
+            writeln!(
+                f,
+                "  NOT GROUPED: {} updates, because there are too many groups. Select fewer \
+                 tables, or a shorter range",
+                self.ungrouped_updates
+            )?;
+        }
+        Ok(())
+    }
+
+    fn write_authors(&self, f: &mut fmt::Formatter<'_>, remedies: &[Remedy]) -> fmt::Result {
+        if !self.authors.is_empty() {
+            writeln!(f, "who ran it:")?;
+        }
+        for Remedy { title, search, .. } in remedies {
+            if let Some(author) = self.authors.get(&search.records) {
+                writeln!(f, "  {title}:")?;
+                write_author(f, author)?;
             }
         }
         Ok(())
     }
 
-    /// Returns the first command to run to recover from `accident`.
-    #[doc(hidden)]
-    pub fn command_for(&self, accident: &Accident) -> Option<String> {
-        suggestions::for_accident(&self.common_flags, accident)
+    /// Ends the report with one command for each mistake. The last line is that for the newest.
+    fn write_commands(&self, f: &mut fmt::Formatter<'_>, remedies: &[Remedy]) -> fmt::Result {
+        if remedies.is_empty() {
+            return self.write_template(f);
+        }
+        let (earlier, shown) = remedies.split_at(remedies.len().saturating_sub(MAX_ACCIDENTS));
+        if !earlier.is_empty() {
+            writeln!(f, "-format json has the commands for {} earlier ones.", earlier.len())?;
+        }
+        if self.guessed_delete().is_some() {
+            write!(f, "No open accident was found. If the largest DELETE was a mistake, run:")?;
+        } else if shown.len() == 1 {
+            write!(f, "If this was a mistake, bring the data back:")?;
+        } else {
+            write!(f, "If these were mistakes, bring the data back, the last one first:")?;
+        }
+        for Remedy { title, command, .. } in shown {
+            write!(f, "\n  {title}:\n    {command}")?;
+        }
+        Ok(())
+    }
+
+    fn write_template(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "No open accident was found.")?;
+        match suggestions::undo_template(&self.common_flags) {
+            Some(undo) => write!(f, " To undo another transaction:\n    {undo}"),
+            None => Ok(()),
+        }
     }
 
     pub(super) fn write_csv(&self, path: &Path) -> Result<(), Error> {
@@ -179,4 +198,33 @@ impl Activity {
         }
         out.flush().map_err(output_error)
     }
+}
+
+fn write_group(f: &mut fmt::Formatter<'_>, group: &UpdateGroup) -> fmt::Result {
+    let UpdateGroup { table, columns, rows, transactions, first, last, example, .. } = group;
+    let mark = if group.is_new { "NEW" } else { "" };
+    let state = accidents::undone_suffix(group.undone);
+    writeln!(
+        f,
+        "  {mark:3} {table}  {columns}: {rows} rows in {transactions} transactions{state}"
+    )?;
+    writeln!(f, "        first {}, last {}", local_time(first.ts()), local_time(last.ts()))?;
+    writeln!(f, "        {example}")
+}
+
+fn write_author(f: &mut fmt::Formatter<'_>, author: &Authorship) -> fmt::Result {
+    match author {
+        Authorship::Logged(statements) => {
+            for LoggedStatement { user, host, statement, start_ts } in statements {
+                writeln!(f, "    {user}@{host}  start_ts {start_ts}  {statement}")?;
+            }
+        }
+        Authorship::Unknown { reason, queries } => {
+            writeln!(f, "    not known: {reason}. Ask TiDB:")?;
+            for query in queries {
+                writeln!(f, "      {query}")?;
+            }
+        }
+    }
+    Ok(())
 }

@@ -1,15 +1,19 @@
 //! The result of `reparo activity`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use binlog_catalog::TableFilter;
 use binlog_catalog::accidents::Accident;
 use binlog_range::ReadBytes;
-use binlog_types::{CommitTs, StartTs};
+use binlog_types::{CommitTs, RecordId, StartTs};
 
+use super::authors::Authorship;
+use super::groups::UpdateGroup;
 use crate::advice::common_flags::CommonFlags;
 use crate::reading::counts::RowCounts;
 use crate::reading::summary::Summary;
+use crate::selection::cascades::Cascades;
 
 /// Describes one of the largest or longest transactions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,6 +31,10 @@ pub struct TransactionSummary {
 }
 
 impl TransactionSummary {
+    pub(super) fn record(&self) -> RecordId {
+        RecordId { commit_ts: self.commit_ts, start_ts: self.start_ts }
+    }
+
     /// The time from start to commit.
     pub(super) fn duration_millis(&self) -> u64 {
         self.commit_ts.ts().physical().saturating_sub(self.start_ts.ts().physical())
@@ -60,6 +68,7 @@ pub struct Activity {
     #[doc(hidden)]
     pub accidents: Vec<Accident>,
     /// The transaction that deleted the most rows. Its `rows` counts only the deleted ones.
+    /// It is never an undo.
     pub largest_delete: Option<TransactionSummary>,
     /// The largest transactions, in descending order of row count.
     pub largest_transactions: Vec<TransactionSummary>,
@@ -73,9 +82,45 @@ pub struct Activity {
     pub(super) unfinished: Option<TransactionSummary>,
     /// The flags that all suggested commands have.
     pub(super) common_flags: CommonFlags,
+    /// The selected tables.
+    pub(super) filter: TableFilter,
+    pub(super) cascades: Cascades,
+    /// Whether updates were sorted into `groups`.
+    pub(super) has_grouped: bool,
+    pub(super) groups: Vec<UpdateGroup>,
+    pub(super) ungrouped_updates: u64,
+    /// By the transactions that were looked up together.
+    pub(super) authors: BTreeMap<Vec<RecordId>, Authorship>,
+    /// The undos among the largest and longest transactions, and the unfinished one.
+    pub(super) undos: BTreeSet<RecordId>,
+    pub(super) undo_rows: BTreeMap<String, BTreeMap<u64, RowCounts>>,
 }
 
 impl Activity {
+    /// Returns the updates by their changed columns, new groups first. Needs `-table`.
+    #[doc(hidden)]
+    pub fn update_groups(&self) -> &[UpdateGroup] {
+        &self.groups
+    }
+
+    /// Returns how many updates are in no group, because there were too many groups.
+    #[doc(hidden)]
+    pub fn ungrouped_updates(&self) -> u64 {
+        self.ungrouped_updates
+    }
+
+    /// Whether one of the largest or longest transactions is an undo by reparo.
+    #[doc(hidden)]
+    pub fn is_undo(&self, transaction: &TransactionSummary) -> bool {
+        self.undos.contains(&transaction.record())
+    }
+
+    /// Returns the part of [`Activity::tables`] that reparo's undos wrote.
+    #[doc(hidden)]
+    pub fn undo_rows(&self) -> &BTreeMap<String, BTreeMap<u64, RowCounts>> {
+        &self.undo_rows
+    }
+
     /// Adds up the intervals of a table.
     pub fn sum_rows(intervals: &BTreeMap<u64, RowCounts>) -> RowCounts {
         intervals.values().fold(RowCounts::default(), |sum, rows| RowCounts {
