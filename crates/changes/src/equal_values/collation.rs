@@ -3,6 +3,9 @@
 //! TiDB strips trailing spaces if the collation pads, and then weighs each character by itself:
 //! <https://github.com/pingcap/tidb/tree/ad01574a71b3/util/collate>. No rule of Unicode gives these
 //! weights, so they come from lists, which `collations/generate.py` describes.
+//!
+//! The lists have the weights of MySQL. Only TiDB takes `[` and `\` for equal in `gbk_chinese_ci`.
+//! Here they differ, which is the safe mistake: the database refuses the second row.
 
 use std::collections::HashMap;
 use std::sync::LazyLock;
