@@ -38,11 +38,24 @@ impl Connection {
         {
             result = Err(error);
         }
+        self.enable_strict_mode().await?;
+        result
+    }
+
+    /// Like [`Connection::run_without_strict_mode`], for a caller that checks the values itself.
+    pub(crate) async fn run_unchecked(&mut self, sql: &Arc<String>) -> sqlx::Result<u64> {
+        self.execute_once(DISABLE_STRICT_MODE).await?;
+        let result = self.execute_within(sql, TimeLimit::None).await;
+        self.enable_strict_mode().await?;
+        result
+    }
+
+    async fn enable_strict_mode(&mut self) -> sqlx::Result<()> {
         // If the connection was lost, the next one uses strict mode anyway.
         if self.is_open() {
             self.execute_once(ENABLE_STRICT_MODE).await?;
         }
-        result
+        Ok(())
     }
 
     async fn log_changed_values(&mut self, sql: &str) -> sqlx::Result<()> {

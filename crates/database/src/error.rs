@@ -2,7 +2,7 @@
 
 use binlog_catalog::sql::statement_for_message;
 
-use crate::error_class::{ErrorClass, classify, server_code};
+use crate::error_class::{ErrorClass, classify, is_refused_value, server_code};
 
 /// An error of a connection or a session.
 #[derive(Debug, thiserror::Error)]
@@ -45,6 +45,16 @@ impl Error {
     /// Whether a statement failed because another row has the same unique value.
     pub fn is_duplicate_key(&self) -> bool {
         matches!(server_code(self.cause()), Some(1062 | 1586))
+    }
+
+    /// Whether the server has refused a value that it may accept without strict mode.
+    pub fn is_refused_value(&self) -> bool {
+        is_refused_value(self.cause())
+    }
+
+    /// Whether a row does not fit a column, any partition, or a CHECK constraint.
+    pub fn is_refused_row(&self) -> bool {
+        self.is_refused_value() || matches!(server_code(self.cause()), Some(1526 | 3819 | 4025))
     }
 }
 

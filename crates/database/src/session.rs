@@ -152,6 +152,15 @@ impl Session {
         changed_rows.map_err(Error::in_statement(sql))
     }
 
+    /// Like [`Session::execute`], but the server may change a value that it cannot store. So the
+    /// caller must read the rows back.
+    pub async fn execute_without_strict_mode(&mut self, sql: &str) -> Result<u64, Error> {
+        let Backend::MySql(connection) = &mut self.backend else {
+            return self.execute(sql).await;
+        };
+        connection.run_unchecked(&Arc::new(sql.to_owned())).await.map_err(Error::in_statement(sql))
+    }
+
     /// Like [`Session::execute`], but retries while the server is busy or unavailable. So it may
     /// take effect twice.
     pub async fn execute_with_retry(&mut self, sql: &str) -> Result<u64, Error> {
