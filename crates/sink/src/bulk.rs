@@ -3,10 +3,10 @@
 use binlog_catalog::{Row, Table, TableRef};
 use binlog_database::{DbKind, Session};
 
-use crate::ddl::zoned_columns::is_zoned;
 use crate::dml::statement::{insert_head, push_row};
 use crate::error::Error;
 use crate::sql::layout::Layout;
+use crate::sql::server_zone::is_zoned;
 use crate::sqlite;
 
 pub use crate::ddl::sqlite_rename;

@@ -5,23 +5,9 @@
 
 use binlog_catalog::internals::Cursor;
 use binlog_catalog::sql::{Token, tokens};
-use binlog_catalog::{Column, Table, tp};
+use binlog_catalog::{Column, Table};
 
-/// Whether a column is stored, and is generated from a TIMESTAMP or as one.
-pub(crate) fn is_zoned(table: &Table, column: &Column) -> bool {
-    column.generated_stored && column.is_visible() && depends_on_zone(table, column)
-}
-
-fn depends_on_zone(table: &Table, column: &Column) -> bool {
-    // An expression can only use generated columns that come before its own.
-    let uses_zone = |used: &Column| {
-        used.ty.tp == tp::TIMESTAMP || used.offset < column.offset && depends_on_zone(table, used)
-    };
-    let mut used = tokens(&column.generated_expr)
-        .filter(|token| token.text.starts_with('`'))
-        .filter_map(|token| table.column(&token.name()?));
-    column.is_generated() && (column.ty.tp == tp::TIMESTAMP || used.any(uses_zone))
-}
+use crate::sql::server_zone::is_zoned;
 
 /// The warning that a column of the table `label` is made a plain one.
 pub(super) fn plain_warning(label: &str, column: &Column) -> String {

@@ -25,6 +25,28 @@ pub struct GuardedChange {
     pub guard: Guard,
 }
 
+impl GuardedChange {
+    /// The kind of the statement that makes the change.
+    pub fn phase(&self) -> Phase {
+        match (&self.expected, &self.wanted) {
+            (_, None) => Phase::Delete,
+            (None, _) => Phase::Insert,
+            _ => Phase::Update,
+        }
+    }
+}
+
+/// The kinds of statements, in an order in which each frees unique values for the next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Phase {
+    /// The row goes.
+    Delete,
+    /// The row gets other values.
+    Update,
+    /// The row comes.
+    Insert,
+}
+
 /// The values by which a statement recognises its row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Guard {

@@ -7,7 +7,7 @@ use binlog_catalog::Row;
 use binlog_database::DbKind;
 
 use super::fingerprints::Fingerprints;
-use super::guarded_change::{Guard, GuardedChange};
+use super::guarded_change::{Guard, GuardedChange, Phase};
 use super::json;
 use super::layout::Layout;
 use super::pattern::key_of;
@@ -72,15 +72,23 @@ impl Shape {
     }
 }
 
+/// The changes of a group.
+#[derive(Debug, Default)]
+struct Members {
+    changes: Vec<GuardedChange>,
+    positions: Vec<usize>,
+    bytes: usize,
+}
+
 /// Collects changes into groups. Reorders only consecutive changes of the same kind in the same
 /// table.
 #[derive(Debug)]
 pub struct GuardedGroups {
     server: Option<DbKind>,
-    /// The table of the open groups, and whether their changes have an expected and a wanted row.
-    run: Option<(Arc<Layout>, [bool; 2])>,
-    /// The changes of each open group, and their size.
-    open: BTreeMap<Shape, (Vec<GuardedChange>, usize)>,
+    /// The table and the kind of the open groups.
+    run: Option<(Arc<Layout>, Phase)>,
+    open: BTreeMap<Shape, Members>,
+    next_position: usize,
     open_bytes: usize,
 }
 
@@ -88,12 +96,14 @@ impl GuardedGroups {
     /// The groups write their statements for this kind of server. `None`: for a script that runs in
     /// all of them.
     pub fn new(server: Option<DbKind>) -> Self {
-        GuardedGroups { server, run: None, open: BTreeMap::new(), open_bytes: 0 }
+        GuardedGroups { server, run: None, open: BTreeMap::new(), next_position: 0, open_bytes: 0 }
     }
 
     /// Adds a change whose rows take `bytes` of memory. Returns the groups that are complete.
     pub fn add(&mut self, change: GuardedChange, bytes: usize) -> Vec<GuardedGroup> {
-        let kind = [change.expected.is_some(), change.wanted.is_some()];
+        let position = self.next_position;
+        self.next_position += 1;
+        let kind = change.phase();
         let continues = self.run.as_ref().is_some_and(|(layout, run_kind)| {
             *run_kind == kind && Arc::ptr_eq(&layout.table.table, &change.table.table)
         });
@@ -104,20 +114,22 @@ impl GuardedGroups {
         });
         let Some(shape) = Shape::of(layout, &change) else { return complete };
         if bytes >= MAX_BYTES || !can_share(layout, &shape, &change) {
-            complete.push(GuardedGroup::new(layout, shape, vec![change]));
+            let members = Members { changes: vec![change], positions: vec![position], bytes };
+            complete.push(GuardedGroup::new(layout, shape, members));
             return complete;
         }
-        let (changes, group_bytes) = self.open.entry(shape.clone()).or_default();
-        changes.push(change);
-        *group_bytes += bytes;
+        let members = self.open.entry(shape.clone()).or_default();
+        members.changes.push(change);
+        members.positions.push(position);
+        members.bytes += bytes;
         self.open_bytes += bytes;
         let is_full = match shape.deleted_copies {
-            0 => changes.len() >= MAX_ROWS || *group_bytes >= MAX_BYTES,
-            _ => changes.len() >= Fingerprints::MAX_ROWS,
+            0 => members.changes.len() >= MAX_ROWS || members.bytes >= MAX_BYTES,
+            _ => members.changes.len() >= Fingerprints::MAX_ROWS,
         };
-        if is_full && let Some((changes, bytes)) = self.open.remove(&shape) {
-            self.open_bytes -= bytes;
-            complete.push(GuardedGroup::new(layout, shape, changes));
+        if is_full && let Some(members) = self.open.remove(&shape) {
+            self.open_bytes -= members.bytes;
+            complete.push(GuardedGroup::new(layout, shape, members));
         }
         complete
     }
@@ -127,13 +139,17 @@ impl GuardedGroups {
         let Some((layout, _)) = self.run.take() else { return Vec::new() };
         self.open_bytes = 0;
         let open = std::mem::take(&mut self.open).into_iter();
-        open.map(|(shape, (changes, _))| GuardedGroup::new(&layout, shape, changes)).collect()
+        open.map(|(shape, members)| GuardedGroup::new(&layout, shape, members)).collect()
     }
 }
 
 /// Whether a statement for several rows can find this row, and write its values.
 fn can_share(layout: &Layout, shape: &Shape, change: &GuardedChange) -> bool {
     let key = key_of(layout);
+    // An update may give a key another spelling. A CASE would then no longer recognise the row.
+    if change.phase() == Phase::Update && key.iter().any(|offset| shape.written.contains(offset)) {
+        return false;
+    }
     let row = change.expected.as_ref().or(change.wanted.as_ref());
     let fit =
         |columns: &[usize], row: &Row| columns.iter().all(|offset| fit_case(layout, *offset, row));
@@ -158,16 +174,41 @@ pub enum RowState {
 /// Similar changes of one table.
 #[derive(Debug)]
 pub struct GuardedGroup {
-    layout: Arc<Layout>,
+    pub(super) layout: Arc<Layout>,
     shape: Shape,
     /// Never empty.
     changes: Vec<GuardedChange>,
+    positions: Vec<usize>,
     statement: OnceLock<String>,
+    /// By [`RowState`].
+    state_queries: [OnceLock<String>; 2],
 }
 
 impl GuardedGroup {
-    fn new(layout: &Arc<Layout>, shape: Shape, changes: Vec<GuardedChange>) -> Self {
-        GuardedGroup { layout: Arc::clone(layout), shape, changes, statement: OnceLock::new() }
+    fn new(layout: &Arc<Layout>, shape: Shape, members: Members) -> Self {
+        GuardedGroup {
+            layout: Arc::clone(layout),
+            shape,
+            changes: members.changes,
+            positions: members.positions,
+            statement: OnceLock::new(),
+            state_queries: Default::default(),
+        }
+    }
+
+    /// For each change, how many others [`GuardedGroups::add`] got before it.
+    pub fn positions(&self) -> &[usize] {
+        &self.positions
+    }
+
+    /// Whether the table has a key.
+    pub fn has_key(&self) -> bool {
+        self.layout.key_offsets.is_some()
+    }
+
+    /// What the statement does.
+    pub fn phase(&self) -> Phase {
+        self.changes[0].phase()
     }
 
     /// The changes. There is at least one.
@@ -178,7 +219,15 @@ impl GuardedGroup {
     /// The group of only the change with this index.
     #[must_use]
     pub fn only(&self, index: usize) -> Self {
-        Self::new(&self.layout, self.shape.clone(), vec![self.changes[index].clone()])
+        self.subset(&[index])
+    }
+
+    /// The group of the changes with these indexes. There must be at least one.
+    #[must_use]
+    pub fn subset(&self, indexes: &[usize]) -> Self {
+        let changes = indexes.iter().map(|index| self.changes[*index].clone()).collect();
+        let positions = indexes.iter().map(|index| self.positions[*index]).collect();
+        Self::new(&self.layout, self.shape.clone(), Members { changes, positions, bytes: 0 })
     }
 
     /// How many rows change if all are as expected.
@@ -219,10 +268,26 @@ impl GuardedGroup {
         self.write(" IGNORE", "")
     }
 
-    /// Like [`GuardedGroup::statement`], for the delete or update of one row that must only happen
-    /// if `condition` holds.
+    /// Like [`GuardedGroup::statement`], for the change of one row that must only happen if
+    /// `condition` holds. An insert adds one copy.
     pub fn statement_if(&self, condition: &str) -> String {
-        self.write("", &format!("{condition} AND "))
+        let GuardedChange { expected: None, wanted: Some(row), .. } = &self.changes[0] else {
+            return self.write("", &format!("{condition} AND "));
+        };
+        let mut names = Vec::new();
+        let mut values = Vec::new();
+        for &offset in &self.shape.written {
+            let mut value = String::new();
+            statement::push_value(&mut value, &self.layout, offset, row);
+            names.push(quoted_column(&self.layout, offset));
+            values.push(value);
+        }
+        format!(
+            "INSERT INTO {} ({}) SELECT {} FROM DUAL WHERE {condition}",
+            statement::quoted_table(&self.layout),
+            names.join(","),
+            values.join(",")
+        )
     }
 
     fn write(&self, modifier: &str, first_condition: &str) -> String {
@@ -273,10 +338,14 @@ impl GuardedGroup {
     }
 
     /// Writes a query for one number. Its bit n is set if the row of change n is **not** in
-    /// `state`. `None`: the table has no key.
-    pub fn state_query(&self, state: RowState) -> Option<String> {
-        let layout = &*self.layout;
+    /// `state`. `None`: the table has no key. The text is cached.
+    pub fn state_query(&self, state: RowState) -> Option<&str> {
         let key = self.layout.key_offsets.as_ref()?;
+        Some(self.state_queries[state as usize].get_or_init(|| self.write_state_query(key, state)))
+    }
+
+    fn write_state_query(&self, key: &[usize], state: RowState) -> String {
+        let layout = &*self.layout;
         let (other_state, mut columns) = match state {
             RowState::Expected => (RowState::Wanted, [&self.shape.guarded[..], key].concat()),
             RowState::Wanted => (RowState::Expected, [&self.shape.written[..], key].concat()),
@@ -291,6 +360,6 @@ impl GuardedGroup {
         let bit = values.choose((0..rows.len()).map(|index| (1_u64 << index).to_string()));
         let table = statement::quoted_table(layout);
         let condition = values.condition(&columns, &rows);
-        Some(format!("SELECT {inversion}BIT_OR({bit}) AS bits FROM {table} WHERE ({condition})"))
+        format!("SELECT {inversion}BIT_OR({bit}) AS bits FROM {table} WHERE ({condition})")
     }
 }

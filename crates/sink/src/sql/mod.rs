@@ -3,10 +3,12 @@
 //! `layout` says which columns of a table are written, and which identify a row. `pattern` and
 //! `fingerprints` write conditions that find rows, with `json` for JSON values. For an undo,
 //! `guarded_group` combines `guarded_change`s into statements, using the CASE expressions of
-//! `row_values`. `render` writes events as a script.
+//! `row_values`. `guarded_checks` and `server_zone` write what runs before and after them.
+//! `render` writes events as a script.
 
 pub(crate) mod fingerprints;
 pub(crate) mod guarded_change;
+mod guarded_checks;
 pub(crate) mod guarded_group;
 pub(crate) mod json;
 pub(crate) mod layout;
@@ -14,3 +16,4 @@ pub(crate) mod names;
 pub(crate) mod pattern;
 pub(crate) mod render;
 pub(crate) mod row_values;
+pub(crate) mod server_zone;

@@ -14,8 +14,8 @@ use sqlx::Row as _;
 use crate::Error;
 use crate::ddl::defined_columns;
 use crate::ddl::partition::PartitionText;
-use crate::ddl::zoned_columns::is_zoned;
 use crate::mysql::session::sink_connection::Connection;
+use crate::sql::server_zone::is_zoned;
 
 /// Describes the first difference in the columns, indexes and partitions that `change` defines.
 /// Returns `None` if the destination matches the source.

@@ -1,0 +1,66 @@
+//! Queries that tell whether the changes of a group can happen, or have happened.
+
+use binlog_catalog::{Index, Row, Value};
+
+use super::guarded_group::{GuardedGroup, RowState};
+use super::layout::Layout;
+use crate::dml::statement::{self, quoted_column};
+
+impl GuardedGroup {
+    /// Writes a query for one result row, with the number of copies of each image in `state`. There
+    /// must be such images.
+    pub fn copies_query(&self, state: RowState) -> String {
+        let rows = self.rows(state).into_iter();
+        let conditions: Vec<String> =
+            rows.map(|row| statement::equal_row_condition(&self.layout, row)).collect();
+        if let [condition] = &conditions[..] {
+            return count_query(&self.layout, condition);
+        }
+        let counts: Vec<String> =
+            conditions.iter().map(|is_copy| format!("COUNT(IF({is_copy}, 1, NULL))")).collect();
+        let table = statement::quoted_table(&self.layout);
+        format!("SELECT {} FROM {table} WHERE {}", counts.join(", "), conditions.join(" OR "))
+    }
+
+    /// Writes a query that counts the other rows that have the value in `index` which the change
+    /// with the number `change` wants. `None`: that value is not known.
+    pub fn holders_query(&self, change: usize, index: &Index) -> Option<String> {
+        let layout = &*self.layout;
+        let row = self.changes().get(change)?.wanted.as_ref()?;
+        let mut conditions = Vec::new();
+        for column in &index.columns {
+            let prefix = column.prefix.map(|length| length as usize);
+            conditions.push(same_value(layout, column.offset, prefix, row)?);
+        }
+        if layout.key_offsets.is_some() {
+            conditions.push(format!("NOT ({})", statement::key_condition(layout, row)));
+        }
+        Some(count_query(layout, &conditions.join(" AND ")))
+    }
+
+    /// Whether strict mode may refuse the statement, although its rows were in this table before.
+    /// It refuses the error value of an ENUM, and a generated column whose expression warns.
+    pub fn may_need_lax_mode(&self) -> bool {
+        let rows = self.rows(RowState::Wanted);
+        let mut values = rows.into_iter().flatten().flatten();
+        values.any(|value| matches!(value, Value::Enum(0)))
+            || self.layout.table.table.columns.iter().any(|column| column.is_generated())
+    }
+}
+
+fn count_query(layout: &Layout, condition: &str) -> String {
+    format!("SELECT COUNT(*) FROM {} WHERE {condition}", statement::quoted_table(layout))
+}
+
+/// Writes the condition that an index has the same entry for a column as for its value in `row`.
+fn same_value(layout: &Layout, offset: usize, prefix: Option<usize>, row: &Row) -> Option<String> {
+    row.get(offset)?.as_ref()?;
+    layout.column(offset).filter(|column| column.is_visible())?;
+    let name = quoted_column(layout, offset);
+    let mut value = String::new();
+    statement::push_value(&mut value, layout, offset, row);
+    Some(match prefix {
+        Some(length) => format!("LEFT({name}, {length}) = LEFT({value}, {length})"),
+        None => format!("{name} = {value}"),
+    })
+}
