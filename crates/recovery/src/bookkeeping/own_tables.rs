@@ -29,6 +29,17 @@ pub(crate) const UNDO: OwnTable = OwnTable::new(
      skipped_changes BIGINT UNSIGNED NOT NULL, take_back MEDIUMTEXT NOT NULL",
 );
 
+/// The rows that an undo has removed or left while a unit spanned transactions. The suffix of the
+/// name is the format version.
+pub(crate) const UNDO_ROWS: OwnTable = OwnTable::new(
+    SCHEMA,
+    "undo_rows_1",
+    "undo_id VARCHAR(64), state VARCHAR(8), step BIGINT UNSIGNED, plan_row BIGINT UNSIGNED NOT \
+     NULL, table_name VARCHAR(129) NOT NULL, copies BIGINT UNSIGNED NOT NULL, statement LONGTEXT \
+     NOT NULL, PRIMARY KEY (undo_id, state, step)",
+)
+.with_options("CHARACTER SET utf8mb4 COLLATE utf8mb4_bin");
+
 /// The action log.
 pub(crate) const ACTIONS: OwnTable =
     OwnTable::new(SCHEMA, "actions", "id VARCHAR(64) PRIMARY KEY, action MEDIUMTEXT NOT NULL");

@@ -166,7 +166,8 @@ pub enum UndoError {
          -by-column and -with-dependents"
     )]
     PlanChanged,
-    /// Too many rows of an undo with `-batch` must change in one transaction.
+    /// Too many rows of an undo with `-batch` must change in one transaction. No undo returns this:
+    /// such rows span transactions.
     #[error(
         "too many rows of {table} exchange their unique values. They would have to change \
          together, but have more than {limit}. Undo them without -batch, or select fewer rows with \
@@ -207,6 +208,18 @@ pub enum UndoError {
         /// The value of `-memory`.
         limit: ByteSize,
     },
+    /// The server refuses the earlier values of a row, or stores other ones.
+    #[error(
+        "the table no longer stores the earlier values of {row}. Look for a narrowed column, a \
+         constraint or a trigger. -leave-conflicts skips the row"
+    )]
+    DoesNotFit {
+        /// The table and the key.
+        row: String,
+    },
+    /// Each attempt to commit a transaction has met new conflicts.
+    #[error("others keep changing the rows of the undo. Try again with a smaller -batch")]
+    ConflictsKeepComing,
     /// A signal ended the undo.
     #[error("a signal ended the undo")]
     Signal,

@@ -3,19 +3,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use binlog_catalog::Ddl;
-use binlog_sink::GuardedChange;
+use binlog_catalog::{Ddl, SchemaChange, TableRef};
+use binlog_sink::{GuardedChange, Phase};
 use binlog_types::{CommitTs, Range, RecordId, SourceGap, local_time};
 
 use crate::advice::common_flags::CommonFlags;
 use crate::advice::loss::Loss;
 use crate::advice::suggestions;
-use crate::error::undo::UndoError;
 use crate::output::masks::Masks;
 use crate::output::row_text::key_text;
 use crate::reading::counts::RowCounts;
+use crate::selection::cascades::LeftCascades;
+use crate::selection::transaction_id::TransactionId;
 
 pub(super) const MAX_LINES: usize = 100;
+
+/// The reason for a row that has no conflict of its own.
+pub(super) const LEFT_WITH_UNIT: &str = "it changes only together with another row, which is left";
 
 /// A row that cannot be undone safely: other transactions changed it later, or another row holds a
 /// unique value that it needs.
@@ -39,11 +43,6 @@ impl Conflict {
             row: format!("{}.{} {key}", table.schema, table.table.name),
             history: history.to_owned(),
         }
-    }
-
-    /// Converts the conflict to an error. Use this only if another row holds a needed unique value.
-    pub(super) fn into_error(self) -> UndoError {
-        UndoError::UniqueValueTaken { row: self.row, reason: self.history }
     }
 }
 
@@ -73,7 +72,7 @@ pub struct UndoReport {
     pub unchanged_rows: u64,
     /// The first conflicts.
     pub conflicts: Vec<Conflict>,
-    /// The number of all conflicts.
+    /// The number of all conflicts. Each copy of a keyless row counts.
     pub conflict_count: u64,
     /// How many of them an undo by column would not have.
     pub conflicts_in_other_columns: u64,
@@ -99,6 +98,14 @@ pub struct UndoReport {
     pub(super) common_flags: CommonFlags,
     /// The columns to hide in the names of rows.
     pub(super) masks: Masks,
+    /// The rows that foreign keys changed together with selected ones, but that are not selected.
+    pub(super) cascades: LeftCascades,
+    /// Says how to undo these rows, too.
+    pub(super) cascade_advice: Option<String>,
+    /// The conflicts that are further copies of a keyless row, and have no line of their own.
+    further_copies: u64,
+    /// The selected DDLs that `-with-ddl` can take back, if they have removed something.
+    reversible_ddls: BTreeSet<CommitTs>,
     /// The undo has changed the database.
     is_committed: bool,
 }
@@ -115,14 +122,25 @@ impl UndoReport {
         self.last_selected = commit_ts;
     }
 
-    pub(super) fn add_conflict(&mut self, conflict: Conflict) {
-        self.conflict_count += 1;
-        if self.conflicts.len() < MAX_LINES {
-            self.conflicts.push(conflict);
-        }
+    pub(super) fn add_conflict(&mut self, conflict: Conflict, copies: u64) {
+        self.conflict_count += copies;
+        self.further_copies += copies.saturating_sub(1);
+        // The other rows of a large unit must not crowd out the row that holds it.
+        let is_cause = |conflict: &Conflict| conflict.history != LEFT_WITH_UNIT;
+        let position = if is_cause(&conflict) {
+            self.conflicts.partition_point(is_cause)
+        } else {
+            self.conflicts.len()
+        };
+        self.conflicts.insert(position, conflict);
+        self.conflicts.truncate(MAX_LINES);
     }
 
     pub(super) fn add_ddl(&mut self, ddl: &Ddl) {
+        let is_exchange = |change| matches!(change, &SchemaChange::ExchangePartition { .. });
+        if !ddl.changes.iter().any(is_exchange) {
+            self.reversible_ddls.insert(ddl.commit_ts);
+        }
         if self.ddls.len() < MAX_LINES {
             let words: Vec<&str> = ddl.query.split_whitespace().collect();
             let statement: String = words.join(" ").chars().take(160).collect();
@@ -138,16 +156,14 @@ impl UndoReport {
         }
     }
 
-    /// Returns the count of the rows of the same table that change in the same way.
-    pub(super) fn rows_like(&mut self, change: &GuardedChange) -> &mut u64 {
-        let rows = self
-            .tables
-            .entry([&*change.table.schema, ".", &change.table.table.name].concat())
-            .or_default();
-        match (&change.expected, &change.wanted) {
-            (None, _) => &mut rows.inserted,
-            (_, None) => &mut rows.deleted,
-            _ => &mut rows.updated,
+    /// Returns the count of the rows of a table that change in this way.
+    pub(super) fn row_count(&mut self, table: &TableRef, phase: Phase) -> &mut u64 {
+        let rows =
+            self.tables.entry([&*table.schema, ".", &table.table.name].concat()).or_default();
+        match phase {
+            Phase::Insert => &mut rows.inserted,
+            Phase::Delete => &mut rows.deleted,
+            Phase::Update => &mut rows.updated,
         }
     }
 
@@ -159,11 +175,47 @@ impl UndoReport {
     /// Says how many rows came back, and how many are left.
     pub fn outcome(&self) -> String {
         let verb = if self.is_committed { "came" } else { "can come" };
-        format!(
-            "{} rows {verb} back, {} are left",
-            self.changed_rows().saturating_sub(self.skipped_before),
-            self.left_rows()
-        )
+        let rows = self.changed_rows().saturating_sub(self.skipped_before);
+        let uncounted = self.uncounted_text();
+        match self.left_rows() {
+            0 if !uncounted.is_empty() => format!("{rows} rows {verb} back{uncounted}"),
+            left => format!("{rows} rows {verb} back, {left} are left{uncounted}"),
+        }
+    }
+
+    /// The end of the last line, if something is left that [`UndoReport::left_rows`] lacks.
+    pub(super) fn uncounted_text(&self) -> String {
+        let mut rest = Vec::new();
+        if let Some(first) = self.losses.first() {
+            let has_more = self.losses.iter().any(|loss| loss.table != first.table);
+            let more = if has_more { " and other tables" } else { "" };
+            rest.push(format!("what a DDL removed from {}{more}", first.table));
+        }
+        if !self.cascades.is_empty() {
+            rest.push(format!("what cascades changed in {}", self.cascades.names().join(", ")));
+        }
+        if !self.gaps.is_empty() {
+            rest.push("what the missing binlogs had".to_owned());
+        }
+        if rest.is_empty() { String::new() } else { format!("; not undone: {}", rest.join("; ")) }
+    }
+
+    /// The values of `-table` that would add the rows of cascades to the undo.
+    #[doc(hidden)]
+    pub fn cascade_tables(&self) -> Vec<String> {
+        self.cascades.tables()
+    }
+
+    /// The transactions whose cascades the undo leaves out. `None`: too many to name.
+    #[doc(hidden)]
+    pub fn cascade_transactions(&self) -> Option<Vec<TransactionId>> {
+        self.cascades.transactions()
+    }
+
+    /// A sentence for each table in which the undo leaves out the rows of cascades.
+    #[doc(hidden)]
+    pub fn cascade_lines(&self) -> Vec<String> {
+        self.cascades.lines()
     }
 
     /// One line for each transaction that the undo takes back because it depends on the selected
@@ -181,18 +233,27 @@ impl UndoReport {
 
     /// Records that the undo skips this row: removes it from the row counts, and lists it as a
     /// conflict.
-    pub(super) fn skip(&mut self, change: &GuardedChange, reason: &str) {
-        let count = self.rows_like(change);
+    pub(super) fn skip(&mut self, change: &GuardedChange, phase: Phase, reason: &str) {
+        let count = self.row_count(&change.table, phase);
         *count = count.saturating_sub(change.copies);
-        self.add_conflict(Conflict::of_change(change, reason, &self.masks));
+        self.add_conflict(Conflict::of_change(change, reason, &self.masks), change.copies);
     }
 
-    /// Records that so many rows like this one needed no change, because they have their earlier
-    /// values.
-    pub(super) fn add_unchanged(&mut self, change: &GuardedChange, rows: u64) {
-        let count = self.rows_like(change);
+    /// Records that so many rows needed no change, because they have their earlier values.
+    pub(super) fn add_unchanged(&mut self, table: &TableRef, phase: Phase, rows: u64) {
+        let count = self.row_count(table, phase);
         *count = count.saturating_sub(rows);
         self.unchanged_rows += rows;
+    }
+
+    /// An earlier run has left so many rows. Those that this run has not seen count as left.
+    pub(super) fn add_rest_of_unseen_run(&mut self, rows: u64) {
+        if let unseen @ 1.. = rows.saturating_sub(self.changed_rows() + self.left_rows()) {
+            let reason = "an earlier run has left them, perhaps in a table without a key, and the \
+                          binlogs do not show that run";
+            self.impossible_rows.insert(reason.to_owned(), unseen);
+            self.unchanged_rows = self.unchanged_rows.saturating_sub(unseen);
+        }
     }
 
     /// Records how many rows the interrupted run skipped. Only their number was saved, not their
@@ -211,6 +272,36 @@ impl UndoReport {
 
     /// Says how the rows of `loss` can come back, and with which command if there is one.
     pub fn advice_for(&self, loss: &Loss) -> (String, Option<String>) {
+        if !self.can_undo_ddl(loss) {
+            return self.restore_advice(loss);
+        }
+        let command = suggestions::undo_ddl(&self.common_flags, loss.commit_ts);
+        ("Undo the DDL".to_owned(), Some(command))
+    }
+
+    /// Whether `-with-ddl` takes back the DDL of `loss`.
+    #[doc(hidden)]
+    pub fn can_undo_ddl(&self, loss: &Loss) -> bool {
+        self.reversible_ddls.contains(&loss.commit_ts)
+    }
+
+    fn write_loss(&self, f: &mut fmt::Formatter<'_>, loss: &Loss) -> fmt::Result {
+        let text = |(advice, command): (String, Option<String>)| match command {
+            Some(command) => format!("{advice}: {command}"),
+            None => advice,
+        };
+        writeln!(f, "CANNOT UNDO: {loss}. {}", text(self.advice_for(loss)))?;
+        let table = format!("{} ", loss.table);
+        let has_earlier_changes =
+            self.impossible_rows.keys().any(|reason| reason.starts_with(&table));
+        if has_earlier_changes && self.can_undo_ddl(loss) {
+            let advice = text(self.restore_advice(loss));
+            writeln!(f, "  That does not undo the table's changes before the DDL. {advice}")?;
+        }
+        Ok(())
+    }
+
+    fn restore_advice(&self, loss: &Loss) -> (String, Option<String>) {
         let common = &self.common_flags;
         match self.restore_before {
             _ if common.is_tikv => {
@@ -238,6 +329,7 @@ impl UndoReport {
             && self.conflict_count == 0
             && self.impossible_rows.is_empty()
             && self.losses.is_empty()
+            && self.cascades.is_empty()
     }
 }
 
@@ -303,12 +395,13 @@ impl fmt::Display for UndoReport {
             writeln!(f, "note: {note}")?;
         }
         for loss in &self.losses {
-            let (advice, command) = self.advice_for(loss);
-            writeln!(
-                f,
-                "CANNOT UNDO: {loss}. {advice}{}",
-                command.map(|text| format!(": {text}")).unwrap_or_default()
-            )?;
+            self.write_loss(f, loss)?;
+        }
+        for line in self.cascades.lines() {
+            writeln!(f, "CASCADE: {line}")?;
+        }
+        if let Some(advice) = &self.cascade_advice {
+            writeln!(f, "{advice}")?;
         }
         for gap in &self.gaps {
             writeln!(f, "GAP: {gap}")?;
@@ -319,7 +412,8 @@ impl fmt::Display for UndoReport {
         for Conflict { row, history } in &self.conflicts {
             writeln!(f, "CONFLICT: {row}: {history}")?;
         }
-        let more = self.conflict_count.saturating_sub(self.conflicts.len() as u64);
+        let more =
+            self.conflict_count.saturating_sub(self.conflicts.len() as u64 + self.further_copies);
         if more > 0 {
             writeln!(f, "and {more} more conflicts")?;
         }

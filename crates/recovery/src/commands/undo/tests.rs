@@ -8,7 +8,7 @@ use std::time::Duration;
 use binlog_catalog::meta::{job_history_range, objects_of_job};
 use binlog_catalog::{
     ChangeKind, Chunk, ColumnType, Event, Interpreted, Interpreter, Row, RowChange, Start,
-    TableBuilder, TableRef, Transaction, Value,
+    TableBuilder, TableFilter, TableRef, Transaction, Value,
 };
 use binlog_changes::MemoryLimits;
 use binlog_database::{Destination, MySqlDestination, Session};
@@ -20,7 +20,9 @@ use binlog_storage::{Options, Store, Write};
 use binlog_testkit::{
     Comparison, DatabaseContents, SqlServer, TableContents, assert_same, fixtures, wait_until,
 };
-use binlog_types::{ClusterId, CommitTs, NodeId, SchemaVersion, StartTs, SystemClock, TableId};
+use binlog_types::{
+    ClusterId, CommitTs, NodeId, Range, SchemaVersion, StartTs, SystemClock, TableId,
+};
 use prost::Message;
 
 use super::*;
@@ -406,7 +408,7 @@ fn a_script_has_the_settings_that_its_literals_need() {
 }
 
 #[test]
-fn keyless_rows_that_came_back_are_conflicts() {
+fn a_keyless_row_whose_copies_are_right_has_come_back() {
     let table = TableBuilder::new(TableId(1), "log", SchemaVersion(1))
         .column("id", ColumnType::int())
         .build();
@@ -429,7 +431,7 @@ fn keyless_rows_that_came_back_are_conflicts() {
         let scope = UndoScope { overwrite_conflicts, ..scope(CommitTs::ZERO, CommitTs::new(15)) };
         undo_of(&events, scope, seen, MemoryLimits::default()).report().clone()
     };
-    assert_eq!((undo(false).conflict_count, undo(false).changed_rows()), (1, 0));
+    assert_eq!(undo(false).outcome(), "0 rows can come back, 0 are left");
     assert_eq!((undo(true).conflict_count, undo(true).changed_rows()), (0, 1));
 }
 

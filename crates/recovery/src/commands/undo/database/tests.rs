@@ -4,6 +4,7 @@
 mod busy;
 mod races;
 mod taken_back;
+mod units;
 mod users;
 
 use std::path::PathBuf;

@@ -7,15 +7,15 @@ use proptest::prelude::*;
 use super::users::count;
 use super::*;
 use crate::commands::undo::UndoBuilder;
-use crate::commands::undo::dependents::DependentSearch;
-use crate::commands::undo::selector::Selector;
+use crate::commands::undo::planning::dependents::DependentSearch;
+use crate::commands::undo::planning::selector::Selector;
 use crate::commands::undo::tests::sql_of;
 use crate::output::masks::Masks;
 use crate::selection::undo_options::UndoOptions;
 
 const PRODUCTS: i64 = 200;
 const BY_COLUMN: UndoOptions =
-    UndoOptions { by_column: true, with_dependents: false, rows_per_second: None };
+    UndoOptions { by_column: true, with_dependents: false, with_ddl: false, rows_per_second: None };
 
 /// The id, the price, the stock, and the day of the last change.
 type Product = [i64; 4];
@@ -24,6 +24,7 @@ type Product = [i64; 4];
 struct Shop {
     table: TableRef,
     events: Vec<Event>,
+    planner: Planner,
 }
 
 impl Shop {
@@ -38,6 +39,7 @@ impl Shop {
         Shop {
             table: TableRef { schema: "shop".into(), table: Arc::new(table) },
             events: Vec::new(),
+            planner: Planner::Units,
         }
     }
 
@@ -75,13 +77,19 @@ impl Shop {
 
     fn plan(&self, options: UndoOptions, earlier_runs: Vec<String>, max_bytes: usize) -> UndoPlan {
         let scope = || scope(CommitTs::ZERO, CommitTs::new(10));
-        let mut builder =
-            UndoBuilder::new(scope(), MemoryLimits { max_bytes, ..MemoryLimits::default() });
+        let mut builder = UndoBuilder::with(
+            self.planner,
+            scope(),
+            MemoryLimits { max_bytes, ..MemoryLimits::default() },
+        );
         builder.rules.options = options;
         builder.selector.unseen_runs = earlier_runs;
         if options.with_dependents {
-            let mut search =
-                DependentSearch::new(Selector::new(scope(), &[]), options.by_column, usize::MAX);
+            let mut search = DependentSearch::for_units(
+                Selector::new(scope(), &[]),
+                options.by_column,
+                usize::MAX,
+            );
             self.events.iter().for_each(|event| search.add_event(event).unwrap());
             builder.selector.dependents = search.finish();
         }
@@ -196,19 +204,21 @@ async fn a_keyless_table_is_not_read_for_each_row() {
             shop.fill(&server, later);
             let before = read_rows();
             let shown = shop.undo(&server, way, true).await.unwrap();
+            // Each of up to four parts locks, counts and deletes. Row by row, it would be 200.
             assert!(
-                read_rows() - before < 10 * 5200,
+                read_rows() - before < 16 * 5200,
                 "{way:?} has read {} rows",
                 read_rows() - before
             );
             assert!(
-                shown.contains("(id = 4,") && shown.ends_with("399 rows came back, 1 are left\n"),
+                shown.contains("(id = 4,") && shown.ends_with("398 rows came back, 2 are left\n"),
                 "{way:?}: {shown}"
             );
             if way != Way::Script {
-                shop.undo(&server, way, true).await.unwrap();
+                let again = shop.undo(&server, way, true).await.unwrap();
+                assert!(again.ends_with("0 rows came back, 2 are left\n"), "{way:?}: {again}");
             }
-            assert_eq!(count(&server, "shop.products WHERE price = id"), PRODUCTS);
+            assert_eq!(count(&server, "shop.products WHERE price = id"), PRODUCTS - 1);
             assert_eq!(
                 server.sql("SELECT id FROM shop.products WHERE price = 0 AND id > 0").unwrap(),
                 "3\n"
@@ -243,13 +253,16 @@ fn the_report_names_what_depends_on_the_mistake() {
 /// An interrupted undo has saved such a digest. If this fails, the next release could not resume
 /// it.
 #[test]
-fn version_2_of_the_digest_is_frozen() {
-    for max_bytes in [usize::MAX, 1000] {
-        let plan = Shop::without_prices(true).plan(BY_COLUMN, Vec::new(), max_bytes);
-        assert_eq!(
-            plan.digest.unwrap(),
-            "2:3d36d1d847d77de37965fb96981503388d6df305313e6d8fc33f504af57295"
-        );
+fn the_digests_are_frozen() {
+    let digests = [
+        (Planner::Rows, "2:3d36d1d847d77de37965fb96981503388d6df305313e6d8fc33f504af57295"),
+        (Planner::Units, "3:a598943e682d81f3d813469e139cf243cca96c10237de2c22cfc91547dc4b0"),
+    ];
+    for (planner, digest) in digests {
+        for max_bytes in [usize::MAX, 1000] {
+            let shop = Shop { planner, ..Shop::without_prices(true) };
+            assert_eq!(shop.plan(BY_COLUMN, Vec::new(), max_bytes).digest, digest);
+        }
     }
 }
 

@@ -89,9 +89,9 @@ fn plan_back(id: &str, events: &[Event]) -> UndoPlan {
 #[tokio::test]
 async fn an_undo_is_taken_back_and_the_changes_of_others_stay() {
     // In the second round, the rows exchange their unique values.
-    for (mistake, email) in [
-        (changed_emails as fn() -> UndoPlan, (|id| format!("new{id}")) as fn(i64) -> String),
-        (moved_emails, moved_email),
+    for (mistake, email, is_one_unit) in [
+        (changed_emails as fn() -> UndoPlan, (|id| format!("new{id}")) as fn(i64) -> String, false),
+        (moved_emails, moved_email, true),
     ] {
         let server = server(|id| Some(email(id)));
         let settings = settings(&server);
@@ -99,8 +99,8 @@ async fn an_undo_is_taken_back_and_the_changes_of_others_stay() {
         drop(open(&settings).await.unwrap());
         collect_changes(&server);
         let before = server.dump(&["shop"]).unwrap().tables;
-        // The undo of `changed_emails` is interrupted. That of `moved_emails` has only one part.
-        let _ = run_until(&settings, mistake(), &server, 100).await;
+        // Only the undo of `changed_emails` is interrupted.
+        let _ = run_until(&settings, mistake(), &server, if is_one_unit { 400 } else { 100 }).await;
         let (id, mut events) = binlogs(&server);
         let undone = "shop.users WHERE email = CONCAT('old', id)";
         assert!(count(&server, undone) >= 100);
@@ -132,7 +132,14 @@ async fn an_undo_is_taken_back_and_the_changes_of_others_stay() {
         let report = run(&back, plan_back(&id, &events)).await.unwrap();
         assert_eq!(report.conflicts[0].row, format!("shop.users (id = {user})"), "{report}");
         assert_eq!(count(&server, "shop.users WHERE email = 'mine'"), 1);
-        set_email(&email(user));
+        if is_one_unit {
+            assert_eq!(report.outcome(), "0 rows came back, 200 are left");
+            set_email(&format!("old{user}"));
+            events.pop();
+            run(&back, plan_back(&id, &events)).await.unwrap();
+        } else {
+            set_email(&email(user));
+        }
         let after = server.dump(&["shop"]).unwrap().tables;
         let users = ("shop".to_owned(), "users".to_owned());
         assert_eq!(after[&users], before[&users], "{report}");

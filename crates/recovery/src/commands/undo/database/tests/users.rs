@@ -246,22 +246,15 @@ async fn rows_that_exchange_unique_values_change_together() {
     assert_eq!(count(&server, "shop.users WHERE email = CONCAT('old', id % 200 + 1)"), USERS - 1);
 
     server.sql("DELETE FROM shop.users WHERE id = 1000").unwrap();
-    settings.restart = true;
     let report = run(&settings, moved_emails()).await.unwrap();
-    assert_eq!(report.conflict_count, 1, "{report}");
-    assert_eq!(count(&server, "shop.users WHERE email = CONCAT('old', id)"), USERS - 1);
+    assert_eq!(report.outcome(), "0 rows came back, 200 are left");
+    assert_eq!(report.conflicts[0].row, "shop.users (id = 7)");
     assert_eq!(count(&server, "shop.users WHERE email = 'mine'"), 1);
-}
 
-#[test]
-fn rows_that_exchange_too_much_are_refused() {
-    let long = "x".repeat(100_000);
-    let plan = plan(&table(1, "users", true), |id| ChangeKind::Update {
-        before: row(id, &format!("old{id}{long}")),
-        after: row(id, &(moved_email(id) + &long)),
-    });
-    let refused = PartPlan::new(plan, true).unwrap_err();
-    assert!(matches!(cause(&refused), UndoError::TooManyExchanges { .. }), "{refused}");
+    server.sql("UPDATE shop.users SET email = 'old8' WHERE id = 7").unwrap();
+    let report = run(&settings, moved_emails()).await.unwrap();
+    assert_eq!(report.outcome(), "200 rows came back, 0 are left");
+    assert_eq!(count(&server, "shop.users WHERE email = CONCAT('old', id)"), USERS);
 }
 
 #[tokio::test]

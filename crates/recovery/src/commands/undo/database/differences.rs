@@ -1,0 +1,67 @@
+//! Asks the database which rows are not as the undo expects or wants them.
+
+use binlog_database::Session;
+use binlog_sink::{GuardedGroup, RowState};
+
+use crate::error::Error;
+use crate::error::undo::UndoError;
+
+pub(super) fn failed(source: impl Into<binlog_sink::Error>) -> Error {
+    UndoError::StatementFailed { source: source.into() }.into()
+}
+
+/// How to read rows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reading {
+    /// Outside a transaction, and again after a lost connection.
+    Retrying,
+    /// An open transaction sees its own changes, and other rows as they were at its start.
+    Snapshot,
+    /// An open transaction sees the newest rows, and locks them.
+    Locking,
+}
+
+pub(super) async fn fetch(
+    session: &mut Session,
+    sql: &str,
+    reading: Reading,
+) -> Result<Vec<Vec<Option<String>>>, Error> {
+    let rows = match reading {
+        Reading::Retrying => session.fetch_texts(sql).await,
+        Reading::Snapshot => session.fetch_in_transaction(sql).await,
+        Reading::Locking => session.fetch_in_transaction(&format!("{sql} FOR UPDATE")).await,
+    };
+    rows.map_err(failed)
+}
+
+/// Returns the numbers in the result of a query.
+pub(super) async fn fetch_numbers(
+    session: &mut Session,
+    sql: &str,
+    reading: Reading,
+) -> Result<Vec<u64>, Error> {
+    let texts = fetch(session, sql, reading).await?.into_iter().flatten().flatten();
+    Ok(texts.filter_map(|text| text.parse().ok()).collect())
+}
+
+pub(super) async fn count(
+    session: &mut Session,
+    sql: &str,
+    reading: Reading,
+) -> Result<u64, Error> {
+    Ok(fetch_numbers(session, sql, reading).await?.first().copied().unwrap_or(0))
+}
+
+/// Returns the indexes of the changes whose rows are not in `state`. In a keyless table, these are
+/// all.
+pub(super) async fn rows_not_in(
+    session: &mut Session,
+    group: &GuardedGroup,
+    state: RowState,
+    reading: Reading,
+) -> Result<Vec<usize>, Error> {
+    let all = 0..group.changes().len();
+    let Some(sql) = group.state_query(state) else { return Ok(all.collect()) };
+    let bits = fetch_numbers(session, sql, reading).await?.first().copied().unwrap_or(u64::MAX);
+    Ok(all.filter(|index| bits >> index & 1 == 1).collect())
+}

@@ -1,0 +1,72 @@
+//! Reports the foreign keys that an undo may violate. The undo does not enforce them, because it
+//! does not change the rows in their original order.
+
+use std::collections::BTreeMap;
+
+use binlog_database::Session;
+
+use crate::commands::undo::report::UndoReport;
+use crate::reading::counts::RowCounts;
+
+const FOREIGN_KEYS: &str = "SELECT DISTINCT table_schema, table_name, referenced_table_schema, \
+    referenced_table_name FROM information_schema.key_column_usage WHERE referenced_table_name IS \
+    NOT NULL";
+
+/// Adds a note for each table whose rows may refer to missing rows after the undo.
+pub(super) async fn add_notes(session: &mut Session, report: &mut UndoReport) {
+    if report.changed_rows() == 0 {
+        return;
+    }
+    match session.fetch_texts(FOREIGN_KEYS).await {
+        Ok(rows) => {
+            let notes = rows.iter().filter_map(|row| note(row, &report.tables));
+            let notes: Vec<String> = notes.collect();
+            report.notes.extend(notes);
+        }
+        Err(error) => {
+            tracing::warn!(%error, "cannot find out which foreign keys the undo may break")
+        }
+    }
+}
+
+fn note(foreign_key: &[Option<String>], tables: &BTreeMap<String, RowCounts>) -> Option<String> {
+    let [Some(schema), Some(table), Some(parent_schema), Some(parent)] = foreign_key else {
+        return None;
+    };
+    let child = format!("{schema}.{table}");
+    let parent = format!("{parent_schema}.{parent}");
+    // Some servers return names in lower case.
+    let counts = |name: &str| {
+        tables.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, rows)| rows)
+    };
+    let loses_parents = counts(&parent).is_some_and(|rows| rows.deleted > 0);
+    let gets_children = counts(&child).is_some_and(|rows| rows.inserted > 0);
+    (loses_parents || gets_children).then(|| {
+        format!(
+            "{child} refers to {parent}. The undo does not check this foreign key: afterwards, \
+             look for rows that refer to missing ones"
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_keys_that_the_undo_may_break_are_noted() {
+        let tables = |name: &str, deleted, inserted| {
+            BTreeMap::from([(name.to_owned(), RowCounts { inserted, updated: 1, deleted })])
+        };
+        let foreign_key = ["shop", "items", "shop", "orders"].map(|name| Some(name.to_owned()));
+        let is_noted = |name, deleted, inserted| {
+            note(&foreign_key, &tables(name, deleted, inserted)).is_some()
+        };
+        assert!(is_noted("shop.Orders", 1, 0) && is_noted("shop.items", 0, 1));
+        assert!(
+            !is_noted("shop.orders", 0, 1)
+                && !is_noted("shop.items", 1, 0)
+                && !is_noted("shop.users", 1, 1)
+        );
+    }
+}

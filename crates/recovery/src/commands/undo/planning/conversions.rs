@@ -1,0 +1,170 @@
+//! Converts old rows of a table to its present columns, through one DDL after the other.
+//!
+//! The first and the last definition alone are not enough. A column gets a new id when a DDL
+//! rewrites its values, and a new column may take the name of a dropped one.
+
+pub(super) mod partitions;
+pub(super) mod successors;
+mod type_change;
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use binlog_catalog::{Ddl, Projection, Row, Table};
+use binlog_changes::equal_values::Equality;
+use binlog_sink::new_column_ids;
+
+use self::partitions::LostPartitions;
+use self::successors::successors;
+use self::type_change::TypeChange;
+
+/// Something that a DDL has done to the rows.
+#[derive(Debug)]
+enum Step {
+    Type(Box<TypeChange>),
+    Columns(Projection),
+    Partitions(LostPartitions),
+    UnreadableDefault,
+}
+
+#[derive(Debug)]
+pub(crate) struct Conversions {
+    /// Whether values that do not fit pass the conversions whole, to be checked when they are
+    /// written. Otherwise they are cut, or their row fails.
+    keeps_values: bool,
+    /// Whether all rows get values for added columns, because these are part of their identity.
+    always_fills: bool,
+    present: Arc<Table>,
+    /// Each earlier definition, with the number of steps that came before it.
+    earlier: Vec<(Arc<Table>, usize)>,
+    steps: Vec<Step>,
+    /// With `keeps_values`: the positions of the columns that were added or changed their type.
+    pub(crate) altered_columns: Vec<usize>,
+    /// What a user should know about these changes.
+    pub(crate) notes: Vec<String>,
+}
+
+impl Conversions {
+    pub(crate) fn new(first: &Arc<Table>) -> Self {
+        Conversions {
+            keeps_values: false,
+            always_fills: false,
+            present: Arc::clone(first),
+            earlier: Vec::new(),
+            steps: Vec::new(),
+            altered_columns: Vec::new(),
+            notes: Vec::new(),
+        }
+    }
+
+    /// Converts rows that may be written. The caller must check their `altered_columns`.
+    pub(crate) fn for_undo(first: &Arc<Table>) -> Self {
+        let always_fills = first.key_columns().is_none();
+        Conversions { keeps_values: true, always_fills, ..Conversions::new(first) }
+    }
+
+    /// Whether the table has had more than one definition.
+    pub(crate) fn is_altered(&self) -> bool {
+        !self.earlier.is_empty()
+    }
+
+    /// Makes `table` the present definition. `ddl` has made it.
+    pub(crate) fn add(&mut self, table: &Arc<Table>, ddl: Option<&Ddl>) {
+        if Arc::ptr_eq(&self.present, table) {
+            return;
+        }
+        let mut old = std::mem::replace(&mut self.present, Arc::clone(table));
+        self.earlier.push((Arc::clone(&old), self.steps.len()));
+        if self.keeps_values {
+            self.add_type_changes(Arc::make_mut(&mut old), ddl);
+        }
+        if let Some(new_ids) =
+            ddl.map(|ddl| new_column_ids(&old, table, ddl)).filter(|ids| !ids.is_empty())
+        {
+            for column in &mut Arc::make_mut(&mut old).columns {
+                column.id = new_ids.get(&column.id).copied().unwrap_or(column.id);
+            }
+        }
+        match Projection::new(old, Arc::clone(table)) {
+            Ok(step) if step.is_identity() => {}
+            Ok(step) => self.add_projection(step.in_zone(ddl.and_then(|ddl| ddl.zone.clone()))),
+            Err(error) => {
+                self.notes.push(error.to_string());
+                self.steps.push(Step::UnreadableDefault);
+            }
+        }
+    }
+
+    /// Adds the steps that give the columns of `old` their present types, and sets these types.
+    fn add_type_changes(&mut self, old: &mut Table, ddl: Option<&Ddl>) {
+        let mut is_altered = vec![true; self.present.columns.len()];
+        for (offset, successor) in successors(old, &self.present, ddl).into_iter().enumerate() {
+            let Some(successor) = successor else { continue };
+            let column = &mut old.columns[offset];
+            let new = &self.present.columns[successor];
+            if column.ty == new.ty {
+                is_altered[successor] =
+                    !column.is_writable() || self.altered_columns.contains(&offset);
+                continue;
+            }
+            if new.is_writable() && !Equality::EXACT.survives(&column.ty, &new.ty) {
+                self.notes.push(format!(
+                    "column {} changed its type later; values that come back are converted like \
+                     those of the other rows, which may round them",
+                    new.name
+                ));
+            }
+            let zone = ddl.and_then(|ddl| ddl.zone.clone());
+            self.steps.push(Step::Type(Box::new(TypeChange::new(offset, column, new, zone))));
+            column.ty = new.ty.clone();
+        }
+        self.altered_columns = (0..is_altered.len()).filter(|offset| is_altered[*offset]).collect();
+    }
+
+    fn add_projection(&mut self, projection: Projection) {
+        for name in projection.dropped().map(|column| &column.name) {
+            self.notes.push(format!("column {name} was dropped; its values cannot be restored"));
+        }
+        for name in projection.added().map(|column| &column.name) {
+            self.notes.push(format!(
+                "column {name} was added later; rows that are inserted again get its default"
+            ));
+        }
+        self.steps.push(Step::Columns(projection));
+    }
+
+    /// Adds the partitions that the table lost when it got its present definition.
+    pub(crate) fn add_lost_partitions(&mut self, lost: LostPartitions) {
+        self.steps.push(Step::Partitions(lost));
+    }
+
+    /// Converts a row of the definition `table`. If it `exists` in the table now, it gets the
+    /// values that the DDLs gave to existing rows.
+    pub(crate) fn convert<'a>(
+        &self,
+        table: &Arc<Table>,
+        row: &'a Row,
+        exists: bool,
+    ) -> Result<Cow<'a, Row>, String> {
+        let mut row = Cow::Borrowed(row);
+        if Arc::ptr_eq(table, &self.present) {
+            return Ok(row);
+        }
+        let earlier = self.earlier.iter().rfind(|(earlier, _)| Arc::ptr_eq(earlier, table));
+        let (_, first_step) = earlier.ok_or("the table's version is not known")?;
+        for step in &self.steps[*first_step..] {
+            match step {
+                Step::Type(change) => change.apply(row.to_mut(), exists),
+                Step::Columns(projection) => {
+                    let projected = projection.row(&row, exists || self.always_fills);
+                    row = Cow::Owned(projected.map_err(|error| error.to_string())?);
+                }
+                Step::Partitions(lost) => lost.check(&row)?,
+                Step::UnreadableDefault => {
+                    return Err("a default of the table's present columns cannot be read".into());
+                }
+            }
+        }
+        Ok(row)
+    }
+}

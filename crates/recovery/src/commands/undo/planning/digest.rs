@@ -1,0 +1,80 @@
+//! Identifies the steps of an undo and their order. An interrupted undo resumes only if its digest
+//! is the same.
+//!
+//! | version | text | order of the rows |
+//! |---|---|---|
+//! | 1 | 64 hexadecimal digits | that of [`binlog_changes::NetChanges`], which depends on `-memory` |
+//! | 2 | `2:` and 62 digits | by table and key |
+//! | 3 | `3:` and 62 digits | by unit, table and key |
+//!
+//! A new undo has version 3. An interrupted one keeps its version.
+
+use binlog_changes::codec::put_row;
+use binlog_sink::{GuardedChange, first_digest_text};
+use sha2::{Digest as _, Sha256};
+
+use super::rules::Planner;
+use super::schedule::Placement;
+
+/// The length of the column that stores a digest.
+const LENGTH: usize = 64;
+
+/// The planner that has made a digest.
+pub(crate) fn planner_of(digest: &str) -> Planner {
+    match digest.split_once(':') {
+        None => Planner::NetChanges,
+        Some(("2", _)) => Planner::Rows,
+        Some(_) => Planner::Units,
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct PlanDigest {
+    planner: Planner,
+    hasher: Sha256,
+    buffer: Vec<u8>,
+}
+
+impl PlanDigest {
+    pub(super) fn new(planner: Planner) -> Self {
+        PlanDigest { planner, hasher: Sha256::new(), buffer: Vec::new() }
+    }
+
+    /// Adds the change of the next row.
+    pub(super) fn add(&mut self, change: &GuardedChange, placement: Placement) {
+        let out = &mut self.buffer;
+        out.clear();
+        match self.planner {
+            Planner::TableCopy | Planner::NetChanges => {
+                out.push(placement.stage(change) as u8);
+                out.extend(change.copies.to_be_bytes());
+                out.extend(first_digest_text(change).unwrap_or_default().bytes());
+            }
+            Planner::Rows => put_change(out, change),
+            Planner::Units => {
+                out.extend(placement.unit.unwrap_or(u64::MAX).to_be_bytes());
+                out.push(placement.is_reinserted.into());
+                put_change(out, change);
+            }
+        }
+        self.hasher.update(out);
+    }
+
+    pub(super) fn finish(self) -> String {
+        let prefix = match self.planner {
+            Planner::TableCopy | Planner::NetChanges => "",
+            Planner::Rows => "2:",
+            Planner::Units => "3:",
+        };
+        format!("{prefix}{:x}", self.hasher.finalize())[..LENGTH].to_owned()
+    }
+}
+
+fn put_change(out: &mut Vec<u8>, change: &GuardedChange) {
+    out.extend(change.table.table.id.0.to_be_bytes());
+    out.extend(change.copies.to_be_bytes());
+    out.push(change.guard as u8);
+    for row in [&change.expected, &change.wanted] {
+        put_row(out, row.as_ref().unwrap_or(&Vec::new()));
+    }
+}

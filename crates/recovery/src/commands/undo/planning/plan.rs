@@ -1,0 +1,217 @@
+//! The plan of an undo: its report, and its steps.
+
+use std::collections::BTreeSet;
+
+use binlog_catalog::{Row, TableRef};
+use binlog_changes::{MemoryLimits, NetChange};
+use binlog_sink::{GuardedChange, Phase, zoned_columns};
+use binlog_types::TableId;
+
+use super::changed_rows::{ChangedRows, DecidedRow};
+use super::digest::PlanDigest;
+use super::plan_size::PlanSize;
+use super::released::Exchanges;
+use super::rows::{Action, can_reinsert, halves};
+use super::rules::{Planner, Rules};
+use super::schedule::{Placement, Schedule};
+use super::units::{Hold, Units};
+use crate::commands::undo::report::{Conflict, UndoReport};
+use crate::error::Error;
+
+/// What an undo would do, row by row.
+#[derive(Debug)]
+pub struct UndoPlan {
+    rows: ChangedRows,
+    report: UndoReport,
+    size: PlanSize,
+    pub(crate) rules: Rules,
+    pub(crate) schedule: Schedule,
+    pub(crate) keyless: KeylessRows,
+    pub(crate) digest: String,
+}
+
+/// What an undo has to do with tables without a key.
+#[derive(Debug, Default)]
+pub(crate) struct KeylessRows {
+    /// Those with selected changes.
+    pub(crate) tables: BTreeSet<TableId>,
+    pub(crate) has_deletes: bool,
+    /// Running the undo twice would duplicate rows.
+    pub(crate) has_inserts: bool,
+}
+
+/// How the rows depend on each other.
+enum Ties {
+    Units(Units),
+    Released(Exchanges),
+    Ignored,
+}
+
+impl Ties {
+    fn find(rows: &mut ChangedRows, limits: &MemoryLimits) -> Result<Self, Error> {
+        Ok(match rows.facts.rules.planner {
+            Planner::Units => Ties::Units(Units::find(rows, limits)?),
+            Planner::Rows | Planner::NetChanges => Ties::Released(Exchanges::find(rows)?),
+            Planner::TableCopy => Ties::Ignored,
+        })
+    }
+
+    fn place(&mut self, row: usize, change: &GuardedChange) -> Result<Option<Placement>, Hold> {
+        match self {
+            Ties::Units(units) => units.place(row, change).map(Some),
+            Ties::Released(exchanges) => Ok(Some(exchanges.place(row, change))),
+            Ties::Ignored => Ok(None),
+        }
+    }
+}
+
+impl UndoPlan {
+    /// Decides what to do with each row, and adds this to the report.
+    pub(super) fn new(
+        mut rows: ChangedRows,
+        mut report: UndoReport,
+        limits: &MemoryLimits,
+    ) -> Result<Self, Error> {
+        let rules = rows.facts.rules;
+        let mut ties = Ties::find(&mut rows, limits)?;
+        let mut schedule = Schedule::new(rules.planner, limits);
+        let mut digest = PlanDigest::new(rules.planner);
+        let mut size = PlanSize::default();
+        let mut keyless = KeylessRows::default();
+        rows.for_each(|row| {
+            keyless.add(&row);
+            let Some(change) = change_to_make(row.action, &mut report) else { return Ok(()) };
+            let placement = match ties.place(row.number, &change) {
+                Ok(placement) => placement,
+                Err(hold) => {
+                    let conflict = Conflict::of_change(&change, hold.reason(), &report.masks);
+                    report.add_conflict(conflict, change.copies);
+                    return Ok(());
+                }
+            };
+            size.add(&change);
+            *report.row_count(&change.table, change.phase()) += change.copies;
+            let Some(placement) = placement else { return Ok(()) };
+            digest.add(&change, placement);
+            schedule.add(row.number, row.net, change, placement)
+        })?;
+        let digest = digest.finish();
+        let mut plan = UndoPlan { rows, report, size, rules, schedule, keyless, digest };
+        plan.add_notes();
+        Ok(plan)
+    }
+
+    fn add_notes(&mut self) {
+        let notes = &mut self.report.notes;
+        for id in &self.keyless.tables {
+            let Ok(table) = self.rows.facts.tables.present_version(*id) else { continue };
+            let consequence = if self.rules.has_unseen_run {
+                "only the first run of this undo changes it"
+            } else if self.rules.options.by_column {
+                "-by-column takes back whole rows there"
+            } else {
+                continue;
+            };
+            notes.push(format!(
+                "{}.{} has no key, so {consequence}",
+                table.schema, table.table.name
+            ));
+        }
+        for TableRef { schema, table } in self.schedule.tables() {
+            for column in zoned_columns(table) {
+                notes.push(format!(
+                    "{schema}.{}: the generated column {} depends on the time zone. Check its \
+                     values in MariaDB, in a replica, or if your application writes in neither UTC \
+                     nor the server's zone",
+                    table.name, column.name
+                ));
+            }
+        }
+    }
+
+    /// Returns what the undo changes, and what it cannot undo.
+    pub fn report(&self) -> &UndoReport {
+        &self.report
+    }
+
+    pub(crate) fn report_mut(&mut self) -> &mut UndoReport {
+        &mut self.report
+    }
+
+    /// Returns a warning if the undo may be too large for one transaction.
+    pub fn size_warning(&self) -> Option<String> {
+        self.size.warning()
+    }
+
+    /// Calls `each` for every change of a row, without regard to units. That suits a table that
+    /// nobody else writes. The deletes come first, then the updates, then the inserts. A row whose
+    /// unique value changes is deleted and inserted again.
+    pub(crate) fn for_each_change(
+        &mut self,
+        mut each: impl FnMut(&NetChange, GuardedChange) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let PlanSize { deletes, updates, inserts, .. } = self.size;
+        for (phase, count) in
+            [(Phase::Delete, deletes), (Phase::Update, 0), (Phase::Insert, inserts)]
+        {
+            if count + updates == 0 {
+                continue;
+            }
+            self.rows.for_each(|row| {
+                let Action::Undo(change) = row.action else { return Ok(()) };
+                let changes =
+                    if can_reinsert(&change) { halves(change).into() } else { vec![change] };
+                let mut in_phase = changes.into_iter().filter(|change| change.phase() == phase);
+                in_phase.try_for_each(|change| each(row.net, change))
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Calls `each` for every row of a keyed table whose changes cancel out, and that still exists.
+    /// The undo does not touch these rows.
+    pub(crate) fn for_each_unchanged_row(
+        &mut self,
+        mut each: impl FnMut(&TableRef, Row) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        self.rows.for_each(|DecidedRow { versions, tables, net, action, .. }| {
+            let (Some(image), Action::Keep) = (&net.after, action) else { return Ok(()) };
+            let version = versions.get(image.version).filter(|version| version.key.is_some());
+            let Some(version) = version else { return Ok(()) };
+            let row = tables.convert_image(versions, image, true);
+            match (row, tables.present_version(version.table.table.id)) {
+                (Ok(row), Ok(table)) => each(table, row),
+                _ => Ok(()),
+            }
+        })
+    }
+}
+
+impl KeylessRows {
+    fn add(&mut self, row: &DecidedRow<'_>) {
+        let version = row.net.after.as_ref().and_then(|image| row.versions.get(image.version));
+        let Some(version) = version.filter(|version| version.key.is_none()) else { return };
+        self.tables.insert(version.table.table.id);
+        if let Action::Undo(change) = &row.action {
+            self.has_deletes |= change.phase() == Phase::Delete;
+            self.has_inserts |= change.phase() == Phase::Insert;
+        }
+    }
+}
+
+/// Returns the change that an action makes. Adds any other action to the report.
+fn change_to_make(action: Action, report: &mut UndoReport) -> Option<GuardedChange> {
+    match action {
+        Action::Undo(change) => return Some(change),
+        Action::Keep | Action::SettledByOthers => report.unchanged_rows += 1,
+        Action::Impossible { reason, copies, .. } => {
+            *report.impossible_rows.entry(reason).or_default() += copies;
+        }
+        Action::Conflict { conflict, change, dependents, is_in_other_columns } => {
+            report.add_conflict(conflict, change.copies);
+            report.add_dependents(dependents);
+            report.conflicts_in_other_columns += u64::from(is_in_other_columns);
+        }
+    }
+    None
+}

@@ -1,0 +1,153 @@
+//! Tracks the values of rows in unique indexes. The undo can only restore such a value while no
+//! other row holds it.
+
+mod released;
+#[cfg(test)]
+mod tests;
+mod value_change;
+
+use std::collections::BTreeSet;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
+use binlog_catalog::sql::{Token, tokens};
+use binlog_catalog::{Column, Index, Row, Table, Value};
+use binlog_changes::equal_values::{Equality, key_index};
+use binlog_sink::{Guard, GuardedChange};
+
+pub(crate) use self::released::released_unique_value_changes;
+pub(crate) use self::value_change::UniqueValueChange;
+
+/// Returns the old and the new value for each unique index that `change` affects. Skips the row's
+/// key, which never changes.
+///
+/// Images have generated values only if these are stored, and not always then. So an index on such
+/// columns has a second item, for the values that they are computed from. Several rows may have
+/// that hash, if the expression gives NULL.
+pub(crate) fn unique_value_changes(change: &GuardedChange) -> Vec<UniqueValueChange> {
+    let table = &*change.table.table;
+    let is_other = |index: &Index| index.unique && (!index.primary || is_generated(table, index));
+    if !table.indexes.iter().any(is_other) {
+        return Vec::new();
+    }
+    let key = key_index(table);
+    let mut changes = Vec::new();
+    for (position, index) in table.indexes.iter().enumerate() {
+        if index.unique && Some(index) != key {
+            UniqueIndex { table, index, position }.add_changes(change, &mut changes);
+        }
+    }
+    changes.retain(|change| change.lost != change.gained);
+    changes
+}
+
+fn is_generated(table: &Table, index: &Index) -> bool {
+    let mut columns = index.columns.iter().filter_map(|part| table.columns.get(part.offset));
+    columns.any(Column::is_generated)
+}
+
+/// What stands for the value of a generated column.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum Basis {
+    StoredValue,
+    Inputs,
+}
+
+struct UniqueIndex<'a> {
+    table: &'a Table,
+    index: &'a Index,
+    position: usize,
+}
+
+impl UniqueIndex<'_> {
+    fn add_changes(&self, change: &GuardedChange, changes: &mut Vec<UniqueValueChange>) {
+        let change_by = |basis| UniqueValueChange {
+            index: self.position,
+            lost: change.expected.as_ref().and_then(|row| self.hash(row, basis)),
+            gained: change.wanted.as_ref().and_then(|row| self.hash(row, basis)),
+        };
+        let mut stored = change_by(Basis::StoredValue);
+        if is_generated(self.table, self.index) {
+            let inputs = change_by(Basis::Inputs);
+            // A row that gets only some columns back still has its present generated values.
+            if change.guard == Guard::Columns && inputs.lost != inputs.gained {
+                stored.gained = stored.gained.filter(|_| stored.gained != stored.lost);
+            }
+            changes.push(inputs);
+        }
+        changes.push(stored);
+    }
+
+    /// `None`: a value is NULL or not known.
+    fn hash(&self, row: &Row, basis: Basis) -> Option<u64> {
+        let mut encoded = Vec::new();
+        let mut has_value = false;
+        for part in &self.index.columns {
+            let column = self.table.columns.get(part.offset)?;
+            let equality = Equality::of_index(column, part.prefix);
+            if !column.is_generated() || basis == Basis::StoredValue && column.generated_stored {
+                equality.put(&mut encoded, &column.ty, Some(value_at(row, part.offset)?));
+                has_value = true;
+            } else if basis == Basis::StoredValue {
+                return None;
+            } else if let Some(text) = self.text_in_one_case(column, row) {
+                equality.put(&mut encoded, &column.ty, Some(&text));
+                has_value = true;
+            } else {
+                for offset in inputs(self.table, column) {
+                    let input = &self.table.columns[offset];
+                    let value = value_at(row, offset);
+                    Equality::of_index(input, None).put(&mut encoded, &input.ty, value);
+                    has_value |= value.is_some();
+                }
+            }
+        }
+        let mut hasher = DefaultHasher::new();
+        (self.table.id.0, self.index.id, basis, encoded).hash(&mut hasher);
+        has_value.then(|| hasher.finish())
+    }
+
+    /// Computes `LOWER(column)` or `UPPER(column)`, whose purpose is that different inputs collide.
+    fn text_in_one_case(&self, column: &Column, row: &Row) -> Option<Value> {
+        let words: Vec<Token<'_>> = tokens(&column.generated_expr).collect();
+        let [function, _, argument, _] = words.as_slice() else { return None };
+        let Value::Text(bytes) = value_at(row, offset_of(self.table, argument)?)? else {
+            return None;
+        };
+        let text = str::from_utf8(bytes).ok()?;
+        let converted = match function.text.to_ascii_lowercase().as_str() {
+            "lower" | "lcase" => text.to_lowercase(),
+            "upper" | "ucase" => text.to_uppercase(),
+            _ => return None,
+        };
+        Some(Value::Text(converted.into()))
+    }
+}
+
+/// `None` for NULL, too.
+fn value_at(row: &Row, offset: usize) -> Option<&Value> {
+    row.get(offset)?.as_ref().filter(|value| **value != Value::Null)
+}
+
+/// The positions of the plain columns from which a column is computed, also through other ones.
+fn inputs(table: &Table, column: &Column) -> BTreeSet<usize> {
+    let mut found = BTreeSet::new();
+    let mut unvisited = vec![column];
+    while let Some(column) = unvisited.pop() {
+        let mut words = tokens(&column.generated_expr).peekable();
+        while let Some(word) = words.next() {
+            let is_function = words.peek().is_some_and(|next| next.is_symbol('('));
+            if let Some(offset) = offset_of(table, &word).filter(|_| !is_function)
+                && found.insert(offset)
+            {
+                unvisited.push(&table.columns[offset]);
+            }
+        }
+    }
+    found.retain(|offset| !table.columns[*offset].is_generated());
+    found
+}
+
+fn offset_of(table: &Table, word: &Token<'_>) -> Option<usize> {
+    let name = word.name()?;
+    table.columns.iter().position(|column| column.name.eq_ignore_ascii_case(&name))
+}
