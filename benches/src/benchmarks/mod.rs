@@ -123,6 +123,9 @@ const BENCHMARKS: &[Benchmark] = &[
     Benchmark { name: "undo", run: drain::undo, baseline: None,
         about: "reparo takes back an UPDATE of --num rows by column, beside a writer; then a raw \
                 loader writes the same rows" },
+    Benchmark { name: "undo-column", run: growth::dropped_column, baseline: None,
+        about: "reparo takes back DROP COLUMN in the real cluster in $BINLOG_CLUSTER; with a tenth \
+                of --num rows, then with all" },
     Benchmark { name: "mysql-binlog", run: drain::mysql_binlog, baseline: None,
         about: "a drainer writes --num rows as MySQL's binlog and as our files; then it and a \
                 MySQL serve them to mysqlbinlog" },

@@ -4,77 +4,45 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
-use binlog_testkit::{
-    Mariadb, Process, Replica, SqlClient, SqlServer, TidbCluster, TidbPart, TidbPrograms, free_port,
-};
+use binlog_testkit::{Mariadb, Replica, SqlClient, SqlServer, TidbCluster};
 use futures::TryStreamExt as _;
 use sqlx::{AssertSqlSafe, Connection as _, MySqlConnection};
-use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
+use crate::live_source::LiveSource;
 use crate::process::Meter;
 use crate::report::Report;
 use crate::session::Session;
 
 const ROW_BYTES: u64 = 190;
-const INSERT_ROWS: u64 = 20_000;
 /// The drainer's default.
 const WRITERS: usize = 16;
 
 struct Site {
     replica: Replica,
     destination: SqlServer,
-    source: TidbCluster,
-    _pump: Process,
-    programs: TidbPrograms,
-    folder: TempDir,
+    source: LiveSource,
     runtime: Runtime,
 }
 
 impl Site {
     fn start(rows: u64) -> anyhow::Result<Self> {
-        let programs = TidbPrograms::given()?.context(
-            "set BINLOG_CLUSTER to a directory with pd-server, tikv-server and tidb-server",
-        )?;
-        let own = std::env::current_exe()?;
-        let folder = tempfile::tempdir()?;
-        let mut source = TidbCluster::without_tidb(&programs, programs.has_binlogs())?;
-        let flags = [
-            format!("-addr=127.0.0.1:{}", free_port()),
-            format!("-pd-urls={}", source.pd_url()),
-            format!("-data-dir={}", folder.path().join("pump").display()),
-            format!("-capture={}", !programs.has_binlogs()),
-        ];
-        let mut pump = Process::start(own.with_file_name("pump"), flags)?;
-        pump.wait_for_output("pump is online", Duration::from_secs(600))?;
-        source.start(TidbPart::Tidb)?;
+        let source = LiveSource::start(rows)?;
         let client = source.client();
         client.sql(
-            "SET GLOBAL tidb_enable_auto_analyze = 0; CREATE DATABASE sb; CREATE TABLE sb.other \
-             (id INT PRIMARY KEY, n INT);
-             INSERT INTO sb.other VALUES (1, 0); CREATE TABLE sb.t (id BIGINT PRIMARY KEY, k INT, \
-             c CHAR(128), pad CHAR(40), at DATETIME)",
+            "CREATE TABLE sb.other (id INT PRIMARY KEY, n INT); INSERT INTO sb.other VALUES (1, 0)",
         )?;
-        for first in (0..rows).step_by(INSERT_ROWS as usize) {
-            client.sql(&format!(
-                "SET cte_max_recursion_depth = {INSERT_ROWS}; INSERT INTO sb.t
-                 WITH RECURSIVE n (i) AS (SELECT {first} UNION ALL SELECT i + 1 FROM n WHERE i + 1 \
-                 < {})
-                 SELECT i, CRC32(i) % 100000, SHA2(i, 512), SHA1(i), FROM_UNIXTIME(i) FROM n",
-                rows.min(first + INSERT_ROWS)
-            ))?;
-        }
         let destination = Mariadb::start()?;
         let runtime = Runtime::new()?;
         // Whoever reads first would fill the caches for the other.
         runtime.block_on(read_all(client))?;
         let replica = Replica::new(
-            &own.with_file_name("drainer"),
-            &source.pd_url(),
+            &std::env::current_exe()?.with_file_name("drainer"),
+            &source.cluster.pd_url(),
             &client.url(),
             Some(*destination),
         )?;
-        Ok(Site { replica, destination, source, _pump: pump, programs, folder, runtime })
+        Ok(Site { replica, destination, source, runtime })
     }
 
     /// Runs `work` beside a writer of another table. Returns the longest time that one of its
@@ -111,8 +79,9 @@ impl Site {
 pub(super) fn copy(session: &mut Session) -> anyhow::Result<Report> {
     let rows = session.options.num;
     let mut site = Site::start(rows)?;
-    let dumpling = site.programs.find("dumpling").context("BINLOG_CLUSTER has no dumpling")?;
-    let dump = site.folder.path().join("dump");
+    let dumpling =
+        site.source.programs.find("dumpling").context("BINLOG_CLUSTER has no dumpling")?;
+    let dump = site.source.folder.path().join("dump");
     let drainer = site.replica.launch(&["-copy"])?;
     let meter = Meter::start(Some(drainer.pid()))?;
     drainer.wait_for_output("the first copy is complete", Duration::from_secs(86_400))?;

@@ -17,6 +17,7 @@ mod net;
 mod raw;
 mod site;
 mod undo;
+mod writer;
 
 use std::time::{Duration, Instant};
 

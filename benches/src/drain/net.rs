@@ -1,9 +1,6 @@
 //! Measures the program reparo: it restores a range by net changes, which write each row once, and
 //! then change by change (`-replay`).
 
-use std::process::{Command, Stdio};
-use std::time::Duration;
-
 use anyhow::{Context as _, ensure};
 use binlog_testkit::SqlServer;
 use binlog_types::CommitTs;
@@ -11,10 +8,8 @@ use binlog_types::CommitTs;
 use super::binlogs::Work;
 use super::destination::Destination;
 use super::site::Site;
-use crate::process::{self, Meter, Usage};
+use crate::process::{self, Usage};
 use crate::report::Report;
-
-const POLL: Duration = Duration::from_millis(20);
 
 /// Restores the bulk phase by both methods, each time on top of the rows of the phases before it.
 /// As for a user, reparo first checks that the destination has no live data.
@@ -64,43 +59,15 @@ pub(crate) fn compare_with_replay(
     })
 }
 
-/// Runs a command of reparo for `(after, through]`, and returns what it used.
+/// Runs a command of reparo for `(after, through]` into `server`, and returns what it used.
 pub(super) async fn reparo(
-    command: &str,
+    name: &str,
     site: &Site,
     server: &SqlServer,
-    (after, through): (CommitTs, CommitTs),
+    range: (CommitTs, CommitTs),
     flags: &[&str],
 ) -> anyhow::Result<Usage> {
-    let program = std::env::current_exe()?.with_file_name("reparo");
-    let child = Command::new(&program)
-        .args([command, "-L", "error", "-from"])
-        .arg(site.cluster_dir())
-        .args(["-after-tso", &after.to_string(), "-stop", &through.to_string()])
-        .args(["-into", &format!("mysql://root@127.0.0.1:{}", server.port())])
-        .args(flags)
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::piped())
-        .spawn()
-        .with_context(|| format!("start {}, which `./dev build` builds", program.display()))?;
-    let meter = Meter::start(Some(child.id()))?;
-    let mut peak = 0;
-    loop {
-        let has_ended = process::has_ended(child.id())?;
-        let usage = meter.usage()?;
-        // A process that has ended has no peak any more.
-        peak = usage.peak.max(peak);
-        if has_ended {
-            let output = child.wait_with_output()?;
-            let messages = String::from_utf8_lossy(&output.stderr);
-            ensure!(
-                output.status.success(),
-                "reparo {command} {flags:?} ended with {}: {messages}",
-                output.status
-            );
-            return Ok(Usage { peak, ..usage });
-        }
-        tokio::time::sleep(POLL).await;
-    }
+    let mut command = site.reparo_command(name, range)?;
+    command.args(["-into", &format!("mysql://root@127.0.0.1:{}", server.port())]).args(flags);
+    crate::reparo::measure(&mut command).await
 }

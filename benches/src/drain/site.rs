@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use binlog_cluster::{EmbeddedCluster, NodeKind};
@@ -159,6 +160,18 @@ impl Site {
     /// The directory of the cluster, by which programs find the pump.
     pub(super) fn cluster_dir(&self) -> PathBuf {
         self.dir.path().join("cluster")
+    }
+
+    /// Begins a command line of reparo that reads `(after, through]` from the pump.
+    pub(super) fn reparo_command(
+        &self,
+        name: &str,
+        (after, through): (CommitTs, CommitTs),
+    ) -> anyhow::Result<Command> {
+        let mut command = crate::reparo::command(name)?;
+        command.arg("-from").arg(self.cluster_dir());
+        command.args(["-after-tso", &after.to_string(), "-stop", &through.to_string()]);
+        Ok(command)
     }
 
     /// The settings of a restore of `(after, through]` into a server.

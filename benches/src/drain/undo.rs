@@ -2,27 +2,22 @@
 //! changes the stock of random rows. Then a raw loader writes the same rows beside the same writer,
 //! with one connection and transactions of the same size.
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 use binlog_testkit::SqlServer;
 use binlog_types::CommitTs;
-use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
 use sqlx::{AssertSqlSafe, Connection as _, MySqlConnection};
 
 use super::binlogs::Work;
 use super::destination::Destination;
 use super::net::reparo;
 use super::site::Site;
-use crate::latency::Latencies;
+use super::writer::beside_writer;
 use crate::report::Report;
 
 /// The rows of a transaction.
 const BATCH: usize = 1000;
-/// The writer waits this long after each update.
-const WRITER_PAUSE: Duration = Duration::from_millis(2);
 
 pub(crate) fn undo_beside_writer(work: Work, destination: &Destination) -> anyhow::Result<Report> {
     let Destination::Server(server) = destination else {
@@ -64,6 +59,12 @@ pub(crate) fn undo_beside_writer(work: Work, destination: &Destination) -> anyho
         };
         let ((), alone) = beside_writer(server, rows, wait).await?;
 
+        // Planning uses no database, so it slows the writer only because they share the cores.
+        let mut plan = site.reparo_command("undo", (ends.small, ends.end))?;
+        plan.args(["-by-column", "-dry-run"]);
+        let (_, beside_plan) =
+            beside_writer(server, rows, crate::reparo::measure(&mut plan)).await?;
+
         server.sql(mistake)?;
         let (raw_time, beside_raw) = beside_writer(server, rows, load(server, statements)).await?;
         ensure!(prices()? == right_prices, "the raw loader has written other prices");
@@ -73,6 +74,7 @@ pub(crate) fn undo_beside_writer(work: Work, destination: &Destination) -> anyho
             .with("writer p99 us alone", alone.p99 as f64)
             .with("writer p99/alone", beside_undo.p99 as f64 / alone.p99 as f64)
             .with("writer p99/alone beside raw loader", beside_raw.p99 as f64 / alone.p99 as f64)
+            .with("writer p99/alone beside planning", beside_plan.p99 as f64 / alone.p99 as f64)
             .with_note(
                 "an op is a row; cpu and peak of reparo, which also reads the binlogs in this time",
             ))
@@ -97,40 +99,4 @@ async fn load(server: &SqlServer, statements: Vec<String>) -> anyhow::Result<Dur
         sqlx::raw_sql(AssertSqlSafe(sql)).execute(&mut connection).await?;
     }
     Ok(begun.elapsed())
-}
-
-struct Written {
-    updates: u64,
-    /// In microseconds.
-    p99: u64,
-}
-
-async fn beside_writer<T>(
-    server: &SqlServer,
-    rows: u64,
-    work: impl Future<Output = anyhow::Result<T>>,
-) -> anyhow::Result<(T, Written)> {
-    let mut connection = MySqlConnection::connect(&server.url()).await?;
-    let latencies = Latencies::new();
-    let has_ended = AtomicBool::new(false);
-    let write = async {
-        let mut recorder = latencies.recorder();
-        let mut rng = SmallRng::seed_from_u64(rows);
-        let mut updates = 0;
-        while !has_ended.load(Ordering::Relaxed) {
-            let sql = format!(
-                "UPDATE sb.products SET stock = stock + 1 WHERE id = {}",
-                rng.random_range(1..=rows)
-            );
-            let begun = Instant::now();
-            updates +=
-                sqlx::raw_sql(AssertSqlSafe(sql)).execute(&mut connection).await?.rows_affected();
-            recorder.record_since(begun);
-            tokio::time::sleep(WRITER_PAUSE).await;
-        }
-        anyhow::Ok(updates)
-    };
-    let work = async { Box::pin(work).await.inspect(|_| has_ended.store(true, Ordering::Relaxed)) };
-    let (result, updates) = tokio::try_join!(work, write)?;
-    Ok((result, Written { updates, p99: latencies.summary().0.p99.max(1) }))
 }

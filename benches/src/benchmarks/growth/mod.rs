@@ -1,5 +1,6 @@
 //! Shows how costs grow: each benchmark runs with a tenth of `--num`, and then with all of it.
 
+mod dropped_column;
 mod keyless;
 mod regions;
 mod tables;
@@ -10,6 +11,10 @@ use crate::session::Session;
 
 /// Costs by their names.
 type Costs = Vec<(&'static str, f64)>;
+
+pub(super) fn dropped_column(session: &mut Session) -> anyhow::Result<Report> {
+    compare("undo-column", session, dropped_column::measure)
+}
 
 pub(super) fn keyless(session: &mut Session) -> anyhow::Result<Report> {
     compare("keyless", session, keyless::measure)

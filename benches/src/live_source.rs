@@ -1,0 +1,62 @@
+//! A real cluster with a pump and a large table, for the benchmarks that read from TiDB.
+
+use std::time::Duration;
+
+use anyhow::Context as _;
+use binlog_testkit::{Process, SqlClient, TidbCluster, TidbPart, TidbPrograms, free_port};
+use tempfile::TempDir;
+
+const INSERT_ROWS: u64 = 20_000;
+
+/// Dropping it stops the processes.
+pub(crate) struct LiveSource {
+    pub(crate) cluster: TidbCluster,
+    _pump: Process,
+    pub(crate) programs: TidbPrograms,
+    /// Has the pump's store, and room for other files.
+    pub(crate) folder: TempDir,
+}
+
+impl LiveSource {
+    /// Starts the programs in `$BINLOG_CLUSTER`, and fills `sb.t` with the ids below `rows`.
+    pub(crate) fn start(rows: u64) -> anyhow::Result<Self> {
+        let programs = TidbPrograms::given()?.context(
+            "set BINLOG_CLUSTER to a directory with pd-server, tikv-server and tidb-server",
+        )?;
+        let folder = tempfile::tempdir()?;
+        let mut cluster = TidbCluster::without_tidb(&programs, programs.has_binlogs())?;
+        let flags = [
+            format!("-addr=127.0.0.1:{}", free_port()),
+            format!("-pd-urls={}", cluster.pd_url()),
+            format!("-data-dir={}", folder.path().join("pump").display()),
+            format!("-capture={}", !programs.has_binlogs()),
+        ];
+        let mut pump = Process::start(std::env::current_exe()?.with_file_name("pump"), flags)?;
+        pump.wait_for_output("pump is online", Duration::from_secs(600))?;
+        cluster.start(TidbPart::Tidb)?;
+        fill(cluster.client(), rows)?;
+        Ok(LiveSource { cluster, _pump: pump, programs, folder })
+    }
+
+    pub(crate) fn client(&self) -> SqlClient {
+        self.cluster.client()
+    }
+}
+
+fn fill(client: SqlClient, rows: u64) -> anyhow::Result<()> {
+    client.sql(
+        "SET GLOBAL tidb_enable_auto_analyze = 0;
+         CREATE DATABASE sb;
+         CREATE TABLE sb.t (id BIGINT PRIMARY KEY, k INT, c CHAR(128), pad CHAR(40), at DATETIME)",
+    )?;
+    for first in (0..rows).step_by(INSERT_ROWS as usize) {
+        let end = rows.min(first + INSERT_ROWS);
+        client.sql(&format!(
+            "SET cte_max_recursion_depth = {INSERT_ROWS};
+             INSERT INTO sb.t WITH RECURSIVE n (i) AS
+                 (SELECT {first} UNION ALL SELECT i + 1 FROM n WHERE i + 1 < {end})
+             SELECT i, CRC32(i) % 100000, SHA2(i, 512), SHA1(i), FROM_UNIXTIME(i) FROM n"
+        ))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,46 @@
+//! Runs the program reparo of the same build, and measures it.
+
+use std::io::{Seek as _, read_to_string};
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+
+use crate::process::{self, Meter, Usage};
+
+const POLL: Duration = Duration::from_millis(20);
+
+/// Begins a command line, such as `reparo undo`.
+pub(crate) fn command(name: &str) -> anyhow::Result<Command> {
+    let mut command = Command::new(std::env::current_exe()?.with_file_name("reparo"));
+    command.args([name, "-L", "error"]).stdin(Stdio::null());
+    Ok(command)
+}
+
+/// Runs a command that must succeed, and returns what it used.
+pub(crate) async fn measure(command: &mut Command) -> anyhow::Result<Usage> {
+    // A pipe would block a long report, because nobody reads it before the end.
+    let mut messages = tempfile::tempfile()?;
+    command.stdout(messages.try_clone()?).stderr(messages.try_clone()?);
+    let mut child = command.spawn().context("start reparo, which `./dev build` builds")?;
+    let usage = usage_at_end(child.id()).await;
+    let status = child.wait()?;
+    messages.rewind()?;
+    ensure!(status.success(), "{command:?} ended with {status}: {}", read_to_string(messages)?);
+    usage
+}
+
+async fn usage_at_end(pid: u32) -> anyhow::Result<Usage> {
+    let meter = Meter::start(Some(pid))?;
+    let mut peak = 0;
+    loop {
+        let has_ended = process::has_ended(pid)?;
+        let usage = meter.usage()?;
+        // A process that has ended has no peak any more.
+        peak = usage.peak.max(peak);
+        if has_ended {
+            return Ok(Usage { peak, ..usage });
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}
