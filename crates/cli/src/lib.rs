@@ -16,6 +16,7 @@
 
 mod address;
 mod arguments;
+mod cluster_flags;
 mod core_dump;
 pub mod declare;
 mod early_exit;
@@ -47,6 +48,7 @@ pub mod tls;
 mod version;
 
 pub use address::{HostPort, default_ip_address, normalize_pd_urls};
+pub use cluster_flags::{absolute_path, cluster_flags, pd_addresses, tls_files};
 pub use core_dump::prevent_core_dumps;
 pub use early_exit::EarlyExit;
 pub use error_text::error_text;

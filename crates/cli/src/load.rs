@@ -93,6 +93,32 @@ impl Program {
         self.load_checked(args, env, |_| Ok(())).map(|loaded| loaded.config)
     }
 
+    /// Returns the value of `-config` in `args`.
+    pub fn config_path(&self, args: &[OsString]) -> Option<String> {
+        self.parse_arguments(args.iter().cloned()).ok()?.values.remove("config")
+    }
+
+    /// Returns the settings that this program has if `-config` is its only flag, or if it has no
+    /// flags.
+    pub fn preset_values(
+        &self,
+        config_path: Option<&str>,
+        env: impl Fn(&str) -> Option<String>,
+    ) -> Result<Table, EarlyExit> {
+        let args = config_path.map(|path| OsString::from(format!("-config={path}")));
+        self.merge_sources(args, env).map(|(_, values)| values)
+    }
+
+    fn parse_arguments(
+        &self,
+        args: impl IntoIterator<Item = OsString>,
+    ) -> Result<Arguments, EarlyExit> {
+        let flags: Vec<&Flag> =
+            self.flags().chain(COMMON_GROUP.flags).filter(|flag| !flag.name.is_empty()).collect();
+        let arguments = Arguments::parse(self.name, &flags, args);
+        arguments.map_err(|reason| EarlyExit::Usage(format!("{}: {reason}", self.name)))
+    }
+
     /// Returns the arguments, and the settings from the defaults, the file, the environment and the
     /// arguments.
     fn merge_sources(
@@ -100,11 +126,7 @@ impl Program {
         args: impl IntoIterator<Item = OsString>,
         env: impl Fn(&str) -> Option<String>,
     ) -> Result<(Arguments, Table), EarlyExit> {
-        let flags: Vec<&Flag> =
-            self.flags().chain(COMMON_GROUP.flags).filter(|flag| !flag.name.is_empty()).collect();
-        let arguments = Arguments::parse(self.name, &flags, args);
-        let arguments =
-            arguments.map_err(|reason| EarlyExit::Usage(format!("{}: {reason}", self.name)))?;
+        let arguments = self.parse_arguments(args)?;
         if arguments.wants_help {
             return Err(EarlyExit::Help(self.help()));
         }
