@@ -12,6 +12,7 @@ pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Adds the scheme to a URL from `pd-urls`, if it is missing, and checks the URL.
 pub(crate) fn normalize_url(url: &str, tls: bool) -> Result<String, Error> {
+    let url = &without_account(url);
     let bad_url = |why: &str| Error::BadUrl { url: url.to_owned(), why: why.to_owned() };
     let trimmed = url.trim().trim_end_matches('/');
     if trimmed.is_empty() {
@@ -37,6 +38,15 @@ pub(crate) fn normalize_url(url: &str, tls: bool) -> Result<String, Error> {
             Ok(format!("{scheme}://{rest}"))
         }
         _ => Err(bad_url("it has no host and port")),
+    }
+}
+
+/// Removes `user:password@`. PD has no accounts, and errors and the log show its URLs.
+fn without_account(url: &str) -> String {
+    let Some((account, address)) = url.rsplit_once('@') else { return url.to_owned() };
+    match account.split_once("://") {
+        Some((scheme, _)) => format!("{scheme}://{address}"),
+        None => address.to_owned(),
     }
 }
 
@@ -86,6 +96,7 @@ mod tests {
         for (url, tls, expected) in [
             ("127.0.0.1:2379", false, "http://127.0.0.1:2379"),
             (" http://pd:2379/ ", false, "http://pd:2379"),
+            ("http://me:secret@pd:2379", false, "http://pd:2379"),
             ("pd:2379", true, "https://pd:2379"),
             ("[::1]:2379", false, "http://[::1]:2379"),
         ] {

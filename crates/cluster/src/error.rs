@@ -33,7 +33,10 @@ pub enum Error {
         why: String,
     },
     /// None of PD's servers could name a leader.
-    #[error("no PD leader found at {urls}: {last_error}; check pd-urls and that PD is up")]
+    #[error(
+        "no PD leader found at {urls}: {last_error}{}",
+        tls_advice(.urls, .last_error).unwrap_or("; check pd-urls and that PD is up")
+    )]
     NoPdLeader {
         /// The members that were tried.
         urls: String,
@@ -115,7 +118,11 @@ pub enum Error {
         why: String,
     },
     /// An operation of etcd failed repeatedly, at all endpoints.
-    #[error("etcd at {endpoint}: {operation} failed{}: {why}", tried_for(.waited))]
+    #[error(
+        "etcd at {endpoint}: {operation} failed{}: {why}{}",
+        tried_for(.waited),
+        tls_advice(.endpoint, .why).unwrap_or_default()
+    )]
     EtcdFailed {
         /// The operation.
         operation: &'static str,
@@ -216,6 +223,19 @@ impl Error {
     }
 }
 
+/// Returns advice if the server at `url` has accepted a connection without TLS, and then broken it
+/// off. Which `failure` the client sees depends on how far it has come by then.
+fn tls_advice(url: &str, failure: &str) -> Option<&'static str> {
+    const BROKEN_OFF: [&str; 5] =
+        ["broken pipe", "connection reset", "connection closed", "h2 protocol", "transport error"];
+    let failure = failure.to_ascii_lowercase();
+    let is_broken_off = BROKEN_OFF.iter().any(|text| failure.contains(text));
+    (url.starts_with("http://") && is_broken_off).then_some(
+        "; the server broke the connection off, as it does if it speaks TLS. In that case, give \
+         -ssl-ca, -ssl-cert and -ssl-key",
+    )
+}
+
 fn tried_for(waited: &Duration) -> String {
     if waited.is_zero() { String::new() } else { format!(" for {waited:.1?}") }
 }
@@ -244,6 +264,17 @@ pub(crate) fn hex(key: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_connection_that_breaks_without_tls_hints_at_it() {
+        let hints = |urls: &str, why: &str| {
+            let error = Error::NoPdLeader { urls: urls.to_owned(), last_error: why.to_owned() };
+            error.to_string().contains("it speaks TLS")
+        };
+        assert!(hints("http://a:1", "transport error: broken pipe"));
+        assert!(!hints("https://a:1", "transport error: broken pipe"));
+        assert!(!hints("http://a:1", "tcp connect error: Connection refused"));
+    }
 
     #[test]
     fn people_can_read_why_a_call_failed() {
