@@ -1,10 +1,14 @@
 //! What a task needs besides its settings. New options go here, because a new field in a public
 //! settings struct would break the released API.
 
+use binlog_database::MySqlDestination;
 use binlog_formats::backup::DumpForm;
 use tokio_util::sync::CancellationToken;
 
+use crate::advice::inherited_flags::InheritedFlags;
+use crate::commands::restore::backup_to_load::BackupToLoad;
 use crate::output::masks::Masks;
+use crate::selection::changed_columns::ChangedColumns;
 use crate::selection::undo_options::UndoOptions;
 
 /// The stop signal of one task, and the options that its settings lack.
@@ -19,6 +23,16 @@ pub struct Context {
     pub undo: UndoOptions,
     /// The columns whose values the task must not show.
     pub masks: Masks,
+    /// `-changed`: select only the updates of exactly these columns.
+    pub changed: Option<ChangedColumns>,
+    /// `-old-collations`: the source compares texts by their bytes.
+    pub old_collations: bool,
+    /// `-live` of `activity`: the running TiDB that knows who ran a statement.
+    pub live: Option<MySqlDestination>,
+    /// `-full-backup`: where an undo of a DDL finds the rows that TiKV no longer has.
+    pub full_backup: Option<BackupToLoad>,
+    /// What the commands in the task's report take over from the running program.
+    pub inherited: InheritedFlags,
     stop: CancellationToken,
     /// Fires when the task first waits for `stop`. From then on, the task can stop cleanly.
     ready_to_stop: CancellationToken,

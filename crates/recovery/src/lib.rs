@@ -9,6 +9,7 @@
 //! - [`restore`], [`plan`]: apply a range to a destination, or say what that would do.
 //! - [`restore_with_backup`]: load a full backup first.
 //! - [`undo`]: take the changes of a range back.
+//! - [`undo_ddl()`]: bring back what a DROP or a TRUNCATE has removed.
 //! - [`copy_tables`]: copy tables of a running database as they were at a moment.
 //! - [`backup()`]: copy a running database into files.
 //! - [`look`], [`activity`]: the changes of rows, and what changed when.
@@ -37,16 +38,21 @@ mod reading;
 mod request;
 mod selection;
 
-pub use advice::common_flags::{CommonFlags, source_arguments};
+pub use advice::common_flags::{
+    CommonFlags, UNKNOWN_FILE, UNKNOWN_SERVER, source_arguments, table_argument,
+};
 pub use advice::flashback::advice_for_losses;
 pub use advice::flashback::announce_flashback;
+pub use advice::inherited_flags::{InheritedFlag, InheritedFlags};
 pub use advice::loss::Loss;
 pub use advice::shell::{Subcommand, Target, shell_command};
 pub use binlog_changes::MemoryLimits;
+pub use binlog_database::MySqlDestination;
 pub use bookkeeping::action_log::{ActionLog, ActionOutcome, ActionsSettings, actions};
 pub use commands::activity::interval::{end_of_interval, parse_interval, start_of_interval};
 pub use commands::activity::{
-    Activity, ActivitySettings, DdlSummary, TransactionSummary, activity, deletes_rows,
+    Activity, ActivitySettings, Authorship, DdlSummary, LoggedStatement, TransactionSummary,
+    UpdateGroup, activity, deletes_rows, who_ran,
 };
 pub use commands::backup::{BackupReport, BackupSettings, backup};
 pub use commands::diff::{DiffReport, DiffSettings, diff};
@@ -64,11 +70,13 @@ pub use commands::undo::{
     Conflict, UndoBuilder, UndoPlan, UndoReport, UndoScope, UndoSettings, plan_undo, undo,
     write_undo_script,
 };
+pub use commands::undo_ddl::{DdlUndoReport, undo_ddl};
 pub use commands::window::{BackupWindow, Window, window};
 pub use context::Context;
 pub use error::Error;
 pub use error::in_place::InPlaceError;
 pub use error::undo::UndoError;
+pub use error::undo_ddl::DdlUndoError;
 pub use output::change_output::ChangeFormat;
 pub use output::masks::Masks;
 pub use output::text::Format;
@@ -81,6 +89,8 @@ pub use request::tables::TableRequest;
 pub use request::{
     Histogram, Request, UndoRequest, parse_condition, parse_seen_tso, parse_transactions,
 };
+pub use selection::changed_columns::ChangedColumns;
 pub use selection::condition::{BoundCondition, Condition, ConditionError};
+pub use selection::own_undo::{OwnUndos, SeenEvent};
 pub use selection::transaction_id::TransactionId;
 pub use selection::undo_options::UndoOptions;

@@ -65,11 +65,6 @@ impl Accident {
         match self.kind {
             AccidentKind::Delete => format!("{undo} > undo-{commit_ts}.sql"),
             AccidentKind::Update => format!("{undo} -by-column > undo-{commit_ts}.sql"),
-            AccidentKind::DropColumn => {
-                format!(
-                    "reparo restore {source} -before {commit_ts} -into sqlite:before-{commit_ts}.db"
-                )
-            }
             _ => format!("{undo} -dry-run"),
         }
     }

@@ -10,7 +10,7 @@ use binlog_cluster::TikvClient;
 use binlog_range::RangeSettings;
 use binlog_types::{CommitTs, Ts, local_time};
 
-use super::loss::Loss;
+use super::loss::{LOST_COLUMNS, Loss};
 
 const PD_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -39,6 +39,9 @@ pub async fn announce_flashback(range: &RangeSettings, moment: Option<CommitTs>)
     tracing::info!("  to read rows: {}", select_statement(table, moment));
     tracing::info!("  after DROP or TRUNCATE TABLE: {}", table_statement(table));
     tracing::info!("  after DROP DATABASE: {}", database_statement(&database));
+    tracing::info!(
+        "After DROP COLUMN, that query lacks the column. `reparo undo -with-ddl` brings it back."
+    );
 }
 
 /// Returns a line of advice for each lost table that TiDB can still recover.
@@ -48,9 +51,9 @@ pub async fn advice_for_losses(range: &RangeSettings, losses: &[Loss]) -> Vec<St
     }
     let Some(safe_point) = gc_safe_point(range).await else { return Vec::new() };
     let mut lines = Vec::new();
-    for Loss { table, cause, commit_ts } in
-        losses.iter().filter(|loss| loss.commit_ts.ts() > safe_point)
-    {
+    // No statement of TiDB brings a column back.
+    let can_recover = |loss: &&Loss| loss.cause != LOST_COLUMNS && loss.commit_ts.ts() > safe_point;
+    for Loss { table, cause, commit_ts } in losses.iter().filter(can_recover) {
         let began =
             tokio::time::timeout(PD_TIMEOUT, Box::pin(start_of_drop(range, table, *commit_ts)))
                 .await;
@@ -104,7 +107,12 @@ async fn gc_safe_point(range: &RangeSettings) -> Option<Ts> {
 /// Returns a line with the statement that recovers `table` as it was before `commit_ts`.
 fn recovery_advice(table: &str, cause: &str, commit_ts: CommitTs) -> String {
     match cause {
-        "was dropped" | "was truncated" => {
+        "was truncated" => format!(
+            "TiDB still has {table} as it was before that, but only as a second table. TRUNCATE \
+             resets AUTO_INCREMENT, so newer rows may have the same ids as its rows: {}",
+            table_statement(table)
+        ),
+        "was dropped" => {
             format!("TiDB still has {table} as it was before that: {}", table_statement(table))
         }
         "was dropped with its database" => {
@@ -128,7 +136,7 @@ pub(crate) fn full_name(database: &str, table: &str) -> String {
 }
 
 /// Splits a [`full_name`] into the database and the table.
-fn split_name(name: &str) -> (String, &str) {
+pub(crate) fn split_name(name: &str) -> (String, &str) {
     let is_quoted = name.starts_with('`');
     let is_outside_quotes =
         |(at, _): &(usize, &str)| !is_quoted || name[..*at].matches('`').count().is_multiple_of(2);
@@ -200,6 +208,8 @@ mod tests {
                 .await
                 .ends_with("FLASHBACK TABLE `shop`.`orders` TO `orders_recovered`;")
         );
+        assert!(advice("was truncated").await.contains("newer rows may have the same ids"));
+        assert!(!advice(LOST_COLUMNS).await.contains("AS OF TIMESTAMP"));
         let dropped = advice("was dropped with its database").await;
         assert!(
             dropped.contains("FLASHBACK DATABASE `shop` TO `shop_recovered`; (TiDB 6.4"),

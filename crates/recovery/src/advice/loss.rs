@@ -1,11 +1,14 @@
-//! Rows that a DDL has removed.
+//! Rows or columns that a DDL has removed.
 
 use std::fmt;
 
 use binlog_types::{CommitTs, local_time};
 
-/// A table that lost rows through a DDL, so the binlogs do not contain these rows. Only a restore
-/// brings them back.
+/// The [`Loss::cause`] of DROP COLUMN.
+pub(crate) const LOST_COLUMNS: &str = "lost columns";
+
+/// A table that lost rows or columns through a DDL, so the binlogs do not contain them. A restore
+/// or `reparo undo -with-ddl` brings them back.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Loss {
     /// As `db.table`.
@@ -19,6 +22,7 @@ pub struct Loss {
 impl fmt::Display for Loss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Loss { table, cause, commit_ts } = self;
-        write!(f, "{table} {cause} at {}: its rows are in no binlog", local_time(commit_ts.ts()))
+        let lost = if *cause == LOST_COLUMNS { "their values" } else { "its rows" };
+        write!(f, "{table} {cause} at {}: {lost} are in no binlog", local_time(commit_ts.ts()))
     }
 }

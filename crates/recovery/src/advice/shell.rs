@@ -5,12 +5,25 @@ use std::path::PathBuf;
 
 use binlog_cli::shell_word;
 
-use crate::advice::common_flags::{CommonFlags, FlagOrder};
+use crate::advice::common_flags::{CommonFlags, FlagOrder, UNKNOWN_SERVER};
 use crate::request::{Histogram, Request};
 
 /// In a report, these flags come first, in this order.
-const REPORT_ORDER: [&str; 8] =
-    ["full-backup", "start", "before", "table", "txn", "of-undo", "into", "batch"];
+const REPORT_ORDER: [&str; 13] = [
+    "full-backup",
+    "start",
+    "stop",
+    "before",
+    "db",
+    "table",
+    "txn",
+    "where",
+    "changed",
+    "of-undo",
+    "with-ddl",
+    "into",
+    "batch",
+];
 
 /// The command of reparo that runs a request.
 #[derive(Clone, Debug)]
@@ -44,13 +57,26 @@ pub enum Target {
     Redirect(String),
 }
 
+impl CommonFlags {
+    /// Returns the database that the user has named, or else a placeholder for it.
+    pub fn database_target(&self) -> Target {
+        Target::Database(self.server.as_deref().unwrap_or(UNKNOWN_SERVER).to_owned())
+    }
+}
+
 /// Returns the command that runs `request`. All commands in reports and on pages come from here.
 ///
-/// The command omits the `replicate-*` filters, because only a configuration file can set them.
+/// Only a configuration file can set the `replicate-*` filters, so they come with `-config`.
 pub fn shell_command(subcommand: &Subcommand, request: &Request, common: &CommonFlags) -> String {
     let mut flags = FlagList::default();
     flags.add_request(request);
     flags.add_subcommand(subcommand);
+    if matches!(subcommand, Subcommand::Activity(_)) {
+        flags.add_option("live", common.server.as_ref());
+    }
+    if let Some(backup) = common.full_backup.as_ref().filter(|_| flags.has("full-backup")) {
+        flags.add_value("backup-time-zone", &backup.time_zone);
+    }
     flags.add_list("mask", &common.masks);
     if common.order == FlagOrder::Report {
         flags.sort_for_report();
@@ -59,6 +85,14 @@ pub fn shell_command(subcommand: &Subcommand, request: &Request, common: &Common
     let mut words = vec![format!("reparo {}", subcommand.name())];
     if !common.source.is_empty() {
         words.push(common.source.clone());
+    }
+    for flag in common.inherited_by(subcommand.name()).filter(|flag| !flags.has(flag.name)) {
+        words.push(match flag.name {
+            // Reparo refuses both combinations, because they would write wrong values.
+            "mask" if subcommand.writes_sql() => "-mask=".to_owned(),
+            "allow-gaps" if request.undo.options.with_ddl => "-allow-gaps=false".to_owned(),
+            _ => flag.text.clone(),
+        });
     }
     for Flag { name, value } in flags.flags {
         words.push(format!("-{name}"));
@@ -71,6 +105,16 @@ pub fn shell_command(subcommand: &Subcommand, request: &Request, common: &Common
 }
 
 impl Subcommand {
+    fn writes_sql(&self) -> bool {
+        match self {
+            Subcommand::Undo(target) | Subcommand::UndoTemplate(target) => {
+                !matches!(target, Target::DryRun | Target::Database(_))
+            }
+            Subcommand::Restore(target) => matches!(target, Target::SqlFile(_)),
+            Subcommand::Activity(_) | Subcommand::Look | Subcommand::Window(_) => false,
+        }
+    }
+
     fn name(&self) -> &'static str {
         match self {
             Subcommand::Activity(_) => "activity",
@@ -97,14 +141,20 @@ struct FlagList {
 }
 
 impl FlagList {
+    fn has(&self, name: &str) -> bool {
+        self.flags.iter().any(|flag| flag.name == name)
+    }
+
     fn add_request(&mut self, request: &Request) {
         // This names every field, so that the compiler reports a new one that has no flag yet.
-        let Request { tables, bounds, allow_gaps, transactions, condition, key, undo } = request;
+        let Request { tables, bounds, allow_gaps, transactions, condition, changed, key, undo } =
+            request;
         self.add_list("db", &tables.databases);
         self.add_list("table", &tables.tables);
         self.add_list("rename", &tables.renames);
         self.add_option("key", key.as_deref());
         self.add_option("where", condition.as_ref().map(|condition| condition.text()));
+        self.add_option("changed", changed.as_ref());
         self.add_list("txn", transactions);
 
         self.add_value("full-backup", bounds.full_backup.display());
@@ -118,6 +168,7 @@ impl FlagList {
         self.add_switch("allow-gaps", *allow_gaps);
         self.add_switch("by-column", undo.options.by_column);
         self.add_switch("with-dependents", undo.options.with_dependents);
+        self.add_switch("with-ddl", undo.options.with_ddl);
         self.add_switch("leave-conflicts", undo.skip_conflicts);
         self.add_option("of-undo", undo.undo_id.as_deref());
         self.add_option("batch", undo.batch_rows);

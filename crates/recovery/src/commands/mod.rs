@@ -13,4 +13,5 @@ pub(crate) mod prove;
 pub(crate) mod restore;
 pub(crate) mod table_copy;
 pub(crate) mod undo;
+pub(crate) mod undo_ddl;
 pub(crate) mod window;

@@ -122,6 +122,7 @@ impl fmt::Display for Error {
                  Execute an equivalent statement by hand, then restore the rest with -restart \
                  -after-tso={commit_ts}; statement: {statement}"
             ),
+            Error::UndoDdl(error) => fmt::Display::fmt(error, f),
             Error::Undo(error) => fmt::Display::fmt(error, f),
             Error::ActionLog { .. } => {
                 write!(

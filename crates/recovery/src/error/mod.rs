@@ -7,6 +7,7 @@ mod conversions;
 pub(crate) mod in_place;
 mod messages;
 pub(crate) mod undo;
+pub(crate) mod undo_ddl;
 
 use std::path::PathBuf;
 
@@ -14,6 +15,7 @@ use binlog_types::CommitTs;
 
 use crate::error::in_place::InPlaceError;
 use crate::error::undo::UndoError;
+use crate::error::undo_ddl::DdlUndoError;
 use crate::selection::condition::ConditionError;
 
 impl Error {
@@ -171,6 +173,9 @@ pub enum Error {
     /// An undo did not start, or did not finish.
     #[error(transparent)]
     Undo(#[from] UndoError),
+    /// The undo of a DDL did not start, or did not finish.
+    #[error(transparent)]
+    UndoDdl(#[from] DdlUndoError),
     /// The action log of a database cannot be read.
     ActionLog {
         /// The cause.

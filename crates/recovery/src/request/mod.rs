@@ -13,6 +13,7 @@ use binlog_types::CommitTs;
 
 use self::tables::TableRequest;
 use crate::error::Error;
+use crate::selection::changed_columns::ChangedColumns;
 use crate::selection::condition::Condition;
 use crate::selection::transaction_id::TransactionId;
 use crate::selection::undo_options::UndoOptions;
@@ -31,10 +32,53 @@ pub struct Request {
     pub transactions: Vec<TransactionId>,
     /// Only the rows for which this is true.
     pub condition: Option<Condition>,
+    /// Only the updates of exactly these columns. The caller copies it to `Context::changed`.
+    pub changed: Option<ChangedColumns>,
     /// Only the row with this key, as `5,x` or `id=5,name=x`.
     pub key: Option<String>,
     /// How to take the changes back.
     pub undo: UndoRequest,
+}
+
+impl Request {
+    /// Checks that the options of an undo do not contradict each other.
+    ///
+    /// # Errors
+    /// [`Error::Config`], which names the flags.
+    pub fn check_undo(&self) -> Result<(), Error> {
+        if self.undo.options.with_dependents && self.undo.overwrite_conflicts {
+            let text = "-with-dependents takes later transactions back as a whole, -overwrite \
+                        only in the selected rows: give one of them";
+            return Err(Error::Config(text.to_owned()));
+        }
+        if self.undo.options.with_ddl { self.check_ddl_undo() } else { Ok(()) }
+    }
+
+    fn check_ddl_undo(&self) -> Result<(), Error> {
+        if self.transactions.len() != 1 {
+            let text = "-with-ddl takes back one DDL: name it with -txn COMMIT_TS, which \
+                        `reparo activity` shows. Undo several DDLs one by one, the newest first";
+            return Err(Error::Config(text.to_owned()));
+        }
+        let undo = &self.undo;
+        let refused = [
+            ("-where", self.condition.is_some()),
+            ("-changed", self.changed.is_some()),
+            ("-of-undo", undo.undo_id.is_some()),
+            ("-by-column", undo.options.by_column),
+            ("-with-dependents", undo.options.with_dependents),
+            ("-overwrite", undo.overwrite_conflicts),
+            ("-allow-gaps", self.allow_gaps),
+            ("-seen-tso", undo.conflicts_through.is_some()),
+        ];
+        match refused.into_iter().find(|(_, is_given)| *is_given) {
+            Some((flag, _)) => Err(Error::Config(format!(
+                "-with-ddl brings back all that the DDL has removed, and keeps all that was \
+                 written since, so it does not work with {flag}"
+            ))),
+            None => Ok(()),
+        }
+    }
 }
 
 /// How an undo treats later changes, and how it commits.

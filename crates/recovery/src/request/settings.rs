@@ -35,8 +35,12 @@ impl Request {
     /// If a time or a name cannot be read, or if the range is empty.
     pub fn range_settings(&self, source: &RequestSource) -> Result<RangeSettings, Error> {
         let first_commit = self.transactions.iter().map(|id| id.earliest_commit()).min();
-        let bounds =
+        let mut bounds =
             BoundsSettings { txn: first_commit.unwrap_or(0).cast_signed(), ..self.bounds.clone() };
+        // An undo of a DDL reads the lost rows from the backup. Its range starts at the DDL.
+        if self.undo.options.with_ddl {
+            bounds.full_backup.clear();
+        }
         // The original prints every table in the binlog files, including system tables.
         let system_tables = source.range.source.is_files() && source.is_for_text;
         Ok(RangeSettings {
@@ -110,6 +114,12 @@ impl Request {
         }
         if let Some(condition) = &self.condition {
             text += &format!(", where {}", condition.text());
+        }
+        if let Some(columns) = &self.changed {
+            text += &format!(", changed {columns}");
+        }
+        if self.undo.options.with_ddl {
+            text += ", with its DDL";
         }
         if let Some(id) = &self.undo.undo_id {
             text += &format!(", changes of the undo {id}");

@@ -26,6 +26,19 @@ pub struct TableRequest {
 }
 
 impl TableRequest {
+    /// The reverse of [`TableRequest::required_names`].
+    pub(crate) fn of_names(names: &RequiredNames) -> Self {
+        let quote_table = |name: &String| match name.split_once('.') {
+            Some((db, table)) => format!("{}.{}", with_backticks(db), with_backticks(table)),
+            None => name.clone(),
+        };
+        TableRequest {
+            databases: names.databases.iter().map(|name| with_backticks(name)).collect(),
+            tables: names.tables.iter().map(quote_table).collect(),
+            ..TableRequest::default()
+        }
+    }
+
     /// The names of `-db` and `-table`, without their backticks.
     pub(crate) fn required_names(&self) -> RequiredNames {
         let unquote = |names: &[String]| -> Vec<String> {
@@ -86,6 +99,13 @@ impl TableRequest {
     }
 }
 
+/// Quotes a name that a list on the command line would split or trim. Patterns stay as they are.
+fn with_backticks(name: &str) -> String {
+    let is_pattern = name.contains(['*', '?']) || name.starts_with('~');
+    let needs_quotes = name.contains([',', '`']) || name.trim() != name;
+    if needs_quotes && !is_pattern { backtick(name) } else { name.to_owned() }
+}
+
 /// Removes the backticks from `` `DB`.`TABLE` ``. A quoted name must match literally. So if it
 /// contains special characters, it becomes a regular expression that escapes them.
 fn without_backticks(text: &str) -> String {
@@ -115,6 +135,17 @@ fn without_backticks(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn printed_names_select_the_same() {
+        for table in ["a.*", "`a,b`.t", "a.`b``c`", "`a.b`.c", "a.`b*`", "a.`b.c`", "a.~^t[12]$"] {
+            let request = TableRequest { tables: vec![table.into()], ..TableRequest::default() };
+            let names = request.required_names();
+            let printed = TableRequest::of_names(&names).tables.join(",");
+            let parsed = TableRequest { tables: binlog_cli::split_list(&printed), ..request };
+            assert_eq!(parsed.required_names(), names, "{printed}");
+        }
+    }
 
     #[test]
     fn a_name_in_backticks_means_itself() {

@@ -11,6 +11,9 @@ pub struct UndoOptions {
     pub by_column: bool,
     /// Also take back the later transactions that changed the same values.
     pub with_dependents: bool,
+    /// Take back the DDL of the one selected transaction. Only the program `reparo` does this: the
+    /// functions of the library refuse it.
+    pub with_ddl: bool,
     /// The rate limit for an undo with `-batch`.
     pub rows_per_second: Option<NonZeroU32>,
 }

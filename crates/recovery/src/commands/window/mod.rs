@@ -12,6 +12,7 @@ use binlog_range::{RangeFeed, RangeSettings, UnreachablePump};
 use binlog_types::Range;
 
 use crate::advice::common_flags::CommonFlags;
+use crate::context::Context;
 use crate::error::Error;
 
 pub use report::{BackupWindow, Window};
@@ -22,7 +23,7 @@ pub use report::{BackupWindow, Window};
 /// # Errors
 /// [`Error`] if the source cannot be read, or if a path neither is a backup nor contains one.
 pub async fn window(range: &RangeSettings, backups: &[PathBuf]) -> Result<Window, Error> {
-    let source = CommonFlags::of_report(range).source;
+    let source = CommonFlags::of_report(range, &Context::default()).source;
     let names_backups = !backups.is_empty();
     // Report an unreachable pump instead of failing. For stores, see
     // `CheckedRange::open_with_gaps`.
