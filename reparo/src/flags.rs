@@ -7,8 +7,8 @@ use binlog_types::TlsConfig;
 use serde::Deserialize;
 
 use crate::groups::{
-    CHANGES, CONFLICTS, DESTINATION, DRILL, HISTOGRAM, MEMORY, OLDER_NAMES, PARTS, RANGE, RESTORE,
-    ROWS, SCHEMA, SOURCE, TABLES, TLS,
+    CHANGES, CONFLICTS, DDL, DESTINATION, DRILL, HISTOGRAM, MEMORY, OLDER_NAMES, PARTS, RANGE,
+    RESTORE, ROWS, SCHEMA, SOURCE, TABLES, TLS, UPDATES,
 };
 
 /// The flag value that makes reparo detect a setting from the backup's files.
@@ -51,7 +51,8 @@ binlog_cli::settings! {
             time_zone: String = text("ZONE"),
             /// Start where this full backup ends: a directory of `reparo backup`, Dumpling or
             /// mydumper, BR's `backupmeta`, or a dump by mysqldump --master-data. `reparo restore`
-            /// loads a directory first. The backup can be in a bucket: s3://BUCKET/PREFIX.
+            /// loads a directory first. The backup can be in a bucket: s3://BUCKET/PREFIX. For
+            /// `undo -with-ddl`, it has the lost data, and does not set the start.
             full_backup: PathBuf = text("PATH"),
             /// Start after this TSO, for example the one of a backup.
             after_tso: i64 = integer("TSO").default("0"),
@@ -87,6 +88,17 @@ binlog_cli::settings! {
             /// Only the transactions with one of these as commit_ts or start_ts. COMMIT_TS-START_TS
             /// names exactly one.
             txn: String = text("TSO,…").repeatable(),
+        }
+        UPDATES => {
+            /// Only the updates that changed exactly these columns. `reparo activity -table` shows
+            /// which sets of columns have changed.
+            changed: String = text("COLUMN,…"),
+        }
+        DDL => {
+            /// Take back the DDL of -txn in the database of -into: DROP COLUMN, TRUNCATE, DROP
+            /// TABLE, DROP DATABASE or DROP PARTITION. What was written since stays. The data comes
+            /// from TiKV's old versions, or from -full-backup and the binlogs after it.
+            with_ddl: bool = switch(),
         }
         CONFLICTS => {
             /// Take back only the columns that an UPDATE changed. Later changes of other columns
@@ -181,8 +193,9 @@ binlog_cli::settings! {
             restart: bool = switch(),
             /// A running TiDB, which is only read: mysql://USER@HOST:PORT. `restore` copies its
             /// tables as they were at -before, without a backup: to -into, or with -rename into
-            /// another database there. The password is in $Reparo_LIVE_DB_PASSWORD; default: that
-            /// of the destination.
+            /// another database there. `activity` and the console ask its slow log who ran a
+            /// statement, and name it in the commands that they print. The password is in
+            /// $Reparo_LIVE_DB_PASSWORD; default: that of the destination.
             live: String = text("DATABASE"),
             /// Apply every change of a row in a database. Without this flag, reparo writes each row
             /// once, as it is at the end, which is faster.

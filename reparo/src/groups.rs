@@ -49,6 +49,10 @@ pub(crate) const TABLES: Group = Group::new(
 
 pub(crate) const CHANGES: Group = Group::new("Changes", &[]);
 
+pub(crate) const UPDATES: Group = Group::new("Updates", &[]);
+
+pub(crate) const DDL: Group = Group::new("DDL", &[]);
+
 pub(crate) const CONFLICTS: Group = Group::new("Conflicts", &[])
     .note("A row that changed again after the changes to undo is a conflict. The report names it.");
 

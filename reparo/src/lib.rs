@@ -28,6 +28,7 @@ mod groups;
 mod library;
 mod process;
 mod programs;
+mod refused_flags;
 mod report_json;
 mod report_output;
 mod settings;
@@ -53,4 +54,6 @@ pub use library::{
 };
 pub use process::main;
 pub use programs::PROGRAM;
+#[doc(hidden)]
+pub use settings::inherited_flags;
 pub use settings::{LogSettings, Task, WindowSettings, window};

@@ -40,6 +40,16 @@ pub(crate) fn context() -> Context {
     context
 }
 
+fn undo_context(options: UndoOptions) -> Result<Context, Error> {
+    if options.with_ddl {
+        let text = "the library does not undo a DDL: run `reparo undo -with-ddl`";
+        return Err(Error::Config(text.to_owned()));
+    }
+    let mut context = context();
+    context.undo = options;
+    Ok(context)
+}
+
 /// Restores a range into a database, or writes it as text.
 pub async fn restore(
     settings: &RestoreSettings,
@@ -101,8 +111,7 @@ pub async fn undo_with(
     options: UndoOptions,
     shutdown: impl Future<Output = ()>,
 ) -> Result<UndoReport, Error> {
-    let mut context = context();
-    context.undo = options;
+    let context = undo_context(options)?;
     context
         .run_until(shutdown, binlog_recovery::undo(settings, &context, &mut ActionLog::new(None)))
         .await
@@ -122,8 +131,7 @@ pub async fn plan_undo_with(
     options: UndoOptions,
     shutdown: impl Future<Output = ()>,
 ) -> Result<UndoPlan, Error> {
-    let mut context = context();
-    context.undo = options;
+    let context = undo_context(options)?;
     context.run_until(shutdown, binlog_recovery::plan_undo(settings, &context)).await
 }
 

@@ -7,9 +7,9 @@ use std::process::ExitCode;
 
 use binlog_cli::{LogTo, error_text, init_terminal_logging, shutdown_signal, version_text};
 use binlog_recovery::{
-    ActionLog, ActionOutcome, Context, DrillReport, Error, LookSummary, RowCounts, Summary,
-    TableCopyReport, UndoReport, advice_for_losses, allow_if_harmless, announce_flashback,
-    bytes_text,
+    ActionLog, ActionOutcome, CommonFlags, Context, DdlUndoReport, DrillReport, Error, LookSummary,
+    RowCounts, Summary, TableCopyReport, UndoReport, UndoSettings, advice_for_losses,
+    allow_if_harmless, announce_flashback, bytes_text,
 };
 use binlog_types::{CommitTs, Range, SystemClock, Ts};
 
@@ -67,9 +67,7 @@ fn run(
         "Welcome to Reparo"
     );
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-    let mut context = crate::library::context();
-    context.dump_form = options.dump_form.clone();
-    context.undo = options.undo;
+    let context = options.context();
     runtime.block_on(async {
         if command == Command::Restore
             && let Task::Restore(settings) | Task::Plan(settings) = &mut task
@@ -113,22 +111,8 @@ async fn run_task(
                  Restore them from a later full backup, or add -allow-doubts"
             );
         }
-        Task::Undo(settings) => {
-            announce_flashback(&settings.range, Some(settings.range.bounds.after)).await;
-            let mut actions = ActionLog::new(settings.database.as_ref());
-            let result = binlog_recovery::undo(settings, context, &mut actions).await;
-            let report = log_end(actions, result, undo_outcome).await?;
-            writeln!(std::io::stderr(), "{report}")?;
-            for line in advice_for_losses(&settings.range, &report.losses).await {
-                writeln!(std::io::stderr(), "{line}")?;
-            }
-            anyhow::ensure!(
-                report.is_complete(),
-                "the undo is incomplete: see GAP, CANNOT UNDO and CONFLICT in the report. {}",
-                report.outcome()
-            );
-            writeln!(std::io::stderr(), "{}", report.outcome())?;
-        }
+        Task::Undo(settings) if context.undo.with_ddl => run_ddl_undo(settings, context).await?,
+        Task::Undo(settings) => run_undo(settings, context).await?,
         Task::Look(settings) => {
             let summary = binlog_recovery::look(settings, context).await?;
             let hint = match (summary.limit_reached, summary.shown) {
@@ -170,7 +154,8 @@ async fn run_task(
             }
         }
         Task::Window(settings) => {
-            let window = crate::window(settings).await?;
+            let mut window = crate::window(settings).await?;
+            window.source = CommonFlags::of_report(&settings.range, context).restore_flags();
             if settings.is_json {
                 writeln!(std::io::stdout(), "{}", window.to_json())?;
             } else {
@@ -194,6 +179,37 @@ async fn run_task(
             );
         }
     }
+    Ok(())
+}
+
+async fn run_undo(settings: &UndoSettings, context: &Context) -> anyhow::Result<()> {
+    let mut actions = ActionLog::new(settings.database.as_ref());
+    let result = binlog_recovery::undo(settings, context, &mut actions).await;
+    let report = log_end(actions, result, undo_outcome).await?;
+    writeln!(std::io::stderr(), "{report}")?;
+    for line in advice_for_losses(&settings.range, &report.losses).await {
+        writeln!(std::io::stderr(), "{line}")?;
+    }
+    anyhow::ensure!(
+        report.is_complete(),
+        "the undo is incomplete: see GAP, CANNOT UNDO, CASCADE and CONFLICT in the report. {}",
+        report.outcome()
+    );
+    writeln!(std::io::stderr(), "{}", report.outcome())?;
+    Ok(())
+}
+
+async fn run_ddl_undo(settings: &UndoSettings, context: &Context) -> anyhow::Result<()> {
+    let mut actions = ActionLog::new(settings.database.as_ref().filter(|_| !settings.dry_run));
+    let result = Box::pin(binlog_recovery::undo_ddl(settings, context, &mut actions)).await;
+    let report = log_end(actions, result, DdlUndoReport::action_outcome).await?;
+    writeln!(std::io::stderr(), "{report}")?;
+    anyhow::ensure!(
+        report.is_complete(),
+        "the undo is incomplete: see the report. {}",
+        report.outcome()
+    );
+    writeln!(std::io::stderr(), "{}", report.outcome())?;
     Ok(())
 }
 

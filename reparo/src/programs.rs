@@ -6,8 +6,13 @@ use binlog_cli::shared_flags::LOG;
 
 use crate::flags::Flags;
 use crate::groups::{
-    CHANGES, COMPATIBILITY, CONFLICTS, DESTINATION, DRILL, HISTOGRAM, MEMORY, OLDER_NAMES, PARTS,
-    RANGE, RESTORE, ROWS, SCHEMA, SOURCE, TABLES, TLS, WINDOW,
+    CHANGES, COMPATIBILITY, CONFLICTS, DDL, DESTINATION, DRILL, HISTOGRAM, MEMORY, OLDER_NAMES,
+    PARTS, RANGE, RESTORE, ROWS, SCHEMA, SOURCE, TABLES, TLS, UPDATES, WINDOW,
+};
+use crate::refused_flags::{
+    READS_ONLY, REFUSED_BY_ACTIONS, REFUSED_BY_ACTIVITY, REFUSED_BY_BACKUP, REFUSED_BY_CHECK,
+    REFUSED_BY_DIFF, REFUSED_BY_DRILL, REFUSED_BY_UNDO, REFUSED_BY_WINDOW, REFUSED_DRY_RUN,
+    REFUSED_LIVE, REFUSED_LOADING, REFUSED_RENAME, REFUSED_RESTART, RESTORE_ONLY,
 };
 
 /// `reparo` without a command, which restores as the original does. Its help lists all commands.
@@ -106,6 +111,11 @@ pub(crate) const UNDO: Program = Program {
              mysql://root@tidb:4000",
         ),
         (
+            "Undo a DROP or a TRUNCATE:",
+            "reparo undo -from pd://pd:2379 -txn COMMIT_TS -with-ddl \\\n  -into \
+             mysql://root@tidb:4000",
+        ),
+        (
             "Undo the deletes of five minutes in one table:",
             "reparo undo -from pd://pd:2379 -table shop.orders \\\n  -start '2026-11-22 12:00' \
              -stop '2026-11-22 12:05' \\\n  -where \"old.state = 'open'\" > undo.sql",
@@ -117,8 +127,11 @@ pub(crate) const UNDO: Program = Program {
         RANGE,
         TABLES,
         CHANGES,
+        UPDATES,
+        DDL,
         CONFLICTS,
         PARTS,
+        HISTOGRAM,
         DESTINATION,
         RESTORE,
         MEMORY,
@@ -128,7 +141,7 @@ pub(crate) const UNDO: Program = Program {
         OLDER_NAMES,
         COMPATIBILITY,
     ],
-    flags_of_other_commands: &[RESTORE_ONLY, REFUSED_RENAME, REFUSED_BY_UNDO],
+    flags_of_other_commands: &[RESTORE_ONLY, REFUSED_LIVE, REFUSED_RENAME, REFUSED_BY_UNDO],
     ..PROGRAM
 };
 
@@ -157,6 +170,7 @@ pub(crate) const LOOK: Program = Program {
         RANGE,
         TABLES,
         CHANGES,
+        UPDATES,
         ROWS,
         DESTINATION,
         RESTORE,
@@ -166,7 +180,14 @@ pub(crate) const LOOK: Program = Program {
         OLDER_NAMES,
         COMPATIBILITY,
     ],
-    flags_of_other_commands: &[RESTORE_ONLY, REFUSED_RESTART, REFUSED_RENAME, READS_ONLY],
+    flags_of_other_commands: &[
+        RESTORE_ONLY,
+        REFUSED_LOADING,
+        REFUSED_LIVE,
+        REFUSED_RESTART,
+        REFUSED_RENAME,
+        READS_ONLY,
+    ],
     ..PROGRAM
 };
 
@@ -177,6 +198,11 @@ pub(crate) const ACTIVITY: Program = Program {
             time, and the largest and the longest transactions.",
     examples: &[
         ("Everything that the pumps have:", "reparo activity -from pd://pd:2379"),
+        (
+            "Which columns of a table changed, and who ran the statements:",
+            "reparo activity -from pd://pd:2379 -table shop.orders \\\n  -live \
+             mysql://root@tidb:4000",
+        ),
         (
             "One hour, in steps of ten seconds, also as a picture:",
             "reparo activity -from pd://pd:2379 -by 10s -svg deletes.svg \\\n  -start '2026-11-22 \
@@ -199,6 +225,7 @@ pub(crate) const ACTIVITY: Program = Program {
     ],
     flags_of_other_commands: &[
         RESTORE_ONLY,
+        REFUSED_LOADING,
         REFUSED_RESTART,
         REFUSED_RENAME,
         READS_ONLY,
@@ -226,8 +253,24 @@ pub(crate) const DIFF: Program = Program {
         ),
     ],
     commands: &[],
+    groups: &[
+        SOURCE,
+        RANGE,
+        TABLES,
+        UPDATES,
+        DESTINATION,
+        RESTORE,
+        MEMORY,
+        SCHEMA,
+        TLS,
+        LOG,
+        OLDER_NAMES,
+        COMPATIBILITY,
+    ],
     flags_of_other_commands: &[
         RESTORE_ONLY,
+        REFUSED_LOADING,
+        REFUSED_LIVE,
         REFUSED_RESTART,
         REFUSED_RENAME,
         READS_ONLY,
@@ -248,7 +291,14 @@ pub(crate) const CHECK: Program = Program {
          mysql://root@db2:3306",
     )],
     commands: &[],
-    flags_of_other_commands: &[RESTORE_ONLY, REFUSED_RESTART, REFUSED_DRY_RUN, REFUSED_BY_CHECK],
+    flags_of_other_commands: &[
+        RESTORE_ONLY,
+        REFUSED_LOADING,
+        REFUSED_LIVE,
+        REFUSED_RESTART,
+        REFUSED_DRY_RUN,
+        REFUSED_BY_CHECK,
+    ],
     ..PROGRAM
 };
 
@@ -261,6 +311,8 @@ pub(crate) const ACTIONS: Program = Program {
     commands: &[],
     flags_of_other_commands: &[
         RESTORE_ONLY,
+        REFUSED_LOADING,
+        REFUSED_LIVE,
         REFUSED_RESTART,
         REFUSED_RENAME,
         REFUSED_DRY_RUN,
@@ -294,6 +346,8 @@ pub(crate) const WINDOW_PROGRAM: Program = Program {
     ],
     flags_of_other_commands: &[
         RESTORE_ONLY,
+        REFUSED_LOADING,
+        REFUSED_LIVE,
         REFUSED_RESTART,
         REFUSED_RENAME,
         READS_ONLY,
@@ -354,90 +408,3 @@ pub(crate) const BACKUP: Program = Program {
     flags_of_other_commands: &[REFUSED_BY_BACKUP],
     ..PROGRAM
 };
-
-/// Pairs of a comma-separated list of flags and the reason why a command refuses them.
-type RefusedFlags = &'static [(&'static str, &'static str)];
-
-const FOR_RESTORES: &str = "works only for a restore";
-
-const RESTORE_ONLY: RefusedFlags = &[(
-    "continue, until-next-ddl, replay, txn-batch, c, safe-mode, overwrite-live, loaded, \
-     backup-time-zone, live, backup-escapes, backup-null, backup-max-row, allow-doubts",
-    FOR_RESTORES,
-)];
-
-const REFUSED_RESTART: RefusedFlags = &[("restart", "works only for a restore and `reparo undo`")];
-
-const REFUSED_RENAME: RefusedFlags = &[("rename", "works only for a restore and `reparo check`")];
-
-const NEVER_CHANGES: &str =
-    "works only for a restore and `reparo undo`: this command never changes anything";
-
-const REFUSED_DRY_RUN: RefusedFlags = &[("dry-run", NEVER_CHANGES)];
-
-/// For commands that neither write to a database nor read from it.
-const READS_ONLY: RefusedFlags = &[("dry-run, into", NEVER_CHANGES)];
-
-const REFUSED_BY_UNDO: RefusedFlags = &[
-    ("sql-dialect", "chooses the form of DDL, but undo writes none"),
-    ("archive-timezone", "works only with the binlog files of a drainer, which undo does not read"),
-];
-
-const REFUSED_BY_ACTIVITY: RefusedFlags = &[
-    (
-        "dest-type, dest-path",
-        "has no effect here: activity writes to stdout, or to the files of -out, -csv and -svg",
-    ),
-    ("sql-dialect", "chooses the form of DDL, but activity writes none"),
-    ("archive-timezone", "converts values, but activity shows none"),
-];
-
-const REFUSED_BY_BACKUP: RefusedFlags = &[
-    (
-        "from, archive-timezone, temp-dir, start, full-backup, after-tso, allow-gaps, continue, \
-         until-next-ddl, restart, replay, memory, old-collations, unknown-ddl, from-pump, pd-urls, \
-         cluster-dir, from-store, data-dir, start-datetime, start-tso, safe-mode",
-        "has no effect here: backup reads no binlogs",
-    ),
-    (
-        "into, format, rename, sql-dialect, txn-batch, overwrite-live, dest-type",
-        "has no effect here: backup writes a directory (-out)",
-    ),
-];
-
-const REFUSED_BY_DIFF: RefusedFlags = &[(
-    "archive-timezone",
-    "works only with the binlog files of a drainer, which diff does not read",
-)];
-
-const REFUSED_BY_CHECK: RefusedFlags =
-    &[("sql-dialect", "chooses the form of DDL, but check writes none")];
-
-const REFUSED_BY_ACTIONS: RefusedFlags = &[(
-    "from, archive-timezone, temp-dir, start, stop, before, full-backup, after-tso, allow-gaps, \
-     db, table, sql-dialect, memory, old-collations, unknown-ddl, ssl-ca, ssl-cert, ssl-key, \
-     from-pump, pd-urls, cluster-dir, from-store, data-dir, start-datetime, stop-datetime, \
-     start-tso, stop-tso",
-    "has no effect here: actions reads no binlogs",
-)];
-
-const REFUSED_BY_WINDOW: RefusedFlags = &[
-    ("db, table", "selects rows, but window shows none"),
-    ("out", "has no effect here: window writes to stdout"),
-    ("sql-dialect", "chooses the form of DDL, but window writes none"),
-    ("archive-timezone", "converts values, but window shows none"),
-];
-
-const REFUSED_BY_DRILL: RefusedFlags = &[
-    (
-        "continue, until-next-ddl, overwrite-live, loaded",
-        "has no effect here: each drill restores into a new scratch database",
-    ),
-    ("replay, txn-batch, safe-mode", FOR_RESTORES),
-    ("format, out", "has no effect here: drill writes a report to stdout"),
-    ("sql-dialect", "chooses the form of DDL, but drill writes none"),
-    (
-        "archive-timezone",
-        "works only with the binlog files of a drainer, which drill does not read",
-    ),
-];

@@ -2,14 +2,15 @@
 //! file of reparo.
 
 use std::ffi::OsString;
-use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
-use binlog_cli::{EarlyExit, Flag, Group, HostPort, Program};
+use binlog_cli::{EarlyExit, Flag, Group, HostPort, Program, absolute_path};
 use binlog_range::{FileDecoding, RangeSettings, Source};
-use binlog_recovery::{CommonFlags, MemoryLimits, RequestSource};
-use binlog_reparo::{Command, Flags, LogSettings, WindowSettings};
-use binlog_types::{ByteSize, Ts};
+use binlog_recovery::{
+    CommonFlags, Context, InheritedFlags, MemoryLimits, MySqlDestination, RequestSource,
+};
+use binlog_reparo::{Command, Flags, LogSettings, WindowSettings, inherited_flags};
+use binlog_types::{ByteSize, Ts, parse_zone};
 use jiff::tz::TimeZone;
 use serde::Deserialize;
 use toml::Value;
@@ -37,6 +38,7 @@ const REFUSED: &[(&str, &str)] = &[
 /// The flags of the console: its own, and those of `reparo window`.
 pub static PROGRAM: LazyLock<Program> = LazyLock::new(|| {
     let window = Command::Window.program();
+    let refused: Vec<_> = window.refused_flags().filter(|(name, _)| *name != "live").collect();
     Program {
         name: "binlogctl console",
         usage: "binlogctl console -from WHERE [FLAGS]",
@@ -51,7 +53,7 @@ pub static PROGRAM: LazyLock<Program> = LazyLock::new(|| {
             ),
         ],
         groups: [&[CONSOLE], window.groups].concat().leak(),
-        flags_of_other_commands: [&[REFUSED], window.flags_of_other_commands].concat().leak(),
+        flags_of_other_commands: vec![REFUSED, refused.leak()].leak(),
         ..*window
     }
 });
@@ -71,6 +73,10 @@ pub(crate) struct Settings {
     pub(crate) memory: MemoryLimits,
     /// The flags that all commands on the pages have.
     pub(crate) common_flags: CommonFlags,
+    /// The running TiDB of `-live`.
+    pub(crate) live: Option<MySqlDestination>,
+    /// The flags for the commands in the reports that the pages show.
+    pub(crate) inherited: InheritedFlags,
 }
 
 impl Settings {
@@ -81,14 +87,20 @@ impl Settings {
         now: Ts,
     ) -> Result<Self, EarlyExit> {
         let mut settings = None;
-        PROGRAM.load_checked(args, env, |values: &Value| {
-            settings = Some(Self::from_values(values, now).map_err(|error| format!("{error:#}"))?);
+        PROGRAM.load_checked(args.clone(), &env, |values: &Value| {
+            let loaded = Self::from_values(values, &args, &env, now);
+            settings = Some(loaded.map_err(|error| format!("{error:#}"))?);
             Ok(())
         })?;
         settings.ok_or_else(|| EarlyExit::Usage(PROGRAM.introduction()))
     }
 
-    fn from_values(values: &Value, now: Ts) -> anyhow::Result<Self> {
+    fn from_values(
+        values: &Value,
+        args: &[OsString],
+        env: &dyn Fn(&str) -> Option<String>,
+        now: Ts,
+    ) -> anyhow::Result<Self> {
         let (flags, _) = Flags::of_window(values)?;
         let log = LogSettings::deserialize(values.clone())?;
         let addr = values.get("addr").and_then(Value::as_str).unwrap_or_default();
@@ -100,32 +112,29 @@ impl Settings {
             Err(error) => anyhow::bail!("-memory: {error}"),
         };
         let mut window = WindowSettings::from_values(values, now)?;
-        let source = source_for_pages(window.range.clone());
-        let memory = MemoryLimits { max_bytes, temp_dir: window.range.spool_dir.clone() };
         make_paths_absolute(&mut window);
+        let time_zone = match log.time_zone.as_str() {
+            "" => TimeZone::system(),
+            name => parse_zone(name).map_err(anyhow::Error::msg)?,
+        };
+        let source = source_for_pages(window.range.clone(), time_zone);
+        let memory = MemoryLimits { max_bytes, temp_dir: window.range.spool_dir.clone() };
 
-        let mut arguments: Vec<String> = Vec::new();
-        if !flags.temp_dir.as_os_str().is_empty() {
-            arguments
-                .extend(["-temp-dir".to_owned(), absolute(&flags.temp_dir).display().to_string()]);
-        }
-        if window.range.unknown_ddl != Default::default() {
-            arguments.extend(["-unknown-ddl".to_owned(), flags.unknown_ddl]);
-        }
-        if window.range.allow_gaps {
-            arguments.push("-allow-gaps".to_owned());
-        }
-        let common_flags = CommonFlags::of_console(&window.range, &arguments, &log.mask);
-        Ok(Settings { address, window, log, source, memory, common_flags })
+        let mut context = Context::default();
+        context.live = flags.live_server(env)?;
+        context.inherited = inherited_flags(&PROGRAM, args, values, env);
+        let common_flags = CommonFlags::of_console(&window.range, &context, &log.mask);
+        let Context { live, inherited, .. } = context;
+        Ok(Settings { address, window, log, source, memory, common_flags, live, inherited })
     }
 }
 
-fn source_for_pages(mut range: RangeSettings) -> RequestSource {
+fn source_for_pages(mut range: RangeSettings, time_zone: TimeZone) -> RequestSource {
     // The configuration file may name a destination for reparo, which needs another decoding.
     if let Source::Files { decoding, .. } = &mut range.source {
         *decoding = FileDecoding::default();
     }
-    RequestSource { range, time_zone: TimeZone::system(), is_for_text: true }
+    RequestSource { range, time_zone, is_for_text: true }
 }
 
 /// Makes all paths absolute, so that the commands on the pages work in every directory.
@@ -139,22 +148,10 @@ fn make_paths_absolute(window: &mut WindowSettings) {
     for path in
         sources.iter_mut().chain(&mut window.backups).chain([&mut range.cluster.cluster_dir])
     {
-        *path = absolute(path);
+        *path = absolute_path(path);
     }
     let tls = &mut range.cluster.tls;
     for file in [&mut tls.ssl_ca, &mut tls.ssl_cert, &mut tls.ssl_key] {
-        *file = absolute(file.as_ref()).display().to_string();
-    }
-}
-
-/// Makes a path absolute, unless it is empty or a URL. A path also stays relative if the absolute
-/// form has a comma, because commas separate sources.
-fn absolute(path: &Path) -> PathBuf {
-    if path.to_string_lossy().contains("://") {
-        return path.to_owned();
-    }
-    match std::path::absolute(path) {
-        Ok(absolute) if !absolute.to_string_lossy().contains(',') => absolute,
-        _ => path.to_owned(),
+        *file = absolute_path(file.as_ref()).display().to_string();
     }
 }

@@ -21,7 +21,7 @@ pub(super) fn settings(invocation: &Invocation, env: Env, now: Ts) -> Result<Dri
     }
     let last = if flags.last.is_empty() { DEFAULT_LENGTH } else { &flags.last };
     let length = parse_retention(last).map_err(|error| Error::Config(format!("-last: {error}")))?;
-    let backup = invocation.backup_to_load(false);
+    let backup = invocation.flags.backup_to_load(false);
     if matches!(server, Some(Destination::Sqlite(_))) {
         return invalid(
             "drill makes a temporary SQLite file by itself: leave out -into, or name a server",

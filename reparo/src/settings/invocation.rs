@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use binlog_range::{Bounds, BoundsSettings, FileDecoding, RangeSettings, Source};
 use binlog_recovery::{
-    BackupToLoad, Error, MemoryLimits, Request, RequestSource, parse_condition, parse_transactions,
-    require_keys,
+    BackupToLoad, ChangedColumns, Error, MemoryLimits, Request, RequestSource, parse_condition,
+    parse_transactions, require_keys,
 };
 use binlog_types::{ByteSize, Ts, with_date};
 use jiff::tz::TimeZone;
@@ -42,6 +42,7 @@ impl Invocation {
         Ok(Request {
             transactions: parse_transactions(&flags.txn)?,
             condition: parse_condition(&flags.condition)?,
+            changed: ChangedColumns::parse(&flags.changed)?,
             key: (!flags.key.is_empty()).then(|| flags.key.clone()),
             ..self.range_request()
         })
@@ -49,14 +50,16 @@ impl Invocation {
 
     /// Returns the part of the request that determines the range.
     fn range_request(&self) -> Request {
-        Request {
+        let mut request = Request {
             tables: self.flags.tables(),
             bounds: self.bounds.clone(),
             allow_gaps: self.flags.allow_gaps,
             // Only the commands that have `-txn` report a wrong value.
             transactions: parse_transactions(&self.flags.txn).unwrap_or_default(),
             ..Request::default()
-        }
+        };
+        request.undo.options.with_ddl = self.flags.with_ddl;
+        request
     }
 
     /// Returns the range to read.
@@ -129,19 +132,21 @@ impl Invocation {
         Ok(MemoryLimits { max_bytes, temp_dir: self.temp_dir() })
     }
 
-    /// Returns the full backup to load before the binlogs.
-    pub(super) fn backup_to_load(&self, is_loaded: bool) -> Option<BackupToLoad> {
-        let path = self.flags.full_backup.clone();
-        let time_zone = self.flags.backup_time_zone.clone();
-        has_path(&path).then_some(BackupToLoad { path, is_loaded, time_zone })
-    }
-
     /// Returns the number of connections, and the rows of one statement.
     pub(super) fn workers_and_batch_rows(&self) -> Result<(usize, usize), Error> {
         match (positive(self.flags.worker_count), positive(self.flags.txn_batch)) {
             (Some(workers), Some(batch_rows)) => Ok((workers, batch_rows)),
             _ => invalid("-txn-batch and -c must be at least 1"),
         }
+    }
+}
+
+impl Flags {
+    /// Returns the full backup to load before the binlogs.
+    pub(super) fn backup_to_load(&self, is_loaded: bool) -> Option<BackupToLoad> {
+        let path = self.full_backup.clone();
+        let time_zone = self.backup_time_zone.clone();
+        has_path(&path).then_some(BackupToLoad { path, is_loaded, time_zone })
     }
 }
 

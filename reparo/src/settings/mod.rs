@@ -5,16 +5,18 @@
 //! `task` then calls the module of the command, such as `undo`, which adds the command's own flags.
 //!
 //! The flags that select changes become a [`binlog_recovery::Request`]. The console uses the same
-//! type.
+//! type. `run_options` has what a task lacks, and `inheritance` the flags of printed commands.
 
 mod backup;
 mod drill;
+mod inheritance;
 mod invocation;
 mod log;
 mod origin;
 mod output;
 mod reports;
 mod restore;
+mod run_options;
 mod selection;
 mod table_copy;
 mod task;
@@ -22,7 +24,8 @@ mod undo;
 mod values;
 mod window;
 
+pub use inheritance::inherited_flags;
 pub use log::LogSettings;
-pub(crate) use restore::RunOptions;
+pub(crate) use run_options::RunOptions;
 pub use task::Task;
 pub use window::{WindowSettings, window};

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use binlog_cli::{HostPort, ServerUrl, ServerUrlError};
 use binlog_database::{Destination, MySqlDestination};
-use binlog_recovery::{ChangeFormat, DestinationSettings, Error, Format};
+use binlog_recovery::{ChangeFormat, DestinationSettings, Error, Format, UNKNOWN_SERVER};
 
 use super::values::{FlagUse, has_path, has_text, invalid, refuse_both};
 use crate::flags::{DestDb, Flags};
@@ -181,7 +181,21 @@ impl Output {
     /// Returns the running database of `-live`. Settings that `url` lacks, such as the user or TLS,
     /// come from the destination.
     pub(super) fn live_server(&self, url: &str, env: Env) -> Result<MySqlDestination, Error> {
-        let Some(live) = self.dest_db.with_url("live", url.trim())? else {
+        self.dest_db.live_server(url, env)
+    }
+}
+
+impl Flags {
+    /// Returns the database of `-live`, for a command that has no destination.
+    pub fn live_server(&self, env: Env) -> Result<Option<MySqlDestination>, Error> {
+        let dest_db = self.dest_db.clone().unwrap_or_default();
+        has_text(&self.live).then(|| dest_db.live_server(&self.live, env)).transpose()
+    }
+}
+
+impl DestDb {
+    fn live_server(&self, url: &str, env: Env) -> Result<MySqlDestination, Error> {
+        let Some(live) = self.with_url("live", url.trim())? else {
             return invalid("name the database to read: -live mysql://USER@HOST:PORT");
         };
         let password = match password_from_env(LIVE_PASSWORD_VARIABLE, env) {
@@ -190,9 +204,7 @@ impl Output {
         };
         Ok(live.server(password))
     }
-}
 
-impl DestDb {
     /// Returns a copy with the host, port and user of `url`, or `None` if `url` has no server
     /// scheme. `flag` names the flag in errors.
     fn with_url(&self, flag: &str, url: &str) -> Result<Option<Self>, Error> {
@@ -211,6 +223,10 @@ impl DestDb {
             Err(ServerUrlError::Database) => invalid(format!(
                 "-{flag} {shown}: name only the server. -rename restores a database under another \
                  name"
+            )),
+            Err(ServerUrlError::Address) if url == UNKNOWN_SERVER => invalid(format!(
+                "-{flag} {url}: replace USER, HOST and PORT with those of your database. The \
+                 password belongs in the environment variable {PASSWORD_VARIABLE}"
             )),
             Err(ServerUrlError::Address) => {
                 invalid(format!("-{flag} {shown}: write mysql://USER@HOST:PORT"))

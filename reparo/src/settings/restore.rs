@@ -2,13 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use binlog_formats::backup::DumpForm;
-use binlog_recovery::{DestinationSettings, Error, RestoreSettings, UndoOptions};
+use binlog_recovery::{DestinationSettings, Error, RestoreSettings};
 
-use super::invocation::{Invocation, parse_size};
+use super::invocation::Invocation;
 use super::output::Env;
 use super::values::invalid;
-use crate::flags::{AUTO, Flags};
 
 pub(super) fn settings(invocation: &Invocation, env: Env) -> Result<RestoreSettings, Error> {
     let Invocation { flags, bounds, output, .. } = invocation;
@@ -58,29 +56,4 @@ pub(super) fn settings(invocation: &Invocation, env: Env) -> Result<RestoreSetti
         batch_rows,
         tables_text: flags.tables().describe(),
     })
-}
-
-/// Options of a restore or an undo that are not in the library's settings, because new fields there
-/// would break the stable API.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct RunOptions {
-    /// Tables in doubt do not make the restore fail.
-    pub(crate) allow_doubts: bool,
-    pub(crate) dump_form: DumpForm,
-    pub(crate) undo: UndoOptions,
-}
-
-impl RunOptions {
-    pub(super) fn new(flags: &Flags) -> Result<Self, Error> {
-        let has_escapes = match flags.backup_escapes.to_ascii_lowercase().as_str() {
-            AUTO => None,
-            "true" => Some(true),
-            "false" => Some(false),
-            other => return invalid(format!("-backup-escapes {other}: use true, false or auto")),
-        };
-        let null = (flags.backup_null != AUTO).then(|| flags.backup_null.clone().into_bytes());
-        let max_row_bytes = parse_size("backup-max-row", &flags.backup_max_row)?;
-        let dump_form = DumpForm { has_escapes, null, max_row_bytes };
-        Ok(RunOptions { allow_doubts: flags.allow_doubts, dump_form, undo: UndoOptions::default() })
-    }
 }

@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 
 use binlog_cli::EarlyExit;
+use binlog_database::Destination;
 use binlog_recovery::{
     ActionsSettings, ActivitySettings, BackupSettings, ChangeFormat, DestinationSettings,
     DiffSettings, DrillSettings, Error, Format, LookSettings, ProveSettings, RestoreSettings,
@@ -11,13 +12,14 @@ use binlog_recovery::{
 use binlog_types::Ts;
 use toml::Value;
 
+use super::inheritance::inherited_flags;
 use super::invocation::Invocation;
 use super::log::LogSettings;
 use super::output::Env;
-use super::restore::{self, RunOptions};
+use super::run_options::RunOptions;
 use super::values::{has_text, invalid, read};
 use super::window::WindowSettings;
-use super::{backup, drill, reports, table_copy, undo};
+use super::{backup, drill, reports, restore, table_copy, undo};
 use crate::command::Command;
 use crate::flags::Flags;
 use crate::report_output::is_json;
@@ -56,7 +58,8 @@ impl Task {
     /// and the defaults. `now` supplies the date for times given without one.
     ///
     /// The task does not have `-by-column`, `-with-dependents` and `-rate`. Give these to
-    /// [`undo_with`](crate::undo_with).
+    /// [`undo_with`](crate::undo_with). It cannot have `-changed` and `-with-ddl` either, and
+    /// would do something else without them, so these are errors.
     ///
     /// # Errors
     /// The text to print before exiting: the help, or an error in the settings.
@@ -66,7 +69,12 @@ impl Task {
         env: impl Fn(&str) -> Option<String>,
         now: Ts,
     ) -> Result<(Self, LogSettings), EarlyExit> {
-        Self::load_with_options(command, args, env, now).map(|(task, log, _)| (task, log))
+        let (task, log, options) = Self::load_with_options(command, args, env, now)?;
+        if options.changed.is_some() || options.undo.with_ddl {
+            let text = "-changed and -with-ddl work only in the program reparo, not in its library";
+            return Err(EarlyExit::Usage(text.to_owned()));
+        }
+        Ok((task, log))
     }
 
     pub(crate) fn load_with_options(
@@ -75,6 +83,7 @@ impl Task {
         env: impl Fn(&str) -> Option<String>,
         now: Ts,
     ) -> Result<(Self, LogSettings, RunOptions), EarlyExit> {
+        let args: Vec<OsString> = args.into_iter().collect();
         let mut settings = None;
         let check = |values: &Value| {
             let task = Self::from_values(command, values, &env, now).and_then(|(task, options)| {
@@ -93,12 +102,14 @@ impl Task {
                          json or csv, or change the database directly (-into)",
                     );
                 }
-                Ok((task, log, options))
+                let mut inherited = inherited_flags(command.program(), &args, values, &env);
+                inherited.server = task.undo_server();
+                Ok((task, log, RunOptions { inherited, ..options }))
             });
             settings = Some(task.map_err(|error| error.to_string())?);
             Ok(())
         };
-        command.program().load_checked(args, &env, check)?;
+        command.program().load_checked(args.clone(), &env, check)?;
         Ok(settings.expect("`load_checked` has called `check`"))
     }
 
@@ -115,10 +126,7 @@ impl Task {
             ));
         }
         let flags: Flags = read(values)?;
-        let mut options = RunOptions::new(&flags)?;
-        if command == Command::Undo {
-            options.undo = undo::options(&flags)?;
-        }
+        let options = RunOptions::new(command, &flags, env)?;
         Ok((Self::from_flags(command, flags, env, now)?, options))
     }
 
@@ -188,12 +196,21 @@ impl Task {
         let mut settings = restore::settings(invocation, env)?;
         // Without a command, reparo loads no backup, and only a database needs a stop.
         if command == Command::RestoreWithBackup {
-            settings.backup = invocation.backup_to_load(invocation.flags.loaded);
+            settings.backup = invocation.flags.backup_to_load(invocation.flags.loaded);
             if !dry_run {
                 settings.check_stop()?;
             }
         }
         Ok(if dry_run { Task::Plan(settings) } else { Task::Restore(settings) })
+    }
+
+    /// Returns the database of an undo, as `USER@HOST:PORT`.
+    fn undo_server(&self) -> Option<String> {
+        let Task::Undo(settings) = self else { return None };
+        match &settings.database {
+            Some(Destination::MySql(server)) => Some(server.to_string()),
+            _ => None,
+        }
     }
 
     /// Whether the task outputs SQL statements that modify rows.

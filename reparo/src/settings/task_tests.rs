@@ -130,9 +130,7 @@ fn common_flags_mean_the_same_as_the_older_ones() {
     assert!(
         filter.allows("shop", "orders") && filter.allows("x", "t1") && !filter.allows("x", "t12")
     );
-    let Some(binlog_database::Destination::MySql(server)) = database.database() else {
-        panic!("{database:?}")
-    };
+    let Some(Destination::MySql(server)) = database.database() else { panic!("{database:?}") };
     assert_eq!((server.host.as_str(), server.port, server.user.as_str()), ("db", 4000, "me"));
     let refused = |args: &[&str]| refusal(Command::Restore, args);
     assert!(refused(&["-from=pd://a:1", "-pd-urls=http://a:1"]).contains("give one of them"));
@@ -312,9 +310,7 @@ fn a_file_may_have_keys_of_other_commands_but_no_unknown_ones() {
     assert!(matches!(with(Command::Look, text), Ok(Task::Look(_))));
     let text = format!("dest-type = 'mysql'\nbefore = 'latest'\n{text}");
     let Ok(Task::Restore(settings)) = with(Command::Restore, &text) else { panic!("{text}") };
-    let Some(binlog_database::Destination::MySql(database)) = settings.database() else {
-        panic!("{settings:?}")
-    };
+    let Some(Destination::MySql(database)) = settings.database() else { panic!("{settings:?}") };
     assert_eq!((database.host.as_str(), database.port, settings.workers), ("h", 3306, 3));
     assert_eq!(settings.tables_text, ", tables a.");
     assert!(matches!(with(Command::Look, "into = 'mysql://h'"), Ok(Task::Look(_))));

@@ -60,7 +60,10 @@ fn a_directory_is_found_out_by_its_content() {
             .unwrap();
     assert!(shown.contains("DROP and TRUNCATE statements:") && shown.contains("+01:00"), "{shown}");
     assert!(
-        shown.contains(&format!("reparo restore -from {} -before", files.display())),
+        shown.contains(&format!(
+            "reparo restore -from {} -time-zone Europe/Berlin -before",
+            files.display()
+        )),
         "{shown}"
     );
     let error = reparo(&["activity", "-from", folder.path().to_str().unwrap()]).unwrap_err();

@@ -1,0 +1,70 @@
+//! The options that the library's settings lack. New fields there would break the stable API.
+
+use binlog_database::MySqlDestination;
+use binlog_formats::backup::DumpForm;
+use binlog_recovery::{BackupToLoad, ChangedColumns, Context, Error, InheritedFlags, UndoOptions};
+
+use super::invocation::parse_size;
+use super::output::Env;
+use super::undo;
+use super::values::invalid;
+use crate::command::Command;
+use crate::flags::{AUTO, Flags};
+
+/// What the program needs besides a [`Task`](crate::Task). [`Context`] explains the fields.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RunOptions {
+    /// Tables in doubt do not make the restore fail.
+    pub(crate) allow_doubts: bool,
+    pub(crate) dump_form: DumpForm,
+    pub(crate) undo: UndoOptions,
+    pub(crate) changed: Option<ChangedColumns>,
+    pub(crate) old_collations: bool,
+    pub(crate) live: Option<MySqlDestination>,
+    pub(crate) full_backup: Option<BackupToLoad>,
+    pub(crate) inherited: InheritedFlags,
+}
+
+impl RunOptions {
+    pub(super) fn new(command: Command, flags: &Flags, env: Env) -> Result<Self, Error> {
+        let mut options = RunOptions {
+            allow_doubts: flags.allow_doubts,
+            dump_form: dump_form(flags)?,
+            changed: ChangedColumns::parse(&flags.changed)?,
+            old_collations: flags.old_collations,
+            full_backup: flags.backup_to_load(false),
+            ..RunOptions::default()
+        };
+        match command {
+            Command::Undo => options.undo = undo::options(flags)?,
+            Command::Activity => options.live = flags.live_server(env)?,
+            _ => {}
+        }
+        Ok(options)
+    }
+
+    /// Returns the context of the task.
+    pub(crate) fn context(&self) -> Context {
+        let mut context = crate::library::context();
+        context.dump_form = self.dump_form.clone();
+        context.undo = self.undo;
+        context.changed.clone_from(&self.changed);
+        context.old_collations = self.old_collations;
+        context.live.clone_from(&self.live);
+        context.full_backup.clone_from(&self.full_backup);
+        context.inherited = self.inherited.clone();
+        context
+    }
+}
+
+fn dump_form(flags: &Flags) -> Result<DumpForm, Error> {
+    let has_escapes = match flags.backup_escapes.to_ascii_lowercase().as_str() {
+        AUTO => None,
+        "true" => Some(true),
+        "false" => Some(false),
+        other => return invalid(format!("-backup-escapes {other}: use true, false or auto")),
+    };
+    let null = (flags.backup_null != AUTO).then(|| flags.backup_null.clone().into_bytes());
+    let max_row_bytes = parse_size("backup-max-row", &flags.backup_max_row)?;
+    Ok(DumpForm { has_escapes, null, max_row_bytes })
+}
