@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use binlog_catalog::TableList;
 use binlog_catalog::accidents::{Accident, Undone};
-use binlog_cli::shell_word;
+use binlog_cli::{cluster_flags, shell_word};
 use binlog_index::AccidentWatcher;
 
 use crate::context::{Context, SharedContext};
@@ -65,11 +66,13 @@ fn export_series(context: &Context, accidents: &[Accident], old: &[Labels]) -> V
     shown
 }
 
+/// The flags with which reparo reads what this pump has. The TLS files are those on its machine.
 fn source_flags(context: &Context) -> String {
-    let hosts = context.settings.pd_urls.iter().filter_map(|url| url.rsplit(['/', '@']).next());
-    let source = match &context.settings.cluster_dir {
-        Some(dir) => std::path::absolute(dir).as_ref().unwrap_or(dir).display().to_string(),
-        None => format!("pd://{}", hosts.collect::<Vec<_>>().join(",")),
-    };
-    format!("-from {}", shell_word(&source))
+    let settings = &context.settings;
+    let cluster_dir = settings.cluster_dir.clone().unwrap_or_default();
+    let mut flags = cluster_flags(&settings.pd_urls, &cluster_dir, &settings.security);
+    if settings.captured_tables != TableList::default() {
+        flags += &format!(" -table {}", shell_word(&settings.captured_tables.to_string()));
+    }
+    flags
 }

@@ -107,9 +107,11 @@ pub(super) async fn hold(
             requested
         }
     };
+    let mut oldest_version = Ts::ZERO;
     if let Some(pd) = pd {
         match pd.keep_old_versions(SERVICE, time_left(&hold, now)).await {
             Ok(oldest) => {
+                oldest_version = oldest;
                 // A new cluster has not deleted anything yet.
                 let since = if is_plausible_ts(oldest) {
                     format!(" since {}", local_time(oldest))
@@ -124,12 +126,10 @@ pub(super) async fn hold(
             }
         }
     }
-    let mut source = cluster_flags(config);
+    let mut has_pumps = true;
     match registry.list_readable(NodeKind::Pump).await {
         Ok(pumps) => {
-            if pumps.iter().all(|pump| pump.state == NodeState::Offline) {
-                source = source.replacen("-from pd://", "-from tikv://", 1);
-            }
+            has_pumps = pumps.iter().any(|pump| pump.state != NodeState::Offline);
             let original_pumps = pumps
                 .iter()
                 .filter(|pump| pump.state != NodeState::Offline && pump.owner().is_none());
@@ -143,10 +143,9 @@ pub(super) async fn hold(
         }
         Err(error) => report.failures.push(format!("cannot list the pumps: {error}")),
     }
-    let start = local_time(now.minus_millis(LOOK_BACK.as_millis() as u64));
     report.next_steps = vec![
         "Next, find the moment of the accident:".to_owned(),
-        format!("  reparo activity {source} -start {start}"),
+        format!("  {}", activity_command(config, has_pumps, oldest_version, now)),
         "When you have recovered everything, end the hold:".to_owned(),
         format!("  binlogctl release {}", cluster_flags(config)),
     ];
@@ -307,25 +306,27 @@ async fn pause_drainers(registry: &Registry, config: &Config, report: &mut Repor
     paused
 }
 
-/// The TLS flags, which binlogctl and reparo share. Begins with a space, or is empty.
-fn tls_flags(config: &Config) -> String {
-    let tls = &config.tls;
-    let files = [("ssl-ca", &tls.ssl_ca), ("ssl-cert", &tls.ssl_cert), ("ssl-key", &tls.ssl_key)];
-    let set_files = files.iter().filter(|(_, file)| !file.is_empty());
-    set_files.map(|(name, file)| format!(" -{name} {}", shell_word(file))).collect()
-}
-
 /// The flags with which binlogctl and reparo reach this cluster.
 fn cluster_flags(config: &Config) -> String {
-    if !config.cluster_dir.is_empty() {
-        return format!("-from {}", shell_word(&config.cluster_dir));
+    binlog_cli::cluster_flags(&config.pd_urls, config.cluster_dir.as_ref(), &config.tls)
+}
+
+/// Returns the command that looks for the accident. Without a pump it reads TiKV, which has the
+/// versions since `oldest_version`.
+fn activity_command(config: &Config, has_pumps: bool, oldest_version: Ts, now: Ts) -> String {
+    let mut command = format!("reparo activity {}", cluster_flags(config));
+    if !has_pumps {
+        command = command.replacen("pd://", "tikv://", 1);
     }
-    let urls = config.urls().unwrap_or_default();
-    let hosts: Vec<&str> = urls
-        .iter()
-        .map(|url| url.split_once("://").map_or(url.as_str(), |(_, host)| host))
-        .collect();
-    format!("-from pd://{}{}", hosts.join(","), tls_flags(config))
+    // Without a start, reparo begins at the oldest versions.
+    let start = now.minus_millis(LOOK_BACK.as_millis() as u64);
+    if has_pumps || (is_plausible_ts(oldest_version) && oldest_version < start) {
+        command += &format!(" -start {}", local_time(start));
+    }
+    if !config.time_zone.is_empty() {
+        command += &format!(" -time-zone {}", shell_word(&config.time_zone));
+    }
+    command
 }
 
 #[cfg(test)]
@@ -452,10 +453,16 @@ mod tests {
     }
 
     #[test]
-    fn suggested_commands_have_the_tls_flags() {
-        let tls = TlsConfig { ssl_ca: "ca.pem".to_owned(), ..TlsConfig::default() };
+    fn suggested_commands_have_the_tls_flags_and_a_start_that_tikv_has() {
+        let tls = TlsConfig { ssl_ca: "/ca.pem".to_owned(), ..TlsConfig::default() };
         let config = Config { pd_urls: vec!["https://a:1".to_owned()], tls, ..Config::default() };
-        assert_eq!(cluster_flags(&config), "-from pd://a:1 -ssl-ca ca.pem");
+        assert_eq!(cluster_flags(&config), "-from pd://a:1 -ssl-ca /ca.pem");
+        let now = Ts::compose(1_700_000_000_000, 0);
+        let with_versions_of = |minutes: u64| {
+            activity_command(&config, false, now.minus_millis(minutes * 60_000), now)
+        };
+        assert_eq!(with_versions_of(10), "reparo activity -from tikv://a:1 -ssl-ca /ca.pem");
+        assert!(with_versions_of(61).contains(" -start "));
     }
 
     #[tokio::test]

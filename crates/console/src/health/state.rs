@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use binlog_cli::shell_word;
 use binlog_cluster::{BinlogStatus, Hold, NodeStatus, TidbServer};
 use binlog_range::RangeFeed;
 use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, SourceGap, Ts};
@@ -40,9 +41,28 @@ pub struct State {
     pub drainers: Vec<Node<Drainer>>,
     /// The ranges that reparo could restore. `NotAsked` if pumps that reparo needs did not answer.
     pub restorable: Answer<Restorable>,
+    /// The flags with which binlogctl and reparo reach this cluster, quoted for a shell.
+    pub cluster_flags: String,
+    /// The file with the token that drainers want for an order. Empty: none is given.
+    pub token_file: String,
 }
 
 impl State {
+    /// Returns `words` as a command for this cluster, between backticks.
+    pub(crate) fn command(&self, words: &str) -> String {
+        format!("`{words} {}`", self.cluster_flags)
+    }
+
+    /// Like [`State::command`], for an order of binlogctl to a drainer.
+    pub(crate) fn drainer_command(&self, order: &str, drainer: &str, flags: &[&str]) -> String {
+        let mut words = [&["binlogctl", order, "-node-id", drainer], flags].concat();
+        if !self.token_file.is_empty() {
+            words.extend(["-http-token-file", &self.token_file]);
+        }
+        let words: Vec<String> = words.into_iter().map(shell_word).collect();
+        self.command(&words.join(" "))
+    }
+
     /// How long ago `ts` was.
     pub fn age(&self, ts: Ts) -> Duration {
         Duration::from_millis(self.now.physical().saturating_sub(ts.physical()))

@@ -11,6 +11,7 @@ mod tidb;
 
 use std::time::Duration;
 
+use binlog_cli::{cluster_flags, pd_addresses};
 use binlog_cluster::{
     EmbeddedCluster, NodeKind, NodeState, NodeStatus, Oracle, Registry, TidbServer,
 };
@@ -59,8 +60,8 @@ impl Doctor {
     pub async fn ask(&self) -> State {
         let asker = self.asker();
         let oracle = asker.deadline.limit(self.ask_oracle());
-        let hosts =
-            self.pd_urls().iter().map(|url| url.split_once("://").map_or(&**url, |(_, host)| host));
+        let addresses = pd_addresses(self.pd_urls());
+        let hosts = addresses.split_terminator(',');
         let pd = join_all(hosts.map(|host| asker.ask(host, "/version", |_| async { Ok(()) })));
         let (oracle, pd, mut state) = join!(oracle, pd, Box::pin(self.ask_nodes()));
         if let Ok(oracle) = &oracle {
@@ -77,6 +78,7 @@ impl Doctor {
             (&tls.ssl_cert, expiries_in_file(&tls.ssl_cert).into_iter().min()),
         ];
         let files = files.into_iter().filter_map(|(path, expiry)| Some((path.clone(), expiry?)));
+        state.cluster_flags = cluster_flags(self.pd_urls(), &self.cluster.cluster_dir, tls);
         State { oracle: oracle.into(), pd, certificate_files: files.collect(), ..state }
     }
 

@@ -58,7 +58,8 @@ pub(super) fn check(state: &State, restore: &Restore, all: &mut Vec<Finding>) {
         }
         (Answer::Failed(_), _) => findings.add(Problem, "restore", text, "Do what the error says."),
         (Answer::Given(_), Verdict::No) => {
-            findings.add(Warning, "restore", text, "`reparo window` shows what each pump has.");
+            let advice = format!("{} shows what each pump has.", state.command("reparo window"));
+            findings.add(Warning, "restore", text, advice);
         }
         // The findings about the nodes explain the other cases.
         _ => {}
@@ -70,7 +71,10 @@ pub(super) fn check(state: &State, restore: &Restore, all: &mut Vec<Finding>) {
             Note,
             "hold",
             text,
-            "When you have recovered everything, run `binlogctl release`.",
+            format!(
+                "When you have recovered everything, run {}.",
+                state.command("binlogctl release")
+            ),
         );
     }
     check_versions(state, findings);

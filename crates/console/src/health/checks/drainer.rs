@@ -21,7 +21,7 @@ const MAX_NAMED: usize = 10;
 pub(super) fn check(state: &State, node: &Node<Drainer>, findings: &mut Findings<'_>) {
     let if_gone = format!(
         "If nobody needs it any more, run {}.",
-        offline_command(NodeKind::Drainer, &node.entry)
+        offline_command(state, NodeKind::Drainer, &node.entry)
     );
     check_node(state, node, Problem, &if_gone, findings);
     let drainer = node.server.answer.given();
@@ -31,8 +31,13 @@ pub(super) fn check(state: &State, node: &Node<Drainer>, findings: &mut Findings
     if node.entry.state == NodeState::Paused {
         let behind =
             lag.map(|lag| format!(", and {} behind", duration_text(lag))).unwrap_or_default();
+        let skip = state.drainer_command(
+            "skip",
+            node.entry.node_id.as_str(),
+            &["-commit-ts", "COMMIT_TS"],
+        );
         let advice = format!(
-            "If an error has stopped it, its log says why, and `binlogctl skip` lets it pass that \
+            "If an error has stopped it, its log says why, and {skip} lets it pass that \
              commit_ts. Start it again. {if_gone}"
         );
         let severity = if lag > Some(LAG_PROBLEM) { Problem } else { Warning };
@@ -52,8 +57,8 @@ pub(super) fn check(state: &State, node: &Node<Drainer>, findings: &mut Findings
     match drainer.map(|drainer| &drainer.status) {
         Some(Some(status)) => {
             check_status(state, status, findings);
-            check_doubts(node.entry.node_id.as_str(), status, findings);
-            check_tables(node.entry.node_id.as_str(), status, findings);
+            check_doubts(state, node.entry.node_id.as_str(), status, findings);
+            check_tables(state, node.entry.node_id.as_str(), status, findings);
         }
         Some(None) => findings.add(
             Note,
@@ -112,7 +117,7 @@ fn check_retention(
 
 /// Reports the tables in doubt. The finding is only a note if operators caused all doubts, by
 /// skipping transactions or accepting gaps.
-fn check_doubts(drainer: &str, status: &DrainerStatus, findings: &mut Findings<'_>) {
+fn check_doubts(state: &State, drainer: &str, status: &DrainerStatus, findings: &mut Findings<'_>) {
     let mut doubts: Vec<_> = status.tables_in_doubt.iter().collect();
     doubts.sort_by_key(|doubt| matches!(doubt.cause, DoubtCause::Skip | DoubtCause::Gap));
     let Some(first) = doubts.first() else { return };
@@ -126,9 +131,12 @@ fn check_doubts(drainer: &str, status: &DrainerStatus, findings: &mut Findings<'
     if doubts.len() > MAX_NAMED {
         named.push(format!("and {} more", doubts.len() - MAX_NAMED));
     }
+    let table = ["-table", if doubts.len() == 1 { first.table.as_str() } else { "DB.TABLE" }];
+    let copy = state.drainer_command("copy-table", drainer, &table);
+    let trust = state.drainer_command("trust", drainer, &table);
     let advice = format!(
-        "With -source, `binlogctl copy-table` copies a table again. If you have made it equal \
-         yourself, run `binlogctl trust -node-id {drainer} -table DB.TABLE`."
+        "With -source, {copy} copies a table again. If you have made it equal \
+         yourself, run {trust}."
     );
     findings.add(
         severity,
@@ -140,7 +148,7 @@ fn check_doubts(drainer: &str, status: &DrainerStatus, findings: &mut Findings<'
 
 /// Reports the last result of each table's copy or comparison. Tables with a problem come first,
 /// and then those whose last successful comparison is the oldest.
-fn check_tables(drainer: &str, status: &DrainerStatus, findings: &mut Findings<'_>) {
+fn check_tables(state: &State, drainer: &str, status: &DrainerStatus, findings: &mut Findings<'_>) {
     let mut tables: Vec<_> = status.tables.iter().collect();
     tables.sort_by_key(|table| (table.problem.is_none(), table.equal_as_of));
     let Some(first) = tables.first() else { return };
@@ -154,7 +162,7 @@ fn check_tables(drainer: &str, status: &DrainerStatus, findings: &mut Findings<'
         described.push(format!("its page has {} more", tables.len() - MAX_NAMED));
     }
     let text = format!("{}.", described.join("; "));
-    let advice = format!("`binlogctl compare -node-id {drainer}` compares them now.");
+    let advice = format!("{} compares them now.", state.drainer_command("compare", drainer, &[]));
     findings.add(if first.problem.is_some() { Warning } else { Note }, "comparison", text, advice);
 }
 
@@ -188,8 +196,11 @@ fn check_status(state: &State, status: &DrainerStatus, findings: &mut Findings<'
             Note,
             "skipped",
             text,
-            "`binlogctl actions` shows who and when. `reparo check` compares a database with the \
-             binlogs.",
+            format!(
+                "{} shows who and when. {} compares a database with the binlogs.",
+                state.command("binlogctl actions"),
+                state.command("reparo check -into mysql://USER@HOST:PORT")
+            ),
         );
     }
 }

@@ -27,7 +27,7 @@ pub(super) fn check(state: &State, node: &Node<Pump>, findings: &mut Findings<'_
                 && state.age(pump.watermark.ts()) <= MAX_WATERMARK_AGE
         });
     let severity = if has_replica { Warning } else { Problem };
-    let command = offline_command(NodeKind::Pump, &node.entry);
+    let command = offline_command(state, NodeKind::Pump, &node.entry);
     let if_gone = if has_replica {
         format!("If it is gone for good, run {command}.")
     } else {
@@ -144,8 +144,9 @@ fn check_gaps(state: &State, pump: &Pump, findings: &mut Findings<'_>) {
     );
     let advice = format!(
         "Take a full backup, unless you have one from after {through}. A drainer stops at a gap, \
-         and its error says how to continue. `reparo window` with the archives of earlier pumps \
-         shows what is really missing."
+         and its error says how to continue. {} with the archives of earlier pumps \
+         shows what is really missing.",
+        state.command("reparo window")
     );
     findings.add(
         if state.age(range.through.ts()) < DAY { Problem } else { Warning },

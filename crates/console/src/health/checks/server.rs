@@ -52,11 +52,9 @@ pub(super) fn tls_advice(failure: &Failure) -> Option<&'static str> {
 }
 
 /// The command that takes a node offline if it does not run.
-pub(super) fn offline_command(kind: NodeKind, entry: &NodeStatus) -> String {
-    format!(
-        "`binlogctl update-{kind} -node-id {} -state offline`",
-        shell_word(entry.node_id.as_str())
-    )
+pub(super) fn offline_command(state: &State, kind: NodeKind, entry: &NodeStatus) -> String {
+    let node = shell_word(entry.node_id.as_str());
+    state.command(&format!("binlogctl update-{kind} -node-id {node} -state offline"))
 }
 
 /// Checks that a pump or drainer answers, and that its registry entry is fresh. `if_gone` is the
