@@ -155,7 +155,7 @@ fn dashboard_queries() -> Vec<String> {
 }
 
 /// Deletes all accounts of a new bank.
-fn make_accident(cluster: &Path) {
+pub(crate) fn make_accident(cluster: &Path) {
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let options = Options { database: "branch".to_owned(), ..Options::default() };
         let mut workload =
