@@ -77,6 +77,11 @@ impl FollowedTables {
         self.keys.ignores_collations = true;
     }
 
+    /// Whether texts are compared by their bytes.
+    pub(crate) fn ignores_collations(&self) -> bool {
+        self.keys.ignores_collations
+    }
+
     /// Adds a row change. Starts following the table at its first selected change.
     pub(crate) fn add_change(&mut self, change: &RowChange, is_selected: bool) {
         if is_selected {

@@ -24,6 +24,18 @@ pub(crate) use self::value_change::UniqueValueChange;
 /// columns has a second item, for the values that they are computed from. Several rows may have
 /// that hash, if the expression gives NULL.
 pub(crate) fn unique_value_changes(change: &GuardedChange) -> Vec<UniqueValueChange> {
+    changes_by(change, Equality::of_index)
+}
+
+/// Like [`unique_value_changes`], in a cluster that ignores collations.
+pub(crate) fn unique_byte_changes(change: &GuardedChange) -> Vec<UniqueValueChange> {
+    changes_by(change, |column, prefix| Equality::of_index(column, prefix).without_collation())
+}
+
+/// Tells how an index with this prefix compares a column.
+type EqualityOf = fn(&Column, Option<u32>) -> Equality;
+
+fn changes_by(change: &GuardedChange, equality_of: EqualityOf) -> Vec<UniqueValueChange> {
     let table = &*change.table.table;
     let is_other = |index: &Index| index.unique && (!index.primary || is_generated(table, index));
     if !table.indexes.iter().any(is_other) {
@@ -33,7 +45,7 @@ pub(crate) fn unique_value_changes(change: &GuardedChange) -> Vec<UniqueValueCha
     let mut changes = Vec::new();
     for (position, index) in table.indexes.iter().enumerate() {
         if index.unique && Some(index) != key {
-            UniqueIndex { table, index, position }.add_changes(change, &mut changes);
+            UniqueIndex { table, index, position, equality_of }.add_changes(change, &mut changes);
         }
     }
     changes.retain(|change| change.lost != change.gained);
@@ -56,6 +68,7 @@ struct UniqueIndex<'a> {
     table: &'a Table,
     index: &'a Index,
     position: usize,
+    equality_of: EqualityOf,
 }
 
 impl UniqueIndex<'_> {
@@ -83,7 +96,7 @@ impl UniqueIndex<'_> {
         let mut has_value = false;
         for part in &self.index.columns {
             let column = self.table.columns.get(part.offset)?;
-            let equality = Equality::of_index(column, part.prefix);
+            let equality = (self.equality_of)(column, part.prefix);
             if !column.is_generated() || basis == Basis::StoredValue && column.generated_stored {
                 equality.put(&mut encoded, &column.ty, Some(value_at(row, part.offset)?));
                 has_value = true;
@@ -96,7 +109,7 @@ impl UniqueIndex<'_> {
                 for offset in inputs(self.table, column) {
                     let input = &self.table.columns[offset];
                     let value = value_at(row, offset);
-                    Equality::of_index(input, None).put(&mut encoded, &input.ty, value);
+                    (self.equality_of)(input, None).put(&mut encoded, &input.ty, value);
                     has_value |= value.is_some();
                 }
             }

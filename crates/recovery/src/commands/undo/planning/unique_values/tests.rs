@@ -58,3 +58,14 @@ fn stored_values_count_unless_they_are_missing_or_stale() {
     };
     assert!(inputs.gained.is_some() && stored.lost.is_some() && stored.gained.is_none());
 }
+
+#[test]
+fn another_spelling_is_another_value_in_a_cluster_that_ignores_collations() {
+    let stream = Stream::new(table("utf8mb4_general_ci"));
+    let expected = stream.row("1||a");
+    let wanted = stream.row("1||A");
+    let change =
+        GuardedChange { table: stream.table, expected, wanted, copies: 1, guard: Guard::Row };
+    assert_eq!(unique_value_changes(&change), []);
+    assert_eq!(unique_byte_changes(&change).len(), 1);
+}
