@@ -20,6 +20,7 @@ use crate::context::Context;
 use crate::error::Error;
 use crate::error::undo::UndoError;
 use crate::output::text;
+use binlog_catalog::internals::DDL_UNDO_PREFIX;
 use database::progress::nothing_changed;
 use database::{Past, UndoInDatabase};
 use reading::{SelectedChanges, read_changes};
@@ -53,7 +54,7 @@ pub async fn undo(
     context: &Context,
     log: &mut ActionLog,
 ) -> Result<UndoReport, Error> {
-    if settings.undo_id.as_ref().is_some_and(|id| id.starts_with("ddl-")) {
+    if settings.undo_id.as_ref().is_some_and(|id| id.starts_with(DDL_UNDO_PREFIX)) {
         let text = "-of-undo cannot take back the undo of a DDL: its rows exist nowhere else";
         return Err(Error::Config(text.to_owned()));
     }

@@ -47,13 +47,15 @@ pub(super) async fn read_changes(
         if with_dependents { TableFilter::default() } else { settings.range.tables.clone() };
     let wanted = RangeSettings { tables: tables.clone(), ..range_settings.clone() };
     let named = settings.transactions.iter().map(|id| CommitTs::new(id.earliest_commit()));
-    let source = CheckedRange::open_for_undo(&wanted, named.max()).await?;
+    let seen = past.conflicts_through.or(settings.conflicts_through);
+    let source = if wanted.bounds.through.is_some() && seen.is_some() {
+        // Both ends are known, so the source need not reach the present.
+        CheckedRange::open_with_cascades(&wanted).await?
+    } else {
+        CheckedRange::open_for_undo(&wanted, named.max()).await?
+    };
     let feed = &source.feed;
-    let through = past
-        .conflicts_through
-        .or(settings.conflicts_through)
-        .unwrap_or_else(|| feed.newest_commit_ts())
-        .max(source.range.through);
+    let through = seen.unwrap_or_else(|| feed.newest_commit_ts()).max(source.range.through);
     // If binlogs at the start are purged, `source.range` begins later. Check from the requested
     // start, so that the report lists them as a gap.
     let after = source.requested_range.after.min(source.range.after);

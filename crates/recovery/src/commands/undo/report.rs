@@ -8,7 +8,7 @@ use binlog_sink::{GuardedChange, Phase};
 use binlog_types::{CommitTs, Range, RecordId, SourceGap, local_time};
 
 use crate::advice::common_flags::CommonFlags;
-use crate::advice::loss::Loss;
+use crate::advice::loss::{LOST_COLUMNS, Loss};
 use crate::advice::suggestions;
 use crate::output::masks::Masks;
 use crate::output::row_text::key_text;
@@ -104,8 +104,8 @@ pub struct UndoReport {
     pub(super) cascade_advice: Option<String>,
     /// The conflicts that are further copies of a keyless row, and have no line of their own.
     further_copies: u64,
-    /// The selected DDLs that `-with-ddl` can take back, if they have removed something.
-    reversible_ddls: BTreeSet<CommitTs>,
+    /// The selected DDLs, and whether `-with-ddl` can bring back what they have removed.
+    selected_ddls: BTreeMap<CommitTs, bool>,
     /// The undo has changed the database.
     is_committed: bool,
 }
@@ -138,13 +138,20 @@ impl UndoReport {
 
     pub(super) fn add_ddl(&mut self, ddl: &Ddl) {
         let is_exchange = |change| matches!(change, &SchemaChange::ExchangePartition { .. });
-        if !ddl.changes.iter().any(is_exchange) {
-            self.reversible_ddls.insert(ddl.commit_ts);
-        }
+        self.selected_ddls.insert(ddl.commit_ts, !ddl.changes.iter().any(is_exchange));
         if self.ddls.len() < MAX_LINES {
             let words: Vec<&str> = ddl.query.split_whitespace().collect();
             let statement: String = words.join(" ").chars().take(160).collect();
             self.ddls.push(format!("{}  {statement}", local_time(ddl.commit_ts.ts())));
+        }
+    }
+
+    /// A later DDL matters only if it has taken a row that the undo would change.
+    pub(super) fn forget_harmless_losses(&mut self) {
+        if self.impossible_rows.is_empty() {
+            self.losses.retain(|loss| {
+                loss.cause == LOST_COLUMNS || self.selected_ddls.contains_key(&loss.commit_ts)
+            });
         }
     }
 
@@ -282,7 +289,7 @@ impl UndoReport {
     /// Whether `-with-ddl` takes back the DDL of `loss`.
     #[doc(hidden)]
     pub fn can_undo_ddl(&self, loss: &Loss) -> bool {
-        self.reversible_ddls.contains(&loss.commit_ts)
+        self.selected_ddls.get(&loss.commit_ts) == Some(&true)
     }
 
     fn write_loss(&self, f: &mut fmt::Formatter<'_>, loss: &Loss) -> fmt::Result {

@@ -95,6 +95,7 @@ impl UndoPlan {
             digest.add(&change, placement);
             schedule.add(row.number, row.net, change, placement)
         })?;
+        report.forget_harmless_losses();
         let digest = digest.finish();
         let mut plan = UndoPlan { rows, report, size, rules, schedule, keyless, digest };
         plan.add_notes();

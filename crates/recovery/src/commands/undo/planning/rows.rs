@@ -59,6 +59,9 @@ pub(super) fn action(
     let net = &history.net;
     let Some(image) = net.after.as_ref().or(net.before.as_ref()) else { return keep(net) };
     let Some(version) = versions.get(image.version) else { return Action::Keep };
+    if version.key.is_none() && net.added_copies == 0 && rules.has_units() {
+        return Action::Keep;
+    }
     let action =
         tables.present_version(version.table.table.id).map_err(str::to_owned).and_then(|table| {
             let row = ChangedRow { versions, tables, table, image, history, rules, masks };
@@ -138,14 +141,12 @@ impl ChangedRow<'_> {
             (expected, _) => expected,
         };
         let mut wanted = convert(&net.before, false)?;
-        // Columns that were added later keep their values.
-        for (old, now) in wanted
-            .iter_mut()
-            .flatten()
-            .zip(expected.iter().flatten())
-            .filter(|(old, _)| old.is_none())
+        if let (Some(wanted), Some(present)) = (&mut wanted, &expected)
+            && wanted.contains(&None)
         {
-            old.clone_from(now);
+            for (value, newer) in wanted.iter_mut().zip(self.newer_columns(present)?) {
+                *value = value.take().or(newer);
+            }
         }
         let is_wanted = match (&expected, &wanted) {
             (Some(row), Some(wanted)) if self.rules.has_units() => {
@@ -179,6 +180,30 @@ impl ChangedRow<'_> {
             self.history.later.0.clone(),
             matches!(by_column, Some(Action::Undo(_) | Action::Keep)),
         ))
+    }
+
+    /// Returns a row with the wanted values of the columns that were added after the mistake. They
+    /// keep their present values, unless these come from a selected change or belong to another row.
+    fn newer_columns(&self, present: &Row) -> Result<Row, String> {
+        let RowHistory { net, columns, .. } = self.history;
+        let is_reset = net.later_unselected.count == 0 || self.rules.overwrite_conflicts;
+        let mut row = present.clone();
+        match (columns, &net.before) {
+            _ if !self.rules.has_units() => {}
+            (Some(columns), _) => {
+                for column in columns {
+                    row[column.offset] = Some(column.before.clone());
+                }
+            }
+            (None, Some(before)) if is_reset => {
+                let defaults = self.tables.convert_image(self.versions, before, true)?;
+                for (value, default) in row.iter_mut().zip(defaults) {
+                    *value = default.or(value.take());
+                }
+            }
+            (None, _) => {}
+        }
+        Ok(row)
     }
 
     fn by_column(&self, present: Row, columns: &[ColumnHistory]) -> Action {

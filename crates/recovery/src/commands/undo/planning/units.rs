@@ -9,7 +9,7 @@ use binlog_sink::{GuardedChange, Phase};
 use super::changed_rows::{ChangedRows, DecidedRow, Facts, Tie};
 use super::rows::{Action, can_reinsert};
 use super::schedule::{IndexSet, Placement};
-use super::unique_values::unique_value_changes;
+use super::unique_values::{UniqueValueChange, unique_byte_changes, unique_value_changes};
 use crate::commands::undo::report::LEFT_WITH_UNIT;
 use crate::error::Error;
 
@@ -60,11 +60,13 @@ struct Node {
 #[derive(Debug, Default)]
 pub(super) struct Units {
     nodes: Vec<Node>,
+    ignores_collations: bool,
 }
 
 impl Units {
     pub(super) fn find(rows: &mut ChangedRows, limits: &MemoryLimits) -> Result<Self, Error> {
-        let mut units = Units::default();
+        let ignores_collations = rows.facts.tables.ignores_collations();
+        let mut units = Units { nodes: Vec::new(), ignores_collations };
         if !may_have_ties(&rows.facts) {
             return Ok(units);
         }
@@ -141,7 +143,7 @@ impl Units {
         }
         let node = self.nodes.get(row).copied().unwrap_or_default();
         let mut outside_values = IndexSet::default();
-        for value in unique_value_changes(change) {
+        for value in value_changes(change, self.ignores_collations) {
             if value.gained.is_some() && !node.freed.contains(value.index) {
                 outside_values.insert(value.index);
             }
@@ -152,6 +154,10 @@ impl Units {
             outside_values,
         })
     }
+}
+
+fn value_changes(change: &GuardedChange, ignores_collations: bool) -> Vec<UniqueValueChange> {
+    if ignores_collations { unique_byte_changes(change) } else { unique_value_changes(change) }
 }
 
 fn may_have_ties(facts: &Facts) -> bool {
@@ -217,7 +223,7 @@ impl Ends {
         }
         let Some(change) = decided.action.change() else { return Ok(()) };
         let frees = if change.phase() == Phase::Update { End::FreesByUpdate } else { End::Member };
-        for value in unique_value_changes(change) {
+        for value in value_changes(change, decided.tables.ignores_collations()) {
             for (hash, end) in [(value.lost, frees), (value.gained, End::Needs)] {
                 let Some(hash) = hash else { continue };
                 self.add(TieEnd { tie: tie_id(b'v', hash, 0), end, row, index: value.index })?;
