@@ -1,5 +1,6 @@
 //! Opens the source of a range, and checks that no binlogs are missing.
 
+use binlog_capture::Reach;
 use binlog_catalog::TableFilter;
 use binlog_index::{Counting, RowKey, Selection};
 use binlog_types::{CommitTs, Gap, Range, SourceGap, local_time};
@@ -55,6 +56,22 @@ impl CheckedRange {
     ) -> Result<Self, Error> {
         log_bounds(settings);
         let feed = Box::pin(RangeFeed::open_for_undo(settings, transaction)).await?;
+        Self::check_feed(feed, settings).await
+    }
+
+    /// Like [`CheckedRange::open_for_undo`], for an undo that reads only up to a known commit_ts.
+    /// It does not wait for the present.
+    ///
+    /// # Errors
+    /// As [`CheckedRange::open`].
+    #[doc(hidden)]
+    pub async fn open_with_cascades(settings: &RangeSettings) -> Result<Self, Error> {
+        log_bounds(settings);
+        let feed = Box::pin(RangeFeed::open_reaching(settings, Reach::Cascades)).await?;
+        Self::check_feed(feed, settings).await
+    }
+
+    async fn check_feed(feed: RangeFeed, settings: &RangeSettings) -> Result<Self, Error> {
         let mut checked = Self::of_feed(feed, settings).await?;
         checked.check_and_wait(checked.requested_range.after, settings.allow_gaps).await?;
         Ok(checked)

@@ -73,7 +73,10 @@ impl RangeFeed {
     }
 
     /// `reach` matters only for TiKV. The other sources have whole transactions.
-    async fn open_reaching(settings: &RangeSettings, reach: Reach) -> Result<Self, Error> {
+    pub(crate) async fn open_reaching(
+        settings: &RangeSettings,
+        reach: Reach,
+    ) -> Result<Self, Error> {
         match &settings.source {
             Source::Files { dir, decoding } => {
                 if let Some(zone) = &decoding.time_zone {
