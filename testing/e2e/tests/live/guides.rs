@@ -12,8 +12,9 @@ use binlog_types::Ts;
 use crate::node::Node;
 use crate::site::{PATIENCE, Site, Target, drop_databases, reparo};
 
-/// `tests/it/guides.rs`, `tests/it/tour.rs` and `upkeep.rs` run the commands of these pages.
-const OTHER_PAGES: [&str; 5] = ["README", "capture", "tour", "first-replica", "dropped-databases"];
+/// Other tests, such as `tests/it/guides.rs` and `upkeep.rs`, run the commands of these pages.
+const OTHER_PAGES: [&str; 7] =
+    ["README", "capture", "tour", "first-replica", "dropped-databases", "finding", "undo-ddl"];
 const ORDERS: &str = "SELECT * FROM shop.orders ORDER BY id";
 const ALL_ORDERS: &str = "1\topen\n4711\topen\n";
 const ONLINE: &str = "pump is online";

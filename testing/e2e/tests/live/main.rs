@@ -9,14 +9,17 @@
 
 mod backups;
 mod bank;
+mod console;
 mod conversions;
 mod doubts;
+mod finding;
 mod generator;
 mod guides;
 mod killed_ddl;
 mod mysql_binlog;
 mod node;
 mod oracle;
+mod printed_commands;
 mod recipe;
 mod record;
 mod replay;
@@ -26,7 +29,11 @@ mod sessions;
 mod site;
 mod under_writes;
 mod undo;
+mod undo_ddl;
+mod undo_later_ddl;
+mod undo_oracle;
 mod upkeep;
+mod whole_accident;
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -51,6 +58,7 @@ fn main() -> anyhow::Result<ExitCode> {
     let live = Live { programs, site: Arc::default() };
     let repeats = || generator::seeds_repeat_and_differ().map_err(failure);
     let mut trials = vec![Trial::test("generator::seeds_repeat_and_differ", repeats)];
+    trials.extend(undo_oracle::trials_without_a_cluster()?);
     for mode in Mode::ALL {
         for scenario in &scenarios {
             if mode.has_recording(&scenario.name) {
@@ -82,6 +90,15 @@ fn main() -> anyhow::Result<ExitCode> {
         });
         let tool = |name| Needs { program: Some(name), ..Needs::default() };
         let has_foreign_keys = Needs { version: TidbVersion(6, 6), program: None };
+        for (name, test) in console::tests(mode) {
+            trials.push(live.trial(mode, name, has_foreign_keys, test));
+        }
+        for (name, test) in undo_ddl::TESTS {
+            trials.push(live.trial(mode, name, has_foreign_keys, test));
+        }
+        for (name, test) in whole_accident::tests(mode) {
+            trials.push(live.trial(mode, name, has_foreign_keys, test));
+        }
         trials.extend([
             live.trial(mode, "generated_seeds", has_foreign_keys, generator::judge_seeds),
             live.trial(
@@ -89,6 +106,12 @@ fn main() -> anyhow::Result<ExitCode> {
                 "conversions_of_all_pairs",
                 Needs::default(),
                 conversions::of_all_pairs,
+            ),
+            live.trial(
+                mode,
+                "undo_after_later_ddl",
+                Needs::default(),
+                undo_later_ddl::as_if_the_mistake_never_happened,
             ),
             live.trial(mode, "recipe_from_the_pumps", tool("br"), recipe::from_the_pumps),
             live.trial(mode, "recipe_from_the_relay_log", tool("br"), recipe::from_the_relay_log),
@@ -138,6 +161,28 @@ fn main() -> anyhow::Result<ExitCode> {
                 "mixed_alters_under_writes",
                 Needs::default(),
                 under_writes::mixed_alters,
+            ),
+            live.trial(
+                mode,
+                "printed_commands",
+                Needs::default(),
+                printed_commands::there_and_back,
+            ),
+            live.trial(mode, "undo_seeds", Needs::default(), undo_oracle::seeds_in_tidb),
+            live.trial(mode, "undo_files", Needs::default(), undo_oracle::files_in_tidb),
+            live.trial(mode, "undo_in_the_zone_of_the_server", Needs::default(), undo::server_zone),
+            live.trial(mode, "undo_names_the_children", has_foreign_keys, undo::left_out_children),
+            live.trial(
+                mode,
+                "finding_wrong_updates",
+                Needs::default(),
+                finding::wrong_updates_among_good_ones,
+            ),
+            live.trial(
+                mode,
+                "finding_a_cascade",
+                has_foreign_keys,
+                finding::cascade_of_an_unknown_author,
             ),
             live.trial(mode, "undo_under_writes", Needs::default(), undo::under_writes),
             live.trial(mode, "undo_of_every_type", Needs::default(), undo::every_type),
