@@ -5,7 +5,7 @@
 mod schema;
 
 use binlog_catalog::{Row, TableRef, Value};
-use binlog_database::names::mysql_table;
+use binlog_database::names::{backtick, mysql_table};
 use binlog_database::{DbKind, MySqlDestination, literal, opening};
 use binlog_sink::{RowPattern, row_counts};
 use binlog_types::CommitTs;
@@ -245,10 +245,19 @@ impl SnapshotReader {
 
     /// Starts to read all rows of a table. Leaves out generated columns.
     pub fn rows(&mut self, table: &TableRef) -> SnapshotRows<'_> {
+        self.rows_in(table, &[])
+    }
+
+    /// Like [`SnapshotReader::rows`], but only in `partitions`, unless that list is empty.
+    pub fn rows_in(&mut self, table: &TableRef, partitions: &[String]) -> SnapshotRows<'_> {
         let writable =
             table.table.columns.iter().enumerate().filter(|(_, column)| column.is_writable());
         let columns: Vec<usize> = writable.map(|(offset, _)| offset).collect();
-        let name = mysql_table(&table.schema, &table.table.name);
+        let mut name = mysql_table(&table.schema, &table.table.name);
+        if !partitions.is_empty() {
+            let quoted: Vec<String> = partitions.iter().map(|name| backtick(name)).collect();
+            name += &format!(" PARTITION ({})", quoted.join(", "));
+        }
         let rows = self.stream(format!(
             "SELECT {} FROM {name}",
             select_list(&table.table, &columns).join(", ")
@@ -296,7 +305,11 @@ impl SnapshotReader {
         result.map(drop).map_err(with_statement(sql))
     }
 
-    async fn fetch(&mut self, sql: &str) -> Result<Vec<Vec<Option<String>>>, Error> {
+    /// Runs a query with a small result. Returns all values as text.
+    ///
+    /// # Errors
+    /// If the server refuses it.
+    pub async fn fetch(&mut self, sql: &str) -> Result<Vec<Vec<Option<String>>>, Error> {
         let rows =
             sqlx::raw_sql(AssertSqlSafe(sql.to_owned())).fetch_all(&mut self.connection).await;
         let texts =
