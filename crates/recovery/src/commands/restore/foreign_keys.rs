@@ -4,6 +4,7 @@
 //! the other copies, they would then reject new rows. If they referenced the live tables instead,
 //! the copy would block changes of those tables, or the changes would cascade into it.
 
+use binlog_catalog::internals::SCRATCH_PREFIX;
 use binlog_catalog::sql::backtick;
 use binlog_database::{Destination, Session};
 use binlog_range::RangeSettings;
@@ -37,8 +38,9 @@ pub(super) async fn drop_from_copies(
     let rows = rows.into_iter().filter_map(|row| {
         <[String; 9]>::try_from(row.into_iter().flatten().collect::<Vec<_>>()).ok()
     });
-    let rows: Vec<[String; 9]> =
-        rows.filter(|[database, ..]| range.renames.is_new_name(database)).collect();
+    // The undo of a DDL reads the definitions in its scratch databases, and then drops them.
+    let stays = |name: &str| range.renames.is_new_name(name) && !name.starts_with(SCRATCH_PREFIX);
+    let rows: Vec<[String; 9]> = rows.filter(|[database, ..]| stays(database)).collect();
     let quoted_old_name =
         |database: &str| backtick(range.renames.old_name(database).unwrap_or(database));
     let mut notes = Vec::new();

@@ -16,6 +16,7 @@
 //! `load` loads a full backup before these steps. `next_ddl` and `without_stop` have the rules for
 //! a restore without an explicit end.
 
+pub(crate) mod backup_to_load;
 pub(crate) mod database;
 pub(crate) mod destination;
 mod foreign_keys;

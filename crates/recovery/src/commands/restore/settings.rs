@@ -11,6 +11,8 @@ use binlog_types::CommitTs;
 use crate::error::Error;
 use crate::output::text::Format;
 
+pub use super::backup_to_load::BackupToLoad;
+
 /// What to restore, and where to.
 #[derive(Clone, Debug)]
 pub struct RestoreSettings {
@@ -51,17 +53,6 @@ pub struct RestoreSettings {
     /// Describes the table filter and the renames. An interrupted restore only resumes if this text
     /// is the same.
     pub tables_text: String,
-}
-
-/// A full backup to load.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct BackupToLoad {
-    /// Its directory or metadata file.
-    pub path: PathBuf,
-    /// The user states that the backup is already loaded into the destination.
-    pub is_loaded: bool,
-    /// The time zone of its TIMESTAMPs, if its files do not name it. Empty: not given.
-    pub time_zone: String,
 }
 
 /// Where restored changes go.

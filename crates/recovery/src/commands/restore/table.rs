@@ -233,11 +233,12 @@ impl RestoreTable {
         };
         let rows = self.session.fetch_texts(&sql).await.map_err(Error::own_table)?;
         for name in rows.into_iter().filter_map(|row| row.into_iter().next().flatten()) {
-            let is_of_restore = [UNDO, ACTIONS, DRILL, TABLE_POSITIONS]
+            let is_of_undo = name.starts_with(UNDO.name);
+            let is_of_restore = [ACTIONS, DRILL, TABLE_POSITIONS]
                 .iter()
                 .chain(&LOAD_TABLES)
                 .all(|other| other.name != name);
-            if is_of_restore && !kept.contains(&name.as_str()) {
+            if is_of_restore && !is_of_undo && !kept.contains(&name.as_str()) {
                 let table = self.session.quoted_table_name(SCHEMA, &name);
                 self.execute(&format!("DROP TABLE {table}")).await?;
             }
