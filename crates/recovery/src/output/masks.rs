@@ -8,6 +8,7 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use binlog_catalog::internals::SCRATCH_PREFIX;
 use binlog_catalog::{ChangeKind, ColumnType, Event, NamePattern, RowChange, TableRef, Value};
 use binlog_types::HIDDEN_VALUE;
 use bytes::Bytes;
@@ -72,10 +73,12 @@ impl Masks {
     /// Whether a column is masked. If `database` is `None`, only the table and column names must
     /// match.
     pub(crate) fn hides(&self, database: Option<&str>, table: &str, column: &str) -> bool {
+        // Reparo's own tables have copies of rows, but not the names of their origin.
+        let is_copy = database.into_iter().chain([table]).any(|n| n.starts_with(SCRATCH_PREFIX));
         self.masks.iter().any(|mask| {
-            database.is_none_or(|name| mask.database.matches(name))
-                && mask.table.matches(table)
-                && mask.column.matches(column)
+            let is_named = database.is_none_or(|name| mask.database.matches(name))
+                && mask.table.matches(table);
+            (is_named || is_copy) && mask.column.matches(column)
         })
     }
 
@@ -208,6 +211,14 @@ mod tests {
         let owned =
             |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>();
         Masks::parse(&owned(texts), &owned(renames))
+    }
+
+    #[test]
+    fn a_column_stays_hidden_in_a_side_table() {
+        let masks = Masks::parse(&["shop.users.email".to_owned()], &[]).unwrap();
+        assert!(masks.hides(Some("shop"), "_reparo_7_users", "email"));
+        assert!(masks.hides(Some("_reparo_7_0"), "users", "email"));
+        assert!(!masks.hides(Some("shop"), "_reparo_7_users", "id"));
     }
 
     #[test]
