@@ -1,0 +1,94 @@
+//! Reads the binlogs of some tables, under all names that they have in a range.
+
+use std::collections::BTreeSet;
+
+use binlog_catalog::{TableFilter, TableRef};
+use binlog_pull::EventBatch;
+use binlog_range::{Bounds, CheckedRange, RangeReader, RangeSettings, RequiredNames, Selection};
+use binlog_types::CommitTs;
+
+use crate::error::Error;
+
+/// A database and a table.
+pub(super) type TableName = (String, String);
+
+pub(super) fn name_of(table: &TableRef) -> TableName {
+    (table.schema.to_string(), table.table.name.clone())
+}
+
+pub(super) fn is_same_name(one: &str, other: &str) -> bool {
+    one.to_lowercase() == other.to_lowercase()
+}
+
+/// Returns the settings that read the tables `names` without gaps. Without `through`, the range
+/// ends at the newest binlog.
+pub(super) fn range_of(
+    source: &RangeSettings,
+    names: &BTreeSet<TableName>,
+    after: CommitTs,
+    through: Option<CommitTs>,
+) -> Result<RangeSettings, Error> {
+    let patterns: Vec<TableName> =
+        names.iter().map(|(schema, table)| (exactly(schema), exactly(table))).collect();
+    let tables = TableFilter::new(&[], &patterns, &[], &[]);
+    Ok(RangeSettings {
+        bounds: Bounds { after, through, ..Bounds::default() },
+        tables: tables.map_err(|error| Error::Config(error.to_string()))?,
+        required_names: RequiredNames::default(),
+        allow_gaps: false,
+        ..source.clone()
+    })
+}
+
+/// Returns the pattern for one name. A leading `~` would make it a regular expression.
+fn exactly(name: &str) -> String {
+    if !name.starts_with('~') {
+        return name.to_owned();
+    }
+    let escaped: String = name.chars().map(|c| format!("\\x{{{:x}}}", u32::from(c))).collect();
+    format!("~^{escaped}$")
+}
+
+/// An open range. Its batches may have events of other tables, too.
+pub(super) struct Binlogs {
+    /// `None`: the range is read to its end.
+    reader: Option<RangeReader>,
+    pub(super) checked: CheckedRange,
+    tables: TableFilter,
+}
+
+impl Binlogs {
+    pub(super) async fn open(settings: &RangeSettings) -> Result<Self, Error> {
+        let checked = Box::pin(CheckedRange::open(settings)).await?;
+        Self::of(checked, &settings.tables).await
+    }
+
+    pub(super) async fn of(checked: CheckedRange, tables: &TableFilter) -> Result<Self, Error> {
+        let mut binlogs = Binlogs { reader: None, checked, tables: tables.clone() };
+        binlogs.rewind().await?;
+        Ok(binlogs)
+    }
+
+    /// Starts again at the beginning of the range.
+    pub(super) async fn rewind(&mut self) -> Result<(), Error> {
+        let CheckedRange { feed, range, .. } = &self.checked;
+        if !range.is_empty() {
+            let selection = Selection { tables: self.tables.clone(), ..Selection::default() };
+            let all = TableFilter::default().with_undo_marks();
+            let opening = feed.open_selective_reader(*range, all, selection);
+            self.reader = Some(Box::pin(opening).await?);
+        }
+        Ok(())
+    }
+
+    pub(super) async fn next(&mut self) -> Result<Option<EventBatch>, Error> {
+        let Some(reader) = &mut self.reader else { return Ok(None) };
+        // The next batch is often ready at once, so let a signal through.
+        tokio::task::yield_now().await;
+        let batch = Box::pin(reader.next()).await?;
+        if batch.is_last {
+            self.reader = None;
+        }
+        Ok(Some(batch))
+    }
+}

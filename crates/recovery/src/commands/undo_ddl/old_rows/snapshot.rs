@@ -1,0 +1,82 @@
+//! Finds the last snapshot of TiDB that has all that the DDL has removed.
+
+use std::collections::BTreeSet;
+
+use binlog_snapshot::{SnapshotReader, read_before_drops};
+use binlog_types::{CommitTs, Ts};
+
+use crate::commands::undo_ddl::binlogs::{name_of, range_of};
+use crate::commands::undo_ddl::damage::partitions_of;
+use crate::commands::undo_ddl::definition::Definition;
+use crate::commands::undo_ddl::run::{Run, TableUndo};
+use crate::commands::undo_ddl::server::storage_ids_query;
+use crate::error::Error;
+
+/// The search ends a day before the DDL's commit.
+const MAX_JOB_MILLIS: u64 = 24 * 3600 * 1000;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Snapshot {
+    Collected,
+    Intact,
+    Damaged,
+}
+
+/// Pins `reader` to that snapshot, and returns its moment. `None`: TiKV no longer has it.
+///
+/// A DDL takes effect some steps before its commit_ts. TiDB's list of jobs tells when, but not for
+/// each kind, version and account. So the table's ids and columns have the last word.
+pub(super) async fn find(
+    run: &mut Run<'_>,
+    reader: &mut SnapshotReader,
+    tables: &[&TableUndo],
+) -> Result<Option<CommitTs>, Error> {
+    // One job removes all its tables at the same moment.
+    let Some(table) = tables.first() else { return Ok(None) };
+    let before_commit = run.ddl.commit_ts.ts().prev().into();
+    let names = BTreeSet::from([name_of(&table.before)]);
+    let filter = range_of(&run.settings.range, &names, before_commit, None)?.tables;
+    let Some(latest) = read_before_drops(reader, before_commit, &filter).await? else {
+        return Ok(None);
+    };
+    let mut first_damaged = latest.raw() + 1;
+    let mut earlier = latest.raw();
+    let mut millis = 1;
+    while look(reader, table, earlier).await? == Snapshot::Damaged {
+        if millis > MAX_JOB_MILLIS {
+            return Ok(None);
+        }
+        first_damaged = earlier;
+        earlier = Ts::compose(latest.ts().physical().saturating_sub(millis), 0).raw();
+        millis += millis.div_ceil(2);
+    }
+    while earlier + 1 < first_damaged {
+        let middle = earlier.midpoint(first_damaged);
+        match look(reader, table, middle).await? {
+            Snapshot::Damaged => first_damaged = middle,
+            Snapshot::Intact | Snapshot::Collected => earlier = middle,
+        }
+    }
+    let is_intact = look(reader, table, earlier).await? == Snapshot::Intact;
+    Ok(is_intact.then_some(CommitTs::new(earlier)))
+}
+
+async fn look(reader: &mut SnapshotReader, table: &TableUndo, ts: u64) -> Result<Snapshot, Error> {
+    if !reader.read_at(CommitTs::new(ts)).await? {
+        return Ok(Snapshot::Collected);
+    }
+    let before = &table.before;
+    let rows = reader.fetch(&storage_ids_query(before)).await?;
+    let ids: BTreeSet<String> = rows.into_iter().flatten().flatten().collect();
+    let has = |id: i64| ids.contains(&id.to_string());
+    let mut is_intact =
+        has(before.table.id.0) && partitions_of(&before.table).iter().all(|part| has(part.id));
+    let dropped = table.damage.columns();
+    if is_intact && !dropped.is_empty() {
+        // In TiDB 6, `information_schema.columns` also has the columns that are being dropped.
+        let statement = reader.create_table_statement(&before.schema, &before.table.name).await?;
+        let definition = Definition::parse(&statement)?;
+        is_intact = dropped.iter().all(|column| definition.column(&column.name).is_ok());
+    }
+    Ok(if is_intact { Snapshot::Intact } else { Snapshot::Damaged })
+}

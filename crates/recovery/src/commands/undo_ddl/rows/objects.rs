@@ -1,0 +1,88 @@
+//! Creates dropped databases, tables, views and sequences.
+
+use binlog_catalog::sql::{backtick, tokens};
+use binlog_catalog::{Database, SchemaChange, TableKind};
+
+use super::counters;
+use crate::commands::undo_ddl::binlogs::is_same_name;
+use crate::commands::undo_ddl::definition::Definition;
+use crate::commands::undo_ddl::journal::Stage;
+use crate::commands::undo_ddl::lineage::marker;
+use crate::commands::undo_ddl::run::{Run, TableUndo};
+use crate::commands::undo_ddl::server::failed;
+use crate::error::Error;
+
+/// Creates the dropped database, and those of the side tables, unless they exist.
+pub(crate) async fn create_databases(run: &mut Run<'_>, tables: &[TableUndo]) -> Result<(), Error> {
+    for change in &run.ddl.changes {
+        if let SchemaChange::DropDatabase { database, tables: dropped } = change
+            && (dropped.is_empty() || !tables.is_empty())
+        {
+            run.server.execute(&create_database(database)).await?;
+        }
+    }
+    for table in tables {
+        let creation = run.server.session.create_database(&table.entry.side.schema);
+        Box::pin(creation).await.map_err(failed)?;
+    }
+    Ok(())
+}
+
+fn create_database(database: &Database) -> String {
+    let mut sql = format!("CREATE DATABASE IF NOT EXISTS {}", backtick(&database.name));
+    for (option, value) in [("CHARACTER SET", &database.charset), ("COLLATE", &database.collate)] {
+        if !value.is_empty() {
+            sql += &format!(" {option} {}", backtick(value));
+        }
+    }
+    sql
+}
+
+/// Puts sequences before tables, and each view after all that its definition names.
+pub(crate) fn sort_for_creation(tables: &mut [TableUndo]) {
+    tables.sort_by_key(|table| match table.before.table.kind {
+        TableKind::Sequence => 0,
+        TableKind::Table => 1,
+        TableKind::View => 2,
+    });
+    let first_view = tables.partition_point(|table| table.before.table.kind != TableKind::View);
+    for start in first_view..tables.len() {
+        let rest = &tables[start..];
+        let ready = rest.iter().position(|view| !rest.iter().any(|other| uses(view, other)));
+        tables.swap(start, start + ready.unwrap_or(0));
+    }
+}
+
+fn uses(view: &TableUndo, other: &TableUndo) -> bool {
+    let other = &other.before.table;
+    let mut names = tokens(&view.entry.definition).filter_map(|word| word.name());
+    view.before.table.id != other.id && names.any(|name| is_same_name(&name, &other.name))
+}
+
+/// Creates the object under its own name. A rename would hide its rows from a replica that filters
+/// out the first name.
+pub(super) async fn create(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
+    let live = table.lineage.table.clone();
+    if run.server.has_table(&live.schema, &live.table.name).await? {
+        return Ok(());
+    }
+    let mut statement = table.entry.definition.clone();
+    if statement.is_empty() {
+        table.block("the backup lacks its definition".to_owned());
+        return table.entry.set_stage(&mut run.server, Stage::Copying).await;
+    }
+    if let Some(counter) = counters::above_old_rows(run, table).await? {
+        statement = Definition::parse(&statement)?.with_option(&counter.to_string());
+    }
+    let marked = statement.replacen(" `", &format!(" {} `", marker(run.ddl.job_id)), 1);
+    if let Some(refusal) = run.server.try_ddl(&live.schema, &marked).await? {
+        table.block(format!("the database does not create it: {refusal}"));
+        return table.entry.set_stage(&mut run.server, Stage::Copied).await;
+    }
+    run.report.say(format!("{}: created", table.name()));
+    if live.table.kind == TableKind::View && run.server.show_create(&live).await? != statement {
+        run.report
+            .say(format!("{}: check its definer and text. It was: {statement}", table.name()));
+    }
+    Ok(())
+}
