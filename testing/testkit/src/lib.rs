@@ -25,6 +25,7 @@
 //! - [`SqlServer`], [`Etcd`], [`KafkaBroker`], [`S3Server`] and [`Process`] run real servers and
 //!   our own programs.
 //! - [`Client`] writes to a pump, as TiDB does.
+//! - [`console`] runs `binlogctl console`, and a browser for it.
 //! - [`TidbCluster`] runs a real PD, TiKV and TiDB, for the live tests.
 //! - [`TidbSnapshots`] makes several MariaDBs look like one TiDB that reads snapshots.
 //! - [`relay_from_outside`] connects as if from another machine.
@@ -35,6 +36,7 @@ mod binlog_server;
 pub mod change_feed;
 mod client;
 mod compare;
+pub mod console;
 mod contents;
 mod contract;
 pub mod docs;
