@@ -2,7 +2,7 @@
 //!
 //! `samples` caches the doctor's view of the cluster. `summary` renders the verdict and the
 //! findings, and `flow` a card for each node. Without a registry, `source` describes the binlogs
-//! instead.
+//! instead. `tikv` is the page of a console that reads TiKV.
 
 mod flow;
 mod samples;
@@ -10,6 +10,7 @@ mod source;
 mod summary;
 #[cfg(test)]
 mod tests;
+mod tikv;
 
 use std::sync::Arc;
 
@@ -25,6 +26,7 @@ use maud::{Markup, html};
 use self::samples::{Sample, Samples};
 use crate::console::Console;
 use crate::health::{DEFAULT_TIMEOUT, Doctor, Report, time_text};
+use crate::query;
 
 /// The routes of the page and of its style sheet.
 pub(crate) fn router() -> Router<Arc<Console>> {
@@ -38,12 +40,11 @@ async fn page(
     Extension(samples): Extension<Arc<Samples>>,
 ) -> Response {
     let settings = &console.settings.window.range;
+    if matches!(settings.source, Source::Tikv) {
+        return page_of_tikv(console, samples);
+    }
     let content = if settings.cluster.has_registry() {
-        let cluster = settings.cluster.clone();
-        let clock = console.clock.clone();
-        let sample = samples
-            .get_or_refresh(&Doctor { cluster, token: None, timeout: DEFAULT_TIMEOUT, clock })
-            .await;
+        let sample = samples.get_or_refresh(&doctor(&console)).await;
         let timeout_notice =
             "The console does not answer. This is the last known state of the cluster.";
         // Each of the doctor's three steps may use up the timeout. The fourth is a margin.
@@ -76,6 +77,25 @@ async fn page(
             }
         }
     })
+}
+
+/// Opening TiKV captures its changes. So this page is a query, and does not refresh itself.
+fn page_of_tikv(console: Arc<Console>, samples: Arc<Samples>) -> Response {
+    let top = html! { link rel="stylesheet" href="/now.css"; h1 { "Now" } };
+    query::respond(console, "Now", &top, async move |console| {
+        let feed = Box::pin(RangeFeed::open(&console.settings.window.range)).await;
+        let sample = samples.get_or_refresh(&doctor(console)).await;
+        Ok(html! { div.now { (tikv::describe(&feed, &sample)) } })
+    })
+}
+
+fn doctor(console: &Console) -> Doctor {
+    Doctor {
+        cluster: console.settings.window.range.cluster.clone(),
+        token: None,
+        timeout: DEFAULT_TIMEOUT,
+        clock: console.clock.clone(),
+    }
 }
 
 /// Renders the part that refreshes itself. It has no links, which would lose the keyboard focus.

@@ -8,15 +8,20 @@ use maud::{Markup, html};
 use super::summary;
 use crate::health::{Restorable, Restore, Verdict, time_text};
 
-pub(super) fn describe(feed: &Result<RangeFeed, Error>) -> Markup {
-    let feed = match feed {
-        Ok(feed) => feed,
+/// Decides whether one could restore from a source.
+pub(super) fn judge(feed: &Result<RangeFeed, Error>) -> Restore {
+    match feed {
+        Ok(feed) => Restore::of_source(&Restorable::of(feed)),
         Err(error) => {
             let text = format!("The source cannot be read: {error}.");
-            return summary::verdict(&Restore { verdict: Verdict::No, text, range: None });
+            Restore { verdict: Verdict::No, text, range: None }
         }
-    };
-    let restore = Restore::of_source(&Restorable::of(feed));
+    }
+}
+
+pub(super) fn describe(feed: &Result<RangeFeed, Error>) -> Markup {
+    let restore = judge(feed);
+    let Ok(feed) = feed else { return summary::verdict(&restore) };
     let time = |ts: CommitTs| {
         if ts == CommitTs::ZERO { "not known".to_owned() } else { time_text(ts.ts()) }
     };

@@ -43,7 +43,7 @@ pub(super) fn findings(findings: &[Finding]) -> Markup {
 }
 
 /// Marks what is between backticks as code.
-fn with_commands(text: &str) -> Markup {
+pub(super) fn with_commands(text: &str) -> Markup {
     html! {
         @for (index, part) in text.split('`').enumerate() {
             @if index % 2 == 1 { code { (part) } } @else { (part) }
