@@ -1,11 +1,14 @@
 //! The request of a page: runs it, and writes it as a command for a shell.
 
+use std::path::Path;
+
 use binlog_catalog::Event;
-use binlog_range::RangeSettings;
+use binlog_range::{RangeFeed, RangeSettings, Source};
 use binlog_recovery::{
-    Activity, Context, Error, Histogram, Request, Subcommand, Summary, UndoPlan, require_keys,
-    shell_command,
+    Activity, Authorship, Context, Error, Histogram, OwnUndos, Request, SeenEvent, Subcommand,
+    Summary, UndoPlan, require_keys, shell_command,
 };
+use binlog_types::{Range, RecordId};
 
 use crate::console::Console;
 use crate::scope::Scope;
@@ -17,15 +20,32 @@ pub(crate) struct Command<'a> {
 }
 
 impl<'a> Command<'a> {
-    /// Builds the request for the changes that `scope` selects.
-    pub(crate) fn new(console: &'a Console, scope: &Scope) -> anyhow::Result<Self> {
-        Ok(Command { console, request: scope.request(console.now())? })
+    /// For a command that takes only the tables and the range of `scope`, such as `activity`.
+    pub(crate) fn of_range(console: &'a Console, scope: &Scope) -> Self {
+        Command { console, request: scope.range_request(console.now()) }
     }
 
-    /// Like [`Command::new`], for a command that uses neither `-txn` nor `-where`. Invalid values
-    /// of these two flags are ignored.
-    pub(crate) fn of_range(console: &'a Console, scope: &Scope) -> Self {
-        Command { console, request: scope.lenient_request(console.now()) }
+    /// For `look` at the changes that `scope` selects.
+    pub(crate) fn of_changes(console: &'a Console, scope: &Scope) -> anyhow::Result<Self> {
+        Ok(Command { console, request: scope.look_request(console.now())? })
+    }
+
+    /// For the undo of the changes that `scope` selects.
+    pub(crate) fn of_undo(console: &'a Console, scope: &Scope) -> anyhow::Result<Self> {
+        Ok(Command { console, request: scope.undo_request(console.now())? })
+    }
+
+    /// For the undo of the DDL that `scope` selects.
+    pub(crate) fn of_ddl_undo(
+        console: &'a Console,
+        scope: &Scope,
+        backup: Option<&Path>,
+    ) -> anyhow::Result<Self> {
+        let mut request = scope.undo_request(console.now())?;
+        request.undo.options.with_ddl = true;
+        request.bounds.full_backup = backup.map(Path::to_owned).unwrap_or_default();
+        request.check_undo()?;
+        Ok(Command { console, request })
     }
 
     /// Returns the command that the user can paste.
@@ -47,6 +67,40 @@ impl<'a> Command<'a> {
         Ok(Box::pin(binlog_recovery::find_changes(&settings, &context, each)).await?)
     }
 
+    /// Like [`Command::look`], and tells which events are reparo's undos. A filter on rows hides
+    /// the marks by which they are known.
+    pub(crate) async fn look_with_undos(
+        &self,
+        mut each: impl FnMut(&SeenEvent<'_>) -> bool,
+    ) -> anyhow::Result<Summary> {
+        let mut range = self.range()?;
+        let mut undos = OwnUndos::new(range.tables.clone());
+        if let Request { condition: None, changed: None, key: None, .. } = self.request {
+            range.tables = range.tables.with_undo_marks();
+        }
+        let settings = self.request.look_settings(range)?;
+        let context = self.context();
+        let classify = |event: &Event| undos.classify(event).is_none_or(|seen| each(&seen));
+        Ok(Box::pin(binlog_recovery::find_changes(&settings, &context, classify)).await?)
+    }
+
+    /// Looks a transaction up in the slow log of `-live`.
+    pub(crate) async fn who_ran(&self, record: RecordId) -> Authorship {
+        Box::pin(binlog_recovery::who_ran(record, &self.context())).await
+    }
+
+    /// Returns the values of `-table` for all that the pumps have captured since the start of the
+    /// range. Empty: the source has all tables.
+    pub(crate) async fn captured_tables(&self) -> anyhow::Result<Vec<String>> {
+        let range = self.range()?;
+        if !matches!(range.source, Source::Pumps { .. }) {
+            return Ok(Vec::new());
+        }
+        let feed = Box::pin(RangeFeed::open(&range)).await?;
+        let through = feed.newest_commit_ts();
+        Ok(feed.captured_selection(Range { after: range.bounds.after, through }))
+    }
+
     /// Plans `reparo undo`.
     pub(crate) async fn plan_undo(&self) -> anyhow::Result<UndoPlan> {
         let settings =
@@ -64,6 +118,9 @@ impl<'a> Command<'a> {
     fn context(&self) -> Context {
         let mut context = Context::with_masks(self.console.masks.clone());
         context.undo = self.request.undo.options;
+        context.changed.clone_from(&self.request.changed);
+        context.live.clone_from(&self.console.settings.live);
+        context.inherited.clone_from(&self.console.settings.inherited);
         context
     }
 }

@@ -49,7 +49,7 @@ impl Extent {
             // The source does not report where it begins, so read its first event.
             range.after = through;
             let everything = Scope { stop: through.to_string(), ..Scope::default() };
-            let command = Command::new(console, &everything)?;
+            let command = Command::of_range(console, &everything);
             command
                 .look(|event| {
                     range.after = event.commit_ts().ts().prev().into();

@@ -1,15 +1,17 @@
-//! What stands out in a range: accidents, peaks of many small transactions, and the largest delete.
+//! What stands out in a range: accidents, new groups of updates, peaks of many small transactions,
+//! and the largest delete.
 
 use binlog_catalog::accidents::{Accident, AccidentKind, Undone};
 use binlog_monitor::page::Tone;
-use binlog_recovery::{Activity, TransactionSummary};
+use binlog_recovery::{Activity, TransactionSummary, UpdateGroup};
 use binlog_types::CommitTs;
 use maud::{Markup, html};
 
 use crate::axis::Axis;
+use crate::console::Console;
 use crate::peaks::{Kind, MIN_ROWS, Peak};
 use crate::scope::Scope;
-use crate::{parts, text};
+use crate::{author, groups, parts, text};
 
 const MAX_PEAKS: usize = 4;
 /// How many findings are visible at first. Further ones are collapsed.
@@ -21,46 +23,27 @@ struct Finding {
     what: Markup,
     detail: String,
     links: Markup,
+    author: Option<Markup>,
 }
 
 /// Lists the findings, the newest first. Small deletes and undone accidents come last.
-pub(crate) fn list(activity: &Activity, peaks: &[Peak<'_>], axis: &Axis, scope: &Scope) -> Markup {
-    let mut findings: Vec<Finding> =
-        activity.accidents.iter().map(|accident| of_accident(accident, activity, scope)).collect();
-    let accident_commits: Vec<CommitTs> =
-        activity.accidents.iter().map(|accident| accident.record.commit_ts).collect();
-    // Omit a peak if an accident in the same table has more than half as many rows. Such a peak is
-    // the accident itself, or its undo.
-    let is_explained = |peak: &Peak<'_>| {
-        activity
-            .accidents
-            .iter()
-            .any(|accident| accident.table == peak.table && accident.rows > peak.rows / 2)
-    };
-    findings.extend(
-        peaks
-            .iter()
-            .filter(|peak| !is_explained(peak))
-            .take(MAX_PEAKS)
-            .map(|peak| of_peak(peak, axis, scope)),
-    );
-    if let Some(delete) = activity
-        .largest_delete
-        .as_ref()
-        .filter(|delete| !accident_commits.contains(&delete.commit_ts))
-    {
-        findings.push(Finding {
-            tone: if delete.rows >= MIN_ROWS { Tone::Warning } else { Tone::Plain },
-            at: delete.commit_ts,
-            what: html! {
-                (text::count(delete.rows, "delete"))
-                @if delete.tables.len() > 1 { " in a transaction on " } @else { " in " }
-                code { (delete.tables.join(", ")) }
-            },
-            detail: "No other transaction in this range deleted more.".to_owned(),
-            links: transaction_links(delete, scope),
-        });
+pub(crate) fn list(
+    console: &Console,
+    activity: &Activity,
+    peaks: &[Peak<'_>],
+    axis: &Axis,
+    scope: &Scope,
+) -> Markup {
+    let mut findings = Vec::new();
+    for accident in &activity.accidents {
+        let links = accident_links(console, accident, activity, scope);
+        findings.push(of_accident(accident, activity, links));
     }
+    let groups = new_groups(activity).filter(|group| !has_only_accidents(group, activity));
+    findings.extend(groups.take(MAX_SHOWN).map(|group| of_group(group, activity)));
+    let peaks = peaks.iter().filter(|peak| !is_explained(peak, activity));
+    findings.extend(peaks.take(MAX_PEAKS).map(|peak| of_peak(peak, axis, scope)));
+    findings.extend(of_largest_delete(activity, scope));
     findings.sort_by_key(|finding| std::cmp::Reverse((finding.tone != Tone::Plain, finding.at)));
     let (shown, folded) = findings.split_at(findings.len().min(MAX_SHOWN));
     html! {
@@ -80,67 +63,138 @@ pub(crate) fn list(activity: &Activity, peaks: &[Peak<'_>], axis: &Axis, scope: 
 fn items(findings: &[Finding]) -> Markup {
     html! {
         ul.findings {
-            @for Finding { tone, at, what, detail, links } in findings {
+            @for Finding { tone, at, what, detail, links, author } in findings {
                 li class=(tone.class()) {
                     div { strong { (what) } " at " (text::time(at.ts())) br; span.dim { (detail) } }
                     div.actions { (links) }
+                    @if let Some(author) = author { (author) }
                 }
             }
         }
     }
 }
 
-fn of_accident(accident: &Accident, activity: &Activity, scope: &Scope) -> Finding {
+fn new_groups(activity: &Activity) -> impl Iterator<Item = &UpdateGroup> {
+    activity.update_groups().iter().filter(|group| group.is_new)
+}
+
+/// Whether each transaction of `group` has a finding of its own.
+fn has_only_accidents(group: &UpdateGroup, activity: &Activity) -> bool {
+    let is_in_group = |accident: &&Accident| {
+        accident.kind == AccidentKind::Update
+            && accident.table == group.table
+            && (group.first..=group.last).contains(&accident.record.commit_ts)
+    };
+    activity.accidents.iter().filter(is_in_group).count() as u64 >= group.transactions
+}
+
+/// Whether an accident or a new group in the same table has more than half as many rows as `peak`.
+/// Such a peak is the mistake itself, or the script that took it back.
+fn is_explained(peak: &Peak<'_>, activity: &Activity) -> bool {
+    let explains = |table: &str, rows: u64| table == peak.table && rows > peak.rows / 2;
+    let is_group = new_groups(activity).any(|group| explains(&group.table, group.rows));
+    activity.accidents.iter().any(|accident| explains(&accident.table, accident.rows))
+        || peak.kind == Kind::Update && is_group
+}
+
+impl Finding {
+    /// Says how much of it is undone. If that is all, nothing is left to offer.
+    fn with_state(self, undone: Undone) -> Self {
+        match undone {
+            Undone::No => self,
+            Undone::Partly => Finding { detail: "A part of this was undone.".to_owned(), ..self },
+            Undone::Yes => {
+                let detail = "This was undone.".to_owned();
+                Finding { tone: Tone::Plain, detail, links: html! {}, ..self }
+            }
+        }
+    }
+}
+
+fn of_accident(accident: &Accident, activity: &Activity, links: Markup) -> Finding {
     let Accident { record, kind, table, rows, usual_rows, statement, undone } = accident;
     let what = if kind.can_be_undone() {
         html! { (text::count(*rows, kind.name())) " in " code { (table) } }
     } else {
         html! { code { (statement.chars().take(160).collect::<String>()) } }
     };
-    let detail = match (undone, kind, usual_rows) {
-        (Undone::Yes, ..) => "This was undone.".to_owned(),
-        (Undone::Partly, ..) => "A part of this was undone.".to_owned(),
-        (_, AccidentKind::DropColumn, _) => "Its values are gone. They need a restore.".to_owned(),
-        _ if !kind.can_be_undone() => "Its rows are in no binlog. They need a restore.".to_owned(),
-        (.., 0) => {
-            "One transaction did this. Those of this table are usually much smaller.".to_owned()
+    let detail = match usual_rows {
+        _ if !kind.can_be_undone() => {
+            "What it removed can come back from TiKV's old versions, or from a backup.".to_owned()
         }
+        0 => "One transaction did this. Those of this table are usually much smaller.".to_owned(),
         _ => format!("One transaction did this. Usual are up to {}.", text::number(*usual_rows)),
     };
-    let is_undone = *undone == Undone::Yes;
-    let links = if is_undone {
-        html! {}
-    } else {
-        accident_links(accident, activity, scope)
-    };
-    Finding {
-        tone: if is_undone { Tone::Plain } else { Tone::Bad },
-        at: record.commit_ts,
-        what,
-        detail,
-        links,
+    let author = activity.author_of(accident).map(author::describe);
+    let finding = Finding { tone: Tone::Bad, at: record.commit_ts, what, detail, links, author };
+    finding.with_state(*undone)
+}
+
+/// Links to the undo of an accident. Binlog files allow only a restore.
+fn accident_links(
+    console: &Console,
+    accident: &Accident,
+    activity: &Activity,
+    scope: &Scope,
+) -> Markup {
+    let commit_ts = accident.record.commit_ts;
+    let start_ts = accident.record.start_ts;
+    if accident.kind.can_be_undone() {
+        let mut largest = activity.largest_transactions.iter().chain(&activity.largest_delete);
+        let known =
+            largest.find(|other| other.commit_ts == commit_ts && other.start_ts == start_ts);
+        let without_tables = TransactionSummary { commit_ts, start_ts, ..Default::default() };
+        return transaction_links(known.unwrap_or(&without_tables), scope);
+    }
+    html! {
+        @if !console.settings.window.range.source.is_files() {
+            a.button.main href=(Scope::at(commit_ts).href("/undo")) { "Bring it back" }
+        } @else if let Some(command) = activity.command_for(accident) {
+            details { summary { "How to restore" } (parts::command(command)) }
+        }
     }
 }
 
-/// Links to the undo of an accident, or explains the restore if no undo is possible.
-fn accident_links(accident: &Accident, activity: &Activity, scope: &Scope) -> Markup {
-    let commit_ts = accident.record.commit_ts;
-    let start_ts = accident.record.start_ts;
-    match accident.kind {
-        AccidentKind::Delete | AccidentKind::Update => {
-            let mut largest = activity.largest_transactions.iter().chain(&activity.largest_delete);
-            let known =
-                largest.find(|other| other.commit_ts == commit_ts && other.start_ts == start_ts);
-            let without_tables = TransactionSummary { commit_ts, start_ts, ..Default::default() };
-            transaction_links(known.unwrap_or(&without_tables), scope)
-        }
-        AccidentKind::DropColumn => html! {
-            @if let Some(command) = activity.command_for(accident) {
-                details { summary { "How to restore" } (parts::command(command)) }
-            }
+fn of_group(group: &UpdateGroup, activity: &Activity) -> Finding {
+    let scope = groups::scope_of(group);
+    let finding = Finding {
+        tone: Tone::Warning,
+        at: group.first,
+        what: html! {
+            (text::count(group.rows, "update")) " of " code { (group.columns) }
+            " in " code { (group.table) }
         },
-        _ => html! { a.button href=(Scope::at(commit_ts).href("/undo")) { "How to restore" } },
+        detail: format!(
+            "No earlier update in this range changed just these columns. The last was at {}.",
+            text::time(group.last.ts())
+        ),
+        links: html! {
+            a.button href=(scope.href("/transactions")) { "Show the transactions" }
+            a.button.main href=(scope.href("/undo")) { "Take them back" }
+        },
+        author: activity.author_of_group(group).map(author::describe),
+    };
+    finding.with_state(group.undone)
+}
+
+/// Returns `None` if it is an accident.
+fn of_largest_delete(activity: &Activity, scope: &Scope) -> Option<Finding> {
+    let delete = activity.largest_delete.as_ref()?;
+    if activity.accidents.iter().any(|accident| accident.record.commit_ts == delete.commit_ts) {
+        return None;
     }
+    Some(Finding {
+        tone: if delete.rows >= MIN_ROWS { Tone::Warning } else { Tone::Plain },
+        at: delete.commit_ts,
+        what: html! {
+            (text::count(delete.rows, "delete"))
+            @if delete.tables.len() > 1 { " in a transaction on " } @else { " in " }
+            code { (delete.tables.join(", ")) }
+        },
+        detail: "No other transaction in this range deleted more.".to_owned(),
+        links: transaction_links(delete, scope),
+        author: None,
+    })
 }
 
 fn of_peak(peak: &Peak<'_>, axis: &Axis, scope: &Scope) -> Finding {
@@ -160,15 +214,20 @@ fn of_peak(peak: &Peak<'_>, axis: &Axis, scope: &Scope) -> Finding {
         },
         links: html! {
             @if axis.interval.as_secs() > 1 { a.button href=(cell.href("/")) { "Zoom in" } }
+            @if peak.kind == Kind::Update && scope.table.trim().is_empty() {
+                a.button href=(scope.with_table(peak.table).href("/")) { "Group the updates" }
+            }
             a.button href=(cell.href("/transactions")) { "Show the transactions" }
         },
+        author: None,
     }
 }
 
 /// Links to the rows and to the undo of a whole transaction. `scope` is the current page's.
 pub(crate) fn transaction_links(transaction: &TransactionSummary, scope: &Scope) -> Markup {
     let rows = Scope::of_transaction(transaction.commit_ts, transaction.start_ts);
-    // With a filter, the page does not know all tables of the transaction.
+    // With a filter, the page does not know all tables of the transaction, such as those of its
+    // cascades.
     let undo = if scope.table.trim().is_empty() {
         rows.with_tables(&transaction.tables)
     } else {

@@ -14,16 +14,19 @@
 //! - `now`, `when`, `transactions`, `transaction`, `row`, `undo`, `window`: one page each.
 //! - `script`: the download of an undo.
 //! - `extent`: the range that a page can read without waiting.
-//! - `axis`, `heat_map`, `peaks`, `findings`, `changes`, `parts`, `text`: pieces of the pages.
+//! - `axis`, `heat_map`, `peaks`, `findings`, `groups`, `author`, `changes`, `parts`, `text`:
+//!   pieces of the pages.
 //! - `settings`, `process`: the command line and the server process.
 
 mod access;
+mod author;
 mod axis;
 mod changes;
 mod command;
 mod console;
 mod extent;
 mod findings;
+mod groups;
 pub mod health;
 mod heat_map;
 mod now;

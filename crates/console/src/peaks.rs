@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use binlog_catalog::internals::SCRATCH_PREFIX;
 use binlog_recovery::{Activity, RowCounts};
 
 /// A peak has at least this many rows.
@@ -48,22 +49,28 @@ pub(crate) struct Peak<'a> {
 }
 
 /// Returns the peaks: by kind, and then the highest first. Inserts lose no rows, so they count only
-/// if there is no other peak.
+/// if there is no other peak. The rows of reparo's undos do not count.
 pub(crate) fn find(activity: &Activity) -> Vec<Peak<'_>> {
     let active: BTreeSet<u64> =
         activity.tables.values().flat_map(|intervals| intervals.keys().copied()).collect();
     let mut peaks = Vec::new();
-    for (table, intervals) in &activity.tables {
+    for (table, intervals) in activity.tables.iter().filter(|(table, _)| !is_scratch(table)) {
+        let undos = activity.undo_rows().get(table);
         for kind in [Kind::Delete, Kind::Update, Kind::Insert] {
-            let mut counts: Vec<u64> = intervals.values().map(|rows| kind.count_in(rows)).collect();
+            let rows_at = |start: &u64| {
+                let undone = undos.and_then(|undos| undos.get(start));
+                let undone = undone.map_or(0, |rows| kind.count_in(rows));
+                kind.count_in(&intervals[start]).saturating_sub(undone)
+            };
+            let mut counts: Vec<u64> = intervals.keys().map(rows_at).collect();
             counts.resize(active.len(), 0);
             counts.sort_unstable();
             let usual = counts.get(counts.len().saturating_sub(1) * 9 / 10).copied().unwrap_or(0);
-            let all = intervals.iter().map(|(start, rows)| Peak {
+            let all = intervals.keys().map(|start| Peak {
                 table,
                 kind,
                 start: *start,
-                rows: kind.count_in(rows),
+                rows: rows_at(start),
                 usual,
             });
             peaks.extend(
@@ -76,6 +83,11 @@ pub(crate) fn find(activity: &Activity) -> Vec<Peak<'_>> {
     }
     peaks.sort_by_key(|peak| (peak.kind, std::cmp::Reverse((peak.rows, peak.start))));
     peaks
+}
+
+/// Whether the undo of a DDL has made this table (`db.table`) for its work.
+fn is_scratch(table: &str) -> bool {
+    table.split('.').any(|name| name.starts_with(SCRATCH_PREFIX))
 }
 
 #[cfg(test)]
@@ -93,6 +105,8 @@ mod tests {
         }
         let users = activity.tables.entry("shop.users".to_owned()).or_default();
         users.insert(7, RowCounts { inserted: 19, updated: 300, deleted: 0 });
+        let side_table = activity.tables.entry("shop._reparo_7_users".to_owned()).or_default();
+        side_table.insert(9, RowCounts { inserted: 500, updated: 0, deleted: 500 });
         let expected = [
             Peak { table: "shop.orders", kind: Kind::Delete, start: 30, rows: 40_000, usual: 2 },
             Peak { table: "shop.users", kind: Kind::Update, start: 7, rows: 300, usual: 0 },

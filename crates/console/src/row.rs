@@ -6,8 +6,8 @@ use std::sync::Arc;
 use axum::extract::{Query, State};
 use axum::response::Response;
 use binlog_catalog::Event;
-use binlog_monitor::page::Tone;
-use binlog_recovery::{Subcommand, deletes_rows};
+use binlog_monitor::page::{Tone, badge};
+use binlog_recovery::{SeenEvent, Subcommand, deletes_rows};
 use maud::{Markup, html};
 
 use crate::changes::{self, Change};
@@ -58,7 +58,7 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     let mut seen = 0;
     // The first DROP or TRUNCATE after the last change.
     let mut later_ddl = None;
-    let command = Command::new(console, &limited)?;
+    let command = Command::of_changes(console, &limited)?;
     let each = |event: &Event| {
         let txn = match event {
             Event::Transaction(txn) => txn,
@@ -84,6 +84,10 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     let summary = command.look(each).await?;
     let shown: Vec<Change> = last.into_iter().rev().collect();
     let older = seen - shown.len();
+    let ends_with_undo = match shown.first() {
+        Some(newest) => is_undo(console, scope, newest).await?,
+        None => false,
+    };
     Ok(html! {
         (extent.warning(range)) (remarks(&summary))
         @if let Some(ddl) = &later_ddl {
@@ -91,7 +95,7 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
                 code { (ddl.query.chars().take(160).collect::<String>()) } " at "
                 (text::time(ddl.commit_ts.ts()))
                 " may have deleted this row. "
-                a href=(Scope::at(ddl.commit_ts).href("/undo")) { "How to restore" }
+                a href=(Scope::at(ddl.commit_ts).href("/undo")) { "Bring it back" }
             }))
         }
         @if let Some(newest) = shown.first() {
@@ -103,7 +107,8 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
                         }
                         span.dim { " · " (text::count(seen as u64, "change"))  }
                     }
-                    @if later_ddl.is_none() { (undo_links(newest)) }
+                    @if ends_with_undo { (badge(Tone::Good, "an undo by reparo")) }
+                    @else if later_ddl.is_none() { (undo_links(newest)) }
                 }
             }
             (changes::tables(&shown, |change| html! {
@@ -125,6 +130,21 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
         }
         (same_in_terminal(command.for_shell(&Subcommand::Look)))
     })
+}
+
+/// Reads the beginning of the change's transaction, because a search for a row finds no marks.
+async fn is_undo(console: &Console, scope: &Scope, change: &Change) -> anyhow::Result<bool> {
+    let transaction = Scope {
+        table: scope.table.clone(),
+        ..Scope::of_transaction(change.commit_ts, change.start_ts)
+    };
+    let mut is_undo = false;
+    let first_chunk = |seen: &SeenEvent<'_>| {
+        is_undo = seen.is_undo;
+        false
+    };
+    Command::of_changes(console, &transaction)?.look_with_undos(first_chunk).await?;
+    Ok(is_undo)
 }
 
 fn undo_links(change: &Change) -> Markup {

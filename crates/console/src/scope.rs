@@ -1,10 +1,10 @@
 //! The changes that a page selects: the query parameters of its URL, named after reparo's flags.
 
-use anyhow::anyhow;
+use anyhow::{anyhow, ensure};
 use binlog_range::BoundsSettings;
 use binlog_recovery::{
-    Request, TableRequest, TransactionId, UndoOptions, UndoRequest, parse_condition,
-    parse_seen_tso, parse_transactions,
+    ChangedColumns, Request, TableRequest, TransactionId, parse_condition, parse_seen_tso,
+    parse_transactions,
 };
 use binlog_types::{
     CommitTs, Range, RecordId, StartTs, Ts, local_time, output_zone, parse_ts, with_date,
@@ -22,6 +22,7 @@ pub(crate) struct Scope {
     pub(crate) key: String,
     #[serde(rename = "where")]
     pub(crate) condition: String,
+    pub(crate) changed: String,
     pub(crate) txn: String,
     pub(crate) start: String,
     pub(crate) stop: String,
@@ -84,7 +85,19 @@ impl Scope {
 
     /// Whether the scope reaches back to the oldest binlog.
     pub(crate) fn is_whole_history(&self) -> bool {
-        self.txn.trim().is_empty() && self.start.trim().is_empty()
+        let has_all_transactions = parse_transactions(&self.txn).is_ok_and(|ids| ids.is_empty());
+        has_all_transactions && self.start.trim().is_empty()
+    }
+
+    /// Whether the scope may select only some of a transaction's changes in a table.
+    pub(crate) fn filters_rows(&self) -> bool {
+        [&self.condition, &self.changed, &self.key].iter().any(|text| !text.trim().is_empty())
+    }
+
+    /// All changes of the same tables in the same range.
+    pub(crate) fn with_all_changes(&self) -> Self {
+        let Scope { table, start, stop, before, allow_gaps, offset, .. } = self.clone();
+        Scope { table, start, stop, before, allow_gaps, offset, ..Scope::default() }
     }
 
     /// The same range, with only the table of this name (`db.table`).
@@ -119,6 +132,7 @@ impl Scope {
             ("table", &self.table),
             ("key", &self.key),
             ("where", &self.condition),
+            ("changed", &self.changed),
             ("txn", &self.txn),
             ("start", &self.start),
             ("stop", &self.stop),
@@ -158,27 +172,8 @@ impl Scope {
         if query.is_empty() { path.to_owned() } else { format!("{path}?{query}") }
     }
 
-    /// Parses the parameters into a request.
-    pub(crate) fn request(&self, now: Ts) -> anyhow::Result<Request> {
-        let seen_tso = match self.seen_tso.trim() {
-            "" => 0,
-            tso => tso
-                .parse::<i64>()
-                .map_err(|_| anyhow!("invalid value {tso:?} for flag -seen-tso: not an integer"))?,
-        };
-        let mut request = self.lenient_request(now);
-        request.transactions = parse_transactions(&self.txn)?;
-        request.condition = parse_condition(self.condition.trim())?;
-        request.undo.conflicts_through = parse_seen_tso(seen_tso)?;
-        Ok(request)
-    }
-
-    /// Like [`Scope::request`], but ignores `seen_tso`, and values that cannot be parsed.
-    pub(crate) fn lenient_request(&self, now: Ts) -> Request {
-        let mut options = UndoOptions::default();
-        options.by_column = self.by_column == Some(true);
-        options.with_dependents = self.with_dependents;
-        let key = self.key.trim();
+    /// Returns the tables and the range, which every command accepts.
+    pub(crate) fn range_request(&self, now: Ts) -> Request {
         Request {
             tables: TableRequest {
                 tables: binlog_cli::split_list(self.table.trim()),
@@ -191,16 +186,40 @@ impl Scope {
                 ..BoundsSettings::default()
             },
             allow_gaps: self.allow_gaps,
-            transactions: parse_transactions(&self.txn).unwrap_or_default(),
-            condition: parse_condition(self.condition.trim()).unwrap_or_default(),
-            key: (!key.is_empty()).then(|| key.to_owned()),
-            undo: UndoRequest {
-                options,
-                overwrite_conflicts: self.overwrite,
-                skip_conflicts: self.leave_conflicts,
-                ..UndoRequest::default()
-            },
+            ..Request::default()
         }
+    }
+
+    /// Parses the parameters that `reparo look` accepts.
+    pub(crate) fn look_request(&self, now: Ts) -> anyhow::Result<Request> {
+        let key = self.key.trim();
+        Ok(Request {
+            transactions: parse_transactions(&self.txn)?,
+            condition: parse_condition(self.condition.trim())?,
+            changed: ChangedColumns::parse(self.changed.trim())?,
+            key: (!key.is_empty()).then(|| key.to_owned()),
+            ..self.range_request(now)
+        })
+    }
+
+    /// Parses the parameters of `reparo undo`, and refuses what it would refuse.
+    pub(crate) fn undo_request(&self, now: Ts) -> anyhow::Result<Request> {
+        let seen_tso = match self.seen_tso.trim() {
+            "" => 0,
+            tso => tso
+                .parse::<i64>()
+                .map_err(|_| anyhow!("invalid value {tso:?} for flag -seen-tso: not an integer"))?,
+        };
+        let mut request = self.look_request(now)?;
+        ensure!(request.key.is_none(), "an undo has no -key: select the row with a condition");
+        let undo = &mut request.undo;
+        undo.options.by_column = self.by_column == Some(true);
+        undo.options.with_dependents = self.with_dependents;
+        undo.overwrite_conflicts = self.overwrite;
+        undo.skip_conflicts = self.leave_conflicts;
+        undo.conflicts_through = parse_seen_tso(seen_tso)?;
+        request.check_undo()?;
+        Ok(request)
     }
 }
 
@@ -260,16 +279,18 @@ mod tests {
     const NOW: Ts = Ts::compose(1_795_000_000_000, 0);
 
     fn console_settings() -> Settings {
-        Settings::load(vec!["-from=pd://a:1".into()], |_| None, NOW).unwrap()
+        let flags = ["-from=pd://a:1", "-time-zone=+05:45"].map(OsString::from);
+        Settings::load(flags.into(), |_| None, NOW).unwrap()
     }
 
     /// What reparo would run if the user pasted the shown command into a shell.
     fn pasted(subcommand: &Subcommand, scope: &Scope) -> Task {
-        let shown = shell_command(
-            subcommand,
-            &scope.request(NOW).unwrap(),
-            &console_settings().common_flags,
-        );
+        let request = match subcommand {
+            Subcommand::Undo(_) => scope.undo_request(NOW).unwrap(),
+            Subcommand::Look => scope.look_request(NOW).unwrap(),
+            _ => scope.range_request(NOW),
+        };
+        let shown = shell_command(subcommand, &request, &console_settings().common_flags);
         let script = format!(r"printf '%s\n' {shown}");
         let output = std::process::Command::new("sh").arg("-c").arg(script).output().unwrap();
         let words = String::from_utf8(output.stdout).unwrap();
@@ -293,6 +314,8 @@ mod tests {
             table: " shop.orders,`a,b`.c".into(),
             key: String::new(),
             condition: "id = 5".into(),
+            // Only the program accepts `-changed`. The test in the browser pastes it there.
+            changed: String::new(),
             txn: "405367742791680001".into(),
             start: "2018-01-01 12:00".into(),
             stop: String::new(),
@@ -303,7 +326,7 @@ mod tests {
             offset: 0,
         };
         let Settings { source, memory, .. } = console_settings();
-        let request = scope.request(NOW).unwrap();
+        let request = scope.undo_request(NOW).unwrap();
         let range = request.range_settings(&source).unwrap();
         let run = Task::Undo(Box::new(request.undo_settings(range, memory)));
         let shown = pasted(&Subcommand::Undo(Target::Stdout), &scope);
@@ -314,11 +337,39 @@ mod tests {
             stop: "12:30".into(),
             ..Scope::default().with_table("shop.orders")
         };
-        let request = row.request(NOW).unwrap();
+        let request = row.look_request(NOW).unwrap();
         let range = request.range_settings(&source).unwrap();
         let run = Task::Look(request.look_settings(range).unwrap());
         let shown = pasted(&Subcommand::Look, &row);
         assert_eq!(format!("{run:?}"), format!("{shown:?}"));
+    }
+
+    #[test]
+    fn no_address_gives_a_command_that_reparo_refuses() {
+        let scope = Scope {
+            key: "5".into(),
+            condition: "id = 5".into(),
+            changed: "price".into(),
+            txn: NOW.to_string(),
+            seen_tso: "7".into(),
+            overwrite: true,
+            allow_gaps: true,
+            with_dependents: true,
+            ..Scope::default().with_table("shop.orders")
+        };
+        pasted(&Subcommand::Activity(None), &scope);
+        pasted(&Subcommand::Look, &Scope { changed: String::new(), ..scope.clone() });
+        let refusal = |scope: &Scope| scope.undo_request(NOW).unwrap_err().to_string();
+        assert!(refusal(&scope).contains("-key"));
+        assert!(refusal(&Scope { key: String::new(), ..scope }).contains("give one of them"));
+        assert!(Scope { txn: "0".into(), ..Scope::default() }.is_whole_history());
+    }
+
+    #[test]
+    fn notes_on_bounds_have_the_zone_of_the_console() {
+        let request = Scope::at(NOW.into()).range_request(NOW);
+        let notes = request.range_settings(&console_settings().source).unwrap().bounds.notes;
+        assert!(notes[0].contains("16:51:40"), "{notes:?}");
     }
 
     #[test]

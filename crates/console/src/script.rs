@@ -30,7 +30,7 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Plans the undo of what `scope` selects.
 pub(crate) async fn plan(console: &Console, scope: &Scope) -> anyhow::Result<UndoPlan> {
-    Command::new(console, scope)?.plan_undo().await
+    Command::of_undo(console, scope)?.plan_undo().await
 }
 
 /// Returns a file name that is unique to this undo. A browser would rename a second download of the

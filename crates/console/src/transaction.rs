@@ -7,15 +7,17 @@ use anyhow::ensure;
 use axum::extract::{Query, State};
 use axum::response::Response;
 use binlog_catalog::Event;
-use binlog_recovery::{RowCounts, Subcommand};
+use binlog_monitor::page::Tone;
+use binlog_recovery::{RowCounts, SeenEvent, Subcommand};
+use binlog_types::RecordId;
 use maud::{Markup, html};
 
 use crate::changes::{self, Change};
 use crate::command::Command;
 use crate::console::Console;
-use crate::parts::{remarks, row_counts, same_in_terminal};
+use crate::parts::{notice, remarks, row_counts, same_in_terminal};
 use crate::scope::Scope;
-use crate::{query, text};
+use crate::{author, query, text};
 
 const PER_PAGE: usize = 100;
 
@@ -33,9 +35,11 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     let mut seen = 0;
     let mut tables = BTreeMap::<String, RowCounts>::new();
     let end = scope.offset.saturating_add(PER_PAGE);
-    let command = Command::new(console, scope)?;
-    let each = |event: &Event| {
-        let Event::Transaction(txn) = event else { return true };
+    let command = Command::of_changes(console, scope)?;
+    let mut has_undo = false;
+    let each = |SeenEvent { event, is_undo }: &SeenEvent<'_>| {
+        let Event::Transaction(txn) = &**event else { return true };
+        has_undo |= is_undo;
         for change in &txn.changes {
             if (scope.offset..end).contains(&seen) {
                 shown.push(Change::new(txn, change));
@@ -45,7 +49,13 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
         }
         true
     };
-    let summary = command.look(each).await?;
+    let summary = command.look_with_undos(each).await?;
+    let author = match shown.first() {
+        Some(&Change { commit_ts, start_ts, .. }) => {
+            author::describe(&command.who_ran(RecordId { commit_ts, start_ts }).await)
+        }
+        None => html! {},
+    };
     let history = |change: &Change| {
         html! {
             @if let Some(key) = &change.key { a href=(key.history().href("/row")) { "History" } }
@@ -60,10 +70,15 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
                     strong { "Committed " (text::commit_time(first.commit_ts)) }
                     span.dim { " · commit_ts " (first.commit_ts) " · start_ts " (first.start_ts) }
                 }
-                a.button.main href=(scope.with_tables(tables.keys()).href("/undo")) {
-                    "Take it back"
+                a.button.main[!has_undo] href=(scope.with_tables(tables.keys()).href("/undo")) {
+                    @if has_undo { "Take this undo back" } @else { "Take it back" }
                 }
             }
+            @if has_undo {
+                (notice(Tone::Plain, "This is an undo by reparo. If you take it back, the rows \
+                                      are as they were after the mistake."))
+            }
+            (author)
             p { (row_counts(&tables)) }
             (changes::tables(&shown, history))
             p.actions {

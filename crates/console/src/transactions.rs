@@ -7,7 +7,9 @@ use std::time::Duration;
 use axum::extract::{Query, State};
 use axum::response::Response;
 use binlog_catalog::Event;
-use binlog_recovery::{Histogram, RowCounts, Subcommand};
+use binlog_catalog::accidents::Detector;
+use binlog_monitor::page::{Tone, badge};
+use binlog_recovery::{Histogram, RowCounts, SeenEvent, Subcommand};
 use binlog_types::{CommitTs, Range, RecordId};
 use maud::{Markup, html};
 
@@ -24,9 +26,8 @@ const LARGE_ROWS: u64 = 20;
 
 /// A line of the list.
 enum Entry {
-    Ddl(String),
-    /// The changed rows by table.
-    Transaction(BTreeMap<String, RowCounts>),
+    Ddl { query: String, is_accident: bool },
+    Transaction { tables: BTreeMap<String, RowCounts>, is_undo: bool },
 }
 
 pub(crate) async fn page(
@@ -39,6 +40,7 @@ pub(crate) async fn page(
             (field("Tables", "table", &scope.table, "all, or shop.*"))
             (range_fields(&scope, console.now()))
             (field("Rows where", "where", &scope.condition, "old.state = 'open'"))
+            (field("Changed columns", "changed", &scope.changed, "any, or price,currency"))
             button { "Show" }
         }
     };
@@ -50,8 +52,9 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     let (range, limited) = extent.limit(console, scope)?;
     let mut entries = BTreeMap::new();
     let mut next = None;
-    let command = Command::new(console, &limited)?;
-    let each = |event: &Event| {
+    let command = Command::of_changes(console, &limited)?;
+    let each = |seen: &SeenEvent<'_>| {
+        let event = &seen.event;
         // The next page starts at a commit_ts, so entries that share one must stay on the same
         // page.
         let is_new_commit_ts = entries
@@ -60,20 +63,22 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
         if entries.len() >= PER_PAGE && is_new_commit_ts {
             next = Some(event.commit_ts());
         } else {
-            add(&mut entries, event);
+            add(&mut entries, seen);
         }
         next.is_none()
     };
-    let summary = command.look(each).await?;
+    let summary = command.look_with_undos(each).await?;
 
     // Large transactions are hard to spot in a list of several pages, so show them at the top.
-    let without_condition = Scope { condition: String::new(), ..scope.within(range) };
+    let without_condition = scope.within(range).with_all_changes();
     let mut largest = Vec::new();
-    if next.is_some() && scope.condition.trim().is_empty() && scope.offset == 0 {
+    if next.is_some() && !scope.filters_rows() && scope.txn.is_empty() && scope.offset == 0 {
         let by_day =
             Histogram { interval: Duration::from_secs(86_400), top: when::TOP_TRANSACTIONS };
-        largest = command.activity(by_day).await?.largest_transactions;
-        largest.retain(|transaction| transaction.rows >= LARGE_ROWS);
+        let activity = command.activity(by_day).await?;
+        largest.clone_from(&activity.largest_transactions);
+        largest
+            .retain(|transaction| transaction.rows >= LARGE_ROWS && !activity.is_undo(transaction));
     }
     let next_page = |next: CommitTs| {
         let rest = scope.within(Range { after: next.ts().prev().into(), ..range });
@@ -88,7 +93,8 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
                 // Nobody wants to take back the whole history.
                 @if range.after > extent.range.after {
                     a.button href=(scope.within(range).href("/undo")) {
-                        "Take back all changes of this range"
+                        @if scope.filters_rows() { "Take back these changes" }
+                        @else { "Take back all changes of this range" }
                     }
                 }
             }
@@ -121,23 +127,30 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     })
 }
 
-fn add(entries: &mut BTreeMap<RecordId, Entry>, event: &Event) {
-    match event {
+fn add(entries: &mut BTreeMap<RecordId, Entry>, seen: &SeenEvent<'_>) {
+    match &*seen.event {
         Event::Ddl(ddl) => {
             let id = RecordId { commit_ts: ddl.commit_ts, start_ts: ddl.start_ts };
-            entries.insert(id, Entry::Ddl(ddl.query.chars().take(2000).collect()));
+            let query = ddl.query.chars().take(2000).collect();
+            entries.insert(id, Entry::Ddl { query, is_accident: is_accident(&seen.event) });
         }
         Event::Transaction(txn) => {
             let id = RecordId { commit_ts: txn.commit_ts, start_ts: txn.start_ts };
-            if let Entry::Transaction(tables) =
-                entries.entry(id).or_insert(Entry::Transaction(BTreeMap::new()))
-            {
+            let empty = Entry::Transaction { tables: BTreeMap::new(), is_undo: seen.is_undo };
+            if let Entry::Transaction { tables, .. } = entries.entry(id).or_insert(empty) {
                 for change in &txn.changes {
                     tables.entry(changes::table_name(change)).or_default().add(&change.kind);
                 }
             }
         }
     }
+}
+
+/// Whether a DDL removes rows or columns of the user, and not a table of reparo's own.
+fn is_accident(ddl: &Event) -> bool {
+    let mut detector = Detector::default();
+    detector.add_event(ddl);
+    !detector.accidents().is_empty()
 }
 
 fn list(entries: &BTreeMap<RecordId, Entry>) -> Markup {
@@ -148,11 +161,16 @@ fn list(entries: &BTreeMap<RecordId, Entry>) -> Markup {
                 @for (RecordId { commit_ts, start_ts }, entry) in entries {
                     @let time = text::commit_time(*commit_ts);
                     @match entry {
-                        Entry::Ddl(query) => tr {
+                        Entry::Ddl { query, is_accident } => tr {
                             td.time { span.ddl {} (time) }
-                            td colspan="2" { code { (query) } }
+                            td { code { (query) } }
+                            td.actions {
+                                @if *is_accident {
+                                    a href=(Scope::at(*commit_ts).href("/undo")) { "Bring it back" }
+                                }
+                            }
                         },
-                        Entry::Transaction(tables) => tr {
+                        Entry::Transaction { tables, is_undo } => tr {
                             @let transaction = Scope::of_transaction(*commit_ts, *start_ts);
                             td.time {
                                 label {
@@ -161,10 +179,12 @@ fn list(entries: &BTreeMap<RecordId, Entry>) -> Markup {
                                     (time)
                                 }
                             }
-                            td { (row_counts(tables)) }
+                            td { (row_counts(tables)) @if *is_undo { (badge(Tone::Good, "undo")) } }
                             td.actions {
                                 a href=(transaction.href("/transaction")) { "Show the rows" }
-                                a href=(transaction.href("/undo")) { "Take it back" }
+                                @if !is_undo {
+                                    a href=(transaction.href("/undo")) { "Take it back" }
+                                }
                             }
                         },
                     }

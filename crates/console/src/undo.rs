@@ -1,13 +1,18 @@
 //! The page Take it back: what an undo does, what it cannot do, and how to run it (`reparo undo`).
+//!
+//! `cascades` and `ddl` show the parts of an accident that need another undo.
+
+mod cascades;
+mod ddl;
 
 use std::sync::Arc;
 
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse as _, Redirect, Response};
-use binlog_cli::error_text;
+use binlog_cli::{absolute_path, error_text, shell_word, tls_files};
 use binlog_monitor::page::Tone;
 use binlog_recovery::{
-    Conflict, Subcommand, Target, TransactionId, UndoPlan, UndoReport, advice_for_losses,
+    Conflict, MySqlDestination, Subcommand, Target, TransactionId, UndoPlan, UndoReport,
     write_undo_script,
 };
 use binlog_types::RecordId;
@@ -45,12 +50,14 @@ pub(crate) async fn page(
             (field("Tables", "table", &scope.table, "all, or shop.orders"))
             (range_fields(&scope, console.now()))
             (field("Rows where", "where", &scope.condition, "old.state = 'open'"))
+            (field("Changed columns", "changed", &scope.changed, "any, or price,currency"))
             button { "Show" }
         }
     };
+    let is_one_moment = !scope.start.is_empty() && scope.start == scope.stop;
     let top = html! {
         h1 { (TITLE) }
-        @if scope.txn.is_empty() {
+        @if scope.txn.is_empty() && !is_one_moment {
             (form)
         } @else {
             details.selection { summary { "Change the selection" } (form) }
@@ -82,8 +89,15 @@ fn parse_record_id(text: &str) -> Option<RecordId> {
 }
 
 async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
-    let scope = &Scope { by_column: scope.by_column.or(Some(true)), ..scope.clone() };
-    let mut plan = match script::plan(console, scope).await {
+    let mut scope = Scope { by_column: scope.by_column.or(Some(true)), ..scope.clone() };
+    // Pumps that capture only some tables refuse an undo of all.
+    let mut captured = Vec::new();
+    if scope.table.trim().is_empty() {
+        // If the source cannot be opened, the plan fails, too, and says why.
+        captured = Command::of_undo(console, &scope)?.captured_tables().await.unwrap_or_default();
+        scope.table = captured.join(",");
+    }
+    let mut plan = match script::plan(console, &scope).await {
         Ok(plan) => plan,
         Err(error) if !scope.allow_gaps && error_text(&error).contains("-allow-gaps") => {
             let href = Scope { allow_gaps: true, ..scope.clone() }.href("/undo");
@@ -95,8 +109,7 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
         Err(error) => return Err(error),
     };
     let report = plan.report().clone();
-    let flashbacks =
-        Box::pin(advice_for_losses(&console.settings.window.range, &report.losses)).await;
+    let ddl_offers = ddl::offers(console, &report, &scope).await?;
     // The script and the commands must not take back changes that arrive after this page.
     let mut scope = scope.pinned(report.range.through, console.now())?;
     if scope.overwrite || scope.with_dependents {
@@ -107,8 +120,12 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
         @if let Some(warning) = plan.size_warning() {
             (notice(Tone::Warning, text::sentence(&warning)))
         }
-        @for advice in flashbacks { (notice(Tone::Warning, advice)) }
+        @if !captured.is_empty() {
+            (notice(Tone::Plain, html! { "The pumps capture only " code { (scope.table) } "." }))
+        }
+        (cascades::left_out(&report, &scope))
         (problems(&report))
+        (ddl_offers)
         @if report.changed_rows() > 0 { (effect(&report)) }
         (by_column_switch(&report, &scope))
         @if report.conflict_count > 0 { (conflicts(&report, &scope)) }
@@ -127,10 +144,11 @@ fn with_seen_tso(report: &UndoReport, scope: &Scope) -> Scope {
 fn verdict(report: &UndoReport, scope: &Scope) -> Markup {
     let rows = report.changed_rows();
     let checked = text::time(report.conflicts_through.ts());
+    let has_ddl_undo = report.losses.iter().any(|loss| report.can_undo_ddl(loss));
     let tone = match (report.is_complete(), rows) {
         (true, 0) => Tone::Plain,
         (true, _) if !scope.overwrite && !scope.is_whole_history() => Tone::Good,
-        (false, 0) => Tone::Bad,
+        (false, 0) if !has_ddl_undo => Tone::Bad,
         _ => Tone::Warning,
     };
     notice(
@@ -143,6 +161,7 @@ fn verdict(report: &UndoReport, scope: &Scope) -> Markup {
                     (false, 0) if report.conflict_count > 0 => {
                         "These rows have changed again since."
                     }
+                    (false, 0) if has_ddl_undo => { "This needs the undo of a DDL." }
                     (false, 0) => { "An undo cannot take this back." }
                     (false, _) => {
                         "You can take back only a part: " (text::count(rows, "row")) "."
@@ -158,7 +177,11 @@ fn verdict(report: &UndoReport, scope: &Scope) -> Markup {
                 }
                 (text::commit_time(report.last_selected))
                 @if !scope.condition.trim().is_empty() { " where " code { (scope.condition) } }
+                @if !scope.changed.trim().is_empty() { ", of exactly " code { (scope.changed) } }
                 ". "
+            }
+            @if !report.losses.is_empty() {
+                "No binlog has what a DDL removes, so no script can bring that back. "
             }
             @if scope.is_whole_history() { "Without a start, these rows go back to the beginning \
                 of the binlogs. " }
@@ -179,31 +202,17 @@ fn verdict(report: &UndoReport, scope: &Scope) -> Markup {
 fn problems(report: &UndoReport) -> Markup {
     html! {
         @for gap in &report.gaps { (parts::gap(gap)) }
-        @for loss in &report.losses {
-            @let (advice, command) = report.advice_for(loss);
-            (notice(Tone::Bad, html! {
-                code { (loss.table) } " " (loss.cause) " at " (text::time(loss.commit_ts.ts()))
-                ". Its rows are in no binlog. "
-                @if let Some(command) = command {
-                    (advice) ":" (parts::command(command))
-                } @else {
-                    (advice) "."
-                }
-            }))
-        }
-        @if !report.losses.is_empty() {
-            p.dim {
-                "Rows that are older than the binlogs need a full backup. "
-                a href="/window" { "See which one you can use." }
-            }
-        }
         @for (reason, rows) in &report.impossible_rows {
             (notice(Tone::Bad, html! {
                 (text::count(*rows, "row")) " cannot be undone: " (reason) "."
             }))
         }
         @for ddl in &report.ddls {
-            (notice(Tone::Warning, html! { "This DDL is not undone: " code { (ddl) } }))
+            @if report.changed_rows() == 0 && !report.losses.is_empty() {
+                p { code { (ddl) } }
+            } @else {
+                (notice(Tone::Warning, html! { "This DDL is not undone: " code { (ddl) } }))
+            }
         }
         @for note in &report.notes { (notice(Tone::Warning, html! { (note) "." })) }
     }
@@ -257,9 +266,13 @@ fn dependents(report: &UndoReport, scope: &Scope) -> Markup {
     } else {
         report.dependents.iter().collect()
     };
-    let other =
-        Scope { with_dependents: !scope.with_dependents, seen_tso: String::new(), ..scope.clone() }
-            .href("/undo");
+    let other = Scope {
+        with_dependents: !scope.with_dependents,
+        overwrite: false,
+        seen_tso: String::new(),
+        ..scope.clone()
+    }
+    .href("/undo");
     html! {
         @if !records.is_empty() {
             h2 {
@@ -327,11 +340,12 @@ fn ways_to_run(console: &Console, report: &UndoReport, scope: &Scope) -> anyhow:
     let download = with_seen_tso(report, scope);
     let file = script::file_name(report, &download);
     let into_file = Subcommand::Undo(Target::Redirect(file.clone()));
-    let write = Command::new(console, &download)?.for_shell(&into_file);
+    let write = Command::of_undo(console, &download)?.for_shell(&into_file);
     let leave_conflicts = scope.leave_conflicts || report.conflict_count > 0;
-    let into_database = Subcommand::Undo(Target::Database("mysql://USER@HOST:4000".to_owned()));
-    let apply = Command::new(console, &Scope { leave_conflicts, ..scope.clone() })?
+    let into_database = Subcommand::Undo(console.settings.common_flags.database_target());
+    let apply = Command::of_undo(console, &Scope { leave_conflicts, ..scope.clone() })?
         .for_shell(&into_database);
+    let client = client_command(console.settings.live.as_ref());
     Ok(html! {
         h2 { "Run it " span.dim.aside { "This page changes nothing." } }
         div.cards {
@@ -354,7 +368,7 @@ fn ways_to_run(console: &Console, report: &UndoReport, scope: &Scope) -> anyhow:
                             a href=(lenient.href("/undo")) { "Skip the others instead." }
                         }
                     }
-                    (parts::command(format!("mysql -h HOST -P 4000 -u USER -p < {file}")))
+                    (parts::command(format!("{client} < {file}")))
                 }
             }
             div.card #commands {
@@ -365,6 +379,23 @@ fn ways_to_run(console: &Console, report: &UndoReport, scope: &Scope) -> anyhow:
             }
         }
     })
+}
+
+/// The command of the MySQL client for the server of `-live`. The client asks for the password.
+fn client_command(server: Option<&MySqlDestination>) -> String {
+    let Some(server) = server else { return "mysql -h HOST -P 4000 -u USER -p".to_owned() };
+    let host = shell_word(&server.host);
+    let user = shell_word(&server.user);
+    // For `localhost`, the client would otherwise use the socket of some other server.
+    let mut command = format!("mysql --protocol=tcp -h {host} -P {} -u {user}", server.port);
+    if !server.password.is_empty() {
+        command += " -p";
+    }
+    for (flag, file) in tls_files(&server.tls) {
+        let file = absolute_path(file.as_ref()).display().to_string();
+        command += &format!(" --{flag}={}", shell_word(&file));
+    }
+    command
 }
 
 fn preview(plan: &mut UndoPlan) -> anyhow::Result<Markup> {

@@ -14,7 +14,7 @@ use crate::console::Console;
 use crate::extent::Extent;
 use crate::parts::{field, range_fields, remarks, same_in_terminal};
 use crate::scope::Scope;
-use crate::{findings, heat_map, peaks, query, text};
+use crate::{findings, groups, heat_map, peaks, query, text};
 
 /// How many of the largest transactions to find. The pumps read two blocks for each.
 pub(crate) const TOP_TRANSACTIONS: usize = 4;
@@ -23,6 +23,7 @@ pub(crate) async fn page(
     State(console): State<Arc<Console>>,
     Query(scope): Query<Scope>,
 ) -> Response {
+    let scope = scope.with_all_changes();
     let top = html! {
         div.top {
             h1 { "When did it happen?" }
@@ -47,7 +48,7 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
     let counts = activity.summary.counts;
     Ok(html! {
         (extent.warning(range)) (remarks(&activity.summary))
-        (findings::list(&activity, &peaks, &axis, scope))
+        (findings::list(console, &activity, &peaks, &axis, scope))
         div.bar {
             div {
                 strong { (text::range(range)) }
@@ -68,6 +69,7 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
                 " move, or go from cell to cell " kbd { "0" } " all"
             }
         }
+        (groups::list(&activity, scope))
         (same_in_terminal(command.for_shell(&Subcommand::Activity(Some(histogram)))))
     })
 }

@@ -24,7 +24,8 @@ pub(crate) async fn page(State(console): State<Arc<Console>>) -> Response {
 
 async fn answer(console: &Console) -> anyhow::Result<Markup> {
     let settings = &console.settings.window;
-    let window = Box::pin(binlog_recovery::window(&settings.range, &settings.backups)).await?;
+    let mut window = Box::pin(binlog_recovery::window(&settings.range, &settings.backups)).await?;
+    window.source = console.settings.common_flags.restore_flags();
     let subcommand = Subcommand::Window(settings.backups.clone());
     let command = Command::of_range(console, &Scope::default()).for_shell(&subcommand);
     let beginning = Extent::of(console, &window).await?.range.after;

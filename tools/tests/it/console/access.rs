@@ -3,14 +3,16 @@
 use std::net::TcpStream;
 use std::time::Duration;
 
-use super::Console;
+use binlog_testkit::console::Console;
+
+use super::start_console;
 
 const HOST: &str = "Host: localhost:8260";
 /// Pages, a download, files, and a path that does not exist.
 const PATHS: [&str; 6] = ["/", "/row", "/undo.sql?txn=1", "/console.js", "/page.css", "/nothing"];
 
 fn start() -> Console {
-    Console::start(&["-from-store", "nothing"])
+    start_console(&["-from-store", "nothing"])
 }
 
 #[test]
@@ -96,7 +98,7 @@ fn no_page_shows_a_password() {
     let dir = tempfile::tempdir().unwrap();
     let config = dir.path().join("reparo.toml");
     std::fs::write(&config, "[dest-db]\nhost = \"db\"\npassword = \"s3cret\"\n").unwrap();
-    let console = Console::start(&["-from-store", "nothing", "-config", config.to_str().unwrap()]);
+    let console = start_console(&["-from-store", "nothing", "-config", config.to_str().unwrap()]);
     let cookie = console.enter();
     for path in ["/", "/now", "/window", "/undo?table=a.b"] {
         let page = console.get(path, &[HOST, &cookie]);

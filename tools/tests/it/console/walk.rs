@@ -6,12 +6,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
+use binlog_testkit::console::{Browser, LIMIT, address};
 use binlog_testkit::{Mariadb, SqlServer, wait_until};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 
-use super::browser::Browser;
-use super::{Console, LIMIT, address};
+use super::start_console;
 use crate::{succeed, text, tools};
 
 const HOSTILE: &str = "<img src=x>\"'*,.";
@@ -152,7 +152,7 @@ fn take_the_accident_back(playground: &Playground, browser: &Browser, downloads:
             == statements(&script)
     );
     server.sql("DELETE FROM branch.accounts").unwrap();
-    paste(&apply.replace("mysql://USER@HOST:4000", &into), elsewhere.path());
+    paste(&apply.replace("mysql://USER@HOST:PORT", &into), elsewhere.path());
     assert!(accounts(&server, "branch") == expected, "the command restores other rows");
 }
 
@@ -171,9 +171,10 @@ fn explore(playground: &Playground, browser: &Browser) {
     browser.sees("2 000");
 
     browser.open(&playground.url);
-    browser.choose("How to restore");
-    browser.sees("An undo cannot take this back.");
-    let restored = paste(&browser.text(".command code"), &playground.dir);
+    browser.choose("Bring it back");
+    browser.sees("This needs the undo of a DDL.");
+    browser.sees("-full-backup DIR from before the DDL.");
+    let restored = paste(&browser.command("reparo restore"), &playground.dir);
     assert!(text(&restored.stderr).contains("restored all changes"), "{restored:?}");
     browser.open(&format!("{}/row?table=bank.accounts&key=1", playground.url));
     browser.sees("may have deleted this row.");
@@ -227,7 +228,7 @@ fn choose_transactions_with_conflicts(playground: &Playground, browser: &Browser
 fn masks_hide_values_and_sql(playground: &Playground) {
     let cluster = playground.dir.join("cluster");
     let console =
-        Console::start(&["-from", cluster.to_str().unwrap(), "-mask", "*.accounts.balance"]);
+        start_console(&["-from", cluster.to_str().unwrap(), "-mask", "*.accounts.balance"]);
     let cookie = console.enter();
     let get = |path: &str| console.get(path, &["Host: localhost", &cookie]);
     let row = get("/row?table=branch.accounts&key=1").body;

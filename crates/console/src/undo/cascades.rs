@@ -1,0 +1,59 @@
+//! The rows that foreign keys changed together with the selected ones, if the undo leaves them out.
+
+use binlog_monitor::page::Tone;
+use binlog_recovery::{UndoReport, table_argument};
+use maud::{Markup, html};
+
+use crate::parts::notice;
+use crate::scope::Scope;
+use crate::text;
+
+/// Names their tables, and links to an undo that has them.
+pub(super) fn left_out(report: &UndoReport, scope: &Scope) -> Markup {
+    let lines = report.cascade_lines();
+    if lines.is_empty() {
+        return html! {};
+    }
+    let content = html! {
+        @for line in lines { div { (text::sentence(&line)) } }
+        @if let Some(wider) = with_cascades(report, scope) {
+            p.actions {
+                a.button href=(wider.href("/undo")) { "Include these rows" }
+                span.dim {
+                    "This selects all that "
+                    @if wider.txn.is_empty() { "this range" } @else { "the transactions" }
+                    " changed in these tables."
+                    @if wider.txn != scope.txn {
+                        " It omits transactions without a cascade, so come back here for those."
+                    }
+                }
+            }
+        }
+    };
+    notice(Tone::Bad, content)
+}
+
+/// A condition on the parents cannot select their children, so their transactions take its place.
+/// Returns `None` if they are too many, or if the source lacks the children.
+fn with_cascades(report: &UndoReport, scope: &Scope) -> Option<Scope> {
+    let children = report.cascade_tables();
+    if children.is_empty() {
+        return None;
+    }
+    let mut wider = Scope {
+        condition: String::new(),
+        changed: String::new(),
+        seen_tso: String::new(),
+        ..scope.clone()
+    };
+    if scope.filters_rows() && scope.txn.trim().is_empty() {
+        let ids = report.cascade_transactions()?;
+        wider.txn = ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
+    }
+    if !scope.table.trim().is_empty() {
+        for child in children {
+            wider.table += &format!(",{}", table_argument(&child));
+        }
+    }
+    Some(wider)
+}

@@ -1,0 +1,129 @@
+//! A user finds accidents of a real TiDB in the console, and pastes its commands.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use anyhow::{Result, anyhow, ensure};
+use binlog_e2e::{Shell, program};
+use binlog_testkit::console::{Browser, Console};
+use binlog_testkit::{TidbCluster, TidbPart};
+use binlog_types::Ts;
+
+use crate::node::Node;
+use crate::site::{Mode, Site, expect_contents};
+
+const SHOP: &str = "
+    CREATE DATABASE shop; USE shop;
+    CREATE TABLE customers (id INT PRIMARY KEY, name VARCHAR(20), credit INT);
+    CREATE TABLE addresses (id INT PRIMARY KEY,
+        FOREIGN KEY (id) REFERENCES customers (id) ON DELETE CASCADE);
+    INSERT INTO customers WITH RECURSIVE n (i) AS
+        (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 150) SELECT i, i, i FROM n;
+    INSERT INTO addresses SELECT id FROM customers";
+const DELETE: &str = "DELETE FROM shop.customers WHERE name <> '<img src=x>'";
+
+type Test = fn(&mut Site) -> Result<()>;
+
+pub(crate) fn tests(mode: Mode) -> Vec<(&'static str, Test)> {
+    let mut tests: Vec<(&str, Test)> = vec![("console_of_pumps", |site| walk(&site.source, "pd"))];
+    if mode == Mode::Capture {
+        tests.push(("console_of_tikv_and_of_one_database", of_tikv_and_of_one_database));
+    }
+    tests
+}
+
+/// This needs a cluster without the pumps of the site, and without the changes of other tests.
+fn of_tikv_and_of_one_database(site: &mut Site) -> Result<()> {
+    let mut cluster = TidbCluster::without_tidb(&site.programs, false)?;
+    cluster.start(TidbPart::Tidb)?;
+    walk(&cluster, "tikv")?;
+    cluster.client().sql("DROP DATABASE shop")?;
+    let _pump = Node::start("pump", &cluster.pd_url(), "capture = true\ndb = ['shop']")?;
+    walk(&cluster, "pd")
+}
+
+fn walk(cluster: &TidbCluster, scheme: &str) -> Result<()> {
+    let client = cluster.client();
+    client.sql(SHOP)?;
+    let expected = client.dump_all()?;
+    let folder = tempfile::tempdir()?;
+    let user = User {
+        cluster,
+        from: format!("-from={scheme}://{}", cluster.pd_address()),
+        start: cluster.now()?,
+        browser: Browser::start(folder.path()),
+        shell: Shell::new()?,
+    };
+    // The browser fails with a panic, which would skip the cleaning of the site.
+    let walked = catch_unwind(AssertUnwindSafe(|| {
+        user.takes_back_a_delete()?;
+        user.brings_back_a_column()
+    }));
+    walked.map_err(|_| anyhow!("a page is not as expected"))??;
+    expect_contents(&client, &expected)
+}
+
+struct User<'a> {
+    cluster: &'a TidbCluster,
+    from: String,
+    start: Ts,
+    browser: Browser,
+    shell: Shell,
+}
+
+impl User<'_> {
+    fn start_console(&self, flags: &[&str]) -> Console {
+        let live = format!("-live={}", self.cluster.client().url());
+        let console = Console::start(&program("tools"), &[&[&*self.from, &live], flags].concat());
+        self.browser.open(&console.url(&console.entrance));
+        console
+    }
+
+    /// Waits until the page When of the customers has this text.
+    fn finds(&self, console: &Console, text: &str) {
+        let url = console.url(&format!("/?table=shop.customers&start={}", self.start));
+        self.browser.reload_until(&url, text);
+    }
+
+    fn takes_back_a_delete(&self) -> Result<()> {
+        let browser = &self.browser;
+        let threshold = "SET GLOBAL tidb_slow_log_threshold";
+        self.cluster.client().sql(&format!("{threshold} = 0; {DELETE}; {threshold} = 300"))?;
+        let console = self.start_console(&[]);
+        self.finds(&console, "150 deletes in shop.customers");
+        browser.sees(&format!("root@127.0.0.1 ran {DELETE}"));
+        ensure!(browser.script("return document.images.length") == 0, "the statement is markup");
+
+        let masked = self.start_console(&["-mask=shop.customers.name"]);
+        self.finds(&masked, "150 deletes in shop.customers");
+        browser.choose("Show the rows");
+        browser.sees("ran DELETE FROM shop.customers WHERE name <> ******");
+
+        self.finds(&masked, "150 deletes in shop.customers");
+        browser.choose("Take it back");
+        browser.sees("You can take all of it back: 300 rows.");
+        self.shell.run(&browser.command("-into"), 0)?;
+        self.finds(&console, "This was undone.");
+        ensure!(browser.text(".button.main").is_empty(), "{}", browser.text("main"));
+        browser.choose("All transactions of this range");
+        browser.follow("//tr[.//span[.='undo']]//a");
+        browser.sees("This is an undo by reparo.");
+        browser.open(&console.url("/now"));
+        browser.sees("You can restore");
+        Ok(())
+    }
+
+    fn brings_back_a_column(&self) -> Result<()> {
+        let browser = &self.browser;
+        self.cluster.client().sql("ALTER TABLE shop.customers DROP COLUMN name")?;
+        let console = self.start_console(&["-mask=shop.customers.credit"]);
+        self.finds(&console, "DROP COLUMN");
+        browser.choose("Bring it back");
+        self.shell.run(&browser.command("-dry-run"), 0)?;
+        self.shell.run(&browser.command("-with-ddl"), 0)?;
+        let url = console.url(&format!("/?start={}", self.start));
+        browser.reload_while(&url, |page| page.contains("Bring it back"));
+        browser.sees("DROP COLUMN");
+        ensure!(browser.text(".button.main").is_empty(), "{}", browser.text("main"));
+        Ok(())
+    }
+}
