@@ -18,7 +18,6 @@ mod settings;
 use crate::bookkeeping::action_log::ActionLog;
 use crate::context::Context;
 use crate::error::Error;
-use crate::error::undo::UndoError;
 use crate::output::text;
 use binlog_catalog::internals::DDL_UNDO_PREFIX;
 use database::progress::nothing_changed;
@@ -47,8 +46,8 @@ pub async fn plan_undo(settings: &UndoSettings, context: &Context) -> Result<Und
 ///
 /// # Errors
 /// [`Error`] if the binlogs cannot be read. An undo in a database always fails with an
-/// [`UndoError`] that says what has changed. When writing a SQL script, conflicts are not errors:
-/// they only appear in the report.
+/// [`UndoError`](crate::UndoError) that says what has changed. When writing a SQL script, conflicts
+/// are not errors: they only appear in the report.
 pub async fn undo(
     settings: &UndoSettings,
     context: &Context,
@@ -80,7 +79,7 @@ pub async fn undo(
     // When resuming, the user already accepted the conflicts at the start of the interrupted run.
     let accepts_conflicts = settings.skip_conflicts || past.conflicts_through.is_some();
     if plan.report().conflict_count > 0 && !accepts_conflicts {
-        return Err(UndoError::Conflicts { report: plan.report().to_string() }.into());
+        return Err(Box::pin(undo.refuse_conflicts(plan.report().clone())).await);
     }
     if !settings.dry_run {
         log.begin(range).await;

@@ -26,6 +26,7 @@ use binlog_types::{
 use prost::Message;
 
 use super::*;
+use crate::error::undo::UndoError;
 use crate::output::masks::Masks;
 use crate::reading::counts::RowCounts;
 use crate::selection::condition::Condition;

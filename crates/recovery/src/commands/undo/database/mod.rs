@@ -202,6 +202,8 @@ impl UndoInDatabase {
         undo.left_out = report.left_rows();
         report.add_skipped_before(undo.skipped);
         let unseen_rest = self.unseen_rest(&plan);
+        let mut runs = self.past_runs();
+        runs.push(undo.id.clone());
         let max_rows = settings.batch_rows.map_or(u64::MAX, |rows| rows as u64);
         let mut writer = PartWriter {
             cut: Cut { server: Some(self.table.session.kind()), done: undo.done, max_rows },
@@ -218,13 +220,28 @@ impl UndoInDatabase {
             let written = Box::pin(check_and_write(&mut writer, start, settings, context)).await;
             written.map_err(|error| writer.undo.explain(error, &rest_text(&writer)))?;
         }
-        let PartWriter { table, undo, mut report, .. } = writer;
+        let PartWriter { mut table, undo, mut report, .. } = writer;
+        note_saved_rows(&mut table.session, &runs, &mut report).await;
         table.session.close().await;
         report.add_rest_of_unseen_run(unseen_rest);
         if !settings.dry_run {
             report.finish(if undo.total > 0 { undo.take_back } else { String::new() });
         }
         Ok(report)
+    }
+
+    /// The error for a plan with conflicts that the user has not accepted.
+    pub(super) async fn refuse_conflicts(mut self, mut report: UndoReport) -> Error {
+        let runs = self.past_runs();
+        note_saved_rows(&mut self.table.session, &runs, &mut report).await;
+        UndoError::Conflicts { report: report.to_string() }.into()
+    }
+
+    /// The ids of the ended runs of this undo, and of the undo that it takes back.
+    fn past_runs(&self) -> Vec<String> {
+        let mut runs = [self.past().earlier_runs, self.restarted_runs.clone()].concat();
+        runs.extend(self.taken_back.iter().map(|(id, _)| id.clone()));
+        runs
     }
 
     /// How many rows the last run has left, if this one cannot tell which keyless rows are among
@@ -282,6 +299,20 @@ impl UndoInDatabase {
     }
 }
 
+/// If rows are left, tells the user of those that one of these runs has saved.
+async fn note_saved_rows(session: &mut Session, runs: &[String], report: &mut UndoReport) {
+    if report.left_rows() == 0 {
+        return;
+    }
+    for undo_id in runs {
+        let mut side = SideTable { session, undo_id };
+        match side.note().await {
+            Ok(note) => report.notes.extend(note),
+            Err(error) => tracing::warn!(%error, "cannot look for rows that the undo has saved"),
+        }
+    }
+}
+
 enum Start {
     Resume,
     /// With [`UndoInDatabase::taken_back`].
@@ -312,10 +343,6 @@ async fn check_and_write(
     writer.report.included_lines().for_each(|line| tracing::warn!("{line}"));
     Box::pin(record_start(writer, start, settings)).await?;
     writer.write_all(settings.batch_rows.is_some(), context).await?;
-    if settings.batch_rows.is_some() && writer.undo.skipped > 0 {
-        let mut side = SideTable { session: &mut writer.table.session, undo_id: &writer.undo.id };
-        writer.report.notes.extend(side.note().await?);
-    }
     Ok(())
 }
 

@@ -118,14 +118,13 @@ impl SideTable<'_> {
     /// Tells the user where to look, if this undo has left a unit in part.
     pub(super) async fn note(&mut self) -> Result<Option<String>, Error> {
         let exists = UNDO_ROWS.exists(self.session).await.map_err(failed)?;
-        if !exists || self.rows("left", &(0..u64::MAX)).await?.is_empty() {
+        if !exists || self.rows("begun", &(0..u64::MAX)).await?.is_empty() {
             return Ok(None);
         }
         Ok(Some(format!(
-            "some rows that change together came back only in part, because others wrote \
-             meanwhile. So a row may be missing, or there twice. These are the rows that the undo \
-             removed or could not write: SELECT state, statement FROM {SCHEMA}.{} WHERE undo_id = \
-             '{}' AND statement <> ''",
+            "some rows that change together came back only in part. So a row may be MISSING, or \
+             there twice. These are the rows that the undo removed or could not write: SELECT \
+             state, statement FROM {SCHEMA}.{} WHERE undo_id = '{}' AND statement <> ''",
             UNDO_ROWS.name, self.undo_id
         )))
     }

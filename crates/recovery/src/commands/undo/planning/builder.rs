@@ -9,7 +9,7 @@ use super::history::Role;
 use super::plan::UndoPlan;
 use super::rules::{Planner, Rules};
 use super::selector::{Selector, UndoScope, record_of};
-use super::split_updates::{Candidate, Pairing, SplitUpdates, moves_rows_by_insert};
+use super::split_updates::{Candidate, LATER_MOVE, Pairing, SplitUpdates, moves_rows_by_insert};
 use super::tables::FollowedTables;
 use crate::advice::loss::Loss;
 use crate::commands::undo::report::UndoReport;
@@ -126,6 +126,9 @@ impl UndoBuilder {
                     let may_insert_first = moves_rows_by_insert(&change.table.table);
                     let candidate = Candidate { record, table, is_selected, may_insert_first };
                     label.link = self.split_updates.add(candidate, &changes);
+                }
+                if role == Role::Other && changes.len() == 2 {
+                    label.link = LATER_MOVE;
                 }
                 for keyed in changes.iter().filter(|_| is_followed) {
                     rows.add_keyed(&change.table, keyed, label)?;

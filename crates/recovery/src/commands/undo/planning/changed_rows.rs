@@ -67,6 +67,7 @@ impl ChangedRows {
                 return Ok(());
             }
             row.end_effect(versions, facts);
+            row.history.is_half = row.ties.iter().any(|tie| !matches!(tie, Tie::Dependent(_)));
             let tables = &facts.tables;
             let action = rows::action(versions, tables, &row.history, facts.rules, &facts.masks);
             let number = next_number;

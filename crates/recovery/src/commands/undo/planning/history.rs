@@ -5,6 +5,7 @@ use binlog_changes::{HistoryEntry, Image, NetChange, TableVersions};
 use binlog_types::{RecordId, TableId};
 
 use super::rules::Rules;
+use super::split_updates::LATER_MOVE;
 use super::tables::FollowedTables;
 use crate::commands::undo::report::MAX_LINES;
 
@@ -30,24 +31,38 @@ pub(super) struct Effect {
     after: Option<Image>,
     added_copies: i64,
     changes: u64,
+    /// Somebody else has removed the row by an update, so it lives on as another one.
+    moves_away: bool,
 }
 
 impl Effect {
     pub(super) fn of(versions: &TableVersions, entry: HistoryEntry) -> Option<Self> {
-        let HistoryEntry { record, tag, before, after, .. } = entry;
+        let HistoryEntry { record, tag, link, before, after, .. } = entry;
+        let moves_away = link == LATER_MOVE && after.is_none();
         let role = *[Role::Selected, Role::EarlierRun, Role::Other].get(usize::from(tag))?;
         let version = versions.get(after.as_ref().or(before.as_ref())?.version)?;
         let table = version.table.table.id;
         let has_key = version.key.is_some();
         let added_copies = i64::from(after.is_some()) - i64::from(before.is_some());
         let (before, after) = if has_key { (before, after) } else { (None, after.or(before)) };
-        Some(Effect { record, role, table, has_key, before, after, added_copies, changes: 1 })
+        Some(Effect {
+            record,
+            role,
+            table,
+            has_key,
+            before,
+            after,
+            added_copies,
+            changes: 1,
+            moves_away,
+        })
     }
 
     pub(super) fn append(&mut self, later: Effect) {
         self.after = later.after;
         self.added_copies += later.added_copies;
         self.changes += later.changes;
+        self.moves_away |= later.moves_away;
     }
 
     pub(super) fn is_nothing(&self) -> bool {
@@ -84,6 +99,12 @@ pub(crate) struct RowHistory {
     /// inserted or deleted.
     pub(crate) columns: Option<Vec<ColumnHistory>>,
     pub(crate) later: LaterTransactions,
+    /// The row as it was when somebody else's update first made another row of it.
+    pub(super) moved: Option<Image>,
+    /// The row as an earlier run has removed it, to insert it again. That run did not get so far.
+    pub(super) removed: Option<Image>,
+    /// A selected change of the row is, or may be, one half of an update.
+    pub(super) is_half: bool,
 }
 
 impl RowHistory {
@@ -110,6 +131,17 @@ impl RowHistory {
                 *self = RowHistory::default();
                 return;
             }
+        }
+        if self.removed.take().is_some() {
+            self.columns = None;
+        }
+        if effect.role == Role::EarlierRun && effect.after.is_none() && rules.has_units() {
+            self.removed = effect.before;
+            self.net.after = None;
+            return;
+        }
+        if effect.moves_away && effect.added_copies < 0 && self.moved.is_none() {
+            self.moved = effect.before.as_ref().or(effect.after.as_ref()).cloned();
         }
         // Otherwise, the change of an earlier run cancels those that it took back.
         let is_selected = effect.role != Role::Other;

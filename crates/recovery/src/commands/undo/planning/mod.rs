@@ -27,3 +27,6 @@ pub(super) mod split_updates;
 pub(super) mod tables;
 mod unique_values;
 mod units;
+
+#[cfg(test)]
+mod tests;

@@ -78,8 +78,11 @@ impl UndoPlan {
         let mut digest = PlanDigest::new(rules.planner);
         let mut size = PlanSize::default();
         let mut keyless = KeylessRows::default();
+        let mut lost_halves = 0_u64;
         rows.for_each(|row| {
             keyless.add(&row);
+            let is_settled = matches!(row.action, Action::SettledByOthers);
+            lost_halves += u64::from(is_settled && !row.ties.is_empty());
             let Some(change) = change_to_make(row.action, &mut report) else { return Ok(()) };
             let placement = match ties.place(row.number, &change) {
                 Ok(placement) => placement,
@@ -95,6 +98,12 @@ impl UndoPlan {
             digest.add(&change, placement);
             schedule.add(row.number, row.net, change, placement)
         })?;
+        if rules.overwrite_conflicts && lost_halves > 0 && report.changed_rows() > 0 {
+            report.notes.push(format!(
+                "others have deleted or inserted {lost_halves} rows whose units -overwrite undoes. \
+                 If they only changed their keys, these rows will be there twice"
+            ));
+        }
         report.forget_harmless_losses();
         let digest = digest.finish();
         let mut plan = UndoPlan { rows, report, size, rules, schedule, keyless, digest };
@@ -120,11 +129,16 @@ impl UndoPlan {
         }
         for TableRef { schema, table } in self.schedule.tables() {
             for column in zoned_columns(table) {
+                let what = if column.hidden {
+                    format!("the index on {}", column.generated_expr)
+                } else {
+                    format!("the generated column {}", column.name)
+                };
                 notes.push(format!(
-                    "{schema}.{}: the generated column {} depends on the time zone. Check its \
-                     values in MariaDB, in a replica, or if your application writes in neither UTC \
-                     nor the server's zone",
-                    table.name, column.name
+                    "{schema}.{}: {what} depends on the time zone. The undo writes rows in the \
+                     server's zone, or in UTC if their stored values show that. Check the table if \
+                     it is in a replica, or if your application sets a zone of its own",
+                    table.name
                 ));
             }
         }
@@ -204,7 +218,9 @@ impl KeylessRows {
 fn change_to_make(action: Action, report: &mut UndoReport) -> Option<GuardedChange> {
     match action {
         Action::Undo(change) => return Some(change),
-        Action::Keep | Action::SettledByOthers => report.unchanged_rows += 1,
+        Action::Keep | Action::SettledByOthers | Action::MovedByOthers => {
+            report.unchanged_rows += 1
+        }
         Action::Impossible { reason, copies, .. } => {
             *report.impossible_rows.entry(reason).or_default() += copies;
         }

@@ -3,7 +3,7 @@
 use binlog_catalog::{Column, Row, Table, TableRef};
 use binlog_changes::codec::row_size;
 use binlog_changes::{Image, NetChange, TableVersions};
-use binlog_sink::{Guard, GuardedChange};
+use binlog_sink::{Guard, GuardedChange, refresh_zoned_values, zoned_columns};
 use binlog_types::{RecordId, local_time};
 
 use super::history::{ColumnHistory, RowHistory, has_values};
@@ -20,6 +20,8 @@ pub(super) enum Action {
     Keep,
     /// It has them because somebody else has inserted or deleted it.
     SettledByOthers,
+    /// It is gone, as wanted, but only because somebody else's update has made another row of it.
+    MovedByOthers,
     Undo(GuardedChange),
     /// The row changed again later, so it stays as it is.
     Conflict {
@@ -42,7 +44,7 @@ impl Action {
     /// The change that the row needs, even if it cannot happen.
     pub(super) fn change(&self) -> Option<&GuardedChange> {
         match self {
-            Action::Keep | Action::SettledByOthers => None,
+            Action::Keep | Action::SettledByOthers | Action::MovedByOthers => None,
             Action::Undo(change) | Action::Conflict { change, .. } => Some(change),
             Action::Impossible { change, .. } => change.as_ref(),
         }
@@ -57,7 +59,8 @@ pub(super) fn action(
     masks: &Masks,
 ) -> Action {
     let net = &history.net;
-    let Some(image) = net.after.as_ref().or(net.before.as_ref()) else { return keep(net) };
+    let image = net.after.as_ref().or(net.before.as_ref()).or(history.moved.as_ref());
+    let Some(image) = image else { return keep(net) };
     let Some(version) = versions.get(image.version) else { return Action::Keep };
     if version.key.is_none() && net.added_copies == 0 && rules.has_units() {
         return Action::Keep;
@@ -99,6 +102,9 @@ impl ChangedRow<'_> {
         // Copies are indistinguishable. Later deletes may have removed the very copies that the
         // undo would delete, and later inserts may have brought the deleted ones back.
         let is_conflict = added_copies.signum() * later_unselected.copies.signum() < 0;
+        if is_conflict && added_copies > 0 && self.history.moved.is_some() {
+            return Ok(self.moved(change, surplus == 0));
+        }
         if is_conflict && !self.rules.overwrite_conflicts {
             if surplus == 0 && self.rules.has_units() {
                 return Ok(Action::SettledByOthers);
@@ -134,6 +140,13 @@ impl ChangedRow<'_> {
                 .map(|image| self.tables.convert_image(self.versions, image, exists))
                 .transpose()
         };
+        if net.before.is_none() && net.after.is_none() {
+            let change = self.change(convert(&self.history.moved, true)?, None, Guard::Row);
+            return Ok(self.moved(change, true));
+        }
+        if let Some(removed) = convert(&self.history.removed, true)? {
+            return Ok(self.finish_return(&removed, convert(&net.before, false)?));
+        }
         let expected = match (convert(&net.after, true)?, &self.history.columns) {
             (Some(present), Some(columns)) if self.rules.options.by_column => {
                 return Ok(self.by_column(present, columns));
@@ -182,8 +195,58 @@ impl ChangedRow<'_> {
         ))
     }
 
+    /// The action for an inserted row that somebody else's update has made another row of.
+    fn moved(&self, change: GuardedChange, is_gone: bool) -> Action {
+        // The other half tells whether that update has brought the old row back.
+        if is_gone && self.history.is_half {
+            return Action::MovedByOthers;
+        }
+        let what = "updated by other transactions since, so that -overwrite cannot find it";
+        self.conflict(change, what, self.history.later.0.clone(), false)
+    }
+
+    /// The action for a row that an earlier run has removed, but not inserted again. That run has
+    /// decided about the later changes, so they are no conflict.
+    fn finish_return(&self, removed: &Row, before: Option<Row>) -> Action {
+        let mut row = removed.clone();
+        let resets_row = self.rules.overwrite_conflicts && !self.rules.options.by_column;
+        match &self.history.columns {
+            Some(columns) if !resets_row => {
+                for column in columns.iter().filter(|column| !self.keeps_time(column.offset)) {
+                    row[column.offset] = Some(column.before.clone());
+                }
+            }
+            _ => {
+                for (value, old) in row.iter_mut().zip(before.into_iter().flatten()) {
+                    *value = old.or(value.take());
+                }
+            }
+        }
+        self.refresh_generated(&mut row, removed);
+        self.undo(self.change(None, Some(row), Guard::Row))
+    }
+
+    /// Corrects the generated values of a row that gets only some of its columns back.
+    fn refresh_generated(&self, wanted: &mut Row, present: &Row) {
+        // The digests of earlier releases have the present values.
+        if !self.rules.has_units() || zoned_columns(&self.table.table).next().is_none() {
+            return;
+        }
+        let before = self.history.net.before.as_ref();
+        let before =
+            before.and_then(|row| self.tables.convert_image(self.versions, row, false).ok());
+        let images: Vec<&Row> = before.iter().chain([present]).collect();
+        refresh_zoned_values(&self.table.table, wanted, &images);
+    }
+
+    /// By column, a later change stays, and so does the time at which it happened.
+    fn keeps_time(&self, offset: usize) -> bool {
+        self.table.table.columns.get(offset).is_some_and(Column::updates_itself)
+            && self.history.net.later_unselected.count > 0
+    }
+
     /// Returns a row with the wanted values of the columns that were added after the mistake. They
-    /// keep their present values, unless these come from a selected change or belong to another row.
+    /// keep their present values, unless these come from a selected change or from another row.
     fn newer_columns(&self, present: &Row) -> Result<Row, String> {
         let RowHistory { net, columns, .. } = self.history;
         let is_reset = net.later_unselected.count == 0 || self.rules.overwrite_conflicts;
@@ -216,9 +279,7 @@ impl ChangedRow<'_> {
             else {
                 continue;
             };
-            // A later change stays, and so does the time at which it happened.
-            let keeps_time = column.updates_itself() && self.history.net.later_unselected.count > 0;
-            if keeps_time || value.as_ref() == Some(before) {
+            if self.keeps_time(*offset) || value.as_ref() == Some(before) {
                 continue;
             }
             *value = Some(before.clone());
@@ -226,6 +287,9 @@ impl ChangedRow<'_> {
                 names.push(column.name.escape_debug().to_string());
                 dependents.extend(&later.0);
             }
+        }
+        if wanted != present {
+            self.refresh_generated(&mut wanted, &present);
         }
         let change = self.change(Some(present), Some(wanted), Guard::Columns);
         match dependents.iter().copied().min() {

@@ -14,6 +14,9 @@ use binlog_types::{RecordId, TableId};
 /// Changes with the same link belong to one unit.
 pub(crate) type Link = u64;
 
+/// The link of an unselected update that changes a key, or whose table has none.
+pub(super) const LATER_MOVE: Link = Link::MAX;
+
 /// Where the other half of an update may be.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Pairing {

@@ -18,6 +18,7 @@ use crate::error::Error;
 pub(super) enum Hold {
     PartlySelected,
     SettledByOthers,
+    MovedByOthers,
     LeftRow,
 }
 
@@ -29,6 +30,9 @@ impl Hold {
             }
             Hold::SettledByOthers => {
                 "it changes only together with a row that others have inserted or deleted since"
+            }
+            Hold::MovedByOthers => {
+                "others have updated what the mistake made of it; only -with-dependents undoes that"
             }
             Hold::LeftRow => LEFT_WITH_UNIT,
         }
@@ -171,6 +175,7 @@ fn hold_of(row: &DecidedRow<'_>, overwrites: bool) -> Option<Hold> {
     let is_partly_selected = |tie: &Tie| matches!(tie, Tie::PartlySelected(_));
     match row.action {
         Action::Conflict { .. } | Action::Impossible { .. } => Some(Hold::LeftRow),
+        Action::MovedByOthers => Some(Hold::MovedByOthers),
         _ if overwrites => None,
         Action::SettledByOthers => Some(Hold::SettledByOthers),
         _ => row.ties.iter().any(is_partly_selected).then_some(Hold::PartlySelected),

@@ -1,0 +1,106 @@
+//! Plans for rows that later updates have moved, or that an earlier run has removed.
+
+use std::sync::Arc;
+
+use binlog_catalog::{
+    ChangeKind, Chunk, ColumnType, Event, Row, RowChange, TableBuilder, TableRef, Transaction,
+    Value,
+};
+use binlog_changes::MemoryLimits;
+use binlog_snapshot::SCHEMA;
+use binlog_types::{CommitTs, SchemaVersion, StartTs, TableId};
+
+use super::builder::UndoBuilder;
+use super::plan::UndoPlan;
+use crate::bookkeeping::own_tables::UNDO;
+use crate::commands::undo::tests::scope;
+use crate::output::masks::Masks;
+
+fn table(has_key: bool) -> TableRef {
+    let mut table = TableBuilder::new(TableId(1), "t", SchemaVersion(1));
+    for name in ["id", "price", "stock"] {
+        table = table.column(name, ColumnType::int());
+    }
+    if has_key {
+        table = table.primary_key(&["id"]);
+    }
+    TableRef { schema: "shop".into(), table: Arc::new(table.build()) }
+}
+
+fn row(values: [i64; 3]) -> Row {
+    values.map(|value| Some(Value::Int(value))).into()
+}
+
+fn update(table: &TableRef, before: [i64; 3], after: [i64; 3]) -> RowChange {
+    RowChange {
+        table: table.clone(),
+        kind: ChangeKind::Update { before: row(before), after: row(after) },
+    }
+}
+
+/// The first transaction is the mistake.
+fn plan(transactions: &[&[RowChange]], configure: impl Fn(&mut UndoBuilder)) -> UndoPlan {
+    let mut builder =
+        UndoBuilder::new(scope(CommitTs::ZERO, CommitTs::new(10)), MemoryLimits::default());
+    configure(&mut builder);
+    for (ts, changes) in (10..).step_by(10).zip(transactions) {
+        let transaction = Transaction {
+            start_ts: StartTs::new(ts - 1),
+            commit_ts: CommitTs::new(ts),
+            schema_version: SchemaVersion(1),
+            chunk: Chunk::WHOLE,
+            changes: changes.to_vec(),
+        };
+        builder.add_event(&Event::Transaction(transaction)).unwrap();
+    }
+    builder.finish(CommitTs::new(1000), &Masks::default()).unwrap()
+}
+
+#[test]
+fn a_wrong_row_that_a_later_update_has_moved_is_left() {
+    for table in [table(true), table(false)] {
+        let insert = RowChange { table: table.clone(), kind: ChangeKind::Insert(row([2, 0, 0])) };
+        let moved = |from, to| update(&table, [from, 0, 0], [to, 0, 0]);
+        let outcome = |mistake, later, overwrite| {
+            let plan = plan(&[&[mistake], &[later]], |builder| {
+                builder.rules.overwrite_conflicts = overwrite
+            });
+            plan.report().outcome()
+        };
+        for overwrite in [false, true] {
+            for mistake in [insert.clone(), moved(1, 2)] {
+                assert_eq!(
+                    outcome(mistake, moved(2, 3), overwrite),
+                    "0 rows can come back, 1 are left"
+                );
+            }
+        }
+        assert_eq!(outcome(moved(1, 2), moved(2, 1), false), "0 rows can come back, 0 are left");
+    }
+}
+
+#[test]
+fn a_row_that_a_restarted_run_has_removed_returns_with_its_later_changes() {
+    let table = table(true);
+    let undos = TableBuilder::new(TableId(9), UNDO.name, SchemaVersion(1))
+        .column("id", ColumnType::varchar(64));
+    let id = vec![Some(Value::Text("first".into()))];
+    let mark = RowChange {
+        table: TableRef { schema: SCHEMA.into(), table: Arc::new(undos.build()) },
+        kind: ChangeKind::Update { before: id.clone(), after: id },
+    };
+    let mistake = update(&table, [1, 5, 9], [1, 6, 9]);
+    let sale = update(&table, [1, 6, 9], [1, 6, 8]);
+    let removal = RowChange { table, kind: ChangeKind::Delete(row([1, 6, 8])) };
+    let mut plan = plan(&[&[mistake], &[sale], &[mark, removal]], |builder| {
+        builder.rules.options.by_column = true;
+        builder.selector.restarted_runs = vec!["first".to_owned()];
+    });
+    let mut changes = Vec::new();
+    let collected = plan.schedule.for_each(|step| {
+        changes.push((step.change.expected, step.change.wanted));
+        Ok(())
+    });
+    collected.unwrap();
+    assert_eq!(changes, [(None, Some(row([1, 5, 8])))]);
+}
