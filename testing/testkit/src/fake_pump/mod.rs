@@ -20,9 +20,9 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
-use tokio_stream::wrappers::TcpListenerStream;
 use tonic::Status;
 use tonic::codec::CompressionEncoding;
+use tonic::transport::server::TcpIncoming;
 
 /// The default cluster id.
 pub const CLUSTER: u64 = 7;
@@ -159,7 +159,7 @@ impl FakePump {
         let serve = tonic::transport::Server::builder()
             .add_service(binlogs)
             .add_service(store)
-            .serve_with_incoming(TcpListenerStream::new(listener));
+            .serve_with_incoming(TcpIncoming::from(listener).with_nodelay(Some(true)));
         *self.server.lock() = Some(tokio::spawn(async move { serve.await.expect("it serves") }));
         self
     }
