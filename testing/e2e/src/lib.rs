@@ -6,11 +6,13 @@
 mod manual;
 mod programs;
 mod pull;
+mod shell;
 mod source;
 mod system;
 
 pub use manual::{Manual, installed_programs};
 pub use programs::program;
 pub use pull::pull_all;
+pub use shell::{Shell, printed_command};
 pub use source::{Committed, Source, Tidb};
 pub use system::{System, checkpoint, commit_ts_of};

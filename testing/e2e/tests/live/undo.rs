@@ -258,3 +258,36 @@ pub(crate) fn scans_no_table(site: &mut Site) -> anyhow::Result<()> {
     }
     Ok(())
 }
+
+/// A generated column over a TIMESTAMP depends on the zone of the session that writes the row.
+pub(crate) fn server_zone(site: &mut Site) -> anyhow::Result<()> {
+    let client = site.source.client();
+    client.sql(
+        "SET GLOBAL time_zone = '+08:00'; SET time_zone = '+08:00'; CREATE DATABASE shop; CREATE \
+         TABLE shop.visits (id INT PRIMARY KEY, at TIMESTAMP NULL, day DATE AS (DATE(at)) STORED); \
+         INSERT INTO shop.visits (id, at) VALUES (1, '2026-03-02 01:00:00')",
+    )?;
+    let before = client.dump(&["shop"])?;
+    let result = WAYS.into_iter().try_for_each(|way| {
+        let outcome = undo(site, client, way, &mistake(site, "DELETE FROM shop.visits")?, &[])?;
+        expect_contents(&client, &before).with_context(|| format!("{way:?}: {outcome}"))
+    });
+    client.sql("SET GLOBAL time_zone = 'SYSTEM'")?;
+    result
+}
+
+/// An undo of only the parent table is incomplete if the mistake has cascaded.
+pub(crate) fn left_out_children(site: &mut Site) -> anyhow::Result<()> {
+    let client = site.source.client();
+    numbers(client, 2)?;
+    client.sql(
+        "CREATE TABLE shop.child (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES shop.n (id) ON \
+         DELETE CASCADE); INSERT INTO shop.child VALUES (1), (2)",
+    )?;
+    let mut flags = mistake(site, "DELETE FROM shop.n")?;
+    flags.extend(["-table=shop.n".to_owned(), format!("-into={}", client.url())]);
+    let output = site.reparo_output("undo", &flags)?;
+    let report = String::from_utf8(output.stderr)?;
+    ensure!(output.status.code() == Some(1) && report.contains("shop.child"), "{report}");
+    Ok(())
+}

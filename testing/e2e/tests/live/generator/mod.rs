@@ -1,10 +1,12 @@
 //! Generates scenarios from seeds, and lets the [oracle](crate::oracle) judge them.
-//! docs/design/tests.md describes it.
+//! Those of `undo` are for the [undo's oracle](crate::undo_oracle). docs/design/tests.md describes
+//! both.
 
 mod script;
-mod shrink;
+pub(crate) mod shrink;
 mod table;
 pub(crate) mod types;
+pub(crate) mod undo;
 
 use std::ops::Range;
 
@@ -19,8 +21,8 @@ use crate::site::{Mode, Site};
 const SEEDS_AT_ONCE: usize = 25;
 
 /// `BINLOG_SEEDS=100..200` names the seeds.
-fn seeds() -> Result<Range<u64>> {
-    let text = std::env::var("BINLOG_SEEDS").unwrap_or_else(|_| "0..25".to_owned());
+pub(crate) fn seeds(default: Range<u64>) -> Result<Range<u64>> {
+    let Ok(text) = std::env::var("BINLOG_SEEDS") else { return Ok(default) };
     let (first, end) = text.split_once("..").context("BINLOG_SEEDS must be FIRST..END")?;
     Ok(first.parse()?..end.parse()?)
 }
@@ -37,7 +39,7 @@ fn killed_replica(seed: u64) -> &'static str {
 /// Runs all seeds. Then shrinks the first one that has failed.
 pub(crate) fn judge_seeds(site: &mut Site) -> Result<()> {
     let mut oracle = Oracle::start(site)?;
-    let seeds: Vec<u64> = seeds()?.collect();
+    let seeds: Vec<u64> = seeds(0..25)?.collect();
     let mut total = Verdict::default();
     let mut failed = Vec::new();
     for group in seeds.chunks(SEEDS_AT_ONCE) {

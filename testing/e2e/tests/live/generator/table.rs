@@ -35,8 +35,8 @@ impl Name {
 /// The column `k`, and the index on it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Key {
-    column: &'static str,
-    index: &'static str,
+    pub(super) column: &'static str,
+    pub(super) index: &'static str,
 }
 
 impl Key {
@@ -54,7 +54,7 @@ impl Key {
     }
 }
 
-const INTEGER_KEYS: [Key; 6] = [
+pub(super) const INTEGER_KEYS: [Key; 6] = [
     Key::new("INT", ""),
     Key::new("INT", ", KEY (k)"),
     Key::new("INT NOT NULL", ", PRIMARY KEY (k) /*T![clustered_index] CLUSTERED */"),
@@ -62,7 +62,7 @@ const INTEGER_KEYS: [Key; 6] = [
     Key::new("INT NOT NULL", ", PRIMARY KEY (w, k) /*T![clustered_index] CLUSTERED */"),
     Key::new("INT", ", UNIQUE KEY (k)"),
 ];
-const TEXT_KEYS: [Key; 7] = [
+pub(super) const TEXT_KEYS: [Key; 7] = [
     Key::new("VARCHAR(12) COLLATE utf8mb4_general_ci", ""),
     Key::new(
         "VARCHAR(12) COLLATE utf8mb4_bin NOT NULL",
@@ -81,9 +81,10 @@ const TEXT_KEYS: [Key; 7] = [
     Key::new("VARCHAR(12) COLLATE utf8mb4_general_ci NOT NULL", ", UNIQUE KEY (k)"),
 ];
 /// Some of these are equal under some collations, or in their first two characters.
-const KEY_TEXTS: [&str; 11] = ["a", "A", "a ", "ä", "b", "ß", "s", "ss", "ssx", r"\\", ""];
+pub(super) const KEY_TEXTS: [&str; 11] =
+    ["a", "A", "a ", "ä", "b", "ß", "s", "ss", "ssx", r"\\", ""];
 
-const PARTITIONINGS: [&str; 3] = [
+pub(super) const PARTITIONINGS: [&str; 3] = [
     " PARTITION BY RANGE (k) (PARTITION p0 VALUES LESS THAN (16), PARTITION p1 VALUES LESS THAN \
      (32), PARTITION p2 VALUES LESS THAN (64))",
     " PARTITION BY LIST (k DIV 16) (PARTITION p0 VALUES IN (0, NULL), PARTITION p1 VALUES IN (1), \

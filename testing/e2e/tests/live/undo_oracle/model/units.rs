@@ -1,0 +1,90 @@
+//! Which rows are undone together: "Units" in docs/design/undo.md.
+
+use std::collections::BTreeSet;
+
+use super::history::{Author, Changes, History, RowId};
+use super::rows::{Decision, Decisions, Role};
+use super::table::Change;
+use crate::site::Mode;
+
+pub(super) type Unit = BTreeSet<RowId>;
+
+pub(super) fn units(history: &History, decisions: &Decisions) -> Vec<Unit> {
+    let mut ties: Vec<Unit> = decisions.rows.keys().map(|id| Unit::from([id.clone()])).collect();
+    for (transaction, role) in history.transactions.iter().zip(&decisions.roles) {
+        let tables = transaction.changes.iter();
+        match role {
+            Role::Dependent => {
+                ties.push(tables.flat_map(|(table, all)| rows_of(history, table, all)).collect());
+            }
+            Role::Selected => {
+                let is_net = history.mode == Mode::Capture || transaction.author == Author::Undo;
+                ties.extend(tables.flat_map(|(table, all)| halves(history, table, all, is_net)));
+            }
+            Role::EarlierRun | Role::Other => {}
+        }
+    }
+    for (id, row) in &decisions.rows {
+        for (other_id, other) in &decisions.rows {
+            if id.table == other_id.table && needs_value_of(history, &id.table, row, other) {
+                ties.push(Unit::from([id.clone(), other_id.clone()]));
+            }
+        }
+    }
+    let mut units = merge(ties);
+    // A row whose changes cancel out only connects others.
+    units.iter_mut().for_each(|unit| unit.retain(|id| decisions.rows.contains_key(id)));
+    units
+}
+
+/// The rows that are, or may be, the halves of one update.
+fn halves(history: &History, table: &str, changes: &[Change], is_net: bool) -> Vec<Unit> {
+    let mut groups: Vec<&[Change]> = changes.chunks(1).collect();
+    if !is_net {
+        let definition = history.definition(table);
+        let inserts_first = !definition.is_clustered && !definition.partitions.is_empty();
+        let is_move = |old: &Change, new: &Change| old.after.is_none() && new.before.is_none();
+        groups.extend(changes.windows(2).filter(|pair| {
+            is_move(&pair[0], &pair[1]) || (inserts_first && is_move(&pair[1], &pair[0]))
+        }));
+    } else if has_deletes_and_inserts(history, table, changes) {
+        groups.push(changes);
+    }
+    groups.into_iter().map(|group| rows_of(history, table, group)).collect()
+}
+
+/// Whether both kinds remain after those of equal keys are paired.
+fn has_deletes_and_inserts(history: &History, table: &str, changes: &[Change]) -> bool {
+    let others = changes.iter().filter(|change| change.as_update().is_none()).cloned().collect();
+    let effects = history.effects(&Changes::from([(table.to_owned(), others)]));
+    effects.values().any(|effect| effect.added_copies < 0)
+        && effects.values().any(|effect| effect.added_copies > 0)
+}
+
+/// Whether `row` wants a unique value that `holder` has, and would give up.
+fn needs_value_of(history: &History, table: &str, row: &Decision, holder: &Decision) -> bool {
+    let definition = history.definition(table);
+    let (Some(wanted), Some(held)) = (&row.change.after, &holder.change.before) else {
+        return false;
+    };
+    let is_traded = |index| {
+        let keeps = holder.change.after.iter().any(|next| definition.collide(index, held, next));
+        definition.collide(index, wanted, held) && !keeps
+    };
+    row.copies > 0 && holder.copies > 0 && definition.indexes.iter().any(is_traded)
+}
+
+fn rows_of(history: &History, table: &str, changes: &[Change]) -> Unit {
+    changes.iter().flat_map(Change::images).map(|row| history.id(table, row)).collect()
+}
+
+fn merge(ties: Vec<Unit>) -> Vec<Unit> {
+    let mut units = Vec::<Unit>::new();
+    for tie in ties {
+        let mut merged: Unit =
+            units.extract_if(.., |own| !own.is_disjoint(&tie)).flatten().collect();
+        merged.extend(tie);
+        units.push(merged);
+    }
+    units
+}
