@@ -193,7 +193,7 @@ fn after_backup(backup: &Path) -> Request {
 }
 
 /// Returns the database if the user has named one, or else a script that has `name` in its name.
-fn undo_target(common: &CommonFlags, name: impl Display) -> Target {
+pub(crate) fn undo_target(common: &CommonFlags, name: impl Display) -> Target {
     match &common.server {
         Some(url) => Target::Database(url.clone()),
         None => Target::Redirect(format!("undo-{name}.sql")),
