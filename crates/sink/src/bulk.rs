@@ -5,8 +5,8 @@ use binlog_database::{DbKind, Session};
 
 use crate::dml::statement::{insert_head, push_row};
 use crate::error::Error;
+use crate::sql::generated::is_zoned;
 use crate::sql::layout::Layout;
-use crate::sql::server_zone::is_zoned;
 use crate::sqlite;
 
 pub use crate::ddl::sqlite_rename;

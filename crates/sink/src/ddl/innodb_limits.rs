@@ -10,7 +10,7 @@ use super::dialect::Dialect;
 use super::expression::has_collated_column;
 use super::hidden_key;
 use super::supported_parts::{is_over_columns, visible_columns};
-use crate::sql::server_zone::is_zoned;
+use crate::sql::generated::is_zoned;
 
 /// Maximum length of the values in an index entry, in bytes.
 const MAX_KEY_BYTES: u64 = 3072;

@@ -23,7 +23,7 @@ use super::planner::{Planner, creates_without_text};
 use super::sql_modes;
 use super::statement::DdlStatement;
 use super::zoned_columns::{as_plain_columns, plain_warning};
-use crate::sql::server_zone::is_zoned;
+use crate::sql::generated::is_zoned;
 use crate::warn_once::WarnOnce;
 
 /// TiDB's job type for `SET TIFLASH REPLICA`. The sink skips it if the destination has too few

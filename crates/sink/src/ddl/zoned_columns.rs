@@ -7,7 +7,7 @@ use binlog_catalog::internals::Cursor;
 use binlog_catalog::sql::{Token, tokens};
 use binlog_catalog::{Column, Table};
 
-use crate::sql::server_zone::is_zoned;
+use crate::sql::generated::is_zoned;
 
 /// The warning that a column of the table `label` is made a plain one.
 pub(super) fn plain_warning(label: &str, column: &Column) -> String {

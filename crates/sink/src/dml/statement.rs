@@ -2,9 +2,10 @@
 
 use std::borrow::Cow;
 
-use binlog_catalog::{Column, IndexColumn, Row, Value};
+use binlog_catalog::{Column, IndexColumn, Row, Value, tp};
 use binlog_database::names::{backtick, mysql_table};
 use binlog_database::{DbKind, literal};
+use jiff::Timestamp;
 
 use crate::sql::json;
 use crate::sql::layout::Layout;
@@ -56,9 +57,33 @@ pub(crate) fn push_value(out: &mut String, layout: &Layout, offset: usize, row: 
                 None => literal::push_hex(out, bytes),
             }
         }
-        (Some(Some(value)), Some(column)) => literal::push_literal(out, value, column),
+        (Some(Some(value)), Some(column)) => match instant_sql(layout, value, column) {
+            Some(sql) => out.push_str(&sql),
+            None => literal::push_literal(out, value, column),
+        },
         _ => out.push_str("DEFAULT"),
     }
+}
+
+/// The instant of a TIMESTAMP. `None` for other types, NULL and the zero date.
+pub(crate) fn instant(value: &Value, column: &Column) -> Option<Timestamp> {
+    if column.ty.tp != tp::TIMESTAMP {
+        return None;
+    }
+    let text = value.to_text(column).unwrap_or_default();
+    format!("{}Z", String::from_utf8_lossy(&text)).parse().ok()
+}
+
+/// Writes a TIMESTAMP with the digits of its column, if [`Layout::writes_instants`].
+pub(crate) fn instant_sql(layout: &Layout, value: &Value, column: &Column) -> Option<String> {
+    if !layout.writes_instants {
+        return None;
+    }
+    let at = instant(value, column)?;
+    let mut fraction = format!("{:06}", at.subsec_microsecond());
+    fraction.truncate(column.ty.fsp().into());
+    let point = if fraction.is_empty() { "" } else { "." };
+    Some(format!("FROM_UNIXTIME({}{point}{fraction})", at.as_second()))
 }
 
 /// Returns the text as the server stores it. `None`: the bytes are invalid text, which only TiDB

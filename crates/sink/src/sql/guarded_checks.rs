@@ -2,6 +2,7 @@
 
 use binlog_catalog::{Index, Row, Value};
 
+use super::generated::{computed, depends_on_zone};
 use super::guarded_group::{GuardedGroup, RowState};
 use super::layout::Layout;
 use crate::dml::statement::{self, quoted_column};
@@ -20,6 +21,23 @@ impl GuardedGroup {
             conditions.iter().map(|is_copy| format!("COUNT(IF({is_copy}, 1, NULL))")).collect();
         let table = statement::quoted_table(&self.layout);
         format!("SELECT {} FROM {table} WHERE {}", counts.join(", "), conditions.join(" OR "))
+    }
+
+    /// Writes a query for 1 if the table has a copy of each wanted image whose bit is set in
+    /// `bits`, else 0. It reads nothing if no bit is set.
+    pub fn presence_query(&self, bits: &str) -> String {
+        let rows = self.rows(RowState::Wanted).into_iter();
+        let conditions: Vec<String> =
+            rows.map(|row| statement::equal_row_condition(&self.layout, row)).collect();
+        let bit =
+            |(index, is_copy): (usize, &String)| format!("IF({is_copy}, {}, 0)", 1_u64 << index);
+        let found: Vec<String> = conditions.iter().enumerate().map(bit).collect();
+        format!(
+            "SELECT ({bits} & ~BIT_OR({})) = 0 FROM {} WHERE (SELECT {bits} > 0) AND ({})",
+            found.join(" | "),
+            statement::quoted_table(&self.layout),
+            conditions.join(" OR ")
+        )
     }
 
     /// Writes a query that counts the other rows that have the value in `index` which the change
@@ -54,11 +72,21 @@ fn count_query(layout: &Layout, condition: &str) -> String {
 
 /// Writes the condition that an index has the same entry for a column as for its value in `row`.
 fn same_value(layout: &Layout, offset: usize, prefix: Option<usize>, row: &Row) -> Option<String> {
-    row.get(offset)?.as_ref()?;
-    layout.column(offset).filter(|column| column.is_visible())?;
-    let name = quoted_column(layout, offset);
+    let column = layout.column(offset).filter(|column| column.public && !column.ty.array)?;
+    let name = match column.hidden {
+        true => format!("({})", column.generated_expr),
+        false => quoted_column(layout, offset),
+    };
     let mut value = String::new();
-    statement::push_value(&mut value, layout, offset, row);
+    if column.is_generated()
+        && !column.generated_stored
+        && !depends_on_zone(&layout.table.table, column)
+    {
+        value = computed(layout, column, row)?;
+    } else {
+        row.get(offset)?.as_ref()?;
+        statement::push_value(&mut value, layout, offset, row);
+    }
     Some(match prefix {
         Some(length) => format!("LEFT({name}, {length}) = LEFT({value}, {length})"),
         None => format!("{name} = {value}"),

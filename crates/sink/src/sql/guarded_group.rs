@@ -4,14 +4,16 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use binlog_catalog::Row;
-use binlog_database::DbKind;
+use binlog_database::{DbKind, literal};
 
 use super::fingerprints::Fingerprints;
+use super::generated::zoned_columns;
 use super::guarded_change::{Guard, GuardedChange, Phase};
 use super::json;
 use super::layout::Layout;
 use super::pattern::key_of;
 use super::row_values::{RowValues, fit_case};
+use super::server_zone;
 use crate::dml::key_list::KeyList;
 use crate::dml::statement::{self, quoted_column};
 
@@ -110,7 +112,9 @@ impl GuardedGroups {
         let mut complete =
             if continues && self.open_bytes < MAX_OPEN_BYTES { Vec::new() } else { self.finish() };
         let (layout, _) = self.run.get_or_insert_with(|| {
-            (Arc::new(Layout::for_server(&change.table, self.server)), kind)
+            let mut layout = Layout::for_server(&change.table, self.server);
+            layout.writes_instants = zoned_columns(&change.table.table).next().is_some();
+            (Arc::new(layout), kind)
         });
         let Some(shape) = Shape::of(layout, &change) else { return complete };
         if bytes >= MAX_BYTES || !can_share(layout, &shape, &change) {
@@ -145,6 +149,10 @@ impl GuardedGroups {
 
 /// Whether a statement for several rows can find this row, and write its values.
 fn can_share(layout: &Layout, shape: &Shape, change: &GuardedChange) -> bool {
+    // Fingerprints hold only in UTC.
+    if shape.deleted_copies > 0 && server_zone::needs_zone(layout, change) {
+        return false;
+    }
     let key = key_of(layout);
     // An update may give a key another spelling. A CASE would then no longer recognise the row.
     if change.phase() == Phase::Update && key.iter().any(|offset| shape.written.contains(offset)) {
@@ -169,6 +177,34 @@ pub enum RowState {
     Expected,
     /// The change has happened.
     Wanted,
+}
+
+/// What a statement does with a row whose key or unique value is taken.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OnDuplicate {
+    /// The statement fails.
+    Fail,
+    /// It leaves the row out. The server then also cuts values that do not fit, with a warning.
+    Ignore,
+}
+
+impl OnDuplicate {
+    fn modifier(self) -> &'static str {
+        match self {
+            Self::Fail => "",
+            Self::Ignore => " IGNORE",
+        }
+    }
+}
+
+/// The statement for those changes of a group that a script chooses while it runs.
+#[derive(Debug)]
+pub enum ChosenSql {
+    /// The statement.
+    Statement(String),
+    /// An expression for the text of the statement. VALUES can have no conditions, and a UNION
+    /// would change their types.
+    ToPrepare(String),
 }
 
 /// Similar changes of one table.
@@ -259,21 +295,71 @@ impl GuardedGroup {
     /// The statement, without a semicolon. It skips the rows that are not as expected, and fails on
     /// a duplicate key. The text is cached.
     pub fn statement(&self) -> &str {
-        self.statement.get_or_init(|| self.write("", ""))
+        self.statement.get_or_init(|| self.write("", None))
     }
 
     /// Like [`GuardedGroup::statement`], but also leaves out the rows whose key or unique value is
     /// taken.
     pub fn lenient_statement(&self) -> String {
-        self.write(" IGNORE", "")
+        self.write(OnDuplicate::Ignore.modifier(), None)
     }
 
-    /// Like [`GuardedGroup::statement`], for the change of one row that must only happen if
-    /// `condition` holds. An insert adds one copy.
-    pub fn statement_if(&self, condition: &str) -> String {
-        let GuardedChange { expected: None, wanted: Some(row), .. } = &self.changes[0] else {
-            return self.write("", &format!("{condition} AND "));
-        };
+    /// Whether the statement must run in the right [`WriteZone`](crate::WriteZone) for each row.
+    pub fn needs_zone(&self) -> bool {
+        server_zone::needs_zone(&self.layout, &self.changes[0])
+    }
+
+    /// Writes the statements that set each [`WriteZone::variable`](crate::WriteZone::variable). A
+    /// change whose bit is in none of them must not happen.
+    pub fn zone_choice(&self) -> Vec<String> {
+        server_zone::choice(&self.layout, &self.changes)
+    }
+
+    /// Like [`GuardedGroup::statement`], but change n happens only if bit n is set in the value of
+    /// the expression `bits`.
+    pub fn statement_for(&self, bits: &str, on_duplicate: OnDuplicate) -> ChosenSql {
+        let layout = &*self.layout;
+        let modifier = on_duplicate.modifier();
+        // TiDB computes a subquery before it plans, but it reads a variable for each row.
+        let constant = format!("(SELECT {bits})");
+        if self.phase() != Phase::Insert {
+            let bit = RowValues::new(layout, &self.rows(RowState::Expected)).bit();
+            let is_chosen = format!("({bit} & {constant}) > 0");
+            return ChosenSql::Statement(self.write(modifier, Some(&is_chosen)));
+        }
+        if self.row_count() == 1 {
+            return ChosenSql::Statement(self.insert_if(modifier, &constant));
+        }
+        let head = literal::text(&self.insert_head(modifier));
+        let rows: Vec<String> = self.inserted_rows().map(|row| literal::text(&row)).collect();
+        let rows = rows.join(", ");
+        ChosenSql::ToPrepare(format!(
+            "IF({bits}, CONCAT({head}, MAKE_SET({bits}, {rows})), 'DO 0')"
+        ))
+    }
+
+    /// Like [`GuardedGroup::statement`], for a delete that must only happen if `condition` holds.
+    pub fn delete_if(&self, condition: &str) -> String {
+        debug_assert_eq!(self.phase(), Phase::Delete);
+        self.write("", Some(&format!("(SELECT {condition})")))
+    }
+
+    fn insert_head(&self, modifier: &str) -> String {
+        statement::insert_head(&format!("INSERT{modifier}"), &self.layout, &self.shape.written)
+    }
+
+    /// For each change, writes `(1,'x')` as often as it has copies.
+    fn inserted_rows(&self) -> impl Iterator<Item = String> {
+        self.rows(RowState::Wanted).into_iter().zip(&self.changes).map(|(row, change)| {
+            let mut sql = String::new();
+            statement::push_row(&mut sql, &self.layout, &self.shape.written, row);
+            vec![sql; change.copies as usize].join(",")
+        })
+    }
+
+    /// Writes the INSERT of the only row.
+    fn insert_if(&self, modifier: &str, condition: &str) -> String {
+        let row = self.rows(RowState::Wanted)[0];
         let mut names = Vec::new();
         let mut values = Vec::new();
         for &offset in &self.shape.written {
@@ -283,32 +369,28 @@ impl GuardedGroup {
             values.push(value);
         }
         format!(
-            "INSERT INTO {} ({}) SELECT {} FROM DUAL WHERE {condition}",
+            "INSERT{modifier} INTO {} ({}) SELECT {} FROM DUAL WHERE {condition}",
             statement::quoted_table(&self.layout),
             names.join(","),
             values.join(",")
         )
     }
 
-    fn write(&self, modifier: &str, first_condition: &str) -> String {
+    fn write(&self, modifier: &str, is_chosen: Option<&str>) -> String {
         debug_assert!(!self.is_search());
         let layout = &*self.layout;
         let Shape { guarded, written, optional, deleted_copies } = &self.shape;
         let expected = self.rows(RowState::Expected);
         let wanted = self.rows(RowState::Wanted);
         let Some(first) = expected.first() else {
-            let mut sql = statement::insert_head(&format!("INSERT{modifier}"), layout, written);
-            for (row, change) in wanted.iter().zip(&self.changes) {
-                for _ in 0..change.copies {
-                    statement::push_row(&mut sql, layout, written, row);
-                    sql.push(',');
-                }
-            }
-            sql.pop();
-            return sql;
+            return self.insert_head(modifier)
+                + &self.inserted_rows().collect::<Vec<_>>().join(",");
         };
         let values = RowValues::new(layout, &expected);
-        let mut condition = first_condition.to_owned() + &values.condition(guarded, &expected);
+        let mut condition = values.condition(guarded, &expected);
+        if let Some(is_chosen) = is_chosen {
+            condition = format!("{is_chosen} AND ({condition})");
+        }
         if *deleted_copies > 0 {
             condition += &json::order_by_types(layout, first);
         }
@@ -357,7 +439,7 @@ impl GuardedGroup {
             rows => (rows, format!("{} - ", (1_u64 << self.changes.len()) - 1)),
         };
         let values = RowValues::new(layout, &rows);
-        let bit = values.choose((0..rows.len()).map(|index| (1_u64 << index).to_string()));
+        let bit = values.bit();
         let table = statement::quoted_table(layout);
         let condition = values.condition(&columns, &rows);
         format!("SELECT {inversion}BIT_OR({bit}) AS bits FROM {table} WHERE ({condition})")

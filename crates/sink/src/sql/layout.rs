@@ -35,6 +35,8 @@ pub(crate) struct Layout {
     /// The statements are for a script, and must run in MySQL, MariaDB and TiDB. `kind` is MariaDB
     /// then.
     pub(crate) is_portable: bool,
+    /// A TIMESTAMP is written so that it means the same instant in any time zone.
+    pub(crate) writes_instants: bool,
     /// Positions of the columns by which the sink finds a row. `None`: the table has no key.
     pub(crate) key_offsets: Option<Vec<usize>>,
     pub(crate) unique_keys: UniqueKeys,
@@ -77,6 +79,7 @@ impl Layout {
             lacks_changes: false,
             kind: DbKind::MariaDb,
             is_portable: false,
+            writes_instants: false,
             key_offsets,
             unique_keys,
         }

@@ -52,6 +52,11 @@ impl<'a> RowValues<'a> {
         sql + " END"
     }
 
+    /// Writes the number in which only bit n is set in the n-th row.
+    pub(super) fn bit(&self) -> String {
+        self.choose((0..self.branches.len()).map(|index| (1_u64 << index).to_string()))
+    }
+
     /// Writes the value of each row in a column. With several rows, each value must [`fit_case`].
     pub(super) fn column(&self, offset: usize, rows: &[&Row]) -> String {
         self.choose(rows.iter().map(|row| {
@@ -60,9 +65,10 @@ impl<'a> RowValues<'a> {
                 (
                     Some(Some(value @ (Value::Time { .. } | Value::Duration { .. }))),
                     Some(column),
-                ) => {
-                    literal::push_text(&mut sql, &time_text(value, column));
-                }
+                ) => match statement::instant_sql(self.layout, value, column) {
+                    Some(instant) => sql = format!("CAST({instant} AS CHAR)"),
+                    None => literal::push_text(&mut sql, &time_text(value, column)),
+                },
                 _ => statement::push_value(&mut sql, self.layout, offset, row),
             }
             sql

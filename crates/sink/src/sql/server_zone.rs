@@ -1,105 +1,165 @@
-//! Stored generated columns that depend on the time zone, such as `DATE(at)` of a TIMESTAMP.
+//! Chooses the time zone in which an undo writes a row with [`zoned_columns`], such as `DATE(at)`.
 //!
-//! Our sessions write in UTC, because only there each TIMESTAMP has a text of its own. Applications
-//! mostly write in the server's zone. So an undo lets the server compute these columns again.
-//! MariaDB ignores that UPDATE, because it changes no other column.
+//! Our sessions are in UTC, because only there each TIMESTAMP has a text of its own. Applications
+//! mostly write in the server's zone. So the server first computes these columns in both zones, and
+//! compares them with the stored values in the binlogs:
+//!
+//! | they are right | the row is written in |
+//! |---|---|
+//! | only in UTC | UTC |
+//! | only in the server's zone | the server's zone |
+//! | in both, or there are none | UTC if the other zoned columns do not differ, else the server's |
+//! | in neither | no zone, or the server's if the computation is not exact |
+//!
+//! The server's zone never gets a row with a time in the hour that its clocks repeat. A statement
+//! could find or store the wrong one of the two instants.
 
-use binlog_catalog::sql::tokens;
-use binlog_catalog::{Column, Row, Table, tp};
+use binlog_catalog::{Column, Row, Value};
 
-use super::guarded_change::{Guard, GuardedChange};
-use super::guarded_group::GuardedGroup;
+use super::generated::{computed, known, with_inputs, zoned_columns};
+use super::guarded_change::GuardedChange;
 use super::layout::Layout;
-use super::pattern::key_of;
-use crate::dml::statement::{self, quoted_column};
+use crate::dml::statement::instant;
 
-/// True unless the session's zone is UTC in winter and in summer. Servers compute it before they
-/// read any row.
-const IS_OTHER_ZONE: &str = "(UNIX_TIMESTAMP('2020-01-01') <> 1577836800 OR \
-                             UNIX_TIMESTAMP('2020-07-01') <> 1593561600)";
-
-/// The stored generated columns whose values depend on the time zone of the writer.
-pub fn zoned_columns(table: &Table) -> impl Iterator<Item = &Column> {
-    table.columns.iter().filter(|column| is_zoned(table, column))
+/// A time zone in which an undo writes rows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WriteZone {
+    /// The zone that new sessions get.
+    Server,
+    /// The zone of all other statements.
+    Utc,
 }
 
-/// Whether a column is stored, and is generated from a TIMESTAMP or as one.
-pub(crate) fn is_zoned(table: &Table, column: &Column) -> bool {
-    column.generated_stored && column.is_visible() && depends_on_zone(table, column)
-}
+impl WriteZone {
+    /// Both zones, in the order that leaves a session in UTC.
+    pub const ALL: [Self; 2] = [Self::Server, Self::Utc];
 
-fn depends_on_zone(table: &Table, column: &Column) -> bool {
-    // An expression can only use generated columns that come before its own.
-    let uses_zone = |used: &Column| {
-        used.ty.tp == tp::TIMESTAMP || used.offset < column.offset && depends_on_zone(table, used)
-    };
-    let mut used = tokens(&column.generated_expr)
-        .filter(|token| token.text.starts_with('`'))
-        .filter_map(|token| table.column(&token.name()?));
-    column.is_generated() && (column.ty.tp == tp::TIMESTAMP || used.any(uses_zone))
-}
-
-impl GuardedGroup {
-    /// Writes the statements that compute the [`zoned_columns`] of the written rows in the server's
-    /// zone. The last one returns to UTC. `None`: there is nothing to compute.
-    pub fn server_zone_statements(&self) -> Option<[String; 3]> {
-        let layout = &*self.layout;
-        zoned_columns(&layout.table.table).next()?;
-        let conditions = self.changes().iter().map(|change| stale_row(layout, change));
-        let conditions: Vec<String> = conditions.collect::<Option<_>>()?;
-        let names = layout.written_columns.iter().map(|offset| quoted_column(layout, *offset));
-        let assignments: Vec<String> = names.map(|name| format!("{name} = {name}")).collect();
-        let update = format!(
-            "UPDATE {} SET {} WHERE {IS_OTHER_ZONE} AND ({})",
-            statement::quoted_table(layout),
-            assignments.join(","),
-            conditions.join(" OR ")
-        );
-        let set_zone = |zone: &str| format!("SET time_zone = {zone}");
-        Some([set_zone("@@GLOBAL.time_zone"), update, set_zone("'+00:00'")])
-    }
-}
-
-/// Writes a condition that finds a written row in any zone, unless its zoned columns are known to
-/// be right.
-fn stale_row(layout: &Layout, change: &GuardedChange) -> Option<String> {
-    let wanted = change.wanted.as_ref()?;
-    let is_sure = |offset: usize| {
-        change.guard == Guard::Row
-            || key_of(layout).contains(&offset)
-            || change.expected.as_ref().is_some_and(|row| row.get(offset) != wanted.get(offset))
-    };
-    let mut plain_values: Row = vec![None; wanted.len()];
-    let mut conditions = Vec::new();
-    for offset in layout.columns_with_value(wanted).into_iter().filter(|offset| is_sure(*offset)) {
-        if layout.column(offset)?.ty.tp == tp::TIMESTAMP {
-            conditions.push(has_value(layout, offset, wanted));
-        } else {
-            plain_values[offset].clone_from(&wanted[offset]);
+    /// The statement that puts a session into this zone.
+    pub fn statement(self) -> &'static str {
+        match self {
+            Self::Server => "SET time_zone = @@GLOBAL.time_zone",
+            Self::Utc => "SET time_zone = '+00:00'",
         }
     }
-    conditions.push(statement::equal_row_condition(layout, &plain_values));
-    conditions.retain(|condition| !condition.is_empty());
 
-    let zoned = || zoned_columns(&layout.table.table).map(|column| column.offset);
-    let is_known = |offset: usize| wanted.get(offset).is_some_and(Option::is_some);
-    if change.guard == Guard::Row && zoned().all(is_known) {
-        let right: Vec<String> = zoned().map(|offset| has_value(layout, offset, wanted)).collect();
-        conditions.push(format!("NOT ({})", right.join(" AND ")));
+    /// The SQL variable whose bit n is set if change n of a group is written in this zone.
+    pub fn variable(self) -> &'static str {
+        match self {
+            Self::Server => "@undo_local",
+            Self::Utc => "@undo_utc",
+        }
     }
-    Some(conditions.join(" AND "))
 }
 
-/// Writes the condition that a column has its value in `row`, whatever the session's zone.
-fn has_value(layout: &Layout, offset: usize, row: &Row) -> String {
-    let name = quoted_column(layout, offset);
-    let mut value = String::new();
-    statement::push_value(&mut value, layout, offset, row);
-    let is_timestamp = layout.column(offset).is_some_and(|column| column.ty.tp == tp::TIMESTAMP);
-    if is_timestamp && !value.contains("0000-00-00") {
-        let microseconds = format!("TIMESTAMPDIFF(MICROSECOND, '1970-01-01', {value})");
-        format!("UNIX_TIMESTAMP({name}) * 1000000 <=> {microseconds}")
-    } else {
-        format!("{name} <=> {value}")
+/// Whether the server computes a zoned column for this change. To delete a row, it computes only
+/// virtual ones, in order to find their index entries.
+pub(super) fn needs_zone(layout: &Layout, change: &GuardedChange) -> bool {
+    layout.writes_instants
+        && (change.wanted.is_some()
+            || zoned_columns(&layout.table.table).any(|column| !column.generated_stored))
+}
+
+/// Writes the statements that set each [`WriteZone::variable`]. They begin and end in UTC.
+pub(super) fn choice(layout: &Layout, changes: &[GuardedChange]) -> Vec<String> {
+    let in_utc = Layout { writes_instants: false, ..layout.clone() };
+    let rows: Vec<Evidence> =
+        changes.iter().map(|change| Evidence::of(layout, &in_utc, change)).collect();
+    let right = bits(&rows, |row| &row.is_right);
+    let same = bits(&rows, |row| &row.is_same_in_utc);
+    let unambiguous = bits(&rows, |row| &row.is_unambiguous);
+    let inexact: u64 =
+        rows.iter().enumerate().map(|(index, row)| u64::from(row.is_inexact) << index).sum();
+    let [local, utc] = WriteZone::ALL.map(WriteZone::variable);
+    vec![
+        format!("SET {utc} = {right}"),
+        WriteZone::Server.statement().to_owned(),
+        format!("SET {local} = {right}"),
+        format!("SET {utc} = {utc} & (~{local} | {same})"),
+        format!("SET {local} = ({local} | {inexact}) & ~{utc} & {unambiguous}"),
+        WriteZone::Utc.statement().to_owned(),
+    ]
+}
+
+/// Writes a number whose bit n is set if all `conditions` of row n hold.
+fn bits(rows: &[Evidence], conditions: fn(&Evidence) -> &[String]) -> String {
+    let bit = |(index, row): (usize, &Evidence)| match conditions(row) {
+        [] => (1_u64 << index).to_string(),
+        all => format!("IF({}, {}, 0)", all.join(" AND "), 1_u64 << index),
+    };
+    format!("({})", rows.iter().enumerate().map(bit).collect::<Vec<_>>().join(" | "))
+}
+
+/// SQL conditions about one change in the session's zone.
+#[derive(Default)]
+struct Evidence {
+    /// The zoned columns get the values that the binlogs have.
+    is_right: Vec<String>,
+    /// The other zoned columns get the same values as in UTC.
+    is_same_in_utc: Vec<String>,
+    /// Each TIMESTAMP has a text of its own.
+    is_unambiguous: Vec<String>,
+    /// `is_right` may fail for another reason than the zone.
+    is_inexact: bool,
+}
+
+impl Evidence {
+    fn of(layout: &Layout, in_utc: &Layout, change: &GuardedChange) -> Self {
+        let mut evidence = Evidence::default();
+        let columns = || zoned_columns(&layout.table.table);
+        for row in change.wanted.iter().chain(&change.expected) {
+            for column in columns() {
+                evidence.add_column(layout, in_utc, column, row);
+            }
+            // If the wanted values are all known, it does not matter who wrote the present ones.
+            if evidence.is_same_in_utc.is_empty() {
+                break;
+            }
+        }
+        for row in change.wanted.iter().chain(&change.expected) {
+            let values = row.iter().zip(&layout.table.table.columns);
+            let instants = values.filter_map(|(value, column)| instant(value.as_ref()?, column));
+            evidence.is_unambiguous.extend(instants.map(|at| is_unambiguous(at.as_second())));
+        }
+        evidence
     }
+
+    fn add_column(&mut self, layout: &Layout, in_utc: &Layout, column: &Column, row: &Row) {
+        let value = computed(layout, column, row);
+        let stored = known(layout, column, row).filter(|_| column.generated_stored);
+        if let (Some(value), Some(stored)) = (&value, stored) {
+            self.is_right.push(format!("{value} <=> {stored}"));
+            let inputs = with_inputs(&layout.table.table, column);
+            self.is_inexact |= !inputs.iter().all(|input| is_exact(input, row));
+            return;
+        }
+        let is_same = match value.zip(computed(in_utc, column, row)) {
+            Some((local, utc)) if local != utc => format!("{local} <=> {utc}"),
+            // A value is unknown, or the zone acts in another way than through an input.
+            _ => "FALSE".to_owned(),
+        };
+        self.is_same_in_utc.push(is_same);
+    }
+}
+
+/// Whether a literal acts like the column. It lacks the collation and the length of a text, for
+/// example, and a cast may turn a zero date into NULL.
+fn is_exact(column: &Column, row: &Row) -> bool {
+    match row.get(column.offset) {
+        // TiDB computes generated columns before it sets such a time, so their values may be stale.
+        _ if column.updates_itself() => false,
+        Some(Some(Value::Time { packed, .. })) => *packed != 0,
+        Some(Some(Value::Duration { .. })) => true,
+        _ => column.ty.is_integer(),
+    }
+}
+
+/// Writes the condition that an instant survives as a text, and that the clocks are not put back
+/// within an hour of it.
+fn is_unambiguous(second: i64) -> String {
+    format!(
+        "UNIX_TIMESTAMP(FROM_UNIXTIME({second})) = {second} AND \
+         (TIMESTAMPDIFF(HOUR, FROM_UNIXTIME({}), FROM_UNIXTIME({})) < 2) IS NOT TRUE",
+        second - 3600,
+        second + 3600
+    )
 }

@@ -8,16 +8,16 @@ use binlog_testkit::SqlClient;
 use crate::site::{Site, Target, expect_contents};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Way {
+pub(crate) enum Way {
     Script,
     OneTransaction,
     Parts,
 }
 
-const WAYS: [Way; 3] = [Way::Script, Way::OneTransaction, Way::Parts];
+pub(crate) const WAYS: [Way; 3] = [Way::Script, Way::OneTransaction, Way::Parts];
 
 /// Runs `statements` in one transaction. Returns the flags that select it.
-fn mistake(site: &Site, statements: &str) -> anyhow::Result<Vec<String>> {
+pub(crate) fn mistake(site: &Site, statements: &str) -> anyhow::Result<Vec<String>> {
     let start_ts = site
         .source
         .client()
@@ -28,7 +28,7 @@ fn mistake(site: &Site, statements: &str) -> anyhow::Result<Vec<String>> {
 }
 
 /// Returns the last line of the report.
-fn undo(
+pub(crate) fn undo(
     site: &Site,
     client: SqlClient,
     way: Way,

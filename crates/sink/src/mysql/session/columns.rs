@@ -18,8 +18,8 @@ use tokio::time::Instant;
 use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::session::width::{DestinationType, is_narrower};
 use crate::mysql::work::pipeline::Pipeline;
+use crate::sql::generated::is_zoned;
 use crate::sql::layout::TableDifferences;
-use crate::sql::server_zone::is_zoned;
 use crate::{Doubts, Error};
 
 /// How often to reread the definition of a table that lacks columns, in case somebody has added

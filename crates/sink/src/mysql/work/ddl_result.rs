@@ -15,7 +15,7 @@ use crate::Error;
 use crate::ddl::defined_columns;
 use crate::ddl::partition::PartitionText;
 use crate::mysql::session::sink_connection::Connection;
-use crate::sql::server_zone::is_zoned;
+use crate::sql::generated::is_zoned;
 
 /// Describes the first difference in the columns, indexes and partitions that `change` defines.
 /// Returns `None` if the destination matches the source.

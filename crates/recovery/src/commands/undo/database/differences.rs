@@ -1,7 +1,7 @@
 //! Asks the database which rows are not as the undo expects or wants them.
 
 use binlog_database::Session;
-use binlog_sink::{GuardedGroup, RowState};
+use binlog_sink::{GuardedGroup, RowState, WriteZone};
 
 use crate::error::Error;
 use crate::error::undo::UndoError;
@@ -64,4 +64,30 @@ pub(super) async fn rows_not_in(
     let Some(sql) = group.state_query(state) else { return Ok(all.collect()) };
     let bits = fetch_numbers(session, sql, reading).await?.first().copied().unwrap_or(u64::MAX);
     Ok(all.filter(|index| bits >> index & 1 == 1).collect())
+}
+
+/// For each change, asks in which zone to write it. `None`: no zone gives the row its values.
+pub(super) async fn zones(
+    session: &mut Session,
+    group: &GuardedGroup,
+) -> Result<Vec<Option<WriteZone>>, Error> {
+    if !group.needs_zone() {
+        return Ok(vec![Some(WriteZone::Utc); group.changes().len()]);
+    }
+    for statement in group.zone_choice() {
+        if let Err(error) = session.execute(&statement).await {
+            // If this fails, too, the connection is lost. A new one begins in UTC.
+            let _ = session.execute(WriteZone::Utc.statement()).await;
+            return Err(failed(error));
+        }
+    }
+    let mut zones = vec![None; group.changes().len()];
+    for zone in WriteZone::ALL {
+        let bits =
+            count(session, &format!("SELECT {}", zone.variable()), Reading::Snapshot).await?;
+        for index in (0..zones.len()).filter(|index| bits >> index & 1 == 1) {
+            zones[index] = Some(zone);
+        }
+    }
+    Ok(zones)
 }

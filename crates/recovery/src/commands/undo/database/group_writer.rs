@@ -6,10 +6,10 @@
 use std::collections::HashSet;
 
 use binlog_database::Session;
-use binlog_sink::{Fingerprints, GuardedGroup, Phase, RowState};
+use binlog_sink::{Fingerprints, GuardedGroup, Phase, RowState, WriteZone};
 use binlog_types::TableId;
 
-use super::differences::{Reading, count, failed, fetch, fetch_numbers, rows_not_in};
+use super::differences::{Reading, count, failed, fetch, fetch_numbers, rows_not_in, zones};
 use super::obstacles::{Miss, Obstacle};
 use super::row_ids::RowIds;
 use crate::error::Error;
@@ -25,11 +25,12 @@ pub(super) struct Written {
 }
 
 impl Written {
-    /// Adds the result for the single change with this index.
-    fn add(&mut self, index: usize, row: Written) {
-        self.misses.extend(row.misses.into_iter().map(|miss| Miss { index, ..miss }));
-        self.were_wanted += row.were_wanted;
-        self.is_spoiled |= row.is_spoiled;
+    /// Adds the result for the subset of the changes with these indexes.
+    fn add(&mut self, indexes: &[usize], subset: Written) {
+        let misses = subset.misses.into_iter();
+        self.misses.extend(misses.map(|miss| Miss { index: indexes[miss.index], ..miss }));
+        self.were_wanted += subset.were_wanted;
+        self.is_spoiled |= subset.is_spoiled;
     }
 
     fn add_misses(&mut self, indexes: impl IntoIterator<Item = usize>, obstacle: Obstacle) {
@@ -38,10 +39,18 @@ impl Written {
 }
 
 enum Execution {
-    /// `is_lax`: strict mode has refused the statement first.
-    Changed { rows: u64, is_lax: bool },
+    Changed(Changed),
     /// The statement has changed nothing.
     Refused(Obstacle),
+}
+
+#[derive(Clone, Copy)]
+struct Changed {
+    rows: u64,
+    /// Strict mode has refused the statement first.
+    is_lax: bool,
+    /// Only counted for an insert into a keyless table.
+    warnings: u64,
 }
 
 pub(super) struct GroupWriter<'a> {
@@ -75,11 +84,27 @@ impl GroupWriter<'_> {
     }
 
     pub(super) async fn write(&mut self, group: &GuardedGroup) -> Result<Written, Error> {
+        if !group.needs_zone() {
+            return self.write_in(WriteZone::Utc, group).await;
+        }
+        let zones = zones(self.session, group).await?;
+        let mut written = Written { misses: rows_without_zone(&zones), ..Written::default() };
+        for zone in WriteZone::ALL {
+            let indexes: Vec<usize> =
+                (0..zones.len()).filter(|index| zones[*index] == Some(zone)).collect();
+            if !indexes.is_empty() {
+                written.add(&indexes, self.write_in(zone, &group.subset(&indexes)).await?);
+            }
+        }
+        Ok(written)
+    }
+
+    async fn write_in(&mut self, zone: WriteZone, group: &GuardedGroup) -> Result<Written, Error> {
         let mut written = Written::default();
         let one_by_one = if group.is_search() {
             self.delete_by_fingerprints(group, &mut written).await?
-        } else if let Execution::Changed { rows, is_lax } = self.execute(group).await? {
-            return self.read_back(group, rows, is_lax).await;
+        } else if let Execution::Changed(changed) = self.execute_in(zone, group).await? {
+            return self.read_back(group, changed).await;
         } else {
             let left = rows_not_in(self.session, group, RowState::Wanted, Reading::Locking).await?;
             written.were_wanted = (group.changes().len() - left.len()) as u64;
@@ -87,14 +112,30 @@ impl GroupWriter<'_> {
         };
         for index in one_by_one {
             let row = group.only(index);
-            match self.execute(&row).await? {
-                Execution::Changed { rows, is_lax } => {
-                    written.add(index, self.read_back(&row, rows, is_lax).await?);
+            match self.execute_in(zone, &row).await? {
+                Execution::Changed(changed) => {
+                    written.add(&[index], self.read_back(&row, changed).await?);
                 }
                 Execution::Refused(obstacle) => written.add_misses([index], obstacle),
             }
         }
         Ok(written)
+    }
+
+    async fn execute_in(
+        &mut self,
+        zone: WriteZone,
+        group: &GuardedGroup,
+    ) -> Result<Execution, Error> {
+        if zone == WriteZone::Utc {
+            return self.execute(group).await;
+        }
+        self.session.execute(zone.statement()).await.map_err(failed)?;
+        let execution = self.execute(group).await;
+        let returned = self.session.execute(WriteZone::Utc.statement()).await;
+        let execution = execution?;
+        returned.map_err(failed)?;
+        Ok(execution)
     }
 
     async fn execute(&mut self, group: &GuardedGroup) -> Result<Execution, Error> {
@@ -105,7 +146,14 @@ impl GroupWriter<'_> {
             result = self.session.execute_without_strict_mode(group.statement()).await;
         }
         match result {
-            Ok(rows) => Ok(Execution::Changed { rows, is_lax }),
+            Ok(rows) => {
+                let mut warnings = 0;
+                if group.phase() == Phase::Insert && !group.has_key() {
+                    warnings =
+                        count(self.session, "SELECT @@warning_count", Reading::Snapshot).await?;
+                }
+                Ok(Execution::Changed(Changed { rows, is_lax, warnings }))
+            }
             Err(error) if error.is_duplicate_key() => {
                 Ok(Execution::Refused(Obstacle::Taken { index: None }))
             }
@@ -118,8 +166,7 @@ impl GroupWriter<'_> {
     async fn read_back(
         &mut self,
         group: &GuardedGroup,
-        changed: u64,
-        is_lax: bool,
+        Changed { rows: changed, is_lax, warnings }: Changed,
     ) -> Result<Written, Error> {
         let mut written = Written::default();
         let Some(unchanged) = group.row_count().checked_sub(changed) else {
@@ -132,12 +179,11 @@ impl GroupWriter<'_> {
             (Phase::Delete, _) if unchanged == 0 => {}
             (Phase::Delete, false) => written.add_misses([0], Obstacle::Changed { found: changed }),
             (_, false) => {
-                let missing = self.missing_inserts(group, is_lax).await?;
+                let missing = self.missing_inserts(group, is_lax || warnings > 0).await?;
                 written.is_spoiled = !missing.is_empty();
                 written.add_misses(missing, Obstacle::DoesNotFit);
             }
             (_, true) => {
-                self.compute_zoned_columns(group).await?;
                 let reading = if unchanged == 0 { Reading::Snapshot } else { Reading::Locking };
                 let left = rows_not_in(self.session, group, RowState::Wanted, reading).await?;
                 let left_rows = left.len() as u64;
@@ -159,12 +205,10 @@ impl GroupWriter<'_> {
     async fn missing_inserts(
         &mut self,
         group: &GuardedGroup,
-        is_lax: bool,
+        has_complained: bool,
     ) -> Result<Vec<usize>, Error> {
-        let warnings = count(self.session, "SELECT @@warning_count", Reading::Snapshot).await?;
-        self.compute_zoned_columns(group).await?;
         let table = group.changes()[0].table.table.id;
-        if self.sampled_tables.contains(&table) && !is_lax && warnings == 0 {
+        if self.sampled_tables.contains(&table) && !has_complained {
             return Ok(Vec::new());
         }
         let query = group.copies_query(RowState::Wanted);
@@ -175,16 +219,6 @@ impl GroupWriter<'_> {
             self.sampled_tables.insert(table);
         }
         Ok(missing)
-    }
-
-    async fn compute_zoned_columns(&mut self, group: &GuardedGroup) -> Result<(), Error> {
-        let Some([leave_utc, update, return_to_utc]) = group.server_zone_statements() else {
-            return Ok(());
-        };
-        self.session.execute(&leave_utc).await.map_err(failed)?;
-        let updated = self.session.execute_without_strict_mode(&update).await;
-        let returned = self.session.execute(&return_to_utc).await;
-        updated.and(returned).map(drop).map_err(failed)
     }
 
     /// Locks keyless rows, and counts the copies of each. `None`: they have no fingerprints.
@@ -231,4 +265,10 @@ pub(super) async fn changed_rows(
     let obstacle = Obstacle::Changed { found: u64::from(group.phase() == Phase::Insert) };
     let indexes = rows_not_in(session, group, RowState::Expected, reading).await?;
     Ok(indexes.into_iter().map(|index| Miss { index, obstacle }).collect())
+}
+
+/// Returns the changes for which [`zones`] has found none.
+pub(super) fn rows_without_zone(zones: &[Option<WriteZone>]) -> Vec<Miss> {
+    let indexes = (0..zones.len()).filter(|index| zones[*index].is_none());
+    indexes.map(|index| Miss { index, obstacle: Obstacle::DoesNotFit }).collect()
 }

@@ -8,8 +8,8 @@ use binlog_cli::Progress;
 use binlog_database::Session;
 use binlog_sink::{GuardedGroup, GuardedGroups, Phase, RowState, row_counts};
 
-use super::differences::{Reading, count, failed};
-use super::group_writer::changed_rows;
+use super::differences::{Reading, count, failed, zones};
+use super::group_writer::{changed_rows, rows_without_zone};
 use super::obstacles::{Exclusions, Miss, Obstacle, OnConflict};
 use super::part_stream::{Purpose, SharedPlan, parts};
 use super::progress::{UndoProgress, show};
@@ -88,6 +88,7 @@ impl PartCheck<'_> {
                         self.check_copies(&full, &mut keyless, exclusions).await?;
                     }
                 }
+                misses.extend(rows_without_zone(&zones(self.session, group).await?));
                 misses.extend(taken_values(self.session, &part, group).await?);
                 for miss in misses {
                     self.exclude(group, miss, part.label(group, miss.index), exclusions)?;
@@ -218,13 +219,15 @@ async fn count_holders(
     index: &Index,
 ) -> Result<Vec<u64>, Error> {
     let rows: Vec<&Row> = group.rows(RowState::Wanted);
-    if index.columns.iter().all(|column| column.prefix.is_none()) {
+    let is_known = |offset: usize| rows.iter().all(|row| matches!(row.get(offset), Some(Some(_))));
+    let table = &group.changes()[0].table;
+    let is_plain = |offset: usize| is_known(offset) && table.table.columns[offset].is_visible();
+    if index.columns.iter().all(|column| column.prefix.is_none() && is_plain(column.offset)) {
         let offsets: Vec<usize> = index.columns.iter().map(|column| column.offset).collect();
-        let table = &group.changes()[0].table;
         return row_counts::count_by_columns(session, table, &offsets, &rows).await.map_err(failed);
     }
-    // A search by a prefix may read the whole table. Only a large unit needs it: of other rows, the
-    // server tells in time.
+    // A search by a prefix or an expression may read the whole table. Only a large unit needs it:
+    // of other rows, the server tells in time.
     let mut counts = vec![0; rows.len()];
     if matches!(part.content, Content::Piece(_)) {
         for (change, holders) in counts.iter_mut().enumerate() {

@@ -52,7 +52,7 @@ pub fn write(plan: &mut UndoPlan, out: &mut dyn Write, path: &str) -> Result<(),
             _ => write_unit_checks(out, &part).map_err(output_error),
         })?;
     }
-    let mut statements = Statements { out, masks: &masks, skips, is_strict: false };
+    let mut statements = Statements::new(out, &masks, skips);
     for_each_part(&mut plan.schedule, CUT, |part| {
         let written = if is_small {
             write_row_by_row(&mut statements, &part)

@@ -3,11 +3,12 @@
 //! A script can take nothing back but its whole transaction. So it asks before it changes a row. If
 //! a statement of a unit still misses its row, the script changes nothing.
 
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use binlog_sink::{GuardedGroup, Phase, RowState};
 
-use super::statements::{hash_list, hash_list_length, unit_variable};
+use super::statements::{ROWS_PER_CHECK, hash_list, hash_list_length, unit_variable, zone_bits};
 use crate::commands::undo::planning::parts::Part;
 use crate::commands::undo::planning::schedule::{Label, Share};
 
@@ -16,8 +17,9 @@ pub(super) fn write_unit_checks(out: &mut dyn Write, part: &Part) -> io::Result<
         let mut units: Vec<&Label> = part.labels.iter().collect();
         units.sort_by_key(|label| label.unit);
         units.dedup_by_key(|label| label.unit);
-        for label in units {
-            writeln!(out, "SET {} = 1;", unit_variable(label))?;
+        for labels in units.chunks(ROWS_PER_CHECK) {
+            let variables: Vec<String> = labels.iter().map(|label| unit_variable(label)).collect();
+            writeln!(out, "SET {} = 1;", variables.join(" = 1, "))?;
         }
     }
     for group in &part.groups {
@@ -27,14 +29,44 @@ pub(super) fn write_unit_checks(out: &mut dyn Write, part: &Part) -> io::Result<
             check_copies(out, part, group)?;
         }
         check_unique_values(out, part, group)?;
+        if group.needs_zone() {
+            check_zones(out, part, group)?;
+        }
     }
     Ok(())
 }
 
-/// Leaves the unit of a row, unless `condition` holds.
-fn require(out: &mut dyn Write, label: &Label, condition: &str) -> io::Result<()> {
-    let unit = unit_variable(label);
-    writeln!(out, "SET {unit} = IF({condition}, {unit}, 0);")
+/// Leaves the unit of each change in `indexes`, unless its `condition` holds or it has none.
+fn require(
+    out: &mut dyn Write,
+    part: &Part,
+    group: &GuardedGroup,
+    indexes: &[usize],
+    condition: impl Fn(usize) -> Option<String>,
+) -> io::Result<()> {
+    for indexes in indexes.chunks(ROWS_PER_CHECK) {
+        // Servers disagree about a SET that assigns a variable twice.
+        let mut units = BTreeMap::<String, Vec<String>>::new();
+        for &index in indexes {
+            if let Some(condition) = condition(index) {
+                units.entry(unit_variable(part.label(group, index))).or_default().push(condition);
+            }
+        }
+        let assignments: Vec<String> = units
+            .iter()
+            .map(|(unit, all)| format!("{unit} = IF({}, {unit}, 0)", all.join(" AND ")))
+            .collect();
+        if !assignments.is_empty() {
+            writeln!(out, "SET {};", assignments.join(", "))?;
+        }
+    }
+    Ok(())
+}
+
+fn check_zones(out: &mut dyn Write, part: &Part, group: &GuardedGroup) -> io::Result<()> {
+    writeln!(out, "{};", group.zone_choice().join(";\n"))?;
+    let all = part.choose(group, |_| true);
+    require(out, part, group, &all, |index| Some(format!("{} >> {index} & 1", zone_bits())))
 }
 
 fn check_keyed_rows(out: &mut dyn Write, part: &Part, group: &GuardedGroup) -> io::Result<()> {
@@ -43,10 +75,7 @@ fn check_keyed_rows(out: &mut dyn Write, part: &Part, group: &GuardedGroup) -> i
     let query = group.state_query(RowState::Expected).filter(|_| !indexes.is_empty());
     let Some(query) = query else { return Ok(()) };
     writeln!(out, "SET @undo_bits = ({query} FOR UPDATE);")?;
-    for index in indexes {
-        require(out, part.label(group, index), &format!("(@undo_bits >> {index} & 1) = 0"))?;
-    }
-    Ok(())
+    require(out, part, group, &indexes, |index| Some(format!("(@undo_bits >> {index} & 1) = 0")))
 }
 
 /// One search finds most rows by their fingerprints. Only the others get a search of their own.
@@ -64,27 +93,25 @@ fn check_copies(out: &mut dyn Write, part: &Part, group: &GuardedGroup) -> io::R
             prints.count_query()
         )?;
     }
-    for index in 0..group.changes().len() {
+    let all = part.choose(group, |_| true);
+    require(out, part, group, &all, |index| {
         let query = group.only(index).copies_query(RowState::Expected);
-        let condition = match prints.as_ref().and_then(|prints| prints.hash(index)) {
+        Some(match prints.as_ref().and_then(|prints| prints.hash(index)) {
             Some(hash) => {
                 let is_unsure = format!("LOCATE('{hash}', @undo_found) <=> 0");
                 format!("({query} AND (SELECT {is_unsure})) >= IF({is_unsure}, {copies}, 0)")
             }
             None => format!("({query}) >= {copies}"),
-        };
-        require(out, part.label(group, index), &condition)?;
-    }
-    Ok(())
+        })
+    })
 }
 
 fn check_unique_values(out: &mut dyn Write, part: &Part, group: &GuardedGroup) -> io::Result<()> {
     for (position, index) in group.changes()[0].table.table.indexes.iter().enumerate() {
-        for change in part.choose(group, |label| label.outside_values.contains(position)) {
-            if let Some(query) = group.holders_query(change, index) {
-                require(out, part.label(group, change), &format!("({query}) = 0"))?;
-            }
-        }
+        let needing = part.choose(group, |label| label.outside_values.contains(position));
+        require(out, part, group, &needing, |change| {
+            Some(format!("({}) = 0", group.holders_query(change, index)?))
+        })?;
     }
     Ok(())
 }

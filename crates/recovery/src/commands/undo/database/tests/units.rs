@@ -35,7 +35,7 @@ async fn in_each_way(
     for batch_rows in [None, Some(7)] {
         reset();
         let settings = UndoSettings { batch_rows, ..skipping(server) };
-        check(&run(&settings, plan()).await.unwrap().outcome());
+        check(&Box::pin(run(&settings, plan())).await.unwrap().outcome());
     }
 }
 
@@ -167,28 +167,98 @@ async fn a_value_is_not_cut_for_a_column_that_was_narrowed_after_the_plan() {
     }
 }
 
-#[tokio::test]
-async fn a_generated_column_is_computed_in_the_zone_of_the_server() {
-    let server = &binlog_testkit::Mysql::start().unwrap();
-    for has_key in [false, true] {
-        let events = TableBuilder::new(TableId(1), "events", SchemaVersion(1))
+#[test]
+fn a_script_cuts_no_value_of_a_keyless_row_with_ignore_or_in_lax_mode() {
+    let log = || {
+        TableBuilder::new(TableId(1), "log", SchemaVersion(1))
             .column("id", ColumnType::int())
-            .column("at", ColumnType::timestamp(0))
-            .column("hour", ColumnType::int());
-        let mut events = if has_key { events.primary_key(&["id"]) } else { events }.build();
-        events.columns[2].generated_expr = "hour(`at`)".to_owned();
-        events.columns[2].generated_stored = true;
-        let at = events.columns[1].value_of(b"2020-01-01 20:00:00").unwrap();
-        let events = TableRef { schema: "shop".into(), table: Arc::new(events) };
-        let row = |id| [Value::Int(id), at.clone(), Value::Int(4)].map(Some).into();
-        let key = if has_key { "PRIMARY KEY" } else { "" };
-        let prepare = format!(
-            "SET GLOBAL time_zone = '+08:00'; \
-             CREATE TABLE events (id INT {key}, at TIMESTAMP NULL, hour INT AS (HOUR(at)) STORED)"
-        );
-        let right = "shop.events WHERE hour = 4 AND UNIX_TIMESTAMP(at) = 1577908800";
-        let deleted = || plan(&events, |id| ChangeKind::Delete(row(id)));
-        in_each_way(server, &prepare, deleted, |_| assert_eq!(count(server, right), USERS)).await;
+            .column("email", ColumnType::varchar(50))
+            .column("next", ColumnType::int())
+    };
+    let unique = log().unique("next", &["next"]).build();
+    let mut generated = log().build();
+    generated.columns[2].generated_expr = "`id` + 1".to_owned();
+    for server in SqlServer::both().unwrap() {
+        server.sql("CREATE DATABASE shop").unwrap();
+        for (log, next) in [(&unique, "UNIQUE"), (&generated, "AS (id + 1)")] {
+            let log = TableRef { schema: "shop".into(), table: Arc::new(log.clone()) };
+            let row = |id| [row(id, &format!("{id}-old")), vec![Some(Value::Int(id + 1))]].concat();
+            let mut script = plan(&log, |id| ChangeKind::Delete(row(id)));
+            script.rules.skip_conflicts = true;
+            let script = sql_of(&mut script);
+            let create = format!("CREATE TABLE shop.log (id INT, email CHAR(6), next INT {next})");
+            server.sql(&create).unwrap();
+            server.sql(&script).unwrap_err();
+            assert_eq!(count(&server, "shop.log"), 0);
+
+            server.sql("ALTER TABLE shop.log MODIFY email CHAR(7)").unwrap();
+            server.sql(&script).unwrap();
+            assert_eq!(count(&server, "shop.log"), USERS);
+            // The warnings about duplicates are no reason to stop.
+            server.sql("DELETE FROM shop.log WHERE id % 2").unwrap();
+            server.sql(&script).unwrap();
+            server.sql("DROP TABLE shop.log").unwrap();
+        }
+    }
+}
+
+#[test]
+fn the_units_of_a_script_share_their_statements() {
+    // A keyless row keeps a DELETE of its own, in case its fingerprint finds nothing.
+    for (has_key, most_lines) in [(true, 200), (false, 600)] {
+        let mut script = plan(&table(1, "users", has_key), |id| ChangeKind::Update {
+            before: row(id, &format!("old{id}")),
+            after: row(-id, &format!("new{id}")),
+        });
+        script.rules.skip_conflicts = true;
+        let lines = sql_of(&mut script).lines().count();
+        assert!(lines <= most_lines, "{lines}");
+    }
+}
+
+/// A table with an index on the hour of a TIMESTAMP.
+fn visits(has_key: bool, is_stored: bool) -> TableRef {
+    let visits = TableBuilder::new(TableId(1), "visits", SchemaVersion(1))
+        .column("id", ColumnType::int())
+        .column("at", ColumnType::timestamp(3))
+        .column("hour", ColumnType::int())
+        .unique("hour", &["hour", "id"]);
+    let mut visits = if has_key { visits.primary_key(&["id"]) } else { visits }.build();
+    visits.columns[2].generated_expr = "hour(`at`)".to_owned();
+    visits.columns[2].generated_stored = is_stored;
+    TableRef { schema: "shop".into(), table: Arc::new(visits) }
+}
+
+#[tokio::test]
+async fn a_generated_column_is_computed_in_the_zone_that_wrote_it() {
+    for server in SqlServer::both().unwrap() {
+        for (has_key, kind) in [(false, "STORED"), (true, "STORED"), (true, "VIRTUAL")] {
+            let is_stored = kind == "STORED";
+            let visits = visits(has_key, is_stored);
+            let at = visits.table.columns[1].value_of(b"2020-01-01 20:00:00.250").unwrap();
+            // Row 7 was written in a third zone, the other odd ones in UTC.
+            let hour = |id: i64| Value::Int(if id == 7 { 9 } else { 4 + id % 2 * 16 });
+            let row =
+                |id| vec![Some(Value::Int(id)), Some(at.clone()), is_stored.then(|| hour(id))];
+            let key = if has_key { "PRIMARY KEY" } else { "" };
+            let prepare = format!(
+                "SET GLOBAL time_zone = '+08:00'; CREATE TABLE visits (id INT {key}, \
+                 at TIMESTAMP(3) NULL, hour INT AS (HOUR(at)) {kind}, UNIQUE (hour, id))"
+            );
+            let check = |last_line: &str| {
+                let left = i64::from(is_stored);
+                let back = USERS - left;
+                assert_eq!(last_line, format!("{back} rows came back, {left} are left"));
+                let hour = if is_stored { "4 + id % 2 * 16" } else { "4" };
+                let right = format!(
+                    "SET time_zone = '+08:00'; SELECT COUNT(*) FROM shop.visits FORCE INDEX (hour) \
+                     WHERE hour = {hour} AND UNIX_TIMESTAMP(at) = 1577908800.25"
+                );
+                assert_eq!(server.sql(&right).unwrap(), format!("{back}\n"));
+            };
+            let deleted = || plan(&visits, |id| ChangeKind::Delete(row(id)));
+            in_each_way(&server, &prepare, deleted, check).await;
+        }
     }
 }
 
