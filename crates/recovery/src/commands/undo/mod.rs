@@ -25,6 +25,7 @@ use database::{Past, UndoInDatabase};
 use reading::{SelectedChanges, read_changes};
 
 pub use planning::builder::UndoBuilder;
+pub(crate) use planning::conversions::returned::{marker, undone_job};
 pub use planning::plan::UndoPlan;
 pub(crate) use planning::rows::changes_unique_key;
 pub use planning::selector::UndoScope;

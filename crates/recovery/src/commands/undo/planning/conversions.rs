@@ -4,17 +4,21 @@
 //! rewrites its values, and a new column may take the name of a dropped one.
 
 pub(super) mod partitions;
+pub(crate) mod returned;
 pub(super) mod successors;
 mod type_change;
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use binlog_catalog::{Ddl, Projection, Row, Table};
+use binlog_catalog::{Column, Ddl, Projection, Row, Table};
 use binlog_changes::equal_values::Equality;
 use binlog_sink::new_column_ids;
+use binlog_types::JobId;
 
 use self::partitions::LostPartitions;
+use self::returned::undone_job;
 use self::successors::successors;
 use self::type_change::TypeChange;
 
@@ -25,6 +29,18 @@ enum Step {
     Columns(Projection),
     Partitions(LostPartitions),
     UnreadableDefault,
+    /// Keeps the value of a column that the next step drops.
+    SetAside(DroppedColumn),
+    /// Gives a column that has returned the value that was set aside. A row that was written in
+    /// between gets none, because its binlog does not tell what came back.
+    PutBack(DroppedColumn),
+}
+
+#[derive(Debug)]
+struct DroppedColumn {
+    job: JobId,
+    name: String,
+    offset: usize,
 }
 
 #[derive(Debug)]
@@ -87,7 +103,10 @@ impl Conversions {
         }
         match Projection::new(old, Arc::clone(table)) {
             Ok(step) if step.is_identity() => {}
-            Ok(step) => self.add_projection(step.in_zone(ddl.and_then(|ddl| ddl.zone.clone()))),
+            Ok(step) => {
+                let step = step.in_zone(ddl.and_then(|ddl| ddl.zone.clone()));
+                self.add_projection(step, ddl.filter(|_| self.keeps_values && !self.always_fills));
+            }
             Err(error) => {
                 self.notes.push(error.to_string());
                 self.steps.push(Step::UnreadableDefault);
@@ -121,16 +140,37 @@ impl Conversions {
         self.altered_columns = (0..is_altered.len()).filter(|offset| is_altered[*offset]).collect();
     }
 
-    fn add_projection(&mut self, projection: Projection) {
-        for name in projection.dropped().map(|column| &column.name) {
-            self.notes.push(format!("column {name} was dropped; its values cannot be restored"));
+    /// With `ddl`, values survive a DROP COLUMN that is undone later.
+    fn add_projection(&mut self, projection: Projection, ddl: Option<&Ddl>) {
+        let loss_note = |name| format!("column {name} was dropped; its values cannot be restored");
+        for Column { name, offset, .. } in projection.dropped() {
+            self.notes.push(loss_note(name));
+            if let Some(ddl) = ddl {
+                let column = DroppedColumn { job: ddl.job_id, name: name.clone(), offset: *offset };
+                self.steps.push(Step::SetAside(column));
+            }
         }
-        for name in projection.added().map(|column| &column.name) {
+        let mut returned = Vec::new();
+        for Column { name, offset, .. } in projection.added() {
+            if let Some(job) = ddl.and_then(undone_job) {
+                returned.push(DroppedColumn { job, name: name.clone(), offset: *offset });
+                if let Some(at) = self.notes.iter().rposition(|note| *note == loss_note(name)) {
+                    self.notes.remove(at);
+                    continue;
+                }
+            }
             self.notes.push(format!(
                 "column {name} was added later; rows that are inserted again get its default"
             ));
         }
         self.steps.push(Step::Columns(projection));
+        self.steps.extend(returned.into_iter().map(Step::PutBack));
+    }
+
+    /// Makes `table` the present definition. It has the same columns, but perhaps with other ids.
+    pub(crate) fn add_equal(&mut self, table: &Arc<Table>) {
+        let old = std::mem::replace(&mut self.present, Arc::clone(table));
+        self.earlier.push((old, self.steps.len()));
     }
 
     /// Adds the partitions that the table lost when it got its present definition.
@@ -152,12 +192,21 @@ impl Conversions {
         }
         let earlier = self.earlier.iter().rfind(|(earlier, _)| Arc::ptr_eq(earlier, table));
         let (_, first_step) = earlier.ok_or("the table's version is not known")?;
+        let mut aside = BTreeMap::new();
         for step in &self.steps[*first_step..] {
             match step {
                 Step::Type(change) => change.apply(row.to_mut(), exists),
                 Step::Columns(projection) => {
                     let projected = projection.row(&row, exists || self.always_fills);
                     row = Cow::Owned(projected.map_err(|error| error.to_string())?);
+                }
+                Step::SetAside(DroppedColumn { job, name, offset }) => {
+                    aside.insert((job.0, name), row.get(*offset).cloned().flatten());
+                }
+                Step::PutBack(DroppedColumn { job, name, offset }) => {
+                    if let Some(value) = row.to_mut().get_mut(*offset) {
+                        *value = aside.remove(&(job.0, name)).flatten();
+                    }
                 }
                 Step::Partitions(lost) => lost.check(&row)?,
                 Step::UnreadableDefault => {

@@ -19,6 +19,7 @@ use binlog_types::{ByteSize, RecordId, TableId};
 
 use self::net_effects::NetEffects;
 use self::values::{Columns, Values, Write};
+use super::conversions::returned::DdlUndoChunks;
 use super::history::{Role, changed_columns};
 use super::selector::{Selector, is_users, record_of};
 use super::tables::row_keys::RowKeys;
@@ -77,6 +78,7 @@ pub(crate) struct DependentSearch {
     keys: RowKeys,
     versions: TableVersions,
     first_ids: FirstIds,
+    ddl_undos: DdlUndoChunks,
     tainted: Values,
     pending: PendingChanges,
     open: OpenTransaction,
@@ -95,6 +97,7 @@ impl DependentSearch {
             keys: RowKeys::default(),
             versions: TableVersions::default(),
             first_ids: FirstIds::default(),
+            ddl_undos: DdlUndoChunks::default(),
             tainted: Values::default(),
             pending: PendingChanges::default(),
             open: OpenTransaction::default(),
@@ -116,6 +119,7 @@ impl DependentSearch {
     pub(crate) fn add_event(&mut self, event: &Event) -> Result<(), Error> {
         match event {
             Event::Ddl(ddl) => self.add_ddl(ddl),
+            Event::Transaction(txn) if self.counts_net_effects && self.ddl_undos.include(txn) => {}
             Event::Transaction(txn) => self.add_chunk(txn)?,
         }
         self.check_memory()

@@ -10,7 +10,7 @@
 
 pub(super) mod builder;
 mod changed_rows;
-mod conversions;
+pub(super) mod conversions;
 pub(super) mod dependents;
 pub(super) mod digest;
 mod fit;

@@ -3,6 +3,7 @@
 #[cfg(test)]
 mod collation_tests;
 mod followed_table;
+mod lost_tables;
 #[cfg(test)]
 mod plan_tests;
 pub(super) mod row_keys;
@@ -14,16 +15,19 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 
 use binlog_catalog::accidents::deletes_data;
+use binlog_catalog::internals::{DDL_UNDO_FINISHED, DDL_UNDO_PREFIX, UndoMark};
 use binlog_catalog::meta::job_type::{DROP_COLUMN, DROP_COLUMNS, MULTI_SCHEMA_CHANGE};
-use binlog_catalog::{Ddl, Row, RowChange, SchemaChange, TableFilter, TableRef};
+use binlog_catalog::{Ddl, Row, RowChange, SchemaChange, TableFilter, TableRef, Transaction};
 use binlog_changes::{HistoryEntry, Image, KeyedChange, RowHistories, TableVersions};
 use binlog_sink::GuardedChange;
 use binlog_types::{CommitTs, TableId, local_time};
 
 use self::followed_table::{FollowedTable, Reach};
+use self::lost_tables::LostTable;
 use self::row_keys::RowKeys;
 use self::spellings::tables_with_merged_rows;
 use super::conversions::partitions::LostPartitions;
+use super::conversions::returned::DdlUndoChunks;
 use super::conversions::successors::drops_values;
 use crate::advice::flashback::full_name;
 use crate::advice::loss::{LOST_COLUMNS, Loss};
@@ -37,6 +41,8 @@ pub(crate) struct FollowedTables {
     /// The next id of each followed table that a new partitioning has given one.
     next_ids: HashMap<TableId, TableId>,
     keys: RowKeys,
+    lost: Vec<LostTable>,
+    ddl_undos: DdlUndoChunks,
 }
 
 /// A DDL, and the list to which its losses go.
@@ -80,6 +86,37 @@ impl FollowedTables {
     /// Whether texts are compared by their bytes.
     pub(crate) fn ignores_collations(&self) -> bool {
         self.keys.ignores_collations
+    }
+
+    /// Returns true if the undo of a DDL has written this chunk. Its changes only restore what was
+    /// there, so the caller must skip them. Call this for each chunk.
+    pub(crate) fn take_ddl_undo(&mut self, txn: &Transaction) -> bool {
+        if self.reach != Reach::SameKeys || !self.ddl_undos.include(txn) {
+            return false;
+        }
+        for mark in UndoMark::of(txn).filter(|mark| mark.state == DDL_UNDO_FINISHED) {
+            let is_back =
+                |lost: &mut LostTable| mark.id == format!("{DDL_UNDO_PREFIX}{}", lost.commit_ts);
+            let returned: Vec<LostTable> = self.lost.extract_if(.., is_back).collect();
+            returned.iter().for_each(|lost| self.follow_again(lost));
+        }
+        true
+    }
+
+    /// Changes between the DDL and the end of its undo were not followed. The guards find them.
+    fn follow_again(&mut self, lost: &LostTable) {
+        let old_id = lost.before.table.id;
+        if let Some(new) = lost.equal_successor()
+            && !self.follows(new.table.id)
+            && let Some(mut followed) = self.tables.remove(&old_id)
+        {
+            self.keys.move_rows(old_id, &new.table);
+            followed.loss_reason = None;
+            followed.conversions.add_equal(&new.table);
+            followed.set_version(new, None, &mut self.keys);
+            self.tables.insert(new.table.id, followed);
+            self.next_ids.insert(old_id, new.table.id);
+        }
     }
 
     /// Adds a row change. Starts following the table at its first selected change.
@@ -130,6 +167,7 @@ impl FollowedTables {
         let mut losses = DdlLosses { ddl, filter, list: &mut report.losses };
         for change in &ddl.changes {
             self.add_schema_change(change, &mut losses);
+            self.lost.iter_mut().for_each(|lost| lost.add_change(change, ddl));
         }
         if is_in_range && !ddl.changes.is_empty() && !ddl.early_index_drop {
             report.add_ddl(ddl);
@@ -205,6 +243,9 @@ impl FollowedTables {
             losses.add(table, cause);
         }
         if let Some(followed) = self.tables.get_mut(&table.table.id) {
+            if followed.loss_reason.is_none() {
+                self.lost.push(LostTable::new(table, losses.ddl));
+            }
             let name = full_name(&table.schema, &table.table.name);
             let time = local_time(losses.ddl.commit_ts.ts());
             followed.loss_reason = Some(format!("{name} {cause} at {time}"));

@@ -28,6 +28,13 @@ impl RowKeys {
         }
     }
 
+    /// Lets the rows of the table `id` keep their keys in `table`, which has the same columns.
+    pub(super) fn move_rows(&mut self, id: TableId, table: &Arc<Table>) {
+        if let Some(identity) = self.tables.remove(&id) {
+            self.tables.insert(table.id, Identity { table: Arc::clone(table), ..identity });
+        }
+    }
+
     /// What identifies the rows of `table`, which must be its latest definition in the stream.
     pub(crate) fn identity(&mut self, table: &Arc<Table>) -> &mut Identity {
         let new = || Identity::new(table, self.ignores_collations);
