@@ -5,7 +5,7 @@ use binlog_catalog::{Column, ColumnType, Table, tp};
 use binlog_database::names::backtick;
 
 use super::run::TableUndo;
-use super::server::{Server, failed, quoted};
+use super::server::{Server, quoted};
 use super::side_table::{ROW, among};
 use crate::error::Error;
 
@@ -23,9 +23,7 @@ impl ColumnPair {
         table: &TableUndo,
         live: &Table,
     ) -> Result<Vec<Self>, Error> {
-        let side = &table.entry.side;
-        let described = Box::pin(server.session.describe(&side.schema, &side.name)).await;
-        let side = described.map_err(failed)?.unwrap_or_default();
+        let side = table.entry.side.describe(server).await?;
         let mut pairs = Vec::new();
         for old in table.saved_columns() {
             let Some(name) = table.lineage.present_name(&old.name) else { continue };

@@ -1,6 +1,6 @@
 //! Follows a table and its columns from the DDL to the present.
 //!
-//! The DDLs of an undo carry a [`marker`]. A table or a column that such a DDL creates continues
+//! The DDLs of an undo carry a marker. A table or a column that such a DDL creates continues
 //! the dropped one. Any other one only has its name.
 
 use std::collections::BTreeSet;
@@ -12,15 +12,10 @@ use binlog_types::{CommitTs, Doubt, DoubtCause, JobId, TableId};
 
 use super::binlogs::{TableName, is_same_name, name_of};
 use super::damage::lost_partitions;
-
-/// Returns the comment in the DDLs that undo `job`. Resumed undos look for it, so it must stay.
-pub(super) fn marker(job: JobId) -> String {
-    format!("/* reparo undoes job {} */", job.0)
-}
+use crate::commands::undo::undone_job;
 
 fn undoes(ddl: &Ddl, job: JobId) -> bool {
-    let marker = marker(job);
-    ddl.user_query.contains(&marker) || ddl.query.contains(&marker)
+    undone_job(ddl) == Some(job)
 }
 
 /// A column of the table before the DDL.
@@ -67,6 +62,8 @@ pub(super) struct Lineage {
     pub(super) has_namesake: bool,
     /// Whether RECOVER or FLASHBACK has undone the DDL.
     pub(super) is_recovered: bool,
+    /// Whether FLASHBACK has put truncated rows into another table.
+    pub(super) has_recovered_copy: bool,
     /// Whether this undo has altered the table.
     pub(super) has_own_alter: bool,
     /// The partitions that later DDLs have dropped.
@@ -99,6 +96,7 @@ impl Lineage {
             dropped_by: None,
             has_namesake: false,
             is_recovered: false,
+            has_recovered_copy: false,
             has_own_alter: false,
             dropped_partitions: Vec::new(),
         };
@@ -123,6 +121,12 @@ impl Lineage {
     pub(super) fn present_name(&self, old_name: &str) -> Option<&str> {
         let column = self.column(old_name)?;
         column.dropped_by.is_none_or(|job| job == self.job).then_some(&column.now.name)
+    }
+
+    /// Returns the old columns that later DDLs have dropped.
+    pub(super) fn dropped_later(&self) -> Vec<&Column> {
+        let columns = self.columns.iter().map(|column| &column.old);
+        columns.filter(|old| self.present_name(&old.name).is_none()).collect()
     }
 
     pub(super) fn add_ddl(&mut self, ddl: &Ddl) {
@@ -160,6 +164,9 @@ impl Lineage {
             {
                 self.lose_track("it has exchanged a partition since");
                 self.set_table(if self.has_name_of(plain) { plain } else { partitioned });
+            }
+            SchemaChange::RecoverTable(table) => {
+                self.has_recovered_copy |= self.ids.contains(&table.table.id)
             }
             _ if !is_concerned => {}
             SchemaChange::DropTable(_) | SchemaChange::DropDatabase { .. } => {

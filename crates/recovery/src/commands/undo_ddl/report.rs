@@ -34,9 +34,7 @@ impl DdlUndoReport {
     }
 
     pub(super) fn say(&mut self, line: String) {
-        if !self.lines.contains(&line) {
-            self.lines.push(line);
-        }
+        self.lines.push(line);
     }
 
     /// Names something that is not as it was before the DDL.

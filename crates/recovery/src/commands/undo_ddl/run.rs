@@ -3,18 +3,19 @@
 use std::collections::BTreeSet;
 
 use binlog_catalog::ddl::{Statement, StatementEffect};
+use binlog_catalog::meta::job_type;
 use binlog_catalog::{Column, Ddl, Event, TableFilter, TableKind, TableRef};
 
 use super::binlogs::{Binlogs, TableName, range_of};
 use super::damage::{Damage, DamagedTable, FoundDdl, damaged_tables};
 use super::definition::Definition;
 use super::journal::{Entry, Stage};
-use super::lineage::{Lineage, marker};
+use super::lineage::Lineage;
 use super::report::DdlUndoReport;
 use super::server::{Server, quoted};
 use super::side_table::SideTable;
 use crate::advice::flashback::full_name;
-use crate::commands::undo::UndoSettings;
+use crate::commands::undo::{UndoSettings, marker};
 use crate::context::Context;
 use crate::error::Error;
 use crate::error::undo_ddl::DdlUndoError;
@@ -113,11 +114,16 @@ impl<'a> Run<'a> {
             tables.push(TableUndo { before, damage, lineage, entry, problems, is_blocked: false });
         }
         for table in tables.extract_if(.., |table| table.entry.stage == Stage::Complete) {
-            self.report.say(format!("{}: an earlier run has brought it back", table.name()));
+            let name = table.name();
+            self.report.say(match table.entry.unsettled_rows() {
+                0 => format!("{name}: an earlier run has brought it back"),
+                rows => format!("{name}: nothing to do, as the last {rows} old rows were removed"),
+            });
         }
         self.catch_up(&mut tables).await?;
-        let is_needless =
-            |table: &mut TableUndo| table.lineage.is_recovered && table.entry.is_new();
+        let is_needless = |table: &mut TableUndo| {
+            table.lineage.is_recovered && !table.lineage.is_dropped_later() && table.entry.is_new()
+        };
         for table in tables.extract_if(.., is_needless) {
             self.report.say(format!("{}: RECOVER or FLASHBACK has brought it back", table.name()));
         }
@@ -149,6 +155,11 @@ impl<'a> Run<'a> {
         let others = self.unselected_tables();
         if others > 0 {
             self.report.say(format!("-table leaves out {others} tables of this DDL"));
+        }
+        if self.ddl.job_type == job_type::MULTI_SCHEMA_CHANGE {
+            let text = "only the dropped columns and their indexes return: other parts of this \
+                        ALTER stay in effect";
+            self.report.say(text.to_owned());
         }
         let effects = Statement::parse(&self.ddl.query).effects();
         if effects.iter().filter(|effect| matches!(effect, StatementEffect::Drop(_))).count() > 1 {

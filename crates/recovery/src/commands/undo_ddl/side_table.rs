@@ -5,12 +5,12 @@
 
 use std::fmt;
 
-use binlog_catalog::TableRef;
 use binlog_catalog::internals::SCRATCH_PREFIX;
-use binlog_database::names::mysql_table;
+use binlog_catalog::{Table, TableRef};
+use binlog_database::names::{backtick, mysql_table};
 use binlog_types::CommitTs;
 
-use super::server::{Server, parse, text_rows, unreadable};
+use super::server::{Server, failed, parse, text_rows, unreadable};
 use crate::advice::flashback::full_name;
 use crate::error::Error;
 
@@ -21,7 +21,9 @@ pub(super) const STATE: &str = "_reparo_state";
 /// The column that lists the old ids of the dropped columns that have newer values in this row.
 pub(super) const WRITTEN: &str = "_reparo_written";
 /// The condition for the rows that may still return.
-pub(super) const MAY_RETURN: &str = "_reparo_state NOT IN ('deleted', 'ambiguous')";
+pub(super) const MAY_RETURN: &str = "_reparo_state NOT IN ('deleted', 'reused', 'ambiguous')";
+/// The condition for the values whose rows were deleted since.
+pub(super) const IS_DELETED: &str = "_reparo_state IN ('deleted', 'reused')";
 
 const MAX_NAME_CHARS: usize = 64;
 
@@ -32,12 +34,20 @@ pub(super) enum RowState {
     Conflict,
     Refused,
     Deleted,
+    /// Deleted, and another row has had its key since.
+    Reused,
     Ambiguous,
 }
 
 impl RowState {
-    const ALL: [Self; 5] =
-        [Self::Waiting, Self::Conflict, Self::Refused, Self::Deleted, Self::Ambiguous];
+    const ALL: [Self; 6] = [
+        Self::Waiting,
+        Self::Conflict,
+        Self::Refused,
+        Self::Deleted,
+        Self::Reused,
+        Self::Ambiguous,
+    ];
 
     fn text(self) -> &'static str {
         match self {
@@ -45,6 +55,7 @@ impl RowState {
             Self::Conflict => "conflict",
             Self::Refused => "refused",
             Self::Deleted => "deleted",
+            Self::Reused => "reused",
             Self::Ambiguous => "ambiguous",
         }
     }
@@ -59,7 +70,7 @@ impl RowState {
             Self::Waiting => "the live table lacks their rows, or these keep changing",
             Self::Conflict => "a newer row or value is in their place",
             Self::Refused => "the live table cannot store them unchanged",
-            Self::Deleted => "their rows were deleted since",
+            Self::Deleted | Self::Reused => "their rows were deleted since",
             Self::Ambiguous => "the binlogs do not tell which live rows they belong to",
         }
     }
@@ -106,6 +117,22 @@ impl SideTable {
 
     pub(super) async fn exists(&self, server: &mut Server) -> Result<bool, Error> {
         server.has_table(&self.schema, &self.name).await
+    }
+
+    /// A table that does not exist has no columns.
+    pub(super) async fn describe(&self, server: &mut Server) -> Result<Table, Error> {
+        let found = Box::pin(server.session.describe(&self.schema, &self.name)).await;
+        Ok(found.map_err(failed)?.unwrap_or_default())
+    }
+
+    pub(super) async fn has_values(
+        &self,
+        server: &mut Server,
+        column: &str,
+    ) -> Result<bool, Error> {
+        let is_set = format!("{} IS NOT NULL", backtick(column));
+        let has_column = self.describe(server).await?.column(column).is_some();
+        Ok(has_column && !self.find(server, &is_set, 1).await?.is_empty())
     }
 
     /// Creates the table with the columns and indexes `parts`, besides its own columns.

@@ -17,7 +17,8 @@ pub(super) async fn conclude(run: &mut Run<'_>, table: &mut TableUndo) -> Result
     if waiting == 0 {
         entry.side.remove(&mut run.server).await?;
     }
-    if waiting == 0 && table.problems.is_empty() {
+    // Whoever removes the last rows has dealt with them. The report says that once.
+    if waiting == 0 && (table.problems.is_empty() || entry.unsettled_rows() > 0) {
         entry.stage = Stage::Complete;
     }
     entry.reported_rows = entry.returned_rows;

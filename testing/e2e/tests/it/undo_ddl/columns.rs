@@ -22,7 +22,10 @@ async fn values_follow_their_rows() {
     shop.write("u", "4,4> >3,4 >4,0").await;
     shop.write("u", "5,5> >6,6").await;
     shop.undo(ddl, &["-dry-run"]).ends(0, "conflicts").has("shop.u: would add the columns c");
-    shop.undo(ddl, &[]).ends(1, "2 rows came back, 1 are left").has("2 rows were deleted since");
+    shop.undo(ddl, &[])
+        .ends(1, "2 rows came back, 1 are left")
+        .has("2 rows were deleted since")
+        .has("ASSUMED: 1 rows");
     assert_eq!(shop.sql("SELECT * FROM u ORDER BY id"), "1 11 8,2 7 2,3 40 4,4 7 0,6 7 6");
     assert_eq!(shop.sql(&format!("SELECT id, c FROM _reparo_{ddl}_t")), "5 50");
     shop.undo(ddl, &[]).ends(1, "0 rows came back, 1 are left");

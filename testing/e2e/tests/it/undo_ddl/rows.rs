@@ -26,19 +26,32 @@ async fn both_rows_of_a_reused_id_survive_a_truncate() {
     shop.sql("CREATE TABLE c (p INT, FOREIGN KEY (p) REFERENCES u (id)); INSERT c VALUES (1), (2)");
 
     let report = shop.undo(ddl, &[]);
-    report.ends(1, "2 rows came back, 3 are left").has("1 rows of shop.c refer to ids that both");
+    report.ends(1, "2 rows came back, 4 are left").has("2 rows of shop.c refer to ids that both");
     report.has(&format!("are in shop._reparo_{ddl}_t"));
     assert_eq!(shop.sql("SELECT * FROM u ORDER BY id"), "1 90,2 20,3 31,5 50");
     let left = shop.sql(&format!("SELECT id, v, _reparo_state FROM _reparo_{ddl}_t ORDER BY id"));
-    assert_eq!(left, "1 10 conflict,4 400 refused,9 90 conflict");
+    assert_eq!(left, "1 10 conflict,2 20 conflict,4 400 refused,9 90 conflict");
     assert_eq!(shop.sql("INSERT INTO u () VALUES (); SELECT LAST_INSERT_ID() > 9"), "1");
 
     shop.sql(&format!(
         "UPDATE _reparo_{ddl}_t SET v = id, id = id + 20; DELETE FROM u WHERE id = 5"
     ));
-    shop.undo(ddl, &[]).ends(0, "3 rows came back, 0 are left");
-    assert_eq!(shop.sql("SELECT id FROM u WHERE w > 0 ORDER BY id"), "1,2,3,21,24,29");
+    shop.undo(ddl, &[]).ends(0, "4 rows came back, 0 are left");
+    assert_eq!(shop.sql("SELECT id FROM u WHERE w > 0 ORDER BY id"), "1,2,3,21,22,24,29");
     assert_eq!(shop.sql("SHOW TABLES; SHOW DATABASES LIKE '\\_%'"), "c,u");
+}
+
+#[tokio::test]
+async fn only_the_user_gives_up_the_values_of_a_column_that_was_dropped_later() {
+    let mut shop = Shop::open().await;
+    shop.create_with_backup("t", PLAIN, "(1,10),(2,20)").await;
+    let ddl = shop.truncate("t").await;
+    shop.drop_column("t", "v").await;
+    shop.write("t", ">2").await;
+    let advice = format!("ALTER TABLE `shop`.`_reparo_{ddl}_t` DROP COLUMN `v`");
+    shop.undo(ddl, &[]).ends(1, "0 rows came back, 2 are left").has(&advice);
+    shop.sql(&advice);
+    shop.undo(ddl, &[]).ends(0, "1 rows came back, 0 are left").has("1 rows were there already");
 }
 
 #[tokio::test]
@@ -174,4 +187,5 @@ async fn an_undo_in_format_1_resumes_and_misses_a_removed_row() {
     shop.sql("DELETE FROM _reparo_7_t WHERE id = 4");
     shop.undo(ddl, &[]).ends(1, "3 rows came back, 1 are left").has("has removed 1 old rows");
     assert_eq!(shop.sql("SELECT * FROM t"), "1 10,2 20,3 30");
+    shop.undo(ddl, &[]).ends(0, "0 are left").has("the last 1 old rows were removed");
 }

@@ -56,13 +56,13 @@ pub(super) fn column(site: &mut Site) -> Result<()> {
 
 /// A transaction that began before the DDL commits after TiDB has hidden the data.
 pub(super) fn late_commit(site: &mut Site) -> Result<()> {
-    let shop = Shop::open(site, "CREATE TABLE t (id INT PRIMARY KEY, c INT)")?;
+    let shop = Shop::open(site, "CREATE TABLE t (id INT PRIMARY KEY, c INT, d INT)")?;
     let client = site.source.client();
-    for accident in ["ALTER TABLE t DROP COLUMN c", "DROP TABLE t"] {
-        shop.sql("DELETE FROM t; INSERT INTO t VALUES (1, 10), (2, 20)")?;
+    for accident in ["ALTER TABLE t DROP c", "ALTER TABLE t DROP c, DROP d", "DROP TABLE t"] {
+        shop.sql("DELETE FROM t; INSERT t (id, c) VALUES (1, 10), (2, 20)")?;
         let late = std::thread::spawn(move || {
             client.sql(
-                "USE shop; BEGIN; UPDATE t SET c = 11 WHERE id = 1; INSERT INTO t VALUES (3, 30); \
+                "USE shop; BEGIN; UPDATE t SET c = 11 WHERE id = 1; INSERT t VALUES (3, 30, 0); \
                  DELETE FROM t WHERE id = 2; DO SLEEP(3); COMMIT",
             )
         });
@@ -72,7 +72,26 @@ pub(super) fn late_commit(site: &mut Site) -> Result<()> {
         let ddl = shop.accident(accident)?;
         late.join().expect("the transaction does not panic")?;
         shop.undo(&ddl, "\n2 rows came back, 0 are left")?;
-        shop.expect("SELECT * FROM t", "1 11,3 30")?;
+        shop.expect("SELECT id, c FROM t", "1 11,3 30")?;
+    }
+    Ok(())
+}
+
+/// In some steps of the job, TiDB writes rows without the columns.
+pub(super) fn updates_in_each_step(site: &mut Site) -> Result<()> {
+    let shop = Shop::open(
+        site,
+        "CREATE TABLE t (id INT PRIMARY KEY, c INT, d INT NOT NULL, n INT); INSERT t VALUES (1, 2, \
+         3, 0)",
+    )?;
+    let client = site.source.client();
+    for accident in ["ALTER TABLE t DROP c", "ALTER TABLE t DROP c, DROP d"] {
+        let updates = "UPDATE shop.t SET n = n + 1; DO SLEEP(0.01);".repeat(200);
+        let writer = std::thread::spawn(move || client.sql(&updates));
+        let ddl = shop.accident(accident)?;
+        writer.join().expect("the writer does not panic")?;
+        shop.undo(&ddl, "\n1 rows came back, 0 are left")?;
+        shop.expect("SELECT c, d FROM t", "2 3")?;
     }
     Ok(())
 }

@@ -68,6 +68,56 @@ pub(super) fn database(site: &mut Site) -> Result<()> {
     shop.expect("SELECT COUNT(DISTINCT n), COUNT(DISTINCT id & 0xFFFFFF) FROM t", "3 3")
 }
 
+/// The undos run from the last accident to the first.
+pub(super) fn several_accidents(site: &mut Site) -> Result<()> {
+    let shop = Shop::open(
+        site,
+        "CREATE TABLE t (id INT PRIMARY KEY, c INT, v INT); INSERT t VALUES (1, 10, 1), (2, 20, 2)",
+    )?;
+    let first_column = shop.accident("ALTER TABLE t DROP COLUMN c")?;
+    let delete = shop.sql("BEGIN; DELETE FROM t WHERE id = 1; SELECT @@tidb_current_ts; COMMIT")?;
+    let stop = format!("-stop={}", site.source.now()?);
+    site.reparo("undo", &["-txn", &delete, &stop, "-into", &site.source.client().url()])?;
+    let truncate = shop.accident("TRUNCATE t")?;
+    shop.undo(&shop.accident("ALTER TABLE t DROP COLUMN v")?, " 0 are left")?;
+    for ddl in [truncate, first_column] {
+        shop.undo(&ddl, "\n2 rows came back, 0 are left")?;
+    }
+    shop.expect("SELECT * FROM t", "1 10 1,2 20 2")
+}
+
+/// To the undo of an earlier mistake, a DDL that was taken back has never happened.
+pub(super) fn before_an_undo_of_rows(site: &mut Site) -> Result<()> {
+    let shop = Shop::open(
+        site,
+        "CREATE TABLE t (id INT PRIMARY KEY, c INT, v INT); INSERT t VALUES (1, 10, 1), (2, 20, 2)",
+    )?;
+    let into = site.source.client().url();
+    for accident in ["ALTER TABLE t DROP COLUMN c", "TRUNCATE t", "DROP TABLE t"] {
+        let mistake = shop.sql(
+            "BEGIN; DELETE FROM t WHERE id = 1; UPDATE t SET c = 0; SELECT @@tidb_current_ts; \
+             COMMIT",
+        )?;
+        shop.undo(&shop.accident(accident)?, " 0 are left")?;
+        let stop = format!("-stop={}", site.source.now()?);
+        site.reparo("undo", &["-txn", &mistake, &stop, "-table=shop.t", "-into", &into])?;
+        shop.expect("SELECT * FROM t", "1 10 1,2 20 2")?;
+    }
+    Ok(())
+}
+
+pub(super) fn after_a_flashback(site: &mut Site) -> Result<()> {
+    let shop = Shop::open(site, "CREATE TABLE t (v INT); INSERT t VALUES (1)")?;
+    let ddl = shop.accident("TRUNCATE t")?;
+    shop.sql("FLASHBACK TABLE t TO old; INSERT INTO t SELECT * FROM old")?;
+    shop.undo(&ddl, "0 rows came back, 1 are left")?;
+    let ddl = shop.accident("DROP TABLE t")?;
+    shop.sql("FLASHBACK TABLE t TO u")?;
+    shop.undo(&ddl, "0 rows came back, 0 are left")?;
+    shop.sql("DROP TABLE u")?;
+    shop.undo(&ddl, "0 rows came back, 1 are left").map(drop)
+}
+
 /// With capture, the undo reads TiKV itself.
 pub(super) fn shifted_ids(site: &mut Site) -> Result<()> {
     let shop = Shop::open(

@@ -8,7 +8,11 @@ use crate::site::Site;
 
 type Test = fn(&mut Site) -> anyhow::Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 6] = [
+pub(crate) const TESTS: [(&str, Test); 10] = [
+    ("undo_ddl_after_updates_in_each_step", busy::updates_in_each_step),
+    ("undo_ddl_after_a_flashback", kinds::after_a_flashback),
+    ("undo_ddl_before_an_undo_of_rows", kinds::before_an_undo_of_rows),
+    ("undo_ddl_of_several_accidents", kinds::several_accidents),
     ("undo_ddl_of_each_kind", kinds::each_kind),
     ("undo_ddl_of_a_database", kinds::database),
     ("undo_ddl_by_the_guide", kinds::by_the_guide),

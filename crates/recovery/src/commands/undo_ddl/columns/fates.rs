@@ -52,6 +52,8 @@ pub(super) struct Change {
 pub(super) struct ImageColumns {
     pub(super) key: Vec<ColumnLineage>,
     pub(super) returned: Vec<ColumnLineage>,
+    /// Whether a delete and an insert may be the update of a key.
+    pub(super) compares_contents: bool,
 }
 
 impl ImageColumns {
@@ -77,6 +79,10 @@ impl ImageColumns {
         }
         for (offset, (column, value)) in table.columns.iter().zip(row).enumerate() {
             let Some(value) = value else { continue };
+            // While the DROP runs, only some images have the column.
+            if self.returned.iter().any(|dropped| dropped.old.id == column.id) {
+                continue;
+            }
             if let Some(returned) =
                 self.returned.iter().find(|c| c.offset_in(table) == Some(offset))
             {
@@ -86,6 +92,9 @@ impl ImageColumns {
             } else if column.is_writable() && !column.updates_itself() && !key.contains(&offset) {
                 put_value(&mut image.content, value);
             }
+        }
+        if !self.compares_contents {
+            image.content.clear();
         }
         Some(image)
     }

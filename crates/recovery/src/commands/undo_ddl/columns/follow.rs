@@ -67,6 +67,15 @@ pub(super) async fn follow(
     }
     writer.flush(&mut run.server).await?;
     table.entry.followed = through;
+    if reader.columns.compares_contents && writer.moved_rows > 0 {
+        run.report.say(format!(
+            "ASSUMED: {} rows of {} have changed their keys in {}. A delete and an insert with the \
+             same other values look the same: `reparo look` shows them",
+            writer.moved_rows,
+            table.name(),
+            binlogs.checked.range
+        ));
+    }
     Ok(())
 }
 
@@ -105,11 +114,14 @@ impl FateReader {
         let mut returned = lineage.columns.clone();
         returned.retain(|column| table.damage.columns().contains(&column.old));
         let key = lineage.key_columns().into_iter().cloned().collect();
+        let is_captured = binlogs.checked.feed.is_captured();
+        let old = &table.before.table;
+        let compares_contents = is_captured || old.pk_is_handle || old.is_common_handle;
         let mut reader = FateReader {
             table_ids: lineage.ids.clone(),
-            columns: ImageColumns { key, returned },
+            columns: ImageColumns { key, returned, compares_contents },
             statements: Statements::default(),
-            is_captured: binlogs.checked.feed.is_captured(),
+            is_captured,
             unpaired: BTreeSet::new(),
             start_ts: None,
             author: Author::Application,
@@ -173,10 +185,13 @@ struct FateWriter {
     side: SideTable,
     /// The quoted columns of the key.
     key_columns: Vec<String>,
-    /// The first fate of a key ends its old row. Later ones concern other rows.
-    ended: BTreeMap<Key, RowState>,
-    /// The keys that an undo has inserted. It may have brought a deleted row back.
-    revived: Vec<Key>,
+    /// These three are written in this order.
+    deleted: Vec<Key>,
+    /// The keys that another row has, or may have.
+    taken: BTreeSet<Key>,
+    /// The keys whose rows an undo has brought back.
+    revived: BTreeSet<Key>,
+    moved_rows: usize,
     written: BTreeMap<i64, Vec<Key>>,
     count: usize,
 }
@@ -187,19 +202,29 @@ impl FateWriter {
         FateWriter {
             side: table.entry.side.clone(),
             key_columns: key.iter().map(|column| backtick(&column.old.name)).collect(),
-            ended: BTreeMap::new(),
-            revived: Vec::new(),
+            deleted: Vec::new(),
+            taken: BTreeSet::new(),
+            revived: BTreeSet::new(),
+            moved_rows: 0,
             written: BTreeMap::new(),
             count: 0,
         }
     }
 
     async fn add(&mut self, server: &mut Server, fate: Fate, author: Author) -> Result<(), Error> {
+        if let Fate::Deleted(key)
+        | Fate::Inserted(key)
+        | Fate::Ambiguous(key)
+        | Fate::Written(key, _) = &fate
+            && self.revived.contains(key)
+        {
+            self.flush(server).await?;
+        }
         match fate {
-            Fate::Deleted(key) => self.end(key, RowState::Deleted),
-            Fate::Inserted(key) if author != Author::Application => self.revived.push(key),
-            // An old row with the key of a new one has gone without a binlog, as by TRUNCATE.
-            Fate::Inserted(key) | Fate::Ambiguous(key) => self.end(key, RowState::Ambiguous),
+            Fate::Deleted(key) if self.taken.contains(&key) => {}
+            Fate::Deleted(key) => self.deleted.push(key),
+            Fate::Inserted(key) if author != Author::Application => self.revived.extend([key]),
+            Fate::Inserted(key) | Fate::Ambiguous(key) => self.taken.extend([key]),
             Fate::Written(key, column) => self.written.entry(column).or_default().push(key),
             Fate::Moved(moves) => {
                 self.flush(server).await?;
@@ -210,8 +235,11 @@ impl FateWriter {
         if self.count >= KEYS_PER_STATEMENT { self.flush(server).await } else { Ok(()) }
     }
 
-    fn end(&mut self, key: Key, state: RowState) {
-        self.ended.entry(key).or_insert(state);
+    /// Records that other rows have these keys. If an old row was not deleted before, it has gone
+    /// without a binlog, as by TRUNCATE.
+    async fn take_keys(&self, server: &mut Server, keys: &[Key]) -> Result<(), Error> {
+        self.update(server, &RowState::Ambiguous.sql(), keys, MAY_RETURN).await?;
+        self.update(server, &RowState::Reused.sql(), keys, &RowState::Deleted.sql()).await
     }
 
     async fn flush(&mut self, server: &mut Server) -> Result<(), Error> {
@@ -220,13 +248,13 @@ impl FateWriter {
             let assignment = format!("{WRITTEN} = CONCAT_WS(',', {WRITTEN}, '{column}')");
             self.update(server, &assignment, &keys, &is_unwritten(column)).await?;
         }
-        for state in [RowState::Deleted, RowState::Ambiguous] {
-            let keys: Vec<Key> =
-                self.ended.extract_if(.., |_, end| *end == state).map(|(key, _)| key).collect();
-            self.update(server, &state.sql(), &keys, MAY_RETURN).await?;
-        }
-        let revived = std::mem::take(&mut self.revived);
-        self.update(server, &RowState::Ambiguous.sql(), &revived, "TRUE").await
+        let deleted = std::mem::take(&mut self.deleted);
+        self.update(server, &RowState::Deleted.sql(), &deleted, MAY_RETURN).await?;
+        let taken = Vec::from_iter(std::mem::take(&mut self.taken));
+        self.take_keys(server, &taken).await?;
+        let revived = Vec::from_iter(std::mem::take(&mut self.revived));
+        self.update(server, &RowState::Waiting.sql(), &revived, &RowState::Deleted.sql()).await?;
+        self.update(server, &RowState::Ambiguous.sql(), &revived, &RowState::Reused.sql()).await
     }
 
     async fn update(
@@ -270,16 +298,18 @@ impl FateWriter {
 
     /// First takes all rows off their keys, because one may move to the key of another. A row stays
     /// ambiguous if its new key does not fit the old type.
-    async fn move_rows(&self, server: &mut Server, moves: &[Move]) -> Result<(), Error> {
+    async fn move_rows(&mut self, server: &mut Server, moves: &[Move]) -> Result<(), Error> {
         let mut moving = Vec::new();
         for Move { from, .. } in moves {
             let rows = self.find(server, std::slice::from_ref(from), MAY_RETURN).await?;
             self.side.mark(server, &rows, RowState::Ambiguous).await?;
             moving.push(rows);
         }
-        for (Move { to, .. }, rows) in moves.iter().zip(moving) {
-            let displaced = self.find(server, std::slice::from_ref(to), MAY_RETURN).await?;
-            self.side.mark(server, &displaced, RowState::Ambiguous).await?;
+        for (Move { from, to }, rows) in moves.iter().zip(moving) {
+            self.take_keys(server, std::slice::from_ref(to)).await?;
+            if from != to {
+                self.moved_rows += rows.len();
+            }
             let assignments =
                 format!("{}, {}", self.equations(to).join(", "), RowState::Waiting.sql());
             match self.side.update(server, &assignments, &among(&rows)).await {

@@ -51,6 +51,14 @@ pub(super) fn why_values_stay(table: &TableUndo) -> Option<String> {
 
 /// Adds the columns that the live table lacks.
 pub(super) async fn create(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
+    for old in table.lineage.dropped_later() {
+        run.report.say(format!(
+            "{}: a later DDL has dropped the column {}. If you undo that one afterwards, check the \
+             order of the columns",
+            table.name(),
+            old.name
+        ));
+    }
     let mut dropped = table.damage.columns().to_vec();
     dropped.sort_by_key(Column::is_generated);
     for old in &dropped {

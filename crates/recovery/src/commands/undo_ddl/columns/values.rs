@@ -17,7 +17,9 @@ use crate::commands::undo_ddl::binlogs::is_same_name;
 use crate::commands::undo_ddl::join::{ColumnPair, Join, zero_value};
 use crate::commands::undo_ddl::run::{Run, TableUndo};
 use crate::commands::undo_ddl::server::{parse, text_rows};
-use crate::commands::undo_ddl::side_table::{MAY_RETURN, ROW, RowState, among, subtract};
+use crate::commands::undo_ddl::side_table::{
+    IS_DELETED, MAY_RETURN, ROW, RowState, among, subtract,
+};
 use crate::error::Error;
 use crate::error::undo_ddl::DdlUndoError;
 
@@ -44,7 +46,10 @@ pub(super) async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result
         last_changed = changed;
         run.catch_up(std::slice::from_mut(table)).await?;
     }
-    for_each_batch(run, table, &RowState::Deleted.sql(), &mut Discard).await
+    if table.lineage.lost_track.is_some() {
+        return Ok(());
+    }
+    for_each_batch(run, table, IS_DELETED, &mut Discard).await
 }
 
 /// Removes the values of deleted rows from the side table.

@@ -106,9 +106,22 @@ fn lacks_values(txn: &Transaction, ddl: &Ddl, tables: &[&TableUndo]) -> bool {
     let [table] = tables else { return false };
     let before = &table.before.table;
     let last_with_values = ddl.schema_version.0 - VERSIONS_WITHOUT_VALUES;
-    matches!(ddl.job_type, job_type::DROP_COLUMN | job_type::DROP_COLUMNS)
-        && (before.version.0 + 1..txn.schema_version.0).contains(&last_with_values)
-        && txn.changes.iter().any(|change| change.table.table.id == before.id)
+    let is_too_new = matches!(ddl.job_type, job_type::DROP_COLUMN | job_type::DROP_COLUMNS)
+        && (before.version.0 + 1..txn.schema_version.0).contains(&last_with_values);
+    let has_no_value = |change: &RowChange| {
+        let (ChangeKind::Insert(row)
+        | ChangeKind::Delete(row)
+        | ChangeKind::Update { after: row, .. }) = &change.kind;
+        let mut dropped = table.damage.columns().iter().filter(|column| column.is_writable());
+        dropped.any(|column| value_of(change, row, column).is_none())
+    };
+    let mut changes = txn.changes.iter().filter(|change| change.table.table.id == before.id);
+    txn.schema_version > before.version && changes.any(|change| is_too_new || has_no_value(change))
+}
+
+fn value_of<'a>(change: &RowChange, row: &'a Row, column: &Column) -> Option<&'a Value> {
+    let offset = change.table.table.columns.iter().position(|other| other.id == column.id)?;
+    row.get(offset)?.as_ref()
 }
 
 /// Repeats a change. Its new image gets the row number `number`.
@@ -162,8 +175,7 @@ fn literal_of(
     row: &Row,
     column: &Column,
 ) -> Result<String, Error> {
-    let offset = change.table.table.columns.iter().position(|other| other.id == column.id);
-    let value: Option<&Value> = offset.and_then(|offset| row.get(offset)?.as_ref());
+    let value = value_of(change, row, column);
     let value = value.ok_or_else(|| inexact(table, "a binlog during the DDL lacks a value"))?;
     let mut literal = String::new();
     push_literal(&mut literal, value, column);

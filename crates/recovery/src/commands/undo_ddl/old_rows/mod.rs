@@ -43,7 +43,8 @@ impl OldRows {
             return Ok(OldRows::Copied);
         }
         let mut why = "-into is not the TiDB that has their old versions";
-        if run.server.is_source {
+        let wants_backup = run.settings.restart && run.context.full_backup.is_some();
+        if run.server.is_source && !wants_backup {
             let mut reader = Box::pin(SnapshotReader::connect(&run.server.address)).await?;
             if let Some(moment) = Box::pin(snapshot::find(run, &mut reader, &tables)).await? {
                 let time = local_time(moment.ts());

@@ -46,7 +46,7 @@ pub(super) async fn above_old_rows(
     Ok(Some(counter))
 }
 
-fn counter_of(table: &TableUndo) -> Option<(&Column, Counter)> {
+pub(super) fn counter_of(table: &TableUndo) -> Option<(&Column, Counter)> {
     let old = &table.before.table;
     let json = json_of(old);
     let (column, option, bits) = match json["auto_random_bits"].as_u64() {

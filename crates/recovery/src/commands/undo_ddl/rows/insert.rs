@@ -3,6 +3,7 @@
 use binlog_catalog::{Column, Table, flag};
 use binlog_database::names::backtick;
 
+use super::counters::counter_of;
 use crate::commands::undo_ddl::batches::{BatchWork, for_each_batch};
 use crate::commands::undo_ddl::join::{ColumnPair, Join, zero_value};
 use crate::commands::undo_ddl::run::{Run, TableUndo};
@@ -19,6 +20,8 @@ struct Insert {
     /// What identifies a row, if both the old and the live table have a key.
     key: Option<Vec<ColumnPair>>,
     is_same: String,
+    /// A new row may equal an old one by chance, if a counter has given it the same id.
+    has_counter: bool,
     /// Empty: no column has another type.
     would_change: String,
 }
@@ -29,15 +32,6 @@ pub(crate) async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result
     }
     let live = run.server.describe(&table.lineage.table).await?;
     let pairs = ColumnPair::all(&mut run.server, table, &live).await?;
-    for old in table.saved_columns() {
-        if table.lineage.present_name(&old.name).is_none() {
-            run.report.say(format!(
-                "{}: the rows return without the column {}, which a later DDL has dropped",
-                table.name(),
-                old.name
-            ));
-        }
-    }
     let mut insert = Insert::new(table, &live, &pairs);
     for_each_batch(run, table, "TRUE", &mut insert).await
 }
@@ -55,6 +49,7 @@ impl Insert {
                 .filter_map(|index| index.columns.iter().map(|part| pair_at(part.offset)).collect())
                 .collect(),
             key: key.and_then(|offsets| offsets.into_iter().map(pair_at).collect()),
+            has_counter: counter_of(table).is_some(),
             is_same: is_same.join(" AND "),
             would_change: would_change.join(" OR "),
         }
@@ -83,9 +78,12 @@ impl Insert {
             let join = Join::new(&mut run.server, table, index, rows).await?;
             let mut taken = join.find(&mut run.server, rows, "TRUE").await?;
             subtract(rows, &taken);
-            let same = self.find_same(run, table, &taken).await?.unwrap_or_default();
-            subtract(&mut taken, &same);
-            table.entry.needless_rows += table.entry.side.delete(&mut run.server, &same).await?;
+            if !self.has_counter {
+                let same = self.find_same(run, table, &taken).await?.unwrap_or_default();
+                subtract(&mut taken, &same);
+                table.entry.needless_rows +=
+                    table.entry.side.delete(&mut run.server, &same).await?;
+            }
             table.entry.side.mark(&mut run.server, &taken, RowState::Conflict).await?;
         }
         Ok(())

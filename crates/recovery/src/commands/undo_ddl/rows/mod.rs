@@ -9,6 +9,8 @@ mod insert;
 mod objects;
 mod partitions;
 
+use binlog_database::names::backtick;
+
 use super::damage::Damage;
 use super::journal::Stage;
 use super::run::{Run, TableUndo};
@@ -24,6 +26,9 @@ pub(super) async fn obstacle(
     run: &mut Run<'_>,
     table: &TableUndo,
 ) -> Result<Option<String>, Error> {
+    if let Some(why) = homeless_values(run, table).await? {
+        return Ok(Some(why));
+    }
     let lineage = &table.lineage;
     let exists = run.server.has_table(&lineage.table.schema, &lineage.table.table.name).await?;
     let is_ours = table.entry.stage == Stage::Returning && !lineage.has_namesake;
@@ -36,10 +41,37 @@ pub(super) async fn obstacle(
         }
         Damage::Dropped if exists || table.entry.returned_rows == 0 => return Ok(None),
         _ if !exists => "the database does not have this table",
+        Damage::Truncated if lineage.has_recovered_copy && lineage.key.is_empty() => {
+            "FLASHBACK has recovered its rows. Without a key, reparo cannot tell whether you have \
+             copied them back"
+        }
         Damage::Truncated => return Ok(None),
         _ => return partitions::obstacle(run, table).await,
     };
     Ok(Some(why.to_owned()))
+}
+
+/// Names a column that a later DDL has dropped, if the old rows would lose values with it.
+async fn homeless_values(run: &mut Run<'_>, table: &TableUndo) -> Result<Option<String>, Error> {
+    let side = &table.entry.side;
+    for column in table.lineage.dropped_later() {
+        let name = backtick(&column.name);
+        let has_values = if !column.is_writable() {
+            false
+        } else if table.entry.stage < Stage::Copied {
+            true
+        } else {
+            side.has_values(&mut run.server, &column.name).await?
+        };
+        if has_values {
+            return Ok(Some(format!(
+                "a later DDL has dropped the column {name}. Undo that one first, or give up the \
+                 old values with ALTER TABLE {} DROP COLUMN {name}. Then run this command again",
+                side.quoted()
+            )));
+        }
+    }
+    Ok(None)
 }
 
 /// Makes the live table ready for the old rows.

@@ -1,13 +1,14 @@
 //! Creates dropped databases, tables, views and sequences.
 
+use std::collections::BTreeMap;
+
 use binlog_catalog::sql::{backtick, tokens};
 use binlog_catalog::{Database, SchemaChange, TableKind};
 
 use super::counters;
-use crate::commands::undo_ddl::binlogs::is_same_name;
+use crate::commands::undo::marker;
 use crate::commands::undo_ddl::definition::Definition;
 use crate::commands::undo_ddl::journal::Stage;
-use crate::commands::undo_ddl::lineage::marker;
 use crate::commands::undo_ddl::run::{Run, TableUndo};
 use crate::commands::undo_ddl::server::failed;
 use crate::error::Error;
@@ -40,23 +41,30 @@ fn create_database(database: &Database) -> String {
 
 /// Puts sequences before tables, and each view after all that its definition names.
 pub(crate) fn sort_for_creation(tables: &mut [TableUndo]) {
-    tables.sort_by_key(|table| match table.before.table.kind {
-        TableKind::Sequence => 0,
-        TableKind::Table => 1,
-        TableKind::View => 2,
-    });
-    let first_view = tables.partition_point(|table| table.before.table.kind != TableKind::View);
-    for start in first_view..tables.len() {
-        let rest = &tables[start..];
-        let ready = rest.iter().position(|view| !rest.iter().any(|other| uses(view, other)));
-        tables.swap(start, start + ready.unwrap_or(0));
+    let name_of = |table: &TableUndo| table.before.table.name.to_lowercase();
+    let views = tables.iter().filter(|table| table.before.table.kind == TableKind::View);
+    let mut unranked: BTreeMap<String, String> =
+        views.map(|view| (name_of(view), view.entry.definition.to_lowercase())).collect();
+    let mut ranks = BTreeMap::new();
+    for table in tables.iter() {
+        rank_view(name_of(table), &mut unranked, &mut ranks);
     }
+    tables.sort_by_cached_key(|table| {
+        (table.before.table.kind != TableKind::Sequence, ranks.get(&name_of(table)))
+    });
 }
 
-fn uses(view: &TableUndo, other: &TableUndo) -> bool {
-    let other = &other.before.table;
-    let mut names = tokens(&view.entry.definition).filter_map(|word| word.name());
-    view.before.table.id != other.id && names.any(|name| is_same_name(&name, &other.name))
+/// Ranks the views that the view `name` uses, and then that view. `unranked` has the definitions.
+fn rank_view(
+    name: String,
+    unranked: &mut BTreeMap<String, String>,
+    ranks: &mut BTreeMap<String, usize>,
+) {
+    let Some(definition) = unranked.remove(&name) else { return };
+    for used in tokens(&definition).filter_map(|word| word.name()) {
+        rank_view(used, unranked, ranks);
+    }
+    ranks.insert(name, ranks.len());
 }
 
 /// Creates the object under its own name. A rename would hide its rows from a replica that filters
