@@ -110,7 +110,8 @@ impl Case<'_> {
         let client = site.source.client();
         client.sql(&format!(
             "DROP TABLE IF EXISTS shop.t; \
-             CREATE TABLE shop.t (id INT, user INT, at TIMESTAMP(3) NULL, {definition}); {rows}; {}",
+             CREATE TABLE shop.t (id INT, user INT, at TIMESTAMP(3) NULL, {definition}); \
+             {rows}; {}",
             self.left.unwrap_or_default()
         ))?;
         let contents =

@@ -220,7 +220,7 @@ impl<'a> Statements<'a> {
         }
     }
 
-    /// Writes what follows the statement of a group. It has `changed` rows, and should have `count`.
+    /// Checks that the number of `changed` rows is `count`, or counts the skipped ones.
     fn write_check(&mut self, group: &GuardedGroup, count: &str, changed: &str) -> io::Result<()> {
         if self.skips {
             self.count_skipped(group, count, changed, None)
