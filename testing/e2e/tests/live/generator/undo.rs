@@ -22,6 +22,12 @@ const FLAGS: [&[&str]; 3] = [
 const UNIQUE_TYPES: [&str; 3] = ["INT", "INT", "VARCHAR(12) COLLATE utf8mb4_general_ci"];
 /// The position of the column `u`, which may have a unique index.
 const UNIQUE: usize = 2;
+/// The position of the column `n`, which has no index and keeps its type.
+const PLAIN: usize = 3;
+/// The position of the column `v`, which a DDL may narrow.
+const NARROWED: usize = 4;
+/// How often a mistake tries to change something.
+const MAX_ATTEMPTS: usize = 100;
 
 /// A type of the column `v`. Its first value fits both definitions.
 struct Narrowing {
@@ -94,6 +100,9 @@ impl Script {
             self.transaction(Author::Mistake, Self::renumber);
             self.transaction(Author::Application, Self::take_old_values);
             later_steps /= 3;
+        } else if self.random.random_bool(0.15) {
+            self.transaction(Author::Mistake, Self::prepare_narrowing);
+            self.alter();
         } else {
             self.transaction(Author::Mistake, Self::some_writes);
         }
@@ -227,8 +236,8 @@ impl Script {
 
     fn prepare_narrowing(&mut self) {
         let narrow = Column::parse(&format!("v {}", self.narrowing.narrow)).expect("it is valid");
-        for row in self.rows().iter().filter(|row| !narrow.fits(&row[4])) {
-            self.update(row, 4, &parse_value(self.narrowing.values[0]));
+        for row in self.rows().iter().filter(|row| !narrow.fits(&row[NARROWED])) {
+            self.update(row, NARROWED, &parse_value(self.narrowing.values[0]));
         }
     }
 
@@ -240,8 +249,11 @@ impl Script {
         };
         self.lines.push(head.to_owned());
         statements(self);
-        while author == Author::Mistake && self.history.effects(&self.open).is_empty() {
-            statements(self);
+        for _ in 0..MAX_ATTEMPTS {
+            if author != Author::Mistake || !self.history.effects(&self.open).is_empty() {
+                break;
+            }
+            self.some_writes();
         }
         if self.lines.pop_if(|last| last == head).is_none() {
             self.history.commit(author, std::mem::take(&mut self.open));
@@ -395,7 +407,7 @@ impl Script {
     fn race(&mut self) {
         if self.history.definition(self.table).key().is_some() {
             for row in self.rows().choose_multiple(&mut self.random, 2) {
-                self.update(row, 3, &parse_value("99"));
+                self.update(row, PLAIN, &parse_value("99"));
             }
         }
     }

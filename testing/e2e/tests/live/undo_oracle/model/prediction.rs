@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::history::{Author, Changes, History, RowId};
 use super::rows::{Decision, Fate, Flags, Role, decide};
 use super::table::{Change, Table};
-use super::units::units;
+use super::units::{needs_value_of, selected_updates, units};
 
 /// Rows with the numbers of their copies.
 pub(crate) type Counts = BTreeMap<RowId, usize>;
@@ -22,33 +22,38 @@ pub(crate) struct Prediction {
     pub(crate) dependents: usize,
     /// The run fails, and changes nothing.
     pub(crate) stops: bool,
+    /// The rows that the plan wants to write, as inserts.
+    wanted: Changes,
 }
 
 impl Prediction {
-    /// Returns `None` if two rows want the same unique value, so that the order of the statements
+    /// Returns `None` if two rows want the same unique value, so that reparo's order of keys
     /// decides.
     pub(crate) fn of(history: &History, flags: Flags) -> Option<Self> {
-        let decisions = decide(history, flags);
+        let mut decisions = decide(history, flags);
+        for half in selected_updates(history, &decisions).iter().flatten() {
+            // Its other half counts instead.
+            if let Some(row) = decisions.rows.get_mut(half).filter(|row| row.fate == Fate::Moved) {
+                row.copies = 0;
+            }
+        }
         let dependents = decisions.roles.iter().filter(|role| **role == Role::Dependent).count();
         let mut prediction = Prediction { dependents, ..Prediction::default() };
         for unit in units(history, &decisions) {
             let rows: Vec<_> = unit.iter().map(|id| (id, &decisions.rows[id])).collect();
-            prediction.add_unit(history, &rows, flags)?;
+            prediction.add_unit(history, &rows, flags);
         }
         let has_conflicts = flags.into && !prediction.conflicts.is_empty();
         prediction.stops =
             !flags.leave_conflicts && (has_conflicts || !prediction.refused.is_empty());
-        apply(&mut history.tables.clone(), &prediction.changes()).then_some(prediction)
+        let mut empty = history.tables.clone();
+        empty.values_mut().for_each(|table| table.rows.clear());
+        apply(&mut empty, &prediction.wanted).then_some(prediction)
     }
 
-    fn add_unit(
-        &mut self,
-        history: &History,
-        rows: &[(&RowId, &Decision)],
-        flags: Flags,
-    ) -> Option<()> {
+    fn add_unit(&mut self, history: &History, rows: &[(&RowId, &Decision)], flags: Flags) {
         let is_left = rows.iter().any(|(_, row)| match row.fate {
-            Fate::Impossible | Fate::Conflict => true,
+            Fate::Impossible | Fate::Conflict | Fate::Moved => true,
             Fate::PutBackByOthers => !flags.overwrite,
             Fate::IsBack | Fate::Undo => false,
         });
@@ -60,19 +65,31 @@ impl Prediction {
                 continue;
             }
             counts.insert(id.clone(), row.copies);
-            let change = in_database(&history.tables[&id.table], id, row);
+            let waits_for = |(other_id, other): &(&RowId, &Decision)| {
+                other_id.table == id.table
+                    && other.change.as_update().is_some()
+                    && needs_value_of(history, &id.table, row, other)
+            };
+            // A row that waits for a unique value is deleted first, so all its columns count.
+            let change = if rows.iter().any(waits_for) {
+                row.change.clone()
+            } else {
+                in_database(&history.tables[&id.table], id, row)
+            };
             changes.entry(id.table.clone()).or_default().extend(vec![change; row.copies]);
         }
         if is_left {
-            self.conflicts.extend(counts);
-        } else if apply(&mut history.tables.clone(), &changes) {
+            return self.conflicts.extend(counts);
+        }
+        for (table, changes) in &changes {
+            let wanted = changes.iter().flat_map(|change| &change.after);
+            self.wanted.entry(table.clone()).or_default().extend(wanted.map(Change::insert));
+        }
+        if apply(&mut history.tables.clone(), &changes) {
             self.undone.push(changes);
-        } else if !flags.into && contradicts_itself(history, &changes) {
-            return None;
         } else {
             self.refused.extend(counts);
         }
-        Some(())
     }
 
     fn changes(&self) -> Changes {
@@ -116,15 +133,6 @@ fn in_database(table: &Table, id: &RowId, row: &Decision) -> Change {
         }
     }
     change
-}
-
-/// Whether the wanted rows collide even in empty tables. A script finds that out only by failing.
-fn contradicts_itself(history: &History, changes: &Changes) -> bool {
-    changes.iter().any(|(name, changes)| {
-        let mut empty = Table { definition: history.definition(name).clone(), rows: Vec::new() };
-        let wanted = changes.iter().flat_map(|change| &change.after);
-        !empty.apply(&wanted.map(Change::insert).collect::<Vec<_>>())
-    })
 }
 
 /// Returns whether the tables accept the changes.

@@ -39,6 +39,8 @@ struct Version {
     effect: Effect,
     /// The columns from this one on were added later.
     width: usize,
+    /// An update has made another row of this one.
+    moves_away: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,6 +50,8 @@ pub(super) enum Fate {
     /// It is back, by an insert or a delete of somebody else.
     PutBackByOthers,
     Conflict,
+    /// The selection has inserted it, and an update has made another row of it.
+    Moved,
     Undo,
 }
 
@@ -84,7 +88,16 @@ pub(super) fn decide(history: &History, flags: Flags) -> Decisions {
         for (id, effect) in effects {
             if role.is_undone() || versions.contains_key(&id) {
                 let width = transaction.widths[&id.table];
-                versions.entry(id).or_default().push(Version { role: *role, effect, width });
+                let is_own = |row| history.id(&id.table, row) == id;
+                let mut updates =
+                    transaction.changes[&id.table].iter().filter_map(Change::as_update);
+                let moves_away = updates.any(|(before, after)| is_own(before) && !is_own(after));
+                versions.entry(id).or_default().push(Version {
+                    role: *role,
+                    effect,
+                    width,
+                    moves_away,
+                });
             }
         }
         let lost_later = history.effects(&transaction.lost).into_keys();
@@ -153,6 +166,7 @@ fn with_key(versions: &[Version], flags: Flags) -> Decision {
     let is_back = decision.change.before == decision.change.after;
     decision.fate = match decision.fate {
         _ if was_brought_back(versions) => Fate::IsBack,
+        _ if is_back && decision.change.before.is_none() && is_moved(versions) => Fate::Moved,
         _ if is_back && versions.iter().any(comes_or_goes) => Fate::PutBackByOthers,
         _ if is_back => Fate::IsBack,
         _ if flags.overwrite => Fate::Undo,
@@ -227,6 +241,8 @@ fn without_key(row: &Row, versions: &[Version], flags: Flags) -> Decision {
     let others = added_by(Role::Other);
     let fate = match surplus {
         0 => Fate::IsBack,
+        1.. if is_moved(versions) && surplus + others <= 0 => Fate::Moved,
+        1.. if is_moved(versions) && others < 0 => Fate::Conflict,
         _ if flags.overwrite => Fate::Undo,
         _ if surplus + others == 0 => Fate::PutBackByOthers,
         _ if surplus * others < 0 => Fate::Conflict,
@@ -238,6 +254,10 @@ fn without_key(row: &Row, versions: &[Version], flags: Flags) -> Decision {
     }
     let change = if surplus < 0 { Change::insert(row) } else { Change::delete(row) };
     Decision { fate, change, copies: surplus.unsigned_abs() as usize, columns: None }
+}
+
+fn is_moved(versions: &[Version]) -> bool {
+    versions.iter().any(|version| version.role == Role::Other && version.moves_away)
 }
 
 fn has_role(versions: &[Version], role: Role) -> bool {

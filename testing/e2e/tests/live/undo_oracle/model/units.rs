@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::history::{Author, Changes, History, RowId};
+use super::history::{Author, Changes, History, RowId, Transaction};
 use super::rows::{Decision, Decisions, Role};
 use super::table::Change;
 use crate::site::Mode;
@@ -11,18 +11,10 @@ pub(super) type Unit = BTreeSet<RowId>;
 
 pub(super) fn units(history: &History, decisions: &Decisions) -> Vec<Unit> {
     let mut ties: Vec<Unit> = decisions.rows.keys().map(|id| Unit::from([id.clone()])).collect();
-    for (transaction, role) in history.transactions.iter().zip(&decisions.roles) {
-        let tables = transaction.changes.iter();
-        match role {
-            Role::Dependent => {
-                ties.push(tables.flat_map(|(table, all)| rows_of(history, table, all)).collect());
-            }
-            Role::Selected => {
-                let is_net = history.mode == Mode::Capture || transaction.author == Author::Undo;
-                ties.extend(tables.flat_map(|(table, all)| halves(history, table, all, is_net)));
-            }
-            Role::EarlierRun | Role::Other => {}
-        }
+    ties.extend(selected_updates(history, decisions));
+    for dependent in with_role(history, decisions, Role::Dependent) {
+        let tables = dependent.changes.iter();
+        ties.push(tables.flat_map(|(table, all)| rows_of(history, table, all)).collect());
     }
     for (id, row) in &decisions.rows {
         for (other_id, other) in &decisions.rows {
@@ -38,6 +30,23 @@ pub(super) fn units(history: &History, decisions: &Decisions) -> Vec<Unit> {
 }
 
 /// The rows that are, or may be, the halves of one update.
+pub(super) fn selected_updates(history: &History, decisions: &Decisions) -> Vec<Unit> {
+    let mut ties = Vec::new();
+    for transaction in with_role(history, decisions, Role::Selected) {
+        let is_net = history.mode == Mode::Capture || transaction.author == Author::Undo;
+        for (table, changes) in &transaction.changes {
+            ties.extend(halves(history, table, changes, is_net));
+        }
+    }
+    ties.retain(|tie| tie.len() > 1);
+    ties
+}
+
+fn with_role<'a>(history: &'a History, decisions: &Decisions, role: Role) -> Vec<&'a Transaction> {
+    let all = history.transactions.iter().zip(&decisions.roles);
+    all.filter(|(_, own)| **own == role).map(|(transaction, _)| transaction).collect()
+}
+
 fn halves(history: &History, table: &str, changes: &[Change], is_net: bool) -> Vec<Unit> {
     let mut groups: Vec<&[Change]> = changes.chunks(1).collect();
     if !is_net {
@@ -62,7 +71,12 @@ fn has_deletes_and_inserts(history: &History, table: &str, changes: &[Change]) -
 }
 
 /// Whether `row` wants a unique value that `holder` has, and would give up.
-fn needs_value_of(history: &History, table: &str, row: &Decision, holder: &Decision) -> bool {
+pub(super) fn needs_value_of(
+    history: &History,
+    table: &str,
+    row: &Decision,
+    holder: &Decision,
+) -> bool {
     let definition = history.definition(table);
     let (Some(wanted), Some(held)) = (&row.change.after, &holder.change.before) else {
         return false;
