@@ -1,6 +1,6 @@
 //! Finds the foreign keys along which a change of one table changes others.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use binlog_types::{CommitTs, Range, SchemaVersion};
 
@@ -41,8 +41,10 @@ pub struct Cascade {
     pub parent: QualifiedName,
     /// The parent's columns, in the order of `columns`.
     pub parent_columns: Vec<String>,
-    /// Whether it has an action ON DELETE. If not, it has one ON UPDATE.
+    /// Whether it has an action ON DELETE.
     pub acts_on_delete: bool,
+    /// Whether it has an action ON UPDATE.
+    pub acts_on_update: bool,
     /// When the child had this version.
     pub period: Range,
 }
@@ -59,6 +61,7 @@ impl Cascade {
             parent: QualifiedName { database: key.parent_database, table: key.parent_table },
             parent_columns: key.parent_columns,
             acts_on_delete: key.acts_on_delete,
+            acts_on_update: key.acts_on_update,
             period,
         };
         Ok(cascading_keys(table)?.into_iter().map(cascade).collect())
@@ -79,18 +82,22 @@ pub fn cascades_in(history: &SchemaHistory, range: Range) -> Result<Vec<Cascade>
         })
         .collect();
     let mut cascades = Vec::new();
+    let mut names = BTreeSet::new();
     for (_, versions) in history.tables() {
         let mut database = "";
         for (version, period) in versions.values().zip(periods(versions, range)) {
             database = database_names.get(&version.parent_id).unwrap_or(&database);
-            if let Some(table) = &version.value
-                && table.has_foreign_keys
-                && !period.is_empty()
-            {
+            let Some(table) = version.value.as_ref().filter(|_| !period.is_empty()) else {
+                continue;
+            };
+            names.insert(QualifiedName::new(database, &table.name).folded());
+            if table.has_foreign_keys {
                 cascades.extend(Cascade::of_child(database, &table.unpack(), period)?);
             }
         }
     }
+    // Without `foreign_key_checks`, a parent can be dropped. No command may then name it.
+    cascades.retain(|cascade| names.contains(&cascade.parent.folded()));
     cascades.sort_by(|one, other| one.child.cmp(&other.child));
     Ok(cascades)
 }
@@ -118,18 +125,42 @@ pub fn reachable_cascades<'a>(
     cascades: impl IntoIterator<Item = &'a Cascade>,
     is_changed: impl Fn(&QualifiedName) -> bool,
 ) -> Vec<&'a Cascade> {
+    walk(cascades, is_changed, |cascade| &cascade.parent, |cascade| &cascade.child)
+}
+
+/// Returns the tables that one statement can change together with those with `is_changed`: their
+/// ancestors, where a cascade may have begun, and the descendants of both.
+pub fn related_tables<'a>(
+    cascades: impl Iterator<Item = &'a Cascade> + Clone,
+    is_changed: impl Fn(&QualifiedName) -> bool,
+) -> BTreeSet<&'a QualifiedName> {
+    let upward = walk(cascades.clone(), &is_changed, |key| &key.child, |key| &key.parent);
+    let ancestors: BTreeSet<_> = upward.iter().map(|cascade| cascade.parent.folded()).collect();
+    let downward =
+        reachable_cascades(cascades, |name| is_changed(name) || ancestors.contains(&name.folded()));
+    let parents = upward.into_iter().map(|cascade| &cascade.parent);
+    parents.chain(downward.into_iter().map(|cascade| &cascade.child)).collect()
+}
+
+/// Follows each cascade `from` one of its ends `to` the other.
+fn walk<'a>(
+    cascades: impl IntoIterator<Item = &'a Cascade>,
+    is_start: impl Fn(&QualifiedName) -> bool,
+    from: fn(&Cascade) -> &QualifiedName,
+    to: fn(&Cascade) -> &QualifiedName,
+) -> Vec<&'a Cascade> {
     let mut pending = Vec::new();
-    let mut by_parent: HashMap<QualifiedName, Vec<&Cascade>> = HashMap::new();
+    let mut unreached: HashMap<QualifiedName, Vec<&Cascade>> = HashMap::new();
     for cascade in cascades {
-        if is_changed(&cascade.parent) {
+        if is_start(from(cascade)) {
             pending.push(cascade);
         } else {
-            by_parent.entry(cascade.parent.folded()).or_default().push(cascade);
+            unreached.entry(from(cascade).folded()).or_default().push(cascade);
         }
     }
     let mut reached = Vec::new();
     while let Some(cascade) = pending.pop() {
-        pending.extend(by_parent.remove(&cascade.child.folded()).unwrap_or_default());
+        pending.extend(unreached.remove(&to(cascade).folded()).unwrap_or_default());
         reached.push(cascade);
     }
     reached
@@ -157,6 +188,7 @@ mod tests {
         let database = database_json(&Database { id: 1, name: "d".into(), ..Database::default() });
         history.insert(database_object(&database, SchemaVersion(0)).unwrap()).unwrap();
         for (version, id, name, keys) in [
+            (0, 9, "top", vec![]),
             (0, 2, "child", vec![key("top", 2, 0, 1), key("child", 3, 0, 1)]),
             (0, 3, "restricted", vec![key("top", 1, 4, 1)]),
             (0, 4, "unenforced", vec![key("top", 2, 2, 0)]),

@@ -2,7 +2,9 @@
 //!
 //! This module is internal: its items may change in any release.
 
-pub use crate::cascades::{Cascade, QualifiedName, cascades_in, reachable_cascades};
+pub use crate::cascades::{
+    Cascade, QualifiedName, cascades_in, reachable_cascades, related_tables,
+};
 pub use crate::cursor::Cursor;
 pub use crate::ddl::kind::{DdlKind, Object, Verb};
 pub use crate::ddl::literals::string_value;

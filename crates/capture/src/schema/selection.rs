@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-use binlog_catalog::internals::{Cascade, QualifiedName, reachable_cascades};
+use binlog_catalog::internals::{Cascade, QualifiedName, related_tables};
 use binlog_catalog::packed::PackedTable;
 use binlog_catalog::{Error, TableFilter};
 use binlog_types::{Range, TableId};
@@ -24,7 +24,8 @@ pub(crate) struct Selection {
     tables: HashSet<TableId>,
     key_ids: BTreeSet<i64>,
     cascades: Vec<Cascade>,
-    key_ids_of_children: HashMap<QualifiedName, Vec<i64>>,
+    /// The ids of all tables, by their names in lower case.
+    key_ids_by_name: HashMap<QualifiedName, Vec<i64>>,
 }
 
 impl Selection {
@@ -35,7 +36,7 @@ impl Selection {
             tables: HashSet::new(),
             key_ids: BTreeSet::new(),
             cascades: Vec::new(),
-            key_ids_of_children: HashMap::new(),
+            key_ids_by_name: HashMap::new(),
         }
     }
 
@@ -52,10 +53,9 @@ impl Selection {
         }
         if self.reach == Reach::Cascades {
             // The period does not matter, because a table is read for the whole range.
-            for cascade in Cascade::of_child(database, &table.unpack(), Range::default())? {
-                self.key_ids_of_children.entry(cascade.child.clone()).or_default().extend(key_ids);
-                self.cascades.push(cascade);
-            }
+            self.cascades.extend(Cascade::of_child(database, &table.unpack(), Range::default())?);
+            let name = QualifiedName::new(database, &table.name).folded();
+            self.key_ids_by_name.entry(name).or_default().extend(key_ids);
         }
         Ok(())
     }
@@ -64,8 +64,8 @@ impl Selection {
     pub(super) fn key_ids(&self) -> BTreeSet<i64> {
         let is_named = |name: &QualifiedName| self.filter.allows(&name.database, &name.table);
         let mut ids = self.key_ids.clone();
-        for cascade in reachable_cascades(&self.cascades, is_named) {
-            ids.extend(&self.key_ids_of_children[&cascade.child]);
+        for table in related_tables(self.cascades.iter(), is_named) {
+            ids.extend(self.key_ids_by_name.get(&table.folded()).into_iter().flatten());
         }
         ids
     }

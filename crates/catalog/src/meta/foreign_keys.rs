@@ -23,6 +23,7 @@ pub(crate) struct ForeignKey {
     pub(crate) parent_table: String,
     pub(crate) parent_columns: Vec<String>,
     pub(crate) acts_on_delete: bool,
+    pub(crate) acts_on_update: bool,
 }
 
 #[derive(Deserialize)]
@@ -65,6 +66,7 @@ pub(crate) fn cascading_keys(table: &Table) -> Result<Vec<ForeignKey>, Error> {
         parent_table: key.ref_table.0,
         parent_columns: texts(key.ref_cols),
         acts_on_delete: ACTIONS.contains(&key.on_delete),
+        acts_on_update: ACTIONS.contains(&key.on_update),
     };
     Ok(info.fk_info.into_iter().flatten().filter(KeyInfo::acts).map(convert).collect())
 }

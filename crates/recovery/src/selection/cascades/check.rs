@@ -1,4 +1,4 @@
-//! Finds the changes that an undo does not select, although a selected change has caused them.
+//! Finds the changes that an undo does not select, although a cascade ties them to selected ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,6 +11,7 @@ use super::ends::{EndIndex, TableEnds};
 use super::known::Cascades;
 use super::left::LeftCascades;
 use super::links::{Certainty, KeyNumber, Links};
+use super::parents::Parents;
 
 #[derive(Debug, Default)]
 pub(crate) struct CascadeCheck {
@@ -28,6 +29,7 @@ struct OpenTransaction {
     /// The table of the last change.
     table: Option<TableEnds>,
     links: Links,
+    parents: Parents,
     /// The foreign keys whose parent has more than deletes. The update of a key may come as a
     /// delete and an insert.
     may_have_updates: BTreeSet<KeyNumber>,
@@ -61,17 +63,22 @@ impl CascadeCheck {
         if !matches!(change.kind, ChangeKind::Delete(_)) {
             open.may_have_updates.extend(ends.keys_of_children());
         }
-        let lost_values = || ends.lost_values(&change.kind, self.cascades.has_net_changes);
+        let dropped = ends.dropped_references(&change.kind);
+        let lost = ends.lost_values(&change.kind, self.cascades.has_net_changes);
         if is_selected {
-            let lost = lost_values();
+            for reference in dropped {
+                open.parents.add_selected_child(reference);
+            }
             open.selected_parents.extend(lost.iter().map(|values| values.reference.key));
             open.links.add_selected(&lost);
             return;
         }
-        let dropped = ends.dropped_references(&change.kind);
+        for values in lost.iter().filter(|values| values.certainty == Certainty::Certain) {
+            open.parents.add_unselected_parent(values.reference);
+        }
         if let Some(first) = dropped.first() {
             *open.unselected_children.entry(first.key).or_default() += 1;
-            open.links.add_unselected(&dropped, &lost_values());
+            open.links.add_unselected(&dropped, &lost);
         }
     }
 
@@ -81,8 +88,32 @@ impl CascadeCheck {
     }
 
     fn end_transaction(&mut self) {
-        let mut open = std::mem::take(&mut self.open);
-        if open.is_undo || open.selected_parents.is_empty() {
+        let open = std::mem::take(&mut self.open);
+        if !open.is_undo {
+            self.add_parents(&open);
+            self.add_children(open);
+        }
+    }
+
+    fn add_parents(&mut self, open: &OpenTransaction) {
+        let certainty =
+            if open.parents.is_full() { Certainty::Possible } else { Certainty::Certain };
+        for key in open.parents.broken_keys() {
+            let parent = &self.cascades.all[key as usize].parent;
+            let rows = self.left.entry(open.record, parent);
+            let is_first = rows.has_parents.is_none();
+            rows.has_parents = rows.has_parents.max(Some(certainty));
+            if is_first {
+                let is_parent = |name: &QualifiedName| name.folded() == parent.folded();
+                self.left
+                    .related
+                    .extend(self.cascades.related_to(is_parent, open.record.commit_ts));
+            }
+        }
+    }
+
+    fn add_children(&mut self, mut open: OpenTransaction) {
+        if open.selected_parents.is_empty() {
             return;
         }
         if open.links.is_full() {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use binlog_catalog::TableFilter;
-use binlog_catalog::internals::{Cascade, QualifiedName, reachable_cascades};
+use binlog_catalog::internals::{Cascade, QualifiedName, reachable_cascades, related_tables};
 use binlog_range::CheckedRange;
 use binlog_types::{CommitTs, Range};
 
@@ -13,7 +13,7 @@ use crate::error::Error;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Cascades {
     pub(super) all: Vec<Cascade>,
-    /// The children whose rows the pumps do not capture.
+    /// The tables whose rows the pumps do not capture.
     pub(super) uncaptured: BTreeSet<QualifiedName>,
     /// Whether a transaction has only the net change of each row.
     pub(super) has_net_changes: bool,
@@ -30,34 +30,57 @@ impl Cascades {
             return Ok(Cascades::default());
         }
         let all = feed.cascades(*range).await?;
-        let children = all.iter().map(|cascade| cascade.child.clone());
+        let tables = all.iter().flat_map(|cascade| [&cascade.child, &cascade.parent]);
         let uncaptured =
-            children.filter(|child| feed.lacks_table(&child.database, &child.table, *range));
-        let uncaptured = uncaptured.collect();
+            tables.filter(|name| feed.lacks_table(&name.database, &name.table, *range));
+        let uncaptured = uncaptured.cloned().collect();
         Ok(Cascades { all, uncaptured, has_net_changes: feed.is_captured() })
     }
 
-    /// The other tables that a change of the `selected` ones can cascade to, as `DB.TABLE`. Leaves
-    /// out those that are not captured, because an undo that selects them is refused.
-    pub(crate) fn tables_beyond(&self, selected: &TableFilter, during: Range) -> Vec<String> {
-        let is_selected = |name: &QualifiedName| selected.allows(&name.database, &name.table);
-        let existing = self.all.iter().filter(|cascade| cascade.period.overlaps(during));
-        let reached = reachable_cascades(existing, is_selected);
-        let children: BTreeSet<_> = reached.into_iter().map(|cascade| &cascade.child).collect();
-        children
-            .into_iter()
-            .filter(|child| !is_selected(child) && !self.uncaptured.contains(child))
-            .map(|child| full_name(&child.database, &child.table))
-            .collect()
-    }
-
-    /// Like [`Cascades::tables_beyond`], for one transaction.
+    /// The other tables that a cascade at `commit_ts` can change together with the `selected` ones.
     pub(crate) fn tables_beyond_at(
         &self,
         selected: &TableFilter,
         commit_ts: CommitTs,
     ) -> Vec<String> {
-        let after = commit_ts.ts().prev().into();
-        self.tables_beyond(selected, Range { after, through: commit_ts })
+        let is_selected = |name: &QualifiedName| selected.allows(&name.database, &name.table);
+        self.related_to(is_selected, commit_ts)
+    }
+
+    pub(super) fn related_to(
+        &self,
+        is_selected: impl Fn(&QualifiedName) -> bool,
+        commit_ts: CommitTs,
+    ) -> Vec<String> {
+        let existing = self.all.iter().filter(|cascade| cascade.period.contains(commit_ts));
+        let mut tables = related_tables(existing, &is_selected);
+        tables.retain(|table| !is_selected(table));
+        self.selectable(tables)
+    }
+
+    /// The tables that an update of these columns cascades to. A table may refer to itself.
+    pub(crate) fn tables_below_update(
+        &self,
+        table: &QualifiedName,
+        columns: &[String],
+        during: Range,
+    ) -> Vec<String> {
+        let is_updated =
+            |name: &String| columns.iter().any(|own| own.to_lowercase() == name.to_lowercase());
+        let acting =
+            self.all.iter().filter(|key| key.acts_on_update && key.period.overlaps(during));
+        let first = acting.clone().filter(|key| {
+            key.parent.folded() == table.folded() && key.parent_columns.iter().any(is_updated)
+        });
+        let children: BTreeSet<_> = first.clone().map(|key| key.child.folded()).collect();
+        let further = reachable_cascades(acting, |parent| children.contains(&parent.folded()));
+        self.selectable(first.chain(further).map(|key| &key.child).collect())
+    }
+
+    /// The names as `DB.TABLE`. Leaves out the tables that are not captured, because an undo that
+    /// selects them is refused.
+    fn selectable(&self, tables: BTreeSet<&QualifiedName>) -> Vec<String> {
+        let captured = tables.into_iter().filter(|name| !self.uncaptured.contains(name));
+        captured.map(|name| full_name(&name.database, &name.table)).collect()
     }
 }

@@ -1,10 +1,11 @@
 //! Describes the rows of cascades that an undo leaves out.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use binlog_catalog::internals::QualifiedName;
 use binlog_types::RecordId;
 
+use super::links::Certainty;
 use crate::advice::flashback::full_name;
 use crate::selection::transaction_id::TransactionId;
 
@@ -14,6 +15,8 @@ const MAX_TRANSACTIONS: usize = 100;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LeftCascades {
     tables: BTreeMap<String, LeftRows>,
+    /// The other tables that the cascades of left-out parents can have changed.
+    pub(super) related: BTreeSet<String>,
     /// Ends one above [`MAX_TRANSACTIONS`].
     transactions: Vec<RecordId>,
 }
@@ -25,6 +28,8 @@ pub(super) struct LeftRows {
     /// Rows that the transaction may as well have changed itself.
     pub(super) possible: u64,
     pub(super) is_uncaptured: bool,
+    /// Whether the table has parents of selected rows.
+    pub(super) has_parents: Option<Certainty>,
 }
 
 impl LeftCascades {
@@ -46,10 +51,12 @@ impl LeftCascades {
         self.tables.keys().cloned().collect()
     }
 
-    /// Those of [`LeftCascades::names`] that an undo from the same source can select.
+    /// The tables that an undo from the same source should select, too.
     pub(crate) fn tables(&self) -> Vec<String> {
         let captured = self.tables.iter().filter(|(_, rows)| !rows.is_uncaptured);
-        captured.map(|(name, _)| name.clone()).collect()
+        let mut tables = self.related.clone();
+        tables.extend(captured.map(|(name, _)| name.clone()));
+        tables.into_iter().collect()
     }
 
     /// The transactions with left-out rows. `None`: too many to name.
@@ -58,9 +65,16 @@ impl LeftCascades {
         (self.transactions.len() <= MAX_TRANSACTIONS).then(|| ids.collect())
     }
 
-    /// A sentence for each table.
+    /// A sentence for the parents in each table, and one for its children.
     pub(crate) fn lines(&self) -> Vec<String> {
-        self.tables.iter().map(|(name, rows)| rows.describe(name)).collect()
+        let mut lines = Vec::new();
+        for (name, rows) in &self.tables {
+            lines.extend(rows.has_parents.map(|certainty| describe_parents(name, certainty)));
+            if rows.is_uncaptured || rows.certain + rows.possible > 0 {
+                lines.push(rows.describe(name));
+            }
+        }
+        lines
     }
 }
 
@@ -69,8 +83,8 @@ impl LeftRows {
         if self.is_uncaptured {
             return format!(
                 "a foreign key may have changed rows of {table} together with the selected ones, \
-                 but the pump does not capture this table. Undo them with -from tikv://, while \
-                 TiKV still has them"
+                 but the pump does not capture this table. Add it to this undo and use \
+                 -from tikv://, while TiKV still has the rows"
             );
         }
         let verb = if self.possible == 0 { "has changed" } else { "may have changed" };
@@ -80,4 +94,12 @@ impl LeftRows {
              undo leaves them out"
         )
     }
+}
+
+fn describe_parents(table: &str, certainty: Certainty) -> String {
+    let verb = if certainty == Certainty::Certain { "have" } else { "may have" };
+    format!(
+        "parents in {table} {verb} lost their keys together with the selected rows, and this undo \
+         leaves them out: without them, these rows refer to nothing"
+    )
 }

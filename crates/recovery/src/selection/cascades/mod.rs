@@ -4,13 +4,14 @@
 //! [`Cascades`] knows the foreign keys, and so the tables that an undo should select. No binlog
 //! says why a row has changed. So `check` matches children with parents by their values within each
 //! transaction. `ends` reads these values, `links` follows the matches, and `left` describes what
-//! an undo leaves out.
+//! an undo leaves out. `parents` looks the other way, from selected children up.
 
 mod check;
 mod ends;
 mod known;
 mod left;
 mod links;
+mod parents;
 #[cfg(test)]
 mod tests;
 

@@ -15,9 +15,10 @@ fn cascades(parents_and_children: &[(&str, &str)]) -> Cascades {
     let cascade = |(parent, child): &(&str, &str)| Cascade {
         child: QualifiedName::new("d", child),
         columns: vec!["up".to_owned()],
-        parent: QualifiedName::new("D", parent),
+        parent: QualifiedName::new("d", parent),
         parent_columns: vec!["ID".to_owned()],
         acts_on_delete: true,
+        acts_on_update: true,
         period: Range { after: CommitTs::ZERO, through: CommitTs::new(10) },
     };
     Cascades { all: parents_and_children.iter().map(cascade).collect(), ..Cascades::default() }
@@ -94,7 +95,7 @@ fn only_the_descendants_of_selected_rows_are_named() {
 fn a_circle_of_rows_in_one_table_counts_each_once() {
     let others = [delete("a", ["3", "2"]), delete("a", ["2", "1"]), delete("a", ["9", "9"])];
     let found = left(&cascades(&[("a", "a")]), &delete("a", ["1", "3"]), &others);
-    assert_eq!(found, "has changed 2 rows of d.a");
+    assert_eq!(found, "parents in d.a have lost their keys; has changed 2 rows of d.a");
 }
 
 #[test]
@@ -157,4 +158,27 @@ fn a_transaction_with_too_many_links_is_followed_by_its_tables() {
     }
     check.add_change(&transaction(5), &delete("b", ["x", "2"]), false);
     assert_eq!(summary(check), "may have changed 1 rows of d.b");
+}
+
+#[test]
+fn a_selected_child_needs_the_parent_that_went_with_it() {
+    let keys = cascades(&[("a", "b"), ("b", "c"), ("a", "aunt"), ("other", "aunt")]);
+    let child = delete("c", ["7", "x"]);
+    let found = left(&keys, &child, &[delete("b", ["x", "1"])]);
+    assert_eq!(found, "parents in d.b have lost their keys");
+    let unrelated = [delete("b", ["y", "1"]), update("b", ["x", "1"], ["x", "2"])];
+    assert_eq!(left(&keys, &child, &unrelated), "");
+    let selected = TableFilter::new(&[], &[("d".into(), "c".into())], &[], &[]).unwrap();
+    assert_eq!(keys.tables_beyond_at(&selected, CommitTs::new(5)), ["d.a", "d.aunt", "d.b"]);
+}
+
+#[test]
+fn an_update_cascades_only_from_referenced_columns_with_an_action() {
+    let mut keys = cascades(&[("a", "b"), ("b", "c"), ("a", "restricted")]);
+    keys.all[2].acts_on_update = false;
+    let table = QualifiedName::new("D", "A");
+    let below =
+        |column: &str| keys.tables_below_update(&table, &[column.into()], keys.all[0].period);
+    assert_eq!(below("id"), ["d.b", "d.c"]);
+    assert!(below("up").is_empty());
 }
