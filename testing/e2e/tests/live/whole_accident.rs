@@ -32,6 +32,7 @@ const FAMILY: &str = "
     INSERT INTO crm.notes SELECT id, id FROM customers;
     INSERT INTO staff VALUES (1, NULL), (2, 1), (3, 2), (4, NULL)";
 const CUSTOMERS: &str = "-table=shop.customers";
+const NOTES: &str = "-table=crm.notes";
 
 type Test = fn(&mut Site) -> anyhow::Result<()>;
 
@@ -117,17 +118,20 @@ impl Source<'_> {
     fn undoes_cascades(&self) -> anyhow::Result<()> {
         self.client().sql(FAMILY)?;
         let before = self.client().dump_all()?;
-        let start = self.cluster.now()?;
-        self.mistake("DELETE FROM customers")?;
-        let activity = self.activity(start, CUSTOMERS)?;
-        self.shell(activity.printed_undo("-txn")?)?.expect(0, &["400 rows"])?;
-        expect_contents(&self.client(), &before)?;
+        for table in [CUSTOMERS, NOTES] {
+            let start = self.cluster.now()?;
+            self.mistake("DELETE FROM customers")?;
+            let activity = self.activity(start, table)?;
+            self.shell(activity.printed_undo("-txn")?)?.expect(0, &["400 rows"])?;
+            expect_contents(&self.client(), &before)?;
+        }
 
         let some_customers = format!("{CUSTOMERS} -where='rating * 2 <= 6'");
         for (statement, flags, left) in [
             ("DELETE FROM customers WHERE id <= 9", CUSTOMERS, "9 rows of crm.notes"),
             ("DELETE FROM customers WHERE id <= 9", &some_customers, "6 rows of shop.addresses"),
             ("UPDATE customers SET id = -id WHERE id <= 4", CUSTOMERS, "8 rows of shop.addresses"),
+            ("DELETE FROM customers WHERE id <= 9", NOTES, "parents in shop.addresses"),
             ("REPLACE INTO customers VALUES (1, 0)", CUSTOMERS, "2 rows of shop.addresses"),
             ("DELETE FROM staff WHERE id = 1", "-db=shop -where=id=1", "2 rows of shop.staff"),
         ] {
@@ -135,6 +139,36 @@ impl Source<'_> {
             let partial = self.undo(&format!("{txn} {flags}"))?.expect(1, &[left])?;
             self.shell(partial.printed_undo("-txn")?)?.expect(0, &["0 are left"])?;
             expect_contents(&self.client(), &before).context(statement)?;
+        }
+        self.undoes_a_group_that_cascades()
+    }
+
+    fn undoes_a_group_that_cascades(&self) -> anyhow::Result<()> {
+        let client = self.client();
+        client.sql(
+            "USE shop; CREATE TABLE p (id INT PRIMARY KEY, code INT UNIQUE, n INT);
+             CREATE TABLE c (id INT PRIMARY KEY, code INT, n INT,
+                 FOREIGN KEY (code) REFERENCES p (code) ON UPDATE CASCADE);
+             INSERT INTO p SELECT id, id, 0 FROM customers; INSERT INTO c SELECT * FROM p",
+        )?;
+        for tables in ["-table=shop.p", "-table=shop.p,shop.c"] {
+            let start = self.cluster.now()?;
+            let mut sql = "USE shop; UPDATE p SET n = 0; UPDATE c SET n = 0;".to_owned();
+            for id in 1..=42 {
+                sql += &format!("UPDATE p SET n = 1 WHERE id = {id};");
+                sql += &format!("UPDATE c SET n = 1 WHERE id = {id};");
+                if id > 30 {
+                    sql += &format!("UPDATE p SET code = -code WHERE id = {id};");
+                }
+            }
+            client.sql(&sql)?;
+            let activity = self.activity(start, tables)?;
+            ensure!(activity.text.matches("reparo undo").count() == 1, "{}", activity.text);
+            self.shell(activity.printed_undo("-txn")?)?.expect(0, &["24 rows"])?;
+            let state = client.sql(
+                "SELECT SUM(p.code = p.id), SUM(p.n + c.n) FROM shop.p JOIN shop.c USING (code)",
+            )?;
+            ensure!(state == "100\t84\n", "right codes and good updates: {state}");
         }
         Ok(())
     }
@@ -202,7 +236,7 @@ fn from_a_pump_of_one_database(site: &mut Site) -> anyhow::Result<()> {
     let partial = source.shell(activity.printed_undo("-txn")?)?;
     partial.expect(1, &["300 rows", "rows of crm.notes", "does not capture"])?;
     let tikv = Source { scheme: "tikv", ..source };
-    tikv.undo(&format!("{txn} -table=crm.notes"))?.expect(0, &["100 rows came back"])?;
+    tikv.undo(&format!("{txn} -db=shop {NOTES}"))?.expect(0, &["100 rows came back"])?;
     expect_contents(&tikv.client(), &before)?;
 
     let url = format!("http://127.0.0.1:{}/metrics", pump.port());

@@ -9,6 +9,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::num::Wrapping;
 
 use binlog_catalog::accidents::{MIN_ROWS, Undone};
+use binlog_catalog::internals::QualifiedName;
 use binlog_catalog::{ChangeKind, Row, RowChange, Transaction};
 use binlog_types::{CommitTs, RecordId};
 
@@ -29,6 +30,10 @@ const MIN_TRANSACTIONS: u64 = 10;
 const MIN_MISSING_TRANSACTIONS: f64 = 8.0;
 /// How many transactions of a group are looked up in the slow log.
 const MAX_LONGEST: usize = 5;
+/// The most transactions that the command for a group names. Linux limits an argument to 128 KiB.
+const MAX_NAMED: usize = 3000;
+/// The most transactions that all groups remember, of 16 bytes each.
+const MAX_REMEMBERED: usize = 1 << 20;
 
 /// The updates of one table that change the same columns. Those of reparo do not count.
 #[derive(Clone, Debug)]
@@ -55,6 +60,16 @@ pub struct UpdateGroup {
     pub undone: Undone,
     /// The longest transactions, which the slow log is most likely to have.
     pub(super) longest: Vec<RecordId>,
+    pub(super) name: QualifiedName,
+    /// The first transactions.
+    records: Vec<RecordId>,
+}
+
+impl UpdateGroup {
+    /// The transactions of the group. `None`: too many to name.
+    pub(super) fn all_records(&self) -> Option<&[RecordId]> {
+        (self.records.len() as u64 == self.transactions).then_some(&self.records)
+    }
 }
 
 /// Collects the groups of a range.
@@ -64,6 +79,7 @@ pub(super) struct Grouping {
     /// By their full names.
     tables: HashMap<String, TableGroups>,
     bytes: usize,
+    remembered: usize,
     /// The updates of groups that found no room.
     pub(super) ungrouped_updates: u64,
 }
@@ -104,6 +120,12 @@ impl Grouping {
             }
             if let Some(open) = table.groups.get_mut(&update.columns) {
                 open.add(&update, record, table.transactions);
+                let records = &mut open.group.records;
+                let has_room = records.len() < MAX_NAMED && self.remembered < MAX_REMEMBERED;
+                if has_room && records.last() != Some(&record) {
+                    records.push(record);
+                    self.remembered += 1;
+                }
             } else if self.bytes < MAX_BYTES {
                 let open = OpenGroup::new(&update, record, table.transactions, &self.masks);
                 self.bytes += open.bytes();
@@ -152,6 +174,8 @@ impl OpenGroup {
             is_new: false,
             undone: Undone::No,
             longest: vec![record],
+            name: QualifiedName::new(&change.table.schema, &change.table.table.name),
+            records: vec![record],
         };
         OpenGroup {
             group,
@@ -181,7 +205,7 @@ impl OpenGroup {
     fn bytes(&self) -> usize {
         let UpdateGroup { table, table_flag, columns, example, .. } = &self.group;
         let names: usize = columns.names().iter().map(|name| size_of_val(name) + name.len()).sum();
-        let texts = table.len() + table_flag.len() + example.len();
+        let texts = 2 * table.len() + table_flag.len() + example.len();
         size_of::<Self>() + MAX_LONGEST * size_of::<RecordId>() + texts + 2 * names
     }
 

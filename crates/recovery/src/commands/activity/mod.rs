@@ -8,6 +8,7 @@
 
 pub(crate) mod accidents;
 mod authors;
+mod cascading_groups;
 pub(crate) mod chart;
 mod counting;
 mod groups;

@@ -154,7 +154,7 @@ impl Activity {
         Ok(())
     }
 
-    /// Ends the report with one command for each mistake. The last line is that for the newest.
+    /// Ends the report with one command for each mistake. They must run from the newest back.
     fn write_commands(&self, f: &mut fmt::Formatter<'_>, remedies: &[Remedy]) -> fmt::Result {
         if remedies.is_empty() {
             return self.write_template(f);
@@ -168,9 +168,9 @@ impl Activity {
         } else if shown.len() == 1 {
             write!(f, "If this was a mistake, bring the data back:")?;
         } else {
-            write!(f, "If these were mistakes, bring the data back, the last one first:")?;
+            write!(f, "If these were mistakes, bring the data back, in this order:")?;
         }
-        for Remedy { title, command, .. } in shown {
+        for Remedy { title, command, .. } in shown.iter().rev() {
             write!(f, "\n  {title}:\n    {command}")?;
         }
         Ok(())

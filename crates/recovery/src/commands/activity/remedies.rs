@@ -42,6 +42,9 @@ impl Activity {
         if self.common_flags.is_files {
             return Some(suggestions::restore(&self.common_flags, *first, None));
         }
+        if let Some(command) = self.command_with_cascades(self.cause_of(group).unwrap_or(group)) {
+            return Some(command);
+        }
         match self.accidents_in(group)[..] {
             [accident] if group.transactions == 1 => self.command_for(accident),
             _ => suggestions::undo_changed(&self.common_flags, table_flag, columns, *first, *last),
@@ -127,11 +130,16 @@ impl Activity {
         if has_only_accidents {
             return None;
         }
+        let cause = self.cause_of(group);
+        if cause.is_some_and(|cause| cause.undone != Undone::Yes) {
+            return None;
+        }
+        let remark = self.cascade_remark(cause.unwrap_or(group));
         let time = local_time(first.ts());
         let records = group.longest.clone();
         Some(Remedy {
             commit_ts: *first,
-            title: format!("{rows} updates of {columns} in {table} (new since {time})"),
+            title: format!("{rows} updates of {columns} in {table} (new since {time}){remark}"),
             command: self.command_for_group(group)?,
             search: Search { records, table: Some(table.clone()), is_ddl: false },
         })

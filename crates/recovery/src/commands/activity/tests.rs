@@ -173,7 +173,7 @@ fn each_mistake_has_one_command() {
         accident(8, AccidentKind::Update, Undone::Yes),
         accident(9, AccidentKind::DropColumn, Undone::No),
     ];
-    let [rows, ddl] = &commands(&activity)[..] else { panic!("{activity}") };
+    let [ddl, rows] = &commands(&activity)[..] else { panic!("{activity}") };
     assert_eq!(rows, "reparo undo -start 7 -txn 7-6 -by-column > undo-7.sql");
     assert!(ddl.contains("-txn 9") && ddl.contains("-with-ddl"), "{ddl}");
 }
