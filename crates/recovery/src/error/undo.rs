@@ -220,6 +220,15 @@ pub enum UndoError {
     /// Each attempt to commit a transaction has met new conflicts.
     #[error("others keep changing the rows of the undo. Try again with a smaller -batch")]
     ConflictsKeepComing,
+    /// Like [`UndoError::Conflicts`], for rows that `-overwrite` cannot undo either.
+    #[error(
+        "{report}\nnothing was changed: there are conflicts that -overwrite cannot undo. Add \
+         -leave-conflicts to undo only the other rows"
+    )]
+    UnresolvedConflicts {
+        /// The report of the undo, with the conflicts.
+        report: String,
+    },
     /// A signal ended the undo.
     #[error("a signal ended the undo")]
     Signal,

@@ -106,6 +106,8 @@ pub struct UndoReport {
     further_copies: u64,
     /// The selected DDLs, and whether `-with-ddl` can bring back what they have removed.
     selected_ddls: BTreeMap<CommitTs, bool>,
+    /// The undo runs with `-overwrite`, so that is no advice.
+    pub(super) overwrites: bool,
     /// The undo has changed the database.
     is_committed: bool,
 }
@@ -454,7 +456,7 @@ impl fmt::Display for UndoReport {
                 "no conflicts with later changes, up to {}",
                 local_time(self.conflicts_through.ts())
             ),
-            count if self.is_committed => {
+            count if self.is_committed || self.overwrites => {
                 write!(f, "{count} conflict(s): these rows are not undone")
             }
             count => write!(

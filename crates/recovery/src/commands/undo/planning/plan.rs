@@ -73,6 +73,7 @@ impl UndoPlan {
         limits: &MemoryLimits,
     ) -> Result<Self, Error> {
         let rules = rows.facts.rules;
+        report.overwrites = rules.overwrite_conflicts;
         let mut ties = Ties::find(&mut rows, limits)?;
         let mut schedule = Schedule::new(rules.planner, limits);
         let mut digest = PlanDigest::new(rules.planner);
@@ -218,9 +219,8 @@ impl KeylessRows {
 fn change_to_make(action: Action, report: &mut UndoReport) -> Option<GuardedChange> {
     match action {
         Action::Undo(change) => return Some(change),
-        Action::Keep | Action::SettledByOthers | Action::MovedByOthers => {
-            report.unchanged_rows += 1
-        }
+        Action::Keep | Action::SettledByOthers => report.unchanged_rows += 1,
+        Action::MovedByOthers => {}
         Action::Impossible { reason, copies, .. } => {
             *report.impossible_rows.entry(reason).or_default() += copies;
         }

@@ -104,3 +104,15 @@ fn a_row_that_a_restarted_run_has_removed_returns_with_its_later_changes() {
     collected.unwrap();
     assert_eq!(changes, [(None, Some(row([1, 5, 8])))]);
 }
+
+#[test]
+fn of_two_rows_that_want_one_unique_value_the_second_is_left() {
+    let mut table = table(true);
+    let mut index = table.table.indexes[0].clone();
+    index.id += 1;
+    index.primary = false;
+    index.columns[0].offset = 1;
+    Arc::make_mut(&mut table.table).indexes.push(index);
+    let mistake = [update(&table, [1, 5, 0], [1, 6, 0]), update(&table, [2, 5, 0], [3, 7, 0])];
+    assert_eq!(plan(&[&mistake], |_| {}).report().outcome(), "1 rows can come back, 2 are left");
+}

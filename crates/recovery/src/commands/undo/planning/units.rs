@@ -16,6 +16,7 @@ use crate::error::Error;
 /// Why a unit is left. If there are several reasons, the report has the last of these.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Hold {
+    ValueWantedTwice,
     PartlySelected,
     SettledByOthers,
     MovedByOthers,
@@ -34,18 +35,23 @@ impl Hold {
             Hold::MovedByOthers => {
                 "others have updated what the mistake made of it; only -with-dependents undoes that"
             }
+            Hold::ValueWantedTwice => {
+                "it or a row of its unit wants the same unique value as another row"
+            }
             Hold::LeftRow => LEFT_WITH_UNIT,
         }
     }
 }
 
 /// What a row has to do with a tie. The ends of a tie are sorted in this order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum End {
     /// The row has a change with this tie, or frees this unique value by a delete.
     Member,
     FreesByUpdate,
     Needs,
+    /// Like [`End::Needs`], for a generated value, which may turn out to be NULL.
+    MayNeed,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -82,24 +88,39 @@ impl Units {
             }
             ends.add_row(&row)
         })?;
-        units.join_ends(ends)?;
+        units.join_ends(&mut ends)?;
+        units.hold_rivals(&mut ends)?;
         Ok(units)
     }
 
-    fn join_ends(&mut self, mut ends: Ends) -> Result<(), Error> {
+    fn join_ends(&mut self, ends: &mut Ends) -> Result<(), Error> {
         let mut first: Option<TieEnd> = None;
         ends.0.for_each::<Error>(|key, value| {
             let next = TieEnd::decode(key, value).ok_or_else(super::schedule::damaged)?;
             let Some(first) = first.filter(|first| first.tie == next.tie) else {
                 // If nobody frees a value, needing it ties nothing.
-                first = Some(next).filter(|next| next.end != End::Needs);
+                first = Some(next).filter(|next| next.end < End::Needs);
                 return Ok(());
             };
             self.join(first.row, next.row);
-            if next.end == End::Needs {
+            if next.end >= End::Needs {
                 let node = self.node(next.row);
                 node.freed.insert(next.index);
                 node.waits_for_update |= first.end == End::FreesByUpdate;
+            }
+            Ok(())
+        })
+    }
+
+    /// Gives each unique value to the first row that wants it, and leaves the units of the others.
+    fn hold_rivals(&mut self, ends: &mut Ends) -> Result<(), Error> {
+        let mut given = None;
+        ends.0.for_each::<Error>(|key, value| {
+            let next = TieEnd::decode(key, value).ok_or_else(super::schedule::damaged)?;
+            let root = self.root(next.row);
+            let is_held = self.nodes.get(root).is_some_and(|root| root.hold.is_some());
+            if next.end == End::Needs && !is_held && given.replace(next.tie) == Some(next.tie) {
+                self.node(root).hold = Some(Hold::ValueWantedTwice);
             }
             Ok(())
         })
@@ -207,7 +228,8 @@ impl TieEnd {
         let (row, index) = value.split_first_chunk()?;
         Some(TieEnd {
             tie: tie.try_into().ok()?,
-            end: *[End::Member, End::FreesByUpdate, End::Needs].get(usize::from(*end))?,
+            end: *[End::Member, End::FreesByUpdate, End::Needs, End::MayNeed]
+                .get(usize::from(*end))?,
             row: usize::from_be_bytes(*row),
             index: usize::from_be_bytes(index.try_into().ok()?),
         })
@@ -229,7 +251,12 @@ impl Ends {
         let Some(change) = decided.action.change() else { return Ok(()) };
         let frees = if change.phase() == Phase::Update { End::FreesByUpdate } else { End::Member };
         for value in value_changes(change, decided.tables.ignores_collations()) {
-            for (hash, end) in [(value.lost, frees), (value.gained, End::Needs)] {
+            let table = &change.table.table;
+            let mut columns = table.indexes[value.index].columns.iter();
+            let is_generated = columns.any(|column| table.columns[column.offset].is_generated());
+            let needs = if is_generated { End::MayNeed } else { End::Needs };
+            let second_copy = value.gained.filter(|_| change.copies > 1);
+            for (hash, end) in [(value.lost, frees), (value.gained, needs), (second_copy, needs)] {
                 let Some(hash) = hash else { continue };
                 self.add(TieEnd { tie: tie_id(b'v', hash, 0), end, row, index: value.index })?;
             }
