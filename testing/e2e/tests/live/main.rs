@@ -30,6 +30,7 @@ mod site;
 mod under_writes;
 mod undo;
 mod undo_ddl;
+mod undo_generated;
 mod undo_later_ddl;
 mod undo_oracle;
 mod upkeep;
@@ -183,6 +184,12 @@ fn main() -> anyhow::Result<ExitCode> {
                 "finding_a_cascade",
                 has_foreign_keys,
                 finding::cascade_of_an_unknown_author,
+            ),
+            live.trial(
+                mode,
+                "undo_of_generated_columns",
+                has_foreign_keys,
+                undo_generated::in_the_zone_of_the_writer,
             ),
             live.trial(mode, "undo_under_writes", Needs::default(), undo::under_writes),
             live.trial(mode, "undo_of_every_type", Needs::default(), undo::every_type),
