@@ -160,7 +160,7 @@ async fn a_delete_is_undone_without_a_pump() {
     system.cluster.play_until(Ts::MAX);
     let (activity, _) = from_tikv(&system.cluster, "activity", &[]).unwrap();
     assert!(!activity.contains("reparo restore"), "{activity}");
-    let command = activity.lines().find(|line| line.contains("-with-ddl")).unwrap();
+    let command = activity.lines().rfind(|line| line.contains("-with-ddl")).unwrap();
     let drop_ts = command.split(' ').skip_while(|word| *word != "-txn").nth(1).unwrap();
     let dropped = from_tikv(&system.cluster, "undo", &[format!("-txn={drop_ts}")]).unwrap_err();
     assert!(dropped.contains("FLASHBACK DATABASE `full_backup_point_recover_1`"), "{dropped}");
