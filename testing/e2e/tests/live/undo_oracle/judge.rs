@@ -275,9 +275,11 @@ impl Judge<'_> {
         if flags.is_empty() {
             flags = self.flags(&Run::parse("into of-undo")?)?;
         }
+        // If the run has only skipped rows, reparo says that it finds nothing to take back.
+        let is_unchanged = tables::compare(self.source.connection(), &before).is_ok();
         let (report, _) = self.terminal.undo(&flags)?;
         self.expect_taken_back(&before)?;
-        ensure!(report.exit_code == Some(0), "taking a killed undo back fails");
+        ensure!(is_unchanged || report.exit_code == Some(0), "taking a killed undo back fails");
         Ok(())
     }
 

@@ -99,6 +99,8 @@ pub(crate) struct RowHistory {
     /// inserted or deleted.
     pub(crate) columns: Option<Vec<ColumnHistory>>,
     pub(crate) later: LaterTransactions,
+    /// The row that the first selected change has inserted, if its key has later changes.
+    pub(super) inserted: Option<Image>,
     /// The row as it was when somebody else's update first made another row of it.
     pub(super) moved: Option<Image>,
     /// The row as an earlier run has removed it, to insert it again. That run did not get so far.
@@ -142,6 +144,9 @@ impl RowHistory {
         }
         if effect.moves_away && effect.added_copies < 0 && self.moved.is_none() {
             self.moved = effect.before.as_ref().or(effect.after.as_ref()).cloned();
+        }
+        if effect.has_key && self.net.before.is_none() && self.inserted.is_none() {
+            self.inserted = self.net.after.take();
         }
         // Otherwise, the change of an earlier run cancels those that it took back.
         let is_selected = effect.role != Role::Other;

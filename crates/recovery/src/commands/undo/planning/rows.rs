@@ -103,7 +103,7 @@ impl ChangedRow<'_> {
         // undo would delete, and later inserts may have brought the deleted ones back.
         let is_conflict = added_copies.signum() * later_unselected.copies.signum() < 0;
         if is_conflict && added_copies > 0 && self.history.moved.is_some() {
-            return Ok(self.moved(change, surplus == 0));
+            return Ok(self.moved(change, surplus <= 0));
         }
         if is_conflict && !self.rules.overwrite_conflicts {
             if surplus == 0 && self.rules.has_units() {
@@ -143,6 +143,10 @@ impl ChangedRow<'_> {
         if net.before.is_none() && net.after.is_none() {
             let change = self.change(convert(&self.history.moved, true)?, None, Guard::Row);
             return Ok(self.moved(change, true));
+        }
+        if self.rules.has_units() {
+            // If a DDL has taken the inserted row, the present one is a stranger.
+            convert(&self.history.inserted, false)?;
         }
         if let Some(removed) = convert(&self.history.removed, true)? {
             return Ok(self.finish_return(&removed, convert(&net.before, false)?));

@@ -111,7 +111,10 @@ pub(super) fn decide(history: &History, flags: Flags) -> Decisions {
             None => without_key(&id.identity, &versions, flags),
         };
         let fits = decision.change.after.iter().all(|wanted| table.fits(wanted));
-        if lost.contains(&id) || (decision.fate == Fate::Undo && !fits) {
+        // A row that is not there, and that nobody wants, cannot be lost.
+        let is_nothing = decision.change.before.is_none() && decision.change.after.is_none();
+        let is_lost = lost.contains(&id) && !(is_nothing && decision.fate != Fate::Moved);
+        if is_lost || (decision.fate == Fate::Undo && !fits) {
             decision.fate = Fate::Impossible;
         }
         if matches!(decision.fate, Fate::IsBack | Fate::PutBackByOthers) {
