@@ -114,6 +114,9 @@ binlog_cli::settings! {
             leave_conflicts: bool = switch(),
             /// Look for conflicting later changes up to this TSO. 0: up to now.
             seen_tso: i64 = integer("TSO").default("0"),
+            /// The time zone of your application's sessions: `server` or `utc`. Without it, a row
+            /// is a conflict if an index depends on the zone, and the binlogs do not show it.
+            app_zone: String = text("ZONE"),
         }
         PARTS => {
             /// In a database: check all rows, then commit after this many. 0: all rows in one

@@ -34,11 +34,11 @@ mod report_output;
 mod settings;
 
 pub use binlog_recovery::{
-    ActionsSettings, Activity, ActivitySettings, BackupReport, BackupSettings, BackupToLoad,
-    BackupWindow, BoundCondition, ChangeFormat, Condition, ConditionError, Conflict, CopiedTable,
-    Counts, DdlSummary, DestinationSettings, DiffReport, DiffSettings, DrillReport, DrillSettings,
-    Error, FollowedKey, Format, LookSettings, LookSummary, Loss, MemoryLimits, Plan, ProveReport,
-    ProveSettings, RestoreSettings, RowCounts, Summary, TableChanges, TableComparison,
+    ActionsSettings, Activity, ActivitySettings, AppZone, BackupReport, BackupSettings,
+    BackupToLoad, BackupWindow, BoundCondition, ChangeFormat, Condition, ConditionError, Conflict,
+    CopiedTable, Counts, DdlSummary, DestinationSettings, DiffReport, DiffSettings, DrillReport,
+    DrillSettings, Error, FollowedKey, Format, LookSettings, LookSummary, Loss, MemoryLimits, Plan,
+    ProveReport, ProveSettings, RestoreSettings, RowCounts, Summary, TableChanges, TableComparison,
     TableCopyReport, TableCopySettings, TableDigest, TransactionId, TransactionSummary, UndoError,
     UndoOptions, UndoPlan, UndoReport, UndoScope, UndoSettings, Window, actions, advice_for_losses,
     deletes_rows, end_of_interval, source_arguments, start_of_interval, with_progress,

@@ -87,10 +87,11 @@ pub use reading::summary::Summary;
 pub use request::settings::{RequestSource, require_keys};
 pub use request::tables::TableRequest;
 pub use request::{
-    Histogram, Request, UndoRequest, parse_condition, parse_seen_tso, parse_transactions,
+    Histogram, Request, UndoRequest, parse_app_zone, parse_condition, parse_seen_tso,
+    parse_transactions,
 };
 pub use selection::changed_columns::ChangedColumns;
 pub use selection::condition::{BoundCondition, Condition, ConditionError};
 pub use selection::own_undo::{OwnUndos, SeenEvent};
 pub use selection::transaction_id::TransactionId;
-pub use selection::undo_options::UndoOptions;
+pub use selection::undo_options::{AppZone, UndoOptions};

@@ -75,7 +75,7 @@ pub use sql::guarded_change::{Guard, GuardedChange, Phase, first_digest_text};
 pub use sql::guarded_group::{ChosenSql, GuardedGroup, GuardedGroups, OnDuplicate, RowState};
 pub use sql::pattern::{RowPattern, ValueDigest};
 pub use sql::render::{BEGIN_SQL, SESSION_SQL, SqlDialect, render_ddl_sql, render_dml_sql};
-pub use sql::server_zone::WriteZone;
+pub use sql::write_zone::WriteZone;
 pub use table_mapper::TableMapper;
 pub use table_mapper::error::MapperError;
 pub use topic::TopicDestination;

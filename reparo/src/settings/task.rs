@@ -57,8 +57,8 @@ impl Task {
     /// Loads the settings of `command` from the arguments, the environment, the configuration file
     /// and the defaults. `now` supplies the date for times given without one.
     ///
-    /// The task does not have `-by-column`, `-with-dependents` and `-rate`. Give these to
-    /// [`undo_with`](crate::undo_with). It cannot have `-changed` and `-with-ddl` either, and
+    /// The task does not have `-by-column`, `-with-dependents`, `-app-zone` and `-rate`. Give these
+    /// to [`undo_with`](crate::undo_with). It cannot have `-changed` and `-with-ddl` either, and
     /// would do something else without them, so these are errors.
     ///
     /// # Errors

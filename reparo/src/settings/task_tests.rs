@@ -284,6 +284,7 @@ fn an_undo_that_would_take_back_everything_is_refused() {
     for (flags, why) in [
         (["-rate=5", "-batch=0"], "-rate needs"),
         (["-rate=-1", "-batch=0"], "-rate must be"),
+        (["-app-zone", "+08:00"], "write server or utc"),
         (["-with-dependents", "-overwrite"], "give one of them"),
     ] {
         let refusal =

@@ -2,7 +2,9 @@
 
 use std::num::NonZeroU32;
 
-use binlog_recovery::{Error, UndoOptions, UndoRequest, UndoSettings, parse_seen_tso};
+use binlog_recovery::{
+    Error, UndoOptions, UndoRequest, UndoSettings, parse_app_zone, parse_seen_tso,
+};
 
 use super::invocation::Invocation;
 use super::output::{Env, Kind};
@@ -73,7 +75,7 @@ pub(super) fn settings(invocation: &Invocation, env: Env) -> Result<UndoSettings
     Ok(settings)
 }
 
-/// Parses and checks `-by-column`, `-with-dependents`, `-with-ddl` and `-rate`.
+/// Parses and checks `-by-column`, `-with-dependents`, `-with-ddl`, `-app-zone` and `-rate`.
 pub(super) fn options(flags: &Flags) -> Result<UndoOptions, Error> {
     let Ok(rate) = u32::try_from(flags.rate) else {
         return invalid(format!("-rate must be from 0 to {} rows a second", u32::MAX));
@@ -90,6 +92,7 @@ pub(super) fn options(flags: &Flags) -> Result<UndoOptions, Error> {
     options.with_dependents = flags.with_dependents;
     options.with_ddl = flags.with_ddl;
     options.rows_per_second = NonZeroU32::new(rate);
+    options.app_zone = parse_app_zone(&flags.app_zone)?;
     Ok(options)
 }
 
@@ -127,6 +130,7 @@ mod tests {
             "-of-undo=x",
             "-by-column",
             "-with-dependents",
+            "-app-zone=utc",
             "-overwrite",
             "-allow-gaps",
             "-seen-tso=5",

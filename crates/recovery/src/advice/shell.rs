@@ -7,6 +7,7 @@ use binlog_cli::shell_word;
 
 use crate::advice::common_flags::{CommonFlags, FlagOrder, UNKNOWN_SERVER};
 use crate::request::{Histogram, Request};
+use crate::selection::undo_options::AppZone;
 
 /// In a report, these flags come first, in this order.
 const REPORT_ORDER: [&str; 13] = [
@@ -170,6 +171,7 @@ impl FlagList {
         self.add_switch("with-dependents", undo.options.with_dependents);
         self.add_switch("with-ddl", undo.options.with_ddl);
         self.add_switch("leave-conflicts", undo.skip_conflicts);
+        self.add_option("app-zone", undo.options.app_zone.map(AppZone::name));
         self.add_option("of-undo", undo.undo_id.as_deref());
         self.add_option("batch", undo.batch_rows);
         self.add_option("rate", undo.options.rows_per_second);

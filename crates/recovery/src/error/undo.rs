@@ -217,6 +217,16 @@ pub enum UndoError {
         /// The table and the key.
         row: String,
     },
+    /// A row cannot be written, in a table whose generated columns or indexes depend on the zone.
+    #[error(
+        "the time zone of {row} is not known, or its values no longer fit. A generated column or \
+         an index depends on the zone of your application's sessions: name it with -app-zone \
+         server or -app-zone utc. -leave-conflicts skips the row"
+    )]
+    UnknownZone {
+        /// The table and the key.
+        row: String,
+    },
     /// Each attempt to commit a transaction has met new conflicts.
     #[error("others keep changing the rows of the undo. Try again with a smaller -batch")]
     ConflictsKeepComing,

@@ -16,7 +16,7 @@ use crate::error::Error;
 use crate::selection::changed_columns::ChangedColumns;
 use crate::selection::condition::Condition;
 use crate::selection::transaction_id::TransactionId;
-use crate::selection::undo_options::UndoOptions;
+use crate::selection::undo_options::{AppZone, UndoOptions};
 
 /// The changes that a user selects. The default selects all. A task ignores the fields that do not
 /// apply to it.
@@ -67,6 +67,7 @@ impl Request {
             ("-of-undo", undo.undo_id.is_some()),
             ("-by-column", undo.options.by_column),
             ("-with-dependents", undo.options.with_dependents),
+            ("-app-zone", undo.options.app_zone.is_some()),
             ("-overwrite", undo.overwrite_conflicts),
             ("-allow-gaps", self.allow_gaps),
             ("-seen-tso", undo.conflicts_through.is_some()),
@@ -141,5 +142,18 @@ pub fn parse_seen_tso(number: i64) -> Result<Option<CommitTs>, Error> {
         Ok(0) => Ok(None),
         Ok(tso) => Ok(Some(CommitTs::new(tso))),
         Err(_) => Err(Error::Config("-seen-tso must not be negative".to_owned())),
+    }
+}
+
+/// Parses the value of `-app-zone`. Returns `None` if it is empty.
+///
+/// # Errors
+/// [`Error::Config`] for an unknown name.
+pub fn parse_app_zone(text: &str) -> Result<Option<AppZone>, Error> {
+    match text.to_ascii_lowercase().as_str() {
+        "" => Ok(None),
+        "server" => Ok(Some(AppZone::Server)),
+        "utc" => Ok(Some(AppZone::Utc)),
+        _ => Err(Error::Config(format!("-app-zone {text}: write server or utc"))),
     }
 }

@@ -2,6 +2,8 @@
 
 use std::num::NonZeroU32;
 
+use binlog_sink::WriteZone;
+
 /// Additional options for an undo. By default, an undo takes back whole rows, and only the selected
 /// changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -16,4 +18,34 @@ pub struct UndoOptions {
     pub with_ddl: bool,
     /// The rate limit for an undo with `-batch`.
     pub rows_per_second: Option<NonZeroU32>,
+    /// The zone for rows whose generated columns or indexes depend on it, if their stored values do
+    /// not show it. `None`: the undo does not change these rows.
+    pub app_zone: Option<AppZone>,
+}
+
+/// The time zone of the application's sessions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum AppZone {
+    /// The zone that new sessions get.
+    Server,
+    /// UTC.
+    Utc,
+}
+
+impl AppZone {
+    /// The value of `-app-zone`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Server => "server",
+            Self::Utc => "utc",
+        }
+    }
+
+    pub(crate) fn write_zone(self) -> WriteZone {
+        match self {
+            Self::Server => WriteZone::Server,
+            Self::Utc => WriteZone::Utc,
+        }
+    }
 }

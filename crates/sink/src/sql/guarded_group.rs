@@ -14,6 +14,7 @@ use super::layout::Layout;
 use super::pattern::key_of;
 use super::row_values::{RowValues, fit_case};
 use super::server_zone;
+use super::write_zone::WriteZone;
 use crate::dml::key_list::KeyList;
 use crate::dml::statement::{self, quoted_column};
 
@@ -87,6 +88,7 @@ struct Members {
 #[derive(Debug)]
 pub struct GuardedGroups {
     server: Option<DbKind>,
+    chosen_zone: Option<WriteZone>,
     /// The table and the kind of the open groups.
     run: Option<(Arc<Layout>, Phase)>,
     open: BTreeMap<Shape, Members>,
@@ -98,7 +100,20 @@ impl GuardedGroups {
     /// The groups write their statements for this kind of server. `None`: for a script that runs in
     /// all of them.
     pub fn new(server: Option<DbKind>) -> Self {
-        GuardedGroups { server, run: None, open: BTreeMap::new(), next_position: 0, open_bytes: 0 }
+        GuardedGroups {
+            server,
+            chosen_zone: None,
+            run: None,
+            open: BTreeMap::new(),
+            next_position: 0,
+            open_bytes: 0,
+        }
+    }
+
+    /// Sets the zone for rows whose values do not show in which one they were written.
+    #[must_use]
+    pub fn with_chosen_zone(self, chosen_zone: Option<WriteZone>) -> Self {
+        GuardedGroups { chosen_zone, ..self }
     }
 
     /// Adds a change whose rows take `bytes` of memory. Returns the groups that are complete.
@@ -114,6 +129,7 @@ impl GuardedGroups {
         let (layout, _) = self.run.get_or_insert_with(|| {
             let mut layout = Layout::for_server(&change.table, self.server);
             layout.writes_instants = zoned_columns(&change.table.table).next().is_some();
+            layout.chosen_zone = self.chosen_zone;
             (Arc::new(layout), kind)
         });
         let Some(shape) = Shape::of(layout, &change) else { return complete };
@@ -304,12 +320,12 @@ impl GuardedGroup {
         self.write(OnDuplicate::Ignore.modifier(), None)
     }
 
-    /// Whether the statement must run in the right [`WriteZone`](crate::WriteZone) for each row.
+    /// Whether the statement must run in the right [`WriteZone`] for each row.
     pub fn needs_zone(&self) -> bool {
         server_zone::needs_zone(&self.layout, &self.changes[0])
     }
 
-    /// Writes the statements that set each [`WriteZone::variable`](crate::WriteZone::variable). A
+    /// Writes the statements that set each [`WriteZone::variable`]. A
     /// change whose bit is in none of them must not happen.
     pub fn zone_choice(&self) -> Vec<String> {
         server_zone::choice(&self.layout, &self.changes)

@@ -17,4 +17,5 @@ pub(crate) mod names;
 pub(crate) mod pattern;
 pub(crate) mod render;
 pub(crate) mod row_values;
-pub(crate) mod server_zone;
+mod server_zone;
+pub(crate) mod write_zone;

@@ -1,55 +1,31 @@
 //! Chooses the time zone in which an undo writes a row with [`zoned_columns`], such as `DATE(at)`.
 //!
-//! Our sessions are in UTC, because only there each TIMESTAMP has a text of its own. Applications
-//! mostly write in the server's zone. So the server first computes these columns in both zones, and
-//! compares them with the stored values in the binlogs:
+//! Our sessions are in UTC, because only there each TIMESTAMP has a text of its own. An application
+//! may write in the server's zone, and no binlog says whether it does. So the server first computes
+//! these columns in both zones. The first line that applies decides:
 //!
-//! | they are right | the row is written in |
+//! | what it finds | the row is written in |
 //! |---|---|
-//! | only in UTC | UTC |
-//! | only in the server's zone | the server's zone |
-//! | in both, or there are none | UTC if the other zoned columns do not differ, else the server's |
-//! | in neither | no zone, or the server's if the computation is not exact |
+//! | only one zone gives the stored values in the binlogs | that zone |
+//! | neither does, and the computation is exact | no zone |
+//! | both zones give the same values | UTC |
+//! | they differ | the zone that the user has chosen, or else in none |
 //!
 //! The server's zone never gets a row with a time in the hour that its clocks repeat. A statement
 //! could find or store the wrong one of the two instants.
 
-use binlog_catalog::{Column, Row, Value};
+use binlog_catalog::{Column, Index, Row, Value, tp};
 
 use super::generated::{computed, known, with_inputs, zoned_columns};
 use super::guarded_change::GuardedChange;
 use super::layout::Layout;
+use super::pattern::key_of;
+use super::write_zone::WriteZone;
 use crate::dml::statement::instant;
 
-/// A time zone in which an undo writes rows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum WriteZone {
-    /// The zone that new sessions get.
-    Server,
-    /// The zone of all other statements.
-    Utc,
-}
-
-impl WriteZone {
-    /// Both zones, in the order that leaves a session in UTC.
-    pub const ALL: [Self; 2] = [Self::Server, Self::Utc];
-
-    /// The statement that puts a session into this zone.
-    pub fn statement(self) -> &'static str {
-        match self {
-            Self::Server => "SET time_zone = @@GLOBAL.time_zone",
-            Self::Utc => "SET time_zone = '+00:00'",
-        }
-    }
-
-    /// The SQL variable whose bit n is set if change n of a group is written in this zone.
-    pub fn variable(self) -> &'static str {
-        match self {
-            Self::Server => "@undo_local",
-            Self::Utc => "@undo_utc",
-        }
-    }
-}
+/// Stands for a value that cannot be computed: a time in January and one in July. Both are the same
+/// as in UTC only if the zone is like UTC.
+const ZONE_SAMPLE: &str = "CONCAT(FROM_UNIXTIME(1767225600), FROM_UNIXTIME(1782864000))";
 
 /// Whether the server computes a zoned column for this change. To delete a row, it computes only
 /// virtual ones, in order to find their index entries.
@@ -61,41 +37,50 @@ pub(super) fn needs_zone(layout: &Layout, change: &GuardedChange) -> bool {
 
 /// Writes the statements that set each [`WriteZone::variable`]. They begin and end in UTC.
 pub(super) fn choice(layout: &Layout, changes: &[GuardedChange]) -> Vec<String> {
-    let in_utc = Layout { writes_instants: false, ..layout.clone() };
-    let rows: Vec<Evidence> =
-        changes.iter().map(|change| Evidence::of(layout, &in_utc, change)).collect();
-    let right = bits(&rows, |row| &row.is_right);
-    let same = bits(&rows, |row| &row.is_same_in_utc);
-    let unambiguous = bits(&rows, |row| &row.is_unambiguous);
+    let rows: Vec<Evidence> = changes.iter().map(|change| Evidence::of(layout, change)).collect();
+    let values = rows
+        .iter()
+        .enumerate()
+        .map(|(index, row)| format!("@undo_zoned_{index} = {}", row.joined_values()));
+    // These are assignments in a SET, and comparisons elsewhere.
+    let values: Vec<String> = values.collect();
+    let same = bits(values.iter().map(std::slice::from_ref));
+    let right = bits(rows.iter().map(|row| &row.is_right[..]));
+    let unambiguous = bits(rows.iter().map(|row| &row.is_unambiguous[..]));
     let inexact: u64 =
         rows.iter().enumerate().map(|(index, row)| u64::from(row.is_inexact) << index).sum();
     let [local, utc] = WriteZone::ALL.map(WriteZone::variable);
+    // The rows about which the stored values do not decide.
+    let open = "@undo_open";
+    let [chosen_local, chosen_utc] =
+        WriteZone::ALL.map(|zone| if layout.chosen_zone == Some(zone) { open } else { "0" });
     vec![
-        format!("SET {utc} = {right}"),
+        format!("SET {utc} = {right}, {}", values.join(", ")),
         WriteZone::Server.statement().to_owned(),
         format!("SET {local} = {right}"),
-        format!("SET {utc} = {utc} & (~{local} | {same})"),
-        format!("SET {local} = ({local} | {inexact}) & ~{utc} & {unambiguous}"),
+        format!("SET {open} = ({utc} & {local}) | ({inexact} & ~{utc} & ~{local})"),
+        format!("SET {utc} = ({utc} & ~{open}) | ({open} & {same}) | {chosen_utc}"),
+        format!("SET {local} = (({local} & ~{open}) | {chosen_local}) & ~{utc} & {unambiguous}"),
         WriteZone::Utc.statement().to_owned(),
     ]
 }
 
-/// Writes a number whose bit n is set if all `conditions` of row n hold.
-fn bits(rows: &[Evidence], conditions: fn(&Evidence) -> &[String]) -> String {
-    let bit = |(index, row): (usize, &Evidence)| match conditions(row) {
+/// Writes a number whose bit n is set if all conditions of row n hold.
+fn bits<'a>(rows: impl Iterator<Item = &'a [String]>) -> String {
+    let bit = |(index, conditions): (usize, &[String])| match conditions {
         [] => (1_u64 << index).to_string(),
         all => format!("IF({}, {}, 0)", all.join(" AND "), 1_u64 << index),
     };
-    format!("({})", rows.iter().enumerate().map(bit).collect::<Vec<_>>().join(" | "))
+    format!("({})", rows.enumerate().map(bit).collect::<Vec<_>>().join(" | "))
 }
 
-/// SQL conditions about one change in the session's zone.
+/// SQL about one change in the session's zone.
 #[derive(Default)]
 struct Evidence {
     /// The zoned columns get the values that the binlogs have.
     is_right: Vec<String>,
-    /// The other zoned columns get the same values as in UTC.
-    is_same_in_utc: Vec<String>,
+    /// What the zoned columns get, as texts.
+    values: Vec<String>,
     /// Each TIMESTAMP has a text of its own.
     is_unambiguous: Vec<String>,
     /// `is_right` may fail for another reason than the zone.
@@ -103,15 +88,17 @@ struct Evidence {
 }
 
 impl Evidence {
-    fn of(layout: &Layout, in_utc: &Layout, change: &GuardedChange) -> Self {
+    fn of(layout: &Layout, change: &GuardedChange) -> Self {
         let mut evidence = Evidence::default();
-        let columns = || zoned_columns(&layout.table.table);
+        let columns: Vec<&Column> = zoned_columns(&layout.table.table)
+            .filter(|column| column.generated_stored || changes_entries(layout, change, column))
+            .collect();
         for row in change.wanted.iter().chain(&change.expected) {
-            for column in columns() {
-                evidence.add_column(layout, in_utc, column, row);
+            for column in &columns {
+                evidence.add_column(layout, column, row);
             }
             // If the wanted values are all known, it does not matter who wrote the present ones.
-            if evidence.is_same_in_utc.is_empty() {
+            if evidence.is_right.len() == columns.len() {
                 break;
             }
         }
@@ -123,22 +110,43 @@ impl Evidence {
         evidence
     }
 
-    fn add_column(&mut self, layout: &Layout, in_utc: &Layout, column: &Column, row: &Row) {
-        let value = computed(layout, column, row);
-        let stored = known(layout, column, row).filter(|_| column.generated_stored);
-        if let (Some(value), Some(stored)) = (&value, stored) {
+    fn add_column(&mut self, layout: &Layout, column: &Column, row: &Row) {
+        let Some(mut value) = computed(layout, column, row) else {
+            self.values.push(ZONE_SAMPLE.to_owned());
+            return;
+        };
+        if let Some(stored) = known(layout, column, row).filter(|_| column.generated_stored) {
             self.is_right.push(format!("{value} <=> {stored}"));
             let inputs = with_inputs(&layout.table.table, column);
             self.is_inexact |= !inputs.iter().all(|input| is_exact(input, row));
-            return;
         }
-        let is_same = match value.zip(computed(in_utc, column, row)) {
-            Some((local, utc)) if local != utc => format!("{local} <=> {utc}"),
-            // A value is unknown, or the zone acts in another way than through an input.
-            _ => "FALSE".to_owned(),
-        };
-        self.is_same_in_utc.push(is_same);
+        if column.ty.tp == tp::TIMESTAMP {
+            value = format!("UNIX_TIMESTAMP({value})");
+        }
+        self.values.push(format!("IFNULL(HEX(CONCAT({value})), '-')"));
     }
+
+    /// Writes one text for all `values`.
+    fn joined_values(&self) -> String {
+        match &self.values[..] {
+            [] => "''".to_owned(),
+            values => format!("CONCAT_WS(',', {})", values.join(", ")),
+        }
+    }
+}
+
+/// Whether the change may add or remove an entry of an index with this column.
+fn changes_entries(layout: &Layout, change: &GuardedChange, column: &Column) -> bool {
+    let table = &layout.table.table;
+    let (Some(expected), Some(wanted)) = (&change.expected, &change.wanted) else { return true };
+    let has_column = |index: &&Index| index.columns.iter().any(|part| part.offset == column.offset);
+    let parts = table.indexes.iter().filter(has_column).flat_map(|index| &index.columns);
+    // An entry also has the row's key and partition.
+    let offsets = parts.map(|part| part.offset).chain(key_of(layout).iter().copied());
+    let mut inputs = offsets
+        .filter_map(|offset| layout.column(offset))
+        .flat_map(|part| with_inputs(table, part));
+    table.partitioned || inputs.any(|input| expected.get(input.offset) != wanted.get(input.offset))
 }
 
 /// Whether a literal acts like the column. It lacks the collation and the length of a text, for

@@ -7,6 +7,10 @@ use crate::undo::{WAYS, Way, mistake, undo};
 
 const ZONE: &str = "SET time_zone = 'Europe/Berlin'";
 const UTC: &str = "SET time_zone = '+00:00'";
+const VIRTUAL_DAY: &str = "day DATE AS (DATE(at)), KEY (day)";
+const NOON: &str = "FROM_UNIXTIME(1767268800)";
+/// In Berlin. In UTC, it is still the day before.
+const MIDNIGHT: &str = "FROM_UNIXTIME(1767308400)";
 /// In UTC, the first two visits are on one day.
 const VISITS: &str = "INSERT INTO shop.t (id, user, at) VALUES (1, 1, '2026-01-01 12:00:00.5'), \
                       (2, 1, '2026-01-02 00:30'), (3, 2, '2026-07-02 00:30'), (4, 2, NULL)";
@@ -17,22 +21,77 @@ const ALL_KINDS: &str = "DELETE FROM shop.t WHERE id = 1; \
 pub(crate) fn in_the_zone_of_the_writer(site: &mut Site) -> anyhow::Result<()> {
     let client = site.source.client();
     client.sql("SET GLOBAL time_zone = 'Europe/Berlin'; CREATE DATABASE shop")?;
-    let cases = [indexes, written_in_utc, repeated_hour, stale_value, taken_expression];
+    let cases = [
+        indexes,
+        unknown_zone,
+        no_guess,
+        written_in_utc,
+        repeated_hour,
+        stale_value,
+        taken_expression,
+    ];
     let result = cases.into_iter().try_for_each(|case| case(site));
     client.sql("SET GLOBAL time_zone = 'SYSTEM'")?;
     result
 }
 
 fn indexes(site: &Site) -> anyhow::Result<()> {
-    let rows = format!("{ZONE}; {VISITS}");
-    for definition in [
-        "day DATE AS (DATE(at)) STORED, UNIQUE (user, day), PRIMARY KEY (id)",
-        "day DATE AS (DATE(at)), KEY (day)",
-        "KEY ((LOWER(at))), PRIMARY KEY (id)",
+    let stored = "day DATE AS (DATE(at)) STORED, UNIQUE (user, day), PRIMARY KEY (id)";
+    let expression = "KEY ((LOWER(at))), PRIMARY KEY (id)";
+    for (definition, zone, flag) in [
+        (stored, ZONE, None),
+        (VIRTUAL_DAY, ZONE, Some("-app-zone=server")),
+        (VIRTUAL_DAY, UTC, Some("-app-zone=utc")),
+        (expression, ZONE, Some("-app-zone=server")),
+        (expression, UTC, Some("-app-zone=utc")),
     ] {
-        let change = format!("{ZONE}; {ALL_KINDS}");
-        Case { definition, rows: &rows, change: &change, ..Case::default() }.check(site)?;
+        let rows = &format!("{zone}; {VISITS}");
+        let change = &format!("{zone}; {ALL_KINDS}");
+        Case { definition, rows, change, flag, zone: Some(zone), ..Case::default() }.check(site)?;
     }
+    Ok(())
+}
+
+/// Without `-app-zone`, only the row whose entry depends on the zone is left.
+fn unknown_zone(site: &Site) -> anyhow::Result<()> {
+    for zone in [ZONE, UTC] {
+        Case {
+            definition: &format!("{VIRTUAL_DAY}, PRIMARY KEY (id)"),
+            rows: &format!(
+                "{zone}; INSERT INTO shop.t (id, at) VALUES (1, {NOON}), (2, {MIDNIGHT}), \
+                 (3, {MIDNIGHT}), (4, NULL)"
+            ),
+            change: &format!(
+                "{zone}; DELETE FROM shop.t WHERE id <> 3; UPDATE shop.t SET user = 1"
+            ),
+            left: Some("DELETE FROM shop.t WHERE id = 2"),
+            zone: Some(zone),
+            ..Case::default()
+        }
+        .check(site)?;
+    }
+    Ok(())
+}
+
+/// The undo stops and names the flag. With it, a second run brings the rows back.
+fn no_guess(site: &Site) -> anyhow::Result<()> {
+    let client = site.source.client();
+    client.sql(&format!(
+        "CREATE TABLE shop.asked (at TIMESTAMP NULL, {VIRTUAL_DAY}); \
+         {UTC}; INSERT INTO shop.asked (at) VALUES ({NOON}), ({MIDNIGHT})"
+    ))?;
+    let count = format!("{UTC}; ADMIN CHECK TABLE shop.asked; SELECT COUNT(*) FROM shop.asked");
+    for way in WAYS {
+        let selection = mistake(site, &format!("{UTC}; DELETE FROM shop.asked"))?;
+        let error = undo(site, client, way, &selection, &[]).err().context("it has guessed")?;
+        let advice = if way == Way::Script { "Nothing was changed" } else { "name it with -app" };
+        ensure!(format!("{error:#}").contains(advice), "{way:?}: {error:#}");
+        ensure!(client.sql(&count)? == "0\n", "{way:?} has changed rows");
+        let outcome = undo(site, client, way, &selection, &["-app-zone=utc"])?;
+        ensure!(client.sql(&count)? == "2\n", "{way:?}: {outcome}");
+    }
+    let undos = client.sql("SELECT * FROM tidb_binlog_reparo.undo")?;
+    ensure!(undos.contains("-app-zone utc"), "the way back lacks the zone: {undos}");
     Ok(())
 }
 
@@ -57,7 +116,7 @@ fn repeated_hour(site: &Site) -> anyhow::Result<()> {
     // In a session with the repeated hour, TiDB would write one instant for both into its binlog.
     let change = "SET time_zone = '+02:00'; DELETE FROM shop.t";
     let case = Case { rows: &rows, change, ..Case::default() };
-    Case { definition: "day DATE AS (DATE(at)), KEY (day)", ..case }.check(site)?;
+    Case { definition: VIRTUAL_DAY, flag: Some("-app-zone=server"), ..case }.check(site)?;
     let left = Some("DELETE FROM shop.t WHERE id > 4");
     Case { definition: "hour INT AS (HOUR(at)) STORED", left, ..case }.check(site)
 }
@@ -71,7 +130,7 @@ fn stale_value(site: &Site) -> anyhow::Result<()> {
          UPDATE shop.stale SET id = 2",
     )?;
     let selection = mistake(site, "DELETE FROM shop.stale")?;
-    let outcome = undo(site, client, Way::OneTransaction, &selection, &[])?;
+    let outcome = undo(site, client, Way::OneTransaction, &selection, &["-app-zone=server"])?;
     ensure!(outcome == "1 rows came back, 0 are left", "{outcome}");
     Ok(())
 }
@@ -85,7 +144,7 @@ fn taken_expression(site: &Site) -> anyhow::Result<()> {
         change,
         later,
         left: Some(&format!("{change} WHERE id = 1; {later}")),
-        flag: None,
+        ..Case::default()
     }
     .check(site)
 }
@@ -102,11 +161,14 @@ struct Case<'a> {
     /// The changes that remain after the undo.
     left: Option<&'a str>,
     flag: Option<&'a str>,
+    /// Sets the application's zone. `None`: [`ZONE`].
+    zone: Option<&'a str>,
 }
 
 impl Case<'_> {
     fn check(self, site: &Site) -> anyhow::Result<()> {
         let Case { definition, rows, .. } = self;
+        let zone = self.zone.unwrap_or(ZONE);
         let client = site.source.client();
         client.sql(&format!(
             "DROP TABLE IF EXISTS shop.t; \
@@ -115,13 +177,13 @@ impl Case<'_> {
             self.left.unwrap_or_default()
         ))?;
         let contents =
-            format!("{ZONE}; ADMIN CHECK TABLE shop.t; {UTC}; SELECT * FROM shop.t ORDER BY id");
+            format!("{zone}; ADMIN CHECK TABLE shop.t; {UTC}; SELECT * FROM shop.t ORDER BY id");
         let wanted = client.sql(&contents)?;
         let flags: Vec<&str> = self.flag.into_iter().chain(["-leave-conflicts"]).collect();
         for way in WAYS {
-            client.sql(&format!("{ZONE}; DELETE FROM shop.t; {rows}"))?;
+            client.sql(&format!("{zone}; DELETE FROM shop.t; {rows}"))?;
             let selection = mistake(site, self.change)?;
-            client.sql(&format!("{ZONE}; {}", self.later))?;
+            client.sql(&format!("{zone}; {}", self.later))?;
             let place = || format!("{definition}, {way:?}");
             let outcome = undo(site, client, way, &selection, &flags).with_context(place)?;
             let found = client.sql(&contents).with_context(place)?;

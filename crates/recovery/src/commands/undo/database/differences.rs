@@ -66,7 +66,7 @@ pub(super) async fn rows_not_in(
     Ok(all.filter(|index| bits >> index & 1 == 1).collect())
 }
 
-/// For each change, asks in which zone to write it. `None`: no zone gives the row its values.
+/// For each change, asks in which zone to write it. `None`: none is known to be right.
 pub(super) async fn zones(
     session: &mut Session,
     group: &GuardedGroup,

@@ -63,6 +63,9 @@ impl Miss {
             Obstacle::Taken { index: None } => {
                 "a row with its key or one of its unique values exists already".to_owned()
             }
+            Obstacle::DoesNotFit if group.needs_zone() => {
+                "its time zone is not known (see -app-zone), or its values no longer fit".to_owned()
+            }
             Obstacle::DoesNotFit => "the table no longer stores its values as they were".to_owned(),
             Obstacle::WithUnit => LEFT_WITH_UNIT.to_owned(),
         }
@@ -78,6 +81,7 @@ impl Miss {
                 found,
                 statement: shorten_sql(group.only(self.index).statement()),
             },
+            Obstacle::DoesNotFit if group.needs_zone() => UndoError::UnknownZone { row },
             Obstacle::DoesNotFit => UndoError::DoesNotFit { row },
             Obstacle::Taken { .. } | Obstacle::WithUnit => {
                 UndoError::UniqueValueTaken { row, reason: self.reason(group) }

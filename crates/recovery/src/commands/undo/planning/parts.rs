@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 use binlog_database::DbKind;
-use binlog_sink::{GuardedGroup, GuardedGroups};
+use binlog_sink::{GuardedGroup, GuardedGroups, WriteZone};
 
 use super::rows::{change_size, split_copies};
 use super::rules::Planner;
@@ -84,6 +84,7 @@ pub(crate) fn for_each_part(
         send: &mut each,
         cut,
         planner: schedule.planner,
+        chosen_zone: schedule.chosen_zone,
         position: cut.done,
         whole_units: Steps::default(),
         unit: None,
@@ -120,6 +121,7 @@ struct Cutter<'a> {
     send: &'a mut dyn FnMut(Part) -> Result<(), Error>,
     cut: Cut,
     planner: Planner,
+    chosen_zone: Option<WriteZone>,
     /// Where the next part begins.
     position: u64,
     whole_units: Steps,
@@ -208,7 +210,7 @@ impl Cutter<'_> {
             return Ok(());
         }
         let start = self.position;
-        let mut open = GuardedGroups::new(self.cut.server);
+        let mut open = GuardedGroups::new(self.cut.server).with_chosen_zone(self.chosen_zone);
         let mut groups = Vec::new();
         let mut labels = Vec::with_capacity(steps.len());
         for step in steps {

@@ -17,6 +17,7 @@ use super::schedule::{Placement, Schedule};
 use super::units::{Hold, Units};
 use crate::commands::undo::report::{Conflict, UndoReport};
 use crate::error::Error;
+use crate::selection::undo_options::AppZone;
 
 /// What an undo would do, row by row.
 #[derive(Debug)]
@@ -76,6 +77,7 @@ impl UndoPlan {
         report.overwrites = rules.overwrite_conflicts;
         let mut ties = Ties::find(&mut rows, limits)?;
         let mut schedule = Schedule::new(rules.planner, limits);
+        schedule.chosen_zone = rules.options.app_zone.map(AppZone::write_zone);
         let mut digest = PlanDigest::new(rules.planner);
         let mut size = PlanSize::default();
         let mut keyless = KeylessRows::default();
@@ -128,6 +130,11 @@ impl UndoPlan {
                 table.schema, table.table.name
             ));
         }
+        let treatment = match self.rules.options.app_zone {
+            Some(AppZone::Server) => "is written in the server's zone (-app-zone)",
+            Some(AppZone::Utc) => "is written in UTC (-app-zone)",
+            None => "comes back only with -app-zone server or -app-zone utc",
+        };
         for TableRef { schema, table } in self.schedule.tables() {
             for column in zoned_columns(table) {
                 let what = if column.hidden {
@@ -136,9 +143,10 @@ impl UndoPlan {
                     format!("the generated column {}", column.name)
                 };
                 notes.push(format!(
-                    "{schema}.{}: {what} depends on the time zone. The undo writes rows in the \
-                     server's zone, or in UTC if their stored values show that. Check the table if \
-                     it is in a replica, or if your application sets a zone of its own",
+                    "{schema}.{}: {what} depends on the time zone. If UTC and the server's zone \
+                     give a row different values, and the binlogs do not show which are right, it \
+                     {treatment}. Check the table if it is in a replica, or if your application \
+                     sets a third zone",
                     table.name
                 ));
             }

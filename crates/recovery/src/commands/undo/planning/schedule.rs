@@ -7,7 +7,7 @@ use std::io;
 use binlog_catalog::TableRef;
 use binlog_changes::codec::{put_optional_row, take_optional_row};
 use binlog_changes::{MemoryLimits, NetChange, Sorter};
-use binlog_sink::{Guard, GuardedChange, Phase};
+use binlog_sink::{Guard, GuardedChange, Phase, WriteZone};
 use binlog_types::{CommitTs, TableId};
 use bytes::{Buf as _, BufMut as _, Bytes};
 
@@ -147,6 +147,8 @@ pub(crate) struct Schedule {
     tables: BTreeMap<TableId, TableRef>,
     reinserted_tables: BTreeSet<TableId>,
     pub(super) planner: Planner,
+    /// The zone of `-app-zone`.
+    pub(crate) chosen_zone: Option<WriteZone>,
     pub(crate) counts: StepCounts,
     buffer: Vec<u8>,
 }
@@ -158,6 +160,7 @@ impl Schedule {
             tables: BTreeMap::new(),
             reinserted_tables: BTreeSet::new(),
             planner,
+            chosen_zone: None,
             counts: StepCounts::default(),
             buffer: Vec::new(),
         }

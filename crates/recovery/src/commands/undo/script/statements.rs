@@ -30,6 +30,8 @@ pub(super) const MAX_ROW_NAME: usize = 80;
 /// of a failed statement.
 const CHANGED_ROWS: &str = "IF(@@error_count = 0, ROW_COUNT(), -1)";
 
+const UNKNOWN_ZONE: &str = "The time zone of a row is not known: see -app-zone of reparo undo";
+
 /// One check covers at most so many rows, which have a bit each.
 pub(super) const ROWS_PER_CHECK: usize = 62;
 
@@ -126,6 +128,12 @@ impl<'a> Statements<'a> {
                 writeln!(self.out, "{statement};")?;
                 self.require("@@error_count = 0", &group_name(group, self.masks))?;
             }
+            writeln!(
+                self.out,
+                "SELECT '{UNKNOWN_ZONE}' AS warning FROM DUAL WHERE BIT_COUNT({}) < {};",
+                zone_bits(),
+                group.changes().len()
+            )?;
             writeln!(self.out, "SET @undo_due = @undo_due & {};", zone_bits())?;
             for zone in WriteZone::ALL {
                 writeln!(self.out, "{};", zone.statement())?;

@@ -14,8 +14,13 @@ use crate::output::masks::Masks;
 use crate::selection::undo_options::UndoOptions;
 
 const PRODUCTS: i64 = 200;
-const BY_COLUMN: UndoOptions =
-    UndoOptions { by_column: true, with_dependents: false, with_ddl: false, rows_per_second: None };
+const BY_COLUMN: UndoOptions = UndoOptions {
+    by_column: true,
+    with_dependents: false,
+    with_ddl: false,
+    rows_per_second: None,
+    app_zone: None,
+};
 
 /// The id, the price, the stock, and the day of the last change.
 type Product = [i64; 4];

@@ -1,6 +1,7 @@
 //! Units meet what no binlog shows: writes during the undo, and DDL after its plan.
 
 use binlog_catalog::{Chunk, Transaction};
+use binlog_sink::WriteZone;
 use binlog_types::StartTs;
 
 use super::users::{USERS, count, moved_email, moved_emails, plan, row, run_until, server, table};
@@ -257,7 +258,17 @@ async fn a_generated_column_is_computed_in_the_zone_that_wrote_it() {
                 assert_eq!(server.sql(&right).unwrap(), format!("{back}\n"));
             };
             let deleted = || plan(&visits, |id| ChangeKind::Delete(row(id)));
-            in_each_way(&server, &prepare, deleted, check).await;
+            if !is_stored {
+                let all_are_left = |line: &str| assert_eq!(line, "0 rows came back, 200 are left");
+                in_each_way(&server, &prepare, deleted, all_are_left).await;
+            }
+            let with_zone = || {
+                let mut plan = deleted();
+                // Stored values count for more than the user's choice.
+                plan.schedule.chosen_zone = has_key.then_some(WriteZone::Server);
+                plan
+            };
+            in_each_way(&server, &prepare, with_zone, check).await;
         }
     }
 }
