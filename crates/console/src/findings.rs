@@ -170,7 +170,7 @@ fn of_group(group: &UpdateGroup, activity: &Activity) -> Finding {
         ),
         links: html! {
             a.button href=(scope.href("/transactions")) { "Show the transactions" }
-            a.button.main href=(scope.href("/undo")) { "Take them back" }
+            (groups::undo_link(group, activity, Some("button main")))
         },
         author: activity.author_of_group(group).map(author::describe),
     };

@@ -2,13 +2,15 @@
 
 use binlog_catalog::accidents::Undone;
 use binlog_monitor::page::{Tone, badge};
-use binlog_recovery::{Activity, UpdateGroup};
+use binlog_recovery::{Activity, UpdateGroup, table_argument};
 use maud::{Markup, html};
 
 use crate::scope::Scope;
 use crate::text;
 
 const MAX_SHOWN: usize = 100;
+/// So many transactions fit into a link. The HTTP server refuses an address of 64 KiB.
+const MAX_LINKED_TRANSACTIONS: usize = 1400;
 
 /// Selects exactly the updates of `group`.
 pub(crate) fn scope_of(group: &UpdateGroup) -> Scope {
@@ -18,6 +20,23 @@ pub(crate) fn scope_of(group: &UpdateGroup) -> Scope {
         start: group.first.to_string(),
         stop: group.last.to_string(),
         ..Scope::default()
+    }
+}
+
+/// Links to the undo of `group`. Changed columns cannot select the rows of cascades, so there the
+/// link names the transactions. If they are too many, the page of the undo says what it leaves out.
+pub(crate) fn undo_link(group: &UpdateGroup, activity: &Activity, class: Option<&str>) -> Markup {
+    match activity.cascade_of(group) {
+        Some((tables, records)) if records.len() <= MAX_LINKED_TRANSACTIONS => {
+            let tables: Vec<String> = tables.iter().map(|name| table_argument(name)).collect();
+            let scope = Scope { table: tables.join(","), ..Scope::of_transactions(&records) };
+            html! {
+                a class=[class] href=(scope.href("/undo")) {
+                    "Take their transactions back, with cascades"
+                }
+            }
+        }
+        _ => html! { a class=[class] href=(scope_of(group).href("/undo")) { "Take them back" } },
     }
 }
 
@@ -40,7 +59,7 @@ pub(crate) fn list(activity: &Activity, scope: &Scope) -> Markup {
                     th { "First and last" }
                     th {}
                 }
-                @for group in shown { (line(group)) }
+                @for group in shown { (line(group, activity)) }
             }
         }
         @if other_updates > 0 {
@@ -52,7 +71,7 @@ pub(crate) fn list(activity: &Activity, scope: &Scope) -> Markup {
     }
 }
 
-fn line(group: &UpdateGroup) -> Markup {
+fn line(group: &UpdateGroup, activity: &Activity) -> Markup {
     let scope = scope_of(group);
     html! {
         tr {
@@ -70,9 +89,7 @@ fn line(group: &UpdateGroup) -> Markup {
             td.time { (text::commit_time(group.first)) br; (text::commit_time(group.last)) }
             td.actions {
                 a href=(scope.href("/transactions")) { "Show the transactions" }
-                @if group.undone != Undone::Yes {
-                    a href=(scope.href("/undo")) { "Take them back" }
-                }
+                @if group.undone != Undone::Yes { (undo_link(group, activity, None)) }
             }
         }
     }

@@ -3,8 +3,8 @@
 use anyhow::{anyhow, ensure};
 use binlog_range::BoundsSettings;
 use binlog_recovery::{
-    ChangedColumns, Request, TableRequest, TransactionId, parse_condition, parse_seen_tso,
-    parse_transactions,
+    ChangedColumns, Request, TableRequest, TransactionId, parse_app_zone, parse_condition,
+    parse_seen_tso, parse_transactions,
 };
 use binlog_types::{
     CommitTs, Range, RecordId, StartTs, Ts, local_time, output_zone, parse_ts, with_date,
@@ -28,6 +28,7 @@ pub(crate) struct Scope {
     pub(crate) stop: String,
     pub(crate) before: String,
     pub(crate) seen_tso: String,
+    pub(crate) app_zone: String,
     pub(crate) overwrite: bool,
     pub(crate) allow_gaps: bool,
     /// Whether an undo restores only the changed columns. The default is true for the page Take it
@@ -138,6 +139,7 @@ impl Scope {
             ("stop", &self.stop),
             ("before", &self.before),
             ("seen-tso", &self.seen_tso),
+            ("app-zone", &self.app_zone),
         ];
         texts
             .into_iter()
@@ -215,6 +217,7 @@ impl Scope {
         let undo = &mut request.undo;
         undo.options.by_column = self.by_column == Some(true);
         undo.options.with_dependents = self.with_dependents;
+        undo.options.app_zone = parse_app_zone(self.app_zone.trim())?;
         undo.overwrite_conflicts = self.overwrite;
         undo.skip_conflicts = self.leave_conflicts;
         undo.conflicts_through = parse_seen_tso(seen_tso)?;
@@ -321,6 +324,7 @@ mod tests {
             stop: String::new(),
             before: "12:30".into(),
             seen_tso: "7".into(),
+            app_zone: "utc".into(),
             overwrite: true,
             allow_gaps: true,
             offset: 0,

@@ -12,7 +12,7 @@ use axum::response::{IntoResponse as _, Redirect, Response};
 use binlog_cli::{absolute_path, error_text, shell_word, tls_files};
 use binlog_monitor::page::Tone;
 use binlog_recovery::{
-    Conflict, MySqlDestination, Subcommand, Target, TransactionId, UndoPlan, UndoReport,
+    AppZone, Conflict, MySqlDestination, Subcommand, Target, TransactionId, UndoPlan, UndoReport,
     write_undo_script,
 };
 use binlog_types::RecordId;
@@ -125,6 +125,7 @@ async fn answer(console: &Console, scope: &Scope) -> anyhow::Result<Markup> {
         }
         (cascades::left_out(&report, &scope))
         (problems(&report))
+        (zone_switch(&report, &scope))
         (ddl_offers)
         @if report.changed_rows() > 0 { (effect(&report)) }
         (by_column_switch(&report, &scope))
@@ -215,6 +216,21 @@ fn problems(report: &UndoReport) -> Markup {
             }
         }
         @for note in &report.notes { (notice(Tone::Warning, html! { (note) "." })) }
+    }
+}
+
+/// Renders the choice of `-app-zone`, if a note of the report speaks of it.
+fn zone_switch(report: &UndoReport, scope: &Scope) -> Markup {
+    let href =
+        |zone: AppZone| Scope { app_zone: zone.name().into(), ..scope.clone() }.href("/undo");
+    html! {
+        @if report.notes.iter().any(|note| note.contains("-app-zone")) {
+            p.actions {
+                span { "Your application writes in:" }
+                a.button href=(href(AppZone::Server)) { "The zone of the server" }
+                a.button href=(href(AppZone::Utc)) { "UTC" }
+            }
+        }
     }
 }
 

@@ -28,6 +28,8 @@ pub(super) fn left_out(report: &UndoReport, scope: &Scope) -> Markup {
                     }
                 }
             }
+        } @else if !report.cascade_tables().is_empty() {
+            p { "Their transactions are too many for a link. Choose a shorter range." }
         }
     };
     notice(Tone::Bad, content)

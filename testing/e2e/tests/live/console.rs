@@ -18,7 +18,12 @@ const SHOP: &str = "
         FOREIGN KEY (id) REFERENCES customers (id) ON DELETE CASCADE);
     INSERT INTO customers WITH RECURSIVE n (i) AS
         (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 150) SELECT i, i, i FROM n;
-    INSERT INTO addresses SELECT id FROM customers";
+    INSERT INTO addresses SELECT id FROM customers;
+    CREATE TABLE codes (id INT PRIMARY KEY, code INT UNIQUE);
+    CREATE TABLE uses (id INT PRIMARY KEY, code INT, at TIMESTAMP NULL, day DATE AS (DATE(at)),
+        KEY (day), FOREIGN KEY (code) REFERENCES codes (code) ON UPDATE CASCADE);
+    INSERT INTO codes VALUES (1, 1), (2, 2);
+    INSERT INTO uses (id, code) VALUES (1, 1), (2, 2)";
 const DELETE: &str = "DELETE FROM shop.customers WHERE name <> '<img src=x>'";
 
 type Test = fn(&mut Site) -> Result<()>;
@@ -56,7 +61,8 @@ fn walk(cluster: &TidbCluster, scheme: &str) -> Result<()> {
     // The browser fails with a panic, which would skip the cleaning of the site.
     let walked = catch_unwind(AssertUnwindSafe(|| {
         user.takes_back_a_delete()?;
-        user.brings_back_a_column()
+        user.brings_back_a_column()?;
+        user.takes_back_a_group_that_cascades()
     }));
     walked.map_err(|_| anyhow!("a page is not as expected"))??;
     expect_contents(&client, &expected)
@@ -110,6 +116,22 @@ impl User<'_> {
         browser.open(&console.url("/now"));
         browser.sees("You can restore");
         Ok(())
+    }
+
+    fn takes_back_a_group_that_cascades(&self) -> Result<()> {
+        let browser = &self.browser;
+        let update = "UPDATE shop.codes SET code = -code WHERE id";
+        self.cluster.client().sql(&format!("{update} = 1; {update} = 2"))?;
+        let console = self.start_console(&[]);
+        let url = console.url(&format!("/?table=shop.codes&start={}", self.start));
+        browser.reload_until(&url, "2 transactions");
+        browser.choose("Take their transactions back, with cascades");
+        browser.sees("You can take all of it back: 4 rows.");
+        browser.choose("The zone of the server");
+        browser.sees("is written in the server's zone");
+        let command = browser.command("-into");
+        ensure!(command.contains("-app-zone server"), "{command}");
+        self.shell.run(&command, 0).map(drop)
     }
 
     fn brings_back_a_column(&self) -> Result<()> {

@@ -1,7 +1,7 @@
 //! The command for a group of updates that cascade. `-changed` would select only the parents, and
 //! leave their children as orphans. So the command names the group's transactions.
 
-use binlog_types::Range;
+use binlog_types::{Range, RecordId};
 
 use super::groups::UpdateGroup;
 use super::report::Activity;
@@ -33,7 +33,7 @@ impl Activity {
     }
 
     /// Returns `None` if the group does not cascade.
-    pub(super) fn command_with_cascades(&self, group: &UpdateGroup) -> Option<String> {
+    fn tables_with_children(&self, group: &UpdateGroup) -> Option<Vec<String>> {
         let mut tables = self.children_of(group);
         if tables.is_empty() {
             return None;
@@ -42,6 +42,20 @@ impl Activity {
         if !tables.contains(&own) {
             tables.insert(0, own);
         }
+        Some(tables)
+    }
+
+    /// Returns the full names of the tables, and the transactions, that an undo of `group` must
+    /// select. `None`: it is no part of a cascade, or its transactions are too many to name.
+    #[doc(hidden)]
+    pub fn cascade_of(&self, group: &UpdateGroup) -> Option<(Vec<String>, Vec<RecordId>)> {
+        let group = self.cause_of(group).unwrap_or(group);
+        Some((self.tables_with_children(group)?, group.all_records()?.to_vec()))
+    }
+
+    /// Returns `None` if the group does not cascade.
+    pub(super) fn command_with_cascades(&self, group: &UpdateGroup) -> Option<String> {
+        let tables = self.tables_with_children(group)?;
         let common = self.common_flags.narrowed_to(&tables);
         let mut request = Request { tables: common.selection.clone(), ..Request::default() };
         request.bounds.start_datetime = group.first.to_string();
