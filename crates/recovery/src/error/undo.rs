@@ -159,6 +159,17 @@ pub enum UndoError {
         /// The value of `-txn`.
         ts: TransactionId,
     },
+    /// A number after `-txn` is the start_ts or the commit_ts of several selected transactions.
+    #[error(
+        "several transactions have the timestamp {ts}: {candidates}. `reparo look -txn {ts}` shows \
+         them. Give -txn those that you mean, in this form"
+    )]
+    AmbiguousTransaction {
+        /// The value of `-txn`.
+        ts: TransactionId,
+        /// The transactions as `COMMIT_TS-START_TS`, separated by commas.
+        candidates: String,
+    },
     /// The resumed undo planned different changes than the interrupted run, although it read the
     /// same binlogs.
     #[error(

@@ -70,9 +70,15 @@ pub(super) async fn read_changes(
     builder.report.gaps = gaps;
     stream.read("reading", |event| builder.add_event(event)).await?;
     builder.selector.change_filter.check_changed()?;
-    let unseen = builder.unseen_transactions.first().copied();
+    // An interrupted run must be able to finish, or its rows would stay half done.
+    if past.conflicts_through.is_none() {
+        builder.named_transactions.check_unambiguous()?;
+    }
+    let unseen = builder.named_transactions.first_unseen();
     let mut plan = builder.finish(range.through, &context.masks)?;
-    require_changes(plan.report(), settings, unseen)?;
+    if !past.takes_nothing_back {
+        require_changes(plan.report(), settings, unseen)?;
+    }
     plan.report_mut().cascade_advice = cascade_advice(plan.report(), settings, context);
     Ok(SelectedChanges { plan, range: source.range, cluster: feed.cluster() })
 }

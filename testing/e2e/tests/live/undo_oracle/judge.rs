@@ -33,6 +33,7 @@ pub(super) fn judge(source: &mut dyn Source, mode: Mode, scenario: &str) -> Resu
         history: History::new(mode),
         prefix: format!("s{}_", NEXT_NUMBER.fetch_add(1, Ordering::Relaxed)),
         mistakes: Vec::new(),
+        mistakes_start: None,
         mistakes_end: 0,
         race_start: None,
         last_run: None,
@@ -58,8 +59,10 @@ struct Judge<'a> {
     source: &'a mut dyn Source,
     history: History,
     prefix: String,
-    /// The start_ts of each one.
-    mistakes: Vec<u64>,
+    /// As `-txn` names them.
+    mistakes: Vec<String>,
+    /// The earliest commit_ts that the first one can have.
+    mistakes_start: Option<u64>,
     mistakes_end: u64,
     /// The next undo reads the binlogs only up to here.
     race_start: Option<u64>,
@@ -121,7 +124,8 @@ impl Judge<'_> {
         let start_ts = self.source.commit(&sql, &changes)?;
         if author == Author::Mistake {
             ensure!(!self.history.effects(&changes).is_empty(), "a mistake changes nothing");
-            self.mistakes.push(start_ts);
+            self.mistakes.push(self.source.last_transaction(start_ts)?);
+            self.mistakes_start.get_or_insert(start_ts + 1);
             self.mistakes_end = self.source.now()?;
         }
         self.history.commit(author, changes);
@@ -166,7 +170,7 @@ impl Judge<'_> {
         let now = self.source.now()?;
         let seen = self.race_start.take().unwrap_or(now);
         let mut flags = self.source.flags_to_read(seen)?;
-        flags.push(format!("-start={}", self.mistakes.first().context("there is no mistake")?));
+        flags.push(format!("-start={}", self.mistakes_start.context("there is no mistake")?));
         if run.flags.of_undo {
             let past = self.last_run.as_ref().context("there is no undo to take back")?;
             flags.extend([format!("-of-undo={}", past.saved.id), format!("-stop={seen}")]);
@@ -191,8 +195,7 @@ impl Judge<'_> {
         if in_a_row > 1 && in_a_row == self.mistakes.len() && !has_partitions {
             return format!("-table={DATABASE}.{}*", self.prefix);
         }
-        let list: Vec<String> = self.mistakes.iter().map(u64::to_string).collect();
-        format!("-txn={}", list.join(","))
+        format!("-txn={}", self.mistakes.join(","))
     }
 
     fn undo_by_script(&mut self, run: &Run, flags: &[String], model: &Prediction) -> Result<()> {
@@ -271,15 +274,17 @@ impl Judge<'_> {
         let before = killed.before.clone();
         let words = killed.saved.take_back.split_whitespace().skip(2);
         let mut flags: Vec<String> = words.map(|word| word.replace('\'', "")).collect();
+        let blocks_others = !killed.saved.is_finished && killed.saved.done_changes > 0;
         self.last_run = Some(killed);
         if flags.is_empty() {
             flags = self.flags(&Run::parse("into of-undo")?)?;
         }
-        // If the run has only skipped rows, reparo says that it finds nothing to take back.
+        // If a finished run has only skipped rows, reparo says that it finds nothing to take back.
         let is_unchanged = tables::compare(self.source.connection(), &before).is_ok();
         let (report, _) = self.terminal.undo(&flags)?;
         self.expect_taken_back(&before)?;
-        ensure!(is_unchanged || report.exit_code == Some(0), "taking a killed undo back fails");
+        let may_fail = is_unchanged && !blocks_others;
+        ensure!(may_fail || report.exit_code == Some(0), "taking a killed undo back fails");
         Ok(())
     }
 

@@ -110,6 +110,11 @@ fn judge_all(sources: &mut [impl Source + Send], mode: Mode, scenarios: &[Scenar
                 }
                 Err(error) => {
                     eprintln!("{} fails with {mode}: {}", scenario.name, kind(&error.to_string()));
+                    let name = format!("undo-{mode}-{}.log", scenario.name);
+                    let log = format!("{}\n{error}", scenario.text);
+                    if let Err(error) = shrink::save_as(&name, &log) {
+                        eprintln!("cannot save {name}: {error}");
+                    }
                     failures.lock().push((scenario, error.to_string()));
                 }
             }
@@ -122,10 +127,6 @@ fn judge_all(sources: &mut [impl Source + Send], mode: Mode, scenarios: &[Scenar
     });
     eprintln!("{} scenarios with {mode}: {:?}", scenarios.len(), total.into_inner());
     let failures = failures.into_inner();
-    for (scenario, fault) in &failures {
-        let log = format!("{}\n{fault}", scenario.text);
-        shrink::save_as(&format!("undo-{mode}-{}.log", scenario.name), &log)?;
-    }
     for (scenario, fault) in failures.iter().take(MAX_SHOWN) {
         show_shrunk(&mut sources[0], mode, scenario, fault.clone())?;
     }

@@ -8,6 +8,7 @@
 //! saves the progress in each. `unit_writer` keeps units whole, and `group_writer` runs and checks
 //! their statements. `side_table` saves the rows of a unit that spans transactions.
 
+mod columns;
 mod differences;
 mod foreign_keys;
 mod group_writer;
@@ -24,18 +25,19 @@ mod unit_writer;
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use binlog_catalog::TableRef;
 use binlog_database::{Destination, Session};
 use binlog_range::RangeSettings;
 use binlog_types::{ClusterId, CommitTs, TlsConfig};
 use parking_lot::Mutex;
 
+use self::columns::check_columns;
 use self::obstacles::OnConflict;
 use self::part_check::{Findings, PartCheck};
 use self::part_writer::PartWriter;
 use self::progress::{UndoProgress, nothing_changed, selection_text};
+use self::row_ids::RowIds;
 use self::side_table::SideTable;
-use self::undo_table::UndoTable;
+use self::undo_table::{TakenBack, UndoTable};
 use super::planning::digest::planner_of;
 use super::planning::parts::Cut;
 use super::planning::plan::UndoPlan;
@@ -64,6 +66,8 @@ pub(super) struct Past {
     pub(super) restarted_runs: Vec<String>,
     /// The ids of the runs that came to their end, but left some rows.
     pub(super) earlier_runs: Vec<String>,
+    /// The undo that this one takes back has skipped all its rows, so the binlogs have none.
+    pub(super) takes_nothing_back: bool,
 }
 
 /// An undo in a database, before its plan is known.
@@ -75,8 +79,8 @@ pub(super) struct UndoInDatabase {
     /// The runs whose rest this one does.
     earlier_runs: Vec<UndoProgress>,
     restarted_runs: Vec<String>,
-    /// The undo that this one takes back, and how many of its changes are done.
-    taken_back: Option<(String, u64)>,
+    /// The undo that this one takes back.
+    taken_back: Option<TakenBack>,
     /// The database's current TSO. Only set if the database is TiDB and this undo takes another one
     /// back.
     present_ts: Option<CommitTs>,
@@ -121,7 +125,14 @@ impl UndoInDatabase {
         if let Some(id) = &settings.undo_id {
             // Read the progress before the TSO. If the other undo commits more parts afterwards,
             // `save_start` detects that.
-            taken_back = table.read_done(id).await?.map(|(done, _)| (id.clone(), done));
+            let progress = table.read_done(id).await?;
+            let is_interrupted = table.read_unfinished().await?.iter().any(|undo| undo.id == *id);
+            taken_back = progress.map(|(done, skipped)| TakenBack {
+                id: id.clone(),
+                done,
+                skipped,
+                is_interrupted,
+            });
             if table.session.is_tidb() {
                 present_ts = Some(read_present_ts(&mut table.session).await?);
             }
@@ -157,6 +168,7 @@ impl UndoInDatabase {
                 .map_or(Planner::Units, |undo| planner_of(&undo.plan_digest)),
             restarted_runs: self.restarted_runs.clone(),
             earlier_runs: self.earlier_runs.iter().map(|undo| undo.id.clone()).collect(),
+            takes_nothing_back: self.taken_back.as_ref().is_some_and(TakenBack::has_only_skipped),
         }
     }
 
@@ -219,6 +231,11 @@ impl UndoInDatabase {
             let start = if is_resumed { Start::Resume } else { Start::New(self.taken_back) };
             let written = Box::pin(check_and_write(&mut writer, start, settings, context)).await;
             written.map_err(|error| writer.undo.explain(error, &rest_text(&writer)))?;
+        } else if !settings.dry_run
+            && let Some(taken_back) = self.taken_back.filter(TakenBack::has_only_skipped)
+        {
+            // Otherwise it would stay incomplete, and stand in the way of all other undos.
+            writer.table.abandon(&taken_back).await.map_err(nothing_changed)?;
         }
         let PartWriter { mut table, undo, mut report, .. } = writer;
         note_saved_rows(&mut table.session, &runs, &mut report).await;
@@ -243,7 +260,7 @@ impl UndoInDatabase {
     /// The ids of the ended runs of this undo, and of the undo that it takes back.
     fn past_runs(&self) -> Vec<String> {
         let mut runs = [self.past().earlier_runs, self.restarted_runs.clone()].concat();
-        runs.extend(self.taken_back.iter().map(|(id, _)| id.clone()));
+        runs.extend(self.taken_back.iter().map(|undo| undo.id.clone()));
         runs
     }
 
@@ -276,6 +293,7 @@ impl UndoInDatabase {
                     ..UndoRequest::default()
                 };
                 request.options.by_column = plan.rules.options.by_column;
+                request.options.app_zone = plan.rules.options.app_zone;
                 let tables = plan.schedule.tables();
                 let names: Vec<String> =
                     tables.map(|table| full_name(&table.schema, &table.table.name)).collect();
@@ -319,7 +337,7 @@ async fn note_saved_rows(session: &mut Session, runs: &[String], report: &mut Un
 enum Start {
     Resume,
     /// With [`UndoInDatabase::taken_back`].
-    New(Option<(String, u64)>),
+    New(Option<TakenBack>),
 }
 
 async fn check_and_write(
@@ -328,9 +346,14 @@ async fn check_and_write(
     settings: &UndoSettings,
     context: &Context,
 ) -> Result<(), Error> {
+    let mut row_ids = RowIds::default();
+    let checked = async {
+        row_ids = RowIds::read(&writer.plan, &mut writer.table.session, writer.cut).await;
+        check(writer, &row_ids, settings).await
+    };
     let findings = tokio::select! {
         biased;
-        findings = Box::pin(check(writer, settings)) => findings?,
+        findings = Box::pin(checked) => findings?,
         () = context.stopped() => return Err(UndoError::Signal.into()),
     };
     if settings.dry_run {
@@ -345,16 +368,21 @@ async fn check_and_write(
     }
     writer.report.included_lines().for_each(|line| tracing::warn!("{line}"));
     Box::pin(record_start(writer, start, settings)).await?;
-    writer.write_all(settings.batch_rows.is_some(), context).await?;
+    writer.write_all(settings.batch_rows.is_some(), &row_ids, context).await?;
     Ok(())
 }
 
-async fn check(writer: &mut PartWriter, settings: &UndoSettings) -> Result<Findings, Error> {
+async fn check(
+    writer: &mut PartWriter,
+    row_ids: &RowIds,
+    settings: &UndoSettings,
+) -> Result<Findings, Error> {
     let has_units = writer.plan.lock().schedule.counts.of(Stage::Units) > 0;
     let mut check = PartCheck {
         session: &mut writer.table.session,
         plan: &writer.plan,
         undo: &writer.undo,
+        row_ids,
         cut: writer.cut,
         on_conflict: writer.on_conflict,
         // Otherwise the writer reports the rows. A copy of the report has the masks for errors.
@@ -460,32 +488,6 @@ async fn read_present_ts(session: &mut Session) -> Result<CommitTs, Error> {
         .await
         .map_err(|source| UndoError::Table { source: source.into() })?;
     Ok(CommitTs::new(ts))
-}
-
-/// Fails if one of `tables` has writable columns that the binlogs lack. The undo deletes and
-/// reinserts rows of these tables, which would lose the values of such columns.
-async fn check_columns(session: &mut Session, tables: &[TableRef]) -> Result<(), Error> {
-    for table in tables {
-        let schema = &*table.schema;
-        let name = &table.table.name;
-        let found = session
-            .describe(schema, name)
-            .await
-            .map_err(|source| UndoError::Table { source: source.into() })?;
-        let is_known =
-            |name: &str| table.table.columns.iter().any(|c| c.name.eq_ignore_ascii_case(name));
-        let columns =
-            found.iter().flat_map(|found| &found.columns).filter(|column| column.is_writable());
-        let unknown: Vec<&str> =
-            columns.map(|c| c.name.as_str()).filter(|name| !is_known(name)).collect();
-        if !unknown.is_empty() {
-            let columns = unknown.join(", ");
-            return Err(
-                UndoError::UnknownColumns { table: format!("{schema}.{name}"), columns }.into()
-            );
-        }
-    }
-    Ok(())
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use super::group_writer::{changed_rows, rows_without_zone};
 use super::obstacles::{Exclusions, Miss, Obstacle, OnConflict};
 use super::part_stream::{Purpose, SharedPlan, parts};
 use super::progress::{UndoProgress, show};
+use super::row_ids::RowIds;
 use super::side_table::SideTable;
 use crate::commands::undo::planning::parts::{Content, Cut, Part};
 use crate::commands::undo::planning::rows::change_size;
@@ -31,6 +32,7 @@ pub(super) struct PartCheck<'a> {
     pub(super) session: &'a mut Session,
     pub(super) plan: &'a SharedPlan,
     pub(super) undo: &'a UndoProgress,
+    pub(super) row_ids: &'a RowIds,
     pub(super) cut: Cut,
     pub(super) on_conflict: OnConflict,
     /// Gets the rows that the undo would leave.
@@ -109,6 +111,12 @@ impl PartCheck<'_> {
         keyless: &mut KeylessDeletes,
         exclusions: &mut Exclusions,
     ) -> Result<(), Error> {
+        if self.row_ids.has_all(group) {
+            for position in group.positions() {
+                keyless.labels.remove(position);
+            }
+            return Ok(());
+        }
         let changes = group.changes();
         let is_enough = |index: usize, found: u64| found >= changes[index].copies;
         let rows = group.rows(RowState::Expected);

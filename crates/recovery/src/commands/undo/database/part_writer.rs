@@ -47,14 +47,14 @@ impl PartWriter {
     pub(super) async fn write_all(
         &mut self,
         has_parts: bool,
+        row_ids: &RowIds,
         context: &Context,
     ) -> Result<(), Error> {
         let written = async {
-            let row_ids = RowIds::read(&self.plan, &mut self.table.session, self.cut).await;
             if has_parts {
-                self.commit_parts(context.undo.rows_per_second, &row_ids).await
+                self.commit_parts(context.undo.rows_per_second, row_ids).await
             } else {
-                self.commit(None, &row_ids).await
+                self.commit(None, row_ids).await
             }
         };
         tokio::select! {

@@ -56,6 +56,16 @@ impl RowIds {
         }
     }
 
+    /// Whether the search has found enough copies of each row of `group`.
+    pub(super) fn has_all(&self, group: &GuardedGroup) -> bool {
+        let Some(prints) = group.fingerprints() else { return false };
+        group.changes().iter().enumerate().all(|(index, change)| {
+            let key = prints.hash(index).map(|hash| (change.table.table.id, hash.to_owned()));
+            let ids = key.and_then(|key| self.0.get(&key));
+            ids.is_some_and(|ids| ids.len() as u64 >= change.copies)
+        })
+    }
+
     /// Lets the statements of `prints` read only the rows of `group`, if this knows where they are.
     pub(super) fn limit(&self, group: &GuardedGroup, prints: &mut Fingerprints) {
         let changes = group.changes().iter().enumerate();

@@ -35,6 +35,22 @@ fn table_error(source: impl Into<binlog_sink::Error>) -> Error {
     UndoError::Table { source: source.into() }.into()
 }
 
+/// An undo that another one takes back, with its progress as last read.
+#[derive(Debug)]
+pub(super) struct TakenBack {
+    pub(super) id: String,
+    pub(super) done: u64,
+    pub(super) skipped: u64,
+    pub(super) is_interrupted: bool,
+}
+
+impl TakenBack {
+    /// A finished undo does not tell, because its `skipped` includes rows that it never planned.
+    pub(super) fn has_only_skipped(&self) -> bool {
+        self.is_interrupted && self.skipped >= self.done
+    }
+}
+
 impl UndoTable {
     /// Connects without creating or locking anything.
     pub(super) async fn connect(database: &Destination) -> Result<Self, Error> {
@@ -147,8 +163,6 @@ impl UndoTable {
     /// - with `may_repeat`, incomplete undos with the same selection;
     /// - the undo in `taken_back`, if it is incomplete.
     ///
-    /// `taken_back` holds the id of the undo to take back, and its `done_changes` as last read.
-    ///
     /// Some servers lack `GET_LOCK`, so two undos may run this concurrently. Each inserts its own
     /// row before it looks for others, so at least one of them sees the other.
     ///
@@ -158,7 +172,7 @@ impl UndoTable {
     pub(super) async fn save_start(
         &mut self,
         undo: &UndoProgress,
-        taken_back: Option<&(String, u64)>,
+        taken_back: Option<&TakenBack>,
         may_repeat: bool,
     ) -> Result<(), Error> {
         let UndoProgress { id, through, conflicts_through, plan_digest, total, .. } = undo;
@@ -183,7 +197,7 @@ impl UndoTable {
     async fn end_other_undos(
         &mut self,
         undo: &UndoProgress,
-        taken_back: Option<&(String, u64)>,
+        taken_back: Option<&TakenBack>,
         may_repeat: bool,
     ) -> Result<(), Error> {
         let name = self.name.clone();
@@ -214,17 +228,28 @@ impl UndoTable {
                 );
             }
         }
-        if let Some((id, done)) = taken_back {
-            let sql = format!(
-                "UPDATE {name} SET state = IF(state IN ('running', 'restarted') OR {HAS_REST}, \
-                 'abandoned', state) WHERE id = {} AND done_changes = {done}",
-                self.session.text_literal(id)
-            );
-            if self.execute(&sql).await? == 0 {
-                return Err(UndoError::TakenOver.into());
-            }
+        if let Some(taken_back) = taken_back {
+            self.abandon(taken_back).await?;
         }
         self.execute("COMMIT").await.map(drop)
+    }
+
+    /// Ends an undo that is taken back, if it is incomplete.
+    ///
+    /// # Errors
+    /// [`UndoError::TakenOver`] if it has made progress since it was read.
+    pub(super) async fn abandon(&mut self, undo: &TakenBack) -> Result<(), Error> {
+        let sql = format!(
+            "UPDATE {} SET state = IF(state IN ('running', 'restarted') OR {HAS_REST}, \
+             'abandoned', state) WHERE id = {} AND done_changes = {}",
+            self.name,
+            self.session.text_literal(&undo.id),
+            undo.done
+        );
+        match self.execute(&sql).await? {
+            0 => Err(UndoError::TakenOver.into()),
+            _ => Ok(()),
+        }
     }
 
     /// Begins a transaction of the undo, and writes the progress `after` as its first change.

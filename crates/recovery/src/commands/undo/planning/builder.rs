@@ -2,10 +2,11 @@
 
 use binlog_catalog::{Ddl, Event, RowChange, SchemaChange, Transaction};
 use binlog_changes::{ChangeLabel, MemoryLimits, NetChangeBuilder, RowHistories};
-use binlog_types::{CommitTs, StartTs};
+use binlog_types::{CommitTs, RecordId};
 
 use super::changed_rows::{ChangedRows, Facts, SortedRows};
 use super::history::Role;
+use super::named_transactions::NamedTransactions;
 use super::plan::UndoPlan;
 use super::rules::{Planner, Rules};
 use super::selector::{Selector, UndoScope, record_of};
@@ -16,7 +17,6 @@ use crate::commands::undo::report::UndoReport;
 use crate::error::Error;
 use crate::output::masks::Masks;
 use crate::selection::cascades::CascadeCheck;
-use crate::selection::transaction_id::TransactionId;
 
 #[derive(Debug)]
 enum Collector {
@@ -29,8 +29,7 @@ enum Collector {
 pub struct UndoBuilder {
     pub(crate) selector: Selector,
     pub(crate) rules: Rules,
-    /// The transactions of the scope of which nothing was selected so far.
-    pub(crate) unseen_transactions: Vec<TransactionId>,
+    pub(crate) named_transactions: NamedTransactions,
     rows: Collector,
     pub(crate) split_updates: SplitUpdates,
     limits: MemoryLimits,
@@ -66,7 +65,7 @@ impl UndoBuilder {
         }
         UndoBuilder {
             rules,
-            unseen_transactions: scope.transactions.clone(),
+            named_transactions: NamedTransactions::new(&scope.transactions),
             rows,
             split_updates,
             limits,
@@ -90,7 +89,8 @@ impl UndoBuilder {
             Event::Ddl(ddl) => {
                 let is_in_range = self.selector.selects_ddl(ddl);
                 if is_in_range {
-                    self.mark_seen(ddl.start_ts, ddl.commit_ts);
+                    let record = RecordId { commit_ts: ddl.commit_ts, start_ts: ddl.start_ts };
+                    self.named_transactions.add_selected(record);
                     self.add_unknown_losses(ddl);
                 }
                 self.tables.add_ddl(ddl, is_in_range, &self.selector.filter, &mut self.report);
@@ -109,7 +109,7 @@ impl UndoBuilder {
         let is_selected = role == Role::Selected;
         if is_selected {
             self.report.add_selected(txn.commit_ts);
-            self.mark_seen(txn.start_ts, txn.commit_ts);
+            self.named_transactions.add_selected(record_of(txn));
         }
         self.cascades.add_change(txn, change, is_selected);
         self.tables.add_change(change, is_selected);
@@ -156,10 +156,6 @@ impl UndoBuilder {
                 self.report.losses.push(Loss { table, cause, commit_ts: ddl.commit_ts });
             }
         }
-    }
-
-    fn mark_seen(&mut self, start_ts: StartTs, commit_ts: CommitTs) {
-        self.unseen_transactions.retain(|id| !id.names(start_ts, commit_ts));
     }
 
     /// Plans the undo. All events up to `through` must have been added.

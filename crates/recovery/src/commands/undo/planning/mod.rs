@@ -15,6 +15,7 @@ pub(super) mod dependents;
 pub(super) mod digest;
 mod fit;
 mod history;
+mod named_transactions;
 pub(super) mod parts;
 pub(super) mod plan;
 mod plan_size;

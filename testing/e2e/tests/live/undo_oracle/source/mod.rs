@@ -25,6 +25,11 @@ pub(super) trait Source {
     /// Runs statements that make these changes, in one transaction. Returns its start_ts.
     fn commit(&mut self, sql: &str, changes: &Changes) -> Result<u64>;
 
+    /// Returns the value of `-txn` for the transaction that has just committed.
+    fn last_transaction(&mut self, start_ts: u64) -> Result<String> {
+        Ok(start_ts.to_string())
+    }
+
     /// A TSO at or above all commits so far, including those of reparo.
     fn now(&mut self) -> Result<u64>;
 

@@ -48,6 +48,13 @@ impl Source for Tidb {
         Ok(self.connection.first_row(&sql)?.concat().parse()?)
     }
 
+    /// With async commit, its start_ts may also be the commit_ts of another one.
+    fn last_transaction(&mut self, start_ts: u64) -> Result<String> {
+        let sql = "SELECT JSON_EXTRACT(@@tidb_last_txn_info, '$.commit_ts')";
+        let commit_ts: u64 = self.connection.first_row(sql)?.concat().parse()?;
+        Ok(format!("{commit_ts}-{start_ts}"))
+    }
+
     fn now(&mut self) -> Result<u64> {
         self.commit("", &Changes::new())
     }

@@ -194,7 +194,8 @@ async fn without_locks_only_one_of_two_equal_undos_changes_rows() {
     // Whoever takes the second one back must know all its changes.
     let mut back = undo("back");
     back.selection = "back".to_owned();
-    let taken_back = |done| ("second".to_owned(), done);
+    let taken_back =
+        |done| TakenBack { id: "second".to_owned(), done, skipped: 0, is_interrupted: true };
     let refused = first_table.save_start(&back, Some(&taken_back(0)), false).await.unwrap_err();
     assert!(matches!(refused, Error::Undo(UndoError::TakenOver)), "{refused}");
     back.id = "back again".to_owned();
