@@ -3,10 +3,10 @@
 use binlog_capture::Reach;
 use binlog_catalog::TableFilter;
 use binlog_index::{Counting, RowKey, Selection};
-use binlog_types::{CommitTs, Gap, Range, SourceGap, local_time};
+use binlog_types::{ClusterId, CommitTs, Gap, Range, SourceGap, local_time};
 
 use crate::error::Error;
-use crate::feed::RangeFeed;
+use crate::feed::{Keys, RangeFeed};
 use crate::missing_binlogs::CompletenessCheck;
 use crate::reader::RangeReader;
 use crate::renames::Renames;
@@ -68,6 +68,26 @@ impl CheckedRange {
     pub async fn open_with_cascades(settings: &RangeSettings) -> Result<Self, Error> {
         log_bounds(settings);
         let feed = Box::pin(RangeFeed::open_reaching(settings, Reach::Cascades)).await?;
+        Self::check_feed(feed, settings).await
+    }
+
+    /// Reads from TiKV, whatever the source, the rows under some ids of tables or partitions. The
+    /// schema stays that of the range's start, so the rows of removed data are there, too.
+    ///
+    /// # Errors
+    /// As [`CheckedRange::open`], and if PD is not that of `cluster`.
+    #[doc(hidden)]
+    pub async fn open_tikv_ids(
+        settings: &RangeSettings,
+        cluster: ClusterId,
+        ids: Vec<i64>,
+    ) -> Result<Self, Error> {
+        let access = &settings.cluster;
+        if access.pd_urls.is_empty() || access.pd().await?.cluster_id() != cluster {
+            let text = "no PD is known to be that of the binlogs' cluster";
+            return Err(Error::InvalidSettings(text.to_owned()));
+        }
+        let feed = Box::pin(RangeFeed::open_tikv(settings, Keys::Ids(ids))).await?;
         Self::check_feed(feed, settings).await
     }
 

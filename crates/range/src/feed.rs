@@ -30,6 +30,7 @@ use binlog_types::{ClusterId, CommitTs, Range, SourceGap};
 
 use self::files::Files;
 use self::pumps::Pumps;
+pub(crate) use self::tikv::Keys;
 use crate::error::Error;
 use crate::missing_binlogs::{CompletenessCheck, gaps_or_error};
 use crate::names::{self, RequiredNames};
@@ -99,21 +100,18 @@ impl RangeFeed {
                 );
                 Ok(Self::of_pumps(Box::pin(pumps).await?, settings))
             }
-            Source::Tikv => {
-                let directory = Box::pin(tikv::capture_range(settings, reach)).await?;
-                let stores = [directory.path().to_owned()];
-                let mut pumps = Box::pin(Pumps::open(
-                    &RunningPumps::None,
-                    &stores,
-                    &settings.cluster,
-                    false,
-                    &settings.spool_dir,
-                ))
-                .await?;
-                pumps.temporary_store = Some(directory);
-                Ok(Self::of_pumps(pumps, settings))
-            }
+            Source::Tikv => Self::open_tikv(settings, Keys::Tables(reach)).await,
         }
+    }
+
+    pub(crate) async fn open_tikv(settings: &RangeSettings, keys: Keys) -> Result<Self, Error> {
+        let directory = Box::pin(tikv::capture_range(settings, keys)).await?;
+        let stores = [directory.path().to_owned()];
+        let RangeSettings { cluster, spool_dir, .. } = settings;
+        let opening = Pumps::open(&RunningPumps::None, &stores, cluster, false, spool_dir);
+        let mut pumps = Box::pin(opening).await?;
+        pumps.temporary_store = Some(directory);
+        Ok(Self::of_pumps(pumps, settings))
     }
 
     fn of_pumps(mut pumps: Pumps, settings: &RangeSettings) -> Self {

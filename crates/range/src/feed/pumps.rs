@@ -2,10 +2,11 @@
 //! others.
 //!
 //! `opening` creates [`Pumps`]. `tables` checks that the wanted tables exist and were captured, and
-//! `watermark` waits for the end of the range. `cascades` reads the foreign keys. This file finds
-//! missing binlogs, and opens the readers.
+//! `watermark` waits for the end of the range. `cascades` reads the foreign keys, and `during_ddl`
+//! the writes into removed data. This file finds missing binlogs, and opens the readers.
 
 mod cascades;
+mod during_ddl;
 mod opening;
 mod tables;
 mod watermark;
@@ -16,7 +17,8 @@ use std::sync::Arc;
 use binlog_catalog::{Start, TableFilter, UnknownDdlPolicy};
 use binlog_index::Selection;
 use binlog_pull::{
-    ConnectOptions, EventStream, KnownGaps, Member, MergedStream, SchemaSource, StreamOptions,
+    ConnectOptions, EventStream, KnownGaps, Member, MergedStream, SchemaFetcher, SchemaSource,
+    SchemaStart, StreamOptions,
 };
 use binlog_types::{ClusterId, CommitTs, Gap, NodeId, Range, Ts, local_time};
 use tempfile::TempDir;
@@ -193,6 +195,14 @@ impl Pumps {
             options.stored_histories = self.stores.schema_histories()?.into();
         }
         Ok(options)
+    }
+
+    fn schema_fetcher(&self, range: Range) -> Result<SchemaFetcher, Error> {
+        let options = self.options_with_schema(range)?;
+        let start = SchemaStart::of(Start::At(range.after));
+        Ok(SchemaFetcher::new(self.cluster, self.members())
+            .with_options(options.connect, start, options.schema_source)
+            .with_stored_histories(options.stored_histories))
     }
 
     /// Starts reading the events of a range that `selection` needs.

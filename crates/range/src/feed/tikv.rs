@@ -5,8 +5,10 @@ use std::path::Path;
 use std::pin::pin;
 use std::time::Duration;
 
-use binlog_capture::{BatchWriter, Capture, MemoryLimit, Reach, check_stores, ranges_of_tables};
-use binlog_cluster::PdClient;
+use binlog_capture::{
+    BatchWriter, Capture, KeyRange, MemoryLimit, Reach, check_stores, ranges_of_tables,
+};
+use binlog_cluster::{PdClient, SchemaSnapshot};
 use binlog_storage::{Options, Store};
 use binlog_types::{CommitTs, NodeId, Range, SystemClock, local_time};
 use tempfile::TempDir;
@@ -26,14 +28,20 @@ const RENEW_INTERVAL: Duration = Duration::from_secs(60);
 /// How often to tell the user how far the capture is.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
+/// Which keys to capture.
+pub(crate) enum Keys {
+    /// The schema, and the selected tables.
+    Tables(Reach),
+    /// Only the rows under these ids of tables or partitions. The capture sees no DDL, so it keeps
+    /// the schema of its start. It stops at the end of the range.
+    Ids(Vec<i64>),
+}
+
 /// Captures the selected tables from the start of the range until now. Returns the directory of the
 /// store.
 ///
 /// It does not stop at the end of the range, because an undo needs all later changes, too.
-pub(super) async fn capture_range(
-    settings: &RangeSettings,
-    reach: Reach,
-) -> Result<TempDir, Error> {
+pub(super) async fn capture_range(settings: &RangeSettings, keys: Keys) -> Result<TempDir, Error> {
     let pd = settings.cluster.pd().await?;
     // Do this first: TiKV's GC may run at any moment.
     let oldest = CommitTs::from(pd.keep_old_versions(SERVICE, SAFE_POINT_TTL).await?);
@@ -58,7 +66,10 @@ pub(super) async fn capture_range(
         }
         tracing::warn!("{error}");
     }
-    let through = CommitTs::from(pd.ts().await?);
+    let through = match (&keys, settings.bounds.through) {
+        (Keys::Ids(_), Some(through)) => through,
+        _ => CommitTs::from(pd.ts().await?),
+    };
     let range = Range { after: after.max(oldest).max(CommitTs::new(1)).min(through), through };
     let directory =
         binlog_disk::private_temp_dir(&settings.spool_dir, "binlog-").map_err(|source| {
@@ -75,7 +86,7 @@ pub(super) async fn capture_range(
     let captured = tokio::task::spawn_blocking(move || {
         runtime.block_on(async {
             tokio::select! {
-                captured = Box::pin(fill_store(&pd, &settings, reach, range, &path)) => {
+                captured = Box::pin(fill_store(&pd, &settings, keys, range, &path)) => {
                     captured.map_err(capture_error)?;
                 }
                 error = keep_versions(&pd, range.after) => return Err(error),
@@ -91,24 +102,17 @@ pub(super) async fn capture_range(
 async fn fill_store(
     pd: &PdClient,
     settings: &RangeSettings,
-    reach: Reach,
+    keys: Keys,
     range: Range,
     path: &Path,
 ) -> Result<(), binlog_capture::Error> {
     let limit = MemoryLimit::new(settings.spool_dir.clone());
     let snapshot = Capture::read_schema(pd, range.after, binlog_cluster::ROLLBACK_AFTER).await?;
-    let mut finding_ranges = pin!(ranges_of_tables(
-        pd.clone(),
-        &snapshot,
-        range.through,
-        settings.tables.clone(),
-        reach,
-        limit.clone()
-    ));
-    let ranges = loop {
-        match timeout(PROGRESS_INTERVAL, &mut finding_ranges).await {
-            Ok(ranges) => break ranges?,
-            Err(_) => tracing::info!("still reading the changes of the schema from TiKV"),
+    let ranges = match keys {
+        Keys::Tables(reach) => find_ranges(pd, settings, &snapshot, reach, range.through).await?,
+        Keys::Ids(mut ids) => {
+            ids.sort_unstable();
+            ids.into_iter().map(KeyRange::of_table).collect()
         }
     };
     let node = NodeId::new(NODE_NAME).expect("a constant that is a valid id");
@@ -130,6 +134,24 @@ async fn fill_store(
         }
     }
     Ok(store.close()?)
+}
+
+async fn find_ranges(
+    pd: &PdClient,
+    settings: &RangeSettings,
+    snapshot: &SchemaSnapshot,
+    reach: Reach,
+    through: CommitTs,
+) -> Result<Vec<KeyRange>, binlog_capture::Error> {
+    let limit = MemoryLimit::new(settings.spool_dir.clone());
+    let tables = settings.tables.clone();
+    let mut finding = pin!(ranges_of_tables(pd.clone(), snapshot, through, tables, reach, limit));
+    loop {
+        match timeout(PROGRESS_INTERVAL, &mut finding).await {
+            Ok(ranges) => return ranges,
+            Err(_) => tracing::info!("still reading the changes of the schema from TiKV"),
+        }
+    }
 }
 
 /// Renews the safe point periodically. Returns only if that fails.

@@ -1,8 +1,6 @@
 //! Reads the foreign keys with CASCADE or SET NULL from the pumps' schema history.
 
-use binlog_catalog::Start;
 use binlog_catalog::internals::{Cascade, cascades_in};
-use binlog_pull::{SchemaFetcher, SchemaStart};
 use binlog_types::{Range, SchemaVersion};
 
 use super::Pumps;
@@ -12,11 +10,7 @@ use crate::names::{SCHEMA_TIMEOUT, history_of, schema_error};
 impl Pumps {
     /// Fetches the definitions of all tables, because only a child knows its foreign keys.
     pub(crate) async fn cascades(&self, range: Range) -> Result<Vec<Cascade>, Error> {
-        let options = self.options_with_schema(range)?;
-        let start = SchemaStart::of(Start::At(range.after));
-        let mut fetcher = SchemaFetcher::new(self.cluster, self.members())
-            .with_options(options.connect, start, options.schema_source)
-            .with_stored_histories(options.stored_histories);
+        let mut fetcher = self.schema_fetcher(range)?;
         let fetched = fetcher.versions(SchemaVersion(-1), SchemaVersion(0), SCHEMA_TIMEOUT).await;
         let (objects, complete_version) =
             fetched.map_err(|source| Error::ReadFailed { position: range.after, source })?;
