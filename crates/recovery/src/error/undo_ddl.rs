@@ -40,4 +40,9 @@ pub enum DdlUndoError {
     Signal,
     #[error("{why}. The undo of the DDL is incomplete: run the same command again to finish it")]
     Incomplete { why: String },
+    #[error(
+        "the DDL still waits for an open transaction, which may change the old rows. Run the \
+         command again when it has ended. Nothing was changed"
+    )]
+    DdlWaits,
 }

@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 
 use binlog_catalog::{TableFilter, TableRef};
 use binlog_pull::EventBatch;
-use binlog_range::{Bounds, CheckedRange, RangeReader, RangeSettings, RequiredNames, Selection};
-use binlog_types::CommitTs;
+use binlog_range::{
+    Bounds, CheckedRange, RangeFeed, RangeReader, RangeSettings, RequiredNames, Selection,
+};
+use binlog_types::{CommitTs, SchemaVersion};
 
 use crate::error::Error;
 
@@ -55,6 +57,8 @@ pub(super) struct Binlogs {
     reader: Option<RangeReader>,
     pub(super) checked: CheckedRange,
     tables: TableFilter,
+    /// The schema with which to begin, if it is not that of the range's start.
+    schema: Option<SchemaVersion>,
 }
 
 impl Binlogs {
@@ -64,7 +68,19 @@ impl Binlogs {
     }
 
     pub(super) async fn of(checked: CheckedRange, tables: &TableFilter) -> Result<Self, Error> {
-        let mut binlogs = Binlogs { reader: None, checked, tables: tables.clone() };
+        let mut binlogs = Binlogs { reader: None, checked, tables: tables.clone(), schema: None };
+        binlogs.rewind().await?;
+        Ok(binlogs)
+    }
+
+    /// Reads the rows as if no DDL had followed `version` before the range. Files ignore this.
+    pub(super) async fn with_schema(
+        settings: &RangeSettings,
+        version: SchemaVersion,
+    ) -> Result<Self, Error> {
+        let checked = Box::pin(CheckedRange::open(settings)).await?;
+        let tables = settings.tables.clone();
+        let mut binlogs = Binlogs { reader: None, checked, tables, schema: Some(version) };
         binlogs.rewind().await?;
         Ok(binlogs)
     }
@@ -72,7 +88,13 @@ impl Binlogs {
     /// Starts again at the beginning of the range.
     pub(super) async fn rewind(&mut self) -> Result<(), Error> {
         let CheckedRange { feed, range, .. } = &self.checked;
-        if !range.is_empty() {
+        if range.is_empty() {
+            return Ok(());
+        }
+        if let (RangeFeed::Pumps(pumps), Some(version)) = (feed, self.schema) {
+            let tables = self.tables.clone();
+            self.reader = Some(pumps.open_reader_with_schema(*range, tables, version)?);
+        } else {
             let selection = Selection { tables: self.tables.clone(), ..Selection::default() };
             let all = TableFilter::default().with_undo_marks();
             let opening = feed.open_selective_reader(*range, all, selection);

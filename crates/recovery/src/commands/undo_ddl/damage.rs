@@ -15,7 +15,7 @@ use crate::selection::transaction_id::TransactionId;
 /// How long before `-txn` the first search begins, and the last one. A job may wait for a
 /// transaction, and TiDB limits those to an hour.
 const USUAL_JOB_MILLIS: u64 = 60_000;
-const LONG_JOB_MILLIS: u64 = 3_700_000;
+pub(super) const LONG_JOB_MILLIS: u64 = 3_700_000;
 
 /// What a DDL has removed from one table.
 #[derive(Clone, Debug)]

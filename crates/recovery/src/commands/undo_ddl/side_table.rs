@@ -71,7 +71,10 @@ impl RowState {
             Self::Conflict => "a newer row or value is in their place",
             Self::Refused => "the live table cannot store them unchanged",
             Self::Deleted | Self::Reused => "their rows were deleted since",
-            Self::Ambiguous => "the binlogs do not tell which live rows they belong to",
+            Self::Ambiguous => {
+                "the binlogs do not tell which live rows they belong to, or what a \
+                 transaction during the DDL did to them"
+            }
         }
     }
 }

@@ -3,7 +3,6 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::Result;
-use binlog_testkit::wait_until;
 
 use super::shop::{PATIENCE, Shop};
 use crate::site::Site;
@@ -52,29 +51,6 @@ pub(super) fn column(site: &mut Site) -> Result<()> {
         writer.join().expect("the writer does not panic").and(result)
     })?;
     shop.expect("SELECT id, c FROM t WHERE NOT c <=> origin", "1 5,998 5,999 NULL")
-}
-
-/// A transaction that began before the DDL commits after TiDB has hidden the data.
-pub(super) fn late_commit(site: &mut Site) -> Result<()> {
-    let shop = Shop::open(site, "CREATE TABLE t (id INT PRIMARY KEY, c INT, d INT)")?;
-    let client = site.source.client();
-    for accident in ["ALTER TABLE t DROP c", "ALTER TABLE t DROP c, DROP d", "DROP TABLE t"] {
-        shop.sql("DELETE FROM t; INSERT t (id, c) VALUES (1, 10), (2, 20)")?;
-        let late = std::thread::spawn(move || {
-            client.sql(
-                "USE shop; BEGIN; UPDATE t SET c = 11 WHERE id = 1; INSERT t VALUES (3, 30, 0); \
-                 DELETE FROM t WHERE id = 2; DO SLEEP(3); COMMIT",
-            )
-        });
-        wait_until(PATIENCE, || {
-            shop.sql("SHOW PROCESSLIST").is_ok_and(|all| all.contains("SLEEP("))
-        });
-        let ddl = shop.accident(accident)?;
-        late.join().expect("the transaction does not panic")?;
-        shop.undo(&ddl, "\n2 rows came back, 0 are left")?;
-        shop.expect("SELECT id, c FROM t", "1 11,3 30")?;
-    }
-    Ok(())
 }
 
 /// In some steps of the job, TiDB writes rows without the columns.

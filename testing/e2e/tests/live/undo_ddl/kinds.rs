@@ -168,13 +168,17 @@ pub(super) fn by_the_guide(site: &mut Site) -> Result<()> {
 }
 
 /// Makes TiDB refuse all snapshots up to now, as it does after its GC.
-fn without_old_versions(shop: Shop<'_>, work: impl FnOnce() -> Result<String>) -> Result<String> {
+pub(super) fn without_old_versions(
+    shop: Shop<'_>,
+    work: impl FnOnce() -> Result<String>,
+) -> Result<String> {
     const ROW: &str = "WHERE variable_name = 'tikv_gc_safe_point'";
     let set =
         |value: &str| shop.sql(&format!("UPDATE mysql.tidb SET variable_value = {value} {ROW}"));
     shop.sql("DO SLEEP(1)")?;
     let old = shop.sql(&format!("SELECT variable_value FROM mysql.tidb {ROW}"))?;
-    set("DATE_FORMAT(UTC_TIMESTAMP(), '%Y%m%d-%H:%i:%s +0000')")?;
+    // Without the fraction, TiDB may round up to a time in the future.
+    set("DATE_FORMAT(UTC_TIMESTAMP(6), '%Y%m%d-%H:%i:%s +0000')")?;
     let result = work();
     set(&format!("'{old}'"))?;
     result

@@ -2,13 +2,14 @@
 
 mod busy;
 mod kinds;
+mod late;
 mod shop;
 
 use crate::site::Site;
 
 type Test = fn(&mut Site) -> anyhow::Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 10] = [
+pub(crate) const TESTS: [(&str, Test); 13] = [
     ("undo_ddl_after_updates_in_each_step", busy::updates_in_each_step),
     ("undo_ddl_after_a_flashback", kinds::after_a_flashback),
     ("undo_ddl_before_an_undo_of_rows", kinds::before_an_undo_of_rows),
@@ -17,6 +18,9 @@ pub(crate) const TESTS: [(&str, Test); 10] = [
     ("undo_ddl_of_a_database", kinds::database),
     ("undo_ddl_by_the_guide", kinds::by_the_guide),
     ("undo_ddl_of_a_busy_column", busy::column),
-    ("undo_ddl_after_a_late_commit", busy::late_commit),
+    ("undo_ddl_after_a_late_commit", late::into_a_table),
+    ("undo_ddl_after_a_late_commit_into_a_partition", late::into_a_partition),
+    ("undo_ddl_after_a_late_commit_with_a_backup", late::with_a_backup),
+    ("undo_ddl_among_other_ddls", late::among_other_ddls),
     ("undo_ddl_after_shifted_ids", kinds::shifted_ids),
 ];

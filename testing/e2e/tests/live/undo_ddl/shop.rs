@@ -42,7 +42,7 @@ impl<'a> Shop<'a> {
         let after = format!("-after-tso={}", self.0.source.now()?);
         self.sql(ddl)?;
         let stop = format!("-stop={}", self.0.source.now()?);
-        let events = self.0.reparo("restore", &[&after, &stop, "-format=json"])?;
+        let events = self.0.reparo("restore", &[&after, &stop, "-format=json", "-allow-doubts"])?;
         let line = events.lines().rfind(|line| line.contains("DROP") || line.contains("TRUNCATE"));
         let event: serde_json::Value = serde_json::from_str(line.context("no DDL")?)?;
         Ok(event["commit_ts"].as_str().context("no commit_ts")?.to_owned())

@@ -4,21 +4,22 @@ use std::collections::BTreeSet;
 
 use binlog_catalog::ddl::rename_databases;
 use binlog_catalog::internals::SCRATCH_PREFIX;
-use binlog_catalog::{Ddl, SchemaChange, TableKind};
+use binlog_catalog::{Ddl, Event, SchemaChange, TableKind};
 use binlog_database::Destination;
 use binlog_database::names::backtick;
 use binlog_formats::backup::{Backup, BackupKind};
 use binlog_snapshot::{LoadTable, SelectedBackup, SnapshotReader};
-use binlog_types::{CommitTs, local_time};
+use binlog_types::{CommitTs, Range, local_time};
 
 use super::fill;
-use super::last_writes::LastWrites;
+use super::job_steps::{Effect, JobSteps};
+use super::last_writes::{LastWrites, settings_of};
 use crate::bookkeeping::action_log::ActionLog;
 use crate::bookkeeping::own_tables::without_backslashes;
 use crate::commands::restore::load::restore_with_backup;
 use crate::commands::restore::settings::{BackupToLoad, DestinationSettings, RestoreSettings};
 use crate::commands::restore::table::{RestoreTable, Stage as RestoreStage};
-use crate::commands::undo_ddl::binlogs::{TableName, is_same_name, name_of, range_of};
+use crate::commands::undo_ddl::binlogs::{Binlogs, TableName, is_same_name, name_of, range_of};
 use crate::commands::undo_ddl::journal::Stage;
 use crate::commands::undo_ddl::run::{Run, TableUndo};
 use crate::error::Error;
@@ -30,6 +31,7 @@ const WORKERS: usize = 4;
 pub(crate) struct BackupSource {
     restore: RestoreSettings,
     moment: CommitTs,
+    steps: JobSteps,
     /// The first one has the tables in the end. The others are for their earlier databases.
     pub(super) scratch_databases: Vec<String>,
 }
@@ -57,7 +59,7 @@ impl BackupSource {
             let time = local_time(metadata.tso.ts());
             return Err(unusable(format!("it is from {time}, after the DDL. Use an older one")));
         }
-        let writes = Box::pin(LastWrites::read(run, tables, metadata.tso)).await?;
+        let writes = Box::pin(SinceBackup::read(run, tables, metadata.tso)).await?;
         let pasts: Vec<Past> = tables.iter().map(|table| Past::of(table, &writes.ddls)).collect();
         let mut source = Self::new(run, &pasts, &writes, backup)?;
         source.restore.range.bounds.cluster = metadata.cluster;
@@ -77,7 +79,7 @@ impl BackupSource {
     fn new(
         run: &Run<'_>,
         pasts: &[Past],
-        writes: &LastWrites,
+        writes: &SinceBackup,
         backup: &BackupToLoad,
     ) -> Result<Self, Error> {
         let all_names = || pasts.iter().flat_map(|past| &past.names);
@@ -106,7 +108,7 @@ impl BackupSource {
             ),
             ..RestoreSettings::new(range, DestinationSettings::Database(destination))
         };
-        Ok(BackupSource { restore, moment, scratch_databases })
+        Ok(BackupSource { restore, moment, steps: writes.steps.clone(), scratch_databases })
     }
 
     pub(super) async fn copy(
@@ -121,15 +123,20 @@ impl BackupSource {
             self.restore(run).await?;
             set_stages(run, &mut tables, Stage::Restored).await?;
         }
+        let all: Vec<&TableUndo> = tables.iter().map(|table| &**table).collect();
+        let mut last_writes =
+            Box::pin(LastWrites::read(run, &all, self.moment, self.steps)).await?;
         let mut reader = Box::pin(SnapshotReader::connect(&run.server.address)).await?;
         reader.read_now().await?;
         let renames = &self.restore.range.renames;
         for table in tables {
-            Box::pin(fill::fill(run, table, &mut reader, &self.scratch_databases[0], false))
-                .await?;
+            let scratch = &self.scratch_databases[0];
+            let is_written = last_writes.concern(table);
+            Box::pin(fill::fill(run, table, &mut reader, scratch, is_written)).await?;
+            Box::pin(last_writes.apply(run, table)).await?;
             let old_name = |name: &str| renames.old_name(name).map(str::to_owned);
             table.entry.definition = rename_databases(&table.entry.definition, old_name);
-            fill::finish(run, table, self.moment).await?;
+            fill::finish(run, table, last_writes.range.through).await?;
         }
         reader.close().await;
         Ok(())
@@ -181,6 +188,45 @@ pub(super) async fn drop_scratch_databases(run: &mut Run<'_>) -> Result<(), Erro
         }
     }
     Ok(())
+}
+
+/// The binlogs that the restore applies to the backup.
+struct SinceBackup {
+    /// It ends before the DDL, or before the first row that may lack a dropped column.
+    range: Range,
+    ddls: Vec<Ddl>,
+    steps: JobSteps,
+}
+
+impl SinceBackup {
+    async fn read(
+        run: &mut Run<'_>,
+        tables: &[&TableUndo],
+        after: CommitTs,
+    ) -> Result<Self, Error> {
+        let range = Range { after, through: run.ddl.commit_ts.ts().prev().into() };
+        let settings = settings_of(run, tables, range)?;
+        let mut binlogs = Box::pin(Binlogs::open(&settings)).await?;
+        let steps = Box::pin(JobSteps::read(&run.ddl, &binlogs.checked)).await?;
+        let mut since = SinceBackup { range, ddls: Vec::new(), steps };
+        let altered = tables.first().filter(|table| !table.damage.columns().is_empty());
+        while let Some(batch) = binlogs.next().await? {
+            for event in &batch.events {
+                since.steps.observe(event);
+                match event {
+                    Event::Ddl(ddl) => since.ddls.push(ddl.clone()),
+                    Event::Transaction(txn) => {
+                        let effect = altered.map(|table| since.steps.effect(txn, table));
+                        if matches!(effect, Some(Effect::Possible | Effect::TooLate)) {
+                            since.range.through = txn.commit_ts.ts().prev().into();
+                            return Ok(since);
+                        }
+                    }
+                }
+            }
+        }
+        Ok(since)
+    }
 }
 
 /// A table between the backup and the DDL.

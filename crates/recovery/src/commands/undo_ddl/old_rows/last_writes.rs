@@ -1,33 +1,46 @@
-//! The transactions between a snapshot or a backup and the DDL.
+//! The transactions that commit into data which the DDL has hidden already.
 //!
-//! A transaction that began before a DROP may commit after TiDB has hidden the table or the column:
-//! <https://docs.pingcap.com/tidb/stable/metadata-lock/>. No snapshot shows its rows, but the
-//! binlogs have them.
+//! TiDB hides the data first, and then waits for the transactions that have used the table:
+//! <https://docs.pingcap.com/tidb/stable/metadata-lock/>. No snapshot shows their rows. Binlogs
+//! have them, but a capture leaves out those after the DDL's record, so that only TiKV has these.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use binlog_catalog::meta::job_type;
-use binlog_catalog::{ChangeKind, Column, Ddl, Event, Row, RowChange, Transaction, Value, tp};
-use binlog_database::literal::push_literal;
-use binlog_database::names::backtick;
-use binlog_types::{CommitTs, Range, TableId};
+use binlog_catalog::internals::Partitioning;
+use binlog_catalog::{Event, Row, Transaction};
+use binlog_range::{CheckedRange, RangeFeed, RangeSettings};
+use binlog_types::{CommitTs, Range, SchemaVersion, TableId, Ts};
 
+use super::job_steps::{Effect, JobSteps, changes_of};
+use super::replay::{Replay, new_image, old_image};
 use crate::commands::undo_ddl::binlogs::{Binlogs, name_of, range_of};
+use crate::commands::undo_ddl::damage::{Damage, LONG_JOB_MILLIS, partitions_of};
 use crate::commands::undo_ddl::run::{Run, TableUndo};
-use crate::commands::undo_ddl::side_table::ROW;
 use crate::error::Error;
-use crate::error::undo_ddl::DdlUndoError;
 
-/// DROP COLUMN makes four schema versions. Under the last three, TiDB writes rows without the
-/// column: see `onDropColumn` in <https://github.com/pingcap/tidb/blob/v7.1.0/ddl/column.go>.
-const VERSIONS_WITHOUT_VALUES: i64 = 3;
+/// A capture never gives up on a TiKV that it cannot reach.
+const TIKV_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(super) struct LastWrites {
-    /// It ends before the DDL, or before the first row that lacks the dropped column.
+    /// It begins at the moment of the copied rows.
     pub(super) range: Range,
-    /// The DDLs in the range.
-    pub(super) ddls: Vec<Ddl>,
+    steps: JobSteps,
+    /// `None`: there is nothing to read.
+    binlogs: Option<Binlogs>,
+    /// Whether `binlogs` has exactly the changes of the lost data.
+    is_from_tikv: bool,
     written_tables: BTreeSet<TableId>,
+}
+
+/// Returns the settings that read `tables` under their old names.
+pub(super) fn settings_of(
+    run: &Run<'_>,
+    tables: &[&TableUndo],
+    range: Range,
+) -> Result<RangeSettings, Error> {
+    let names = tables.iter().map(|table| name_of(&table.before)).collect();
+    range_of(&run.settings.range, &names, range.after, Some(range.through))
 }
 
 impl LastWrites {
@@ -35,153 +48,234 @@ impl LastWrites {
         run: &mut Run<'_>,
         tables: &[&TableUndo],
         after: CommitTs,
+        steps: JobSteps,
     ) -> Result<Self, Error> {
-        let range = Range { after, through: run.ddl.commit_ts.ts().prev().into() };
-        let mut writes = LastWrites { range, ddls: Vec::new(), written_tables: BTreeSet::new() };
-        if range.is_empty() {
-            return Ok(writes);
+        let before_record = run.ddl.commit_ts.ts().prev().into();
+        let mut writes = LastWrites {
+            range: Range { after, through: steps.end_of_wait.unwrap_or(before_record) },
+            steps,
+            binlogs: None,
+            is_from_tikv: false,
+            written_tables: BTreeSet::new(),
+        };
+        match tables {
+            [table] if table.has_side_table() && writes.steps.outlast_record(&table.damage) => {
+                Box::pin(writes.read_past_record(run, table)).await?;
+            }
+            _ if writes.range.is_empty() => {}
+            _ => {
+                let settings = settings_of(run, tables, writes.range)?;
+                writes.scan(Box::pin(Binlogs::open(&settings)).await?, tables).await?;
+            }
         }
-        let names = tables.iter().map(|table| name_of(&table.before)).collect();
-        let settings = range_of(&run.settings.range, &names, after, Some(range.through))?;
-        let mut binlogs = Box::pin(Binlogs::open(&settings)).await?;
-        while let Some(batch) = binlogs.next().await? {
-            for event in &batch.events {
-                match event {
-                    Event::Ddl(ddl) => writes.ddls.push(ddl.clone()),
-                    Event::Transaction(txn) if lacks_values(txn, &run.ddl, tables) => {
-                        writes.range.through = txn.commit_ts.ts().prev().into();
-                        return Ok(writes);
+        Ok(writes)
+    }
+
+    async fn read_past_record(
+        &mut self,
+        run: &mut Run<'_>,
+        table: &TableUndo,
+    ) -> Result<(), Error> {
+        if !self.steps.is_captured && self.steps.has_records {
+            // A DDL does not move forward in a stream that stops before the end of its job.
+            let before_end = CommitTs::from(self.steps.period.through.ts().prev());
+            let through = self.steps.end_of_wait.unwrap_or(table.lineage.position);
+            self.read_with_old_schema(run, table, through.min(before_end)).await?;
+            if self.concern(table) && !table.damage.partitions().is_empty() {
+                self.read_tikv(run, table).await?;
+            }
+            return Ok(());
+        }
+        if self.read_tikv(run, table).await? {
+            return Ok(());
+        }
+        run.report.say(format!(
+            "ASSUMED: no transaction on {} was open during the DDL. This source may lack what such \
+             a transaction wrote, and TiKV's changes of that time were not read",
+            table.name()
+        ));
+        let through = if self.steps.has_records && !table.damage.columns().is_empty() {
+            self.steps.end_of_wait.unwrap_or_else(|| latest_commit(run, table))
+        } else {
+            run.ddl.commit_ts.ts().prev().into()
+        };
+        self.read_with_old_schema(run, table, through).await
+    }
+
+    async fn read_with_old_schema(
+        &mut self,
+        run: &mut Run<'_>,
+        table: &TableUndo,
+        through: CommitTs,
+    ) -> Result<(), Error> {
+        self.range.through = through.max(self.range.after);
+        let mut range = self.range;
+        // Begin after the DDL's record, which would change the schema. In binlogs, that of an ALTER
+        // with several parts comes last, and the DDL may have the commit_ts of a transaction.
+        let may_be_record = self.steps.is_captured || table.damage.columns().is_empty();
+        if may_be_record && range.after.ts() == run.ddl.commit_ts.ts().prev() {
+            range.after = run.ddl.commit_ts;
+        }
+        if range.is_empty() {
+            return Ok(());
+        }
+        let settings = settings_of(run, &[table], range)?;
+        let version = SchemaVersion(run.ddl.schema_version.0 - 1);
+        self.scan(Box::pin(Binlogs::with_schema(&settings, version)).await?, &[table]).await
+    }
+
+    /// Returns whether TiKV has delivered the changes.
+    async fn read_tikv(&mut self, run: &mut Run<'_>, table: &TableUndo) -> Result<bool, Error> {
+        let Some(through) = self.steps.end_of_wait else { return Ok(false) };
+        let range = Range { through, ..self.range };
+        let settings = settings_of(run, &[table], range)?;
+        let opening =
+            Box::pin(CheckedRange::open_tikv_ids(&settings, self.steps.cluster, lost_ids(table)));
+        let why = match tokio::time::timeout(TIKV_TIMEOUT, opening).await {
+            Ok(Ok(checked)) => {
+                self.range = range;
+                self.is_from_tikv = true;
+                self.scan(Binlogs::of(checked, &settings.tables).await?, &[table]).await?;
+                return Ok(true);
+            }
+            Ok(Err(error)) => format!("{:#}", anyhow::Error::from(error)),
+            Err(timeout) => timeout.to_string(),
+        };
+        run.report.say(format!("cannot read from TiKV what was committed during the DDL: {why}"));
+        Ok(false)
+    }
+
+    /// Finds the written tables, and ends the range before a transaction that is too late.
+    async fn scan(&mut self, mut binlogs: Binlogs, tables: &[&TableUndo]) -> Result<(), Error> {
+        'reading: while let Some(batch) = binlogs.next().await? {
+            for table in tables {
+                let may_be_lost = lost_rows(table);
+                for txn in transactions(&batch.events) {
+                    if self.effect(txn, table) == Effect::TooLate {
+                        self.range.through = txn.commit_ts.ts().prev().into();
+                        break 'reading;
                     }
-                    Event::Transaction(txn) => {
-                        writes.written_tables.extend(txn.changes.iter().map(|c| c.table.table.id));
+                    let images = changes_of(txn, table).flat_map(|c| [old_image(c), new_image(c)]);
+                    if images.flatten().any(&may_be_lost) {
+                        self.written_tables.insert(table.before.table.id);
                     }
                 }
             }
         }
-        Ok(writes)
+        self.binlogs = Some(binlogs);
+        Ok(())
+    }
+
+    fn effect(&self, txn: &Transaction, table: &TableUndo) -> Effect {
+        if self.is_from_tikv { Effect::Certain } else { self.steps.effect(txn, table) }
     }
 
     pub(super) fn concern(&self, table: &TableUndo) -> bool {
         table.has_side_table() && self.written_tables.contains(&table.before.table.id)
     }
 
-    /// Repeats the changes in the side table, which has the rows of the snapshot.
+    /// Repeats the changes in the side table, which has the rows from the start of the range.
     pub(super) async fn apply(
-        &self,
+        &mut self,
         run: &mut Run<'_>,
         table: &mut TableUndo,
     ) -> Result<(), Error> {
-        if !table.damage.partitions().is_empty() {
-            run.report.say(format!(
-                "{}: transactions in {} committed while the DDL ran. What they wrote into the lost \
-                 partitions does not come back: `reparo look` shows it",
-                table.name(),
-                self.range
-            ));
-            return Ok(());
-        }
-        let names = BTreeSet::from([name_of(&table.before)]);
-        let Range { after, through } = self.range;
-        let settings = range_of(&run.settings.range, &names, after, Some(through))?;
-        let mut binlogs = Box::pin(Binlogs::open(&settings)).await?;
-        let mut last_row = table.entry.copied_rows;
+        let is_written = self.concern(table);
+        let Some(mut binlogs) = self.binlogs.take_if(|_| is_written) else { return Ok(()) };
+        binlogs.rewind().await?;
+        let mut replay = Replay::new(&mut run.server, table, self.range.after);
         while let Some(batch) = binlogs.next().await? {
-            table.entry.begin(&mut run.server).await?;
-            for event in &batch.events {
-                let Event::Transaction(txn) = event else { continue };
-                for change in &txn.changes {
-                    if change.table.table.id == table.before.table.id {
-                        last_row += 1;
-                        repeat(run, table, change, last_row).await?;
-                    }
+            replay.table.entry.begin(replay.server).await?;
+            self.apply_events(&mut replay, &batch.events).await?;
+            replay.table.entry.commit(replay.server).await?;
+            if batch.complete_through >= self.range.through {
+                break;
+            }
+        }
+        self.binlogs = Some(binlogs);
+        Ok(())
+    }
+
+    async fn apply_events(
+        &mut self,
+        replay: &mut Replay<'_>,
+        events: &[Event],
+    ) -> Result<(), Error> {
+        let may_be_lost = lost_rows(replay.table);
+        for txn in transactions(events) {
+            let effect = self.effect(txn, replay.table);
+            if txn.commit_ts > self.range.through || effect == Effect::Unrelated {
+                continue;
+            }
+            for change in changes_of(txn, replay.table) {
+                if effect == Effect::Certain || replay.keeps_dropped_values(change) {
+                    replay.repeat(txn, change).await?;
+                } else {
+                    replay.keep_both(change, &may_be_lost).await?;
                 }
             }
-            table.entry.commit(&mut run.server).await?;
         }
         Ok(())
     }
 }
 
-fn lacks_values(txn: &Transaction, ddl: &Ddl, tables: &[&TableUndo]) -> bool {
-    let [table] = tables else { return false };
-    let before = &table.before.table;
-    let last_with_values = ddl.schema_version.0 - VERSIONS_WITHOUT_VALUES;
-    let is_too_new = matches!(ddl.job_type, job_type::DROP_COLUMN | job_type::DROP_COLUMNS)
-        && (before.version.0 + 1..txn.schema_version.0).contains(&last_with_values);
-    let has_no_value = |change: &RowChange| {
-        let (ChangeKind::Insert(row)
-        | ChangeKind::Delete(row)
-        | ChangeKind::Update { after: row, .. }) = &change.kind;
-        let mut dropped = table.damage.columns().iter().filter(|column| column.is_writable());
-        dropped.any(|column| value_of(change, row, column).is_none())
-    };
-    let mut changes = txn.changes.iter().filter(|change| change.table.table.id == before.id);
-    txn.schema_version > before.version && changes.any(|change| is_too_new || has_no_value(change))
-}
-
-fn value_of<'a>(change: &RowChange, row: &'a Row, column: &Column) -> Option<&'a Value> {
-    let offset = change.table.table.columns.iter().position(|other| other.id == column.id)?;
-    row.get(offset)?.as_ref()
-}
-
-/// Repeats a change. Its new image gets the row number `number`.
-async fn repeat(
-    run: &mut Run<'_>,
-    table: &mut TableUndo,
-    change: &RowChange,
-    number: u64,
-) -> Result<(), Error> {
-    if let ChangeKind::Delete(row) | ChangeKind::Update { before: row, .. } = &change.kind {
-        let sql = delete_statement(table, change, row)?;
-        if run.server.execute(&sql).await? != 1 {
-            return Err(inexact(table, "the snapshot lacks a row that changed during the DDL"));
-        }
-        table.entry.copied_rows -= 1;
+/// Names the transactions whose rows a capture has left out, unless the side table has got them.
+/// Each run does so, because the journal does not have them.
+pub(super) async fn name_missing(run: &mut Run<'_>, table: &mut TableUndo) -> Result<(), Error> {
+    let range = Range { after: run.ddl.commit_ts, through: latest_commit(run, table) };
+    let has_them = table.entry.followed >= range.after;
+    if has_them || range.is_empty() || matches!(table.damage, Damage::Dropped | Damage::Columns(_))
+    {
+        return Ok(());
     }
-    if let ChangeKind::Insert(row) | ChangeKind::Update { after: row, .. } = &change.kind {
-        let mut assignments = format!("{ROW} = {number}");
-        for column in table.saved_columns() {
-            let value = literal_of(table, change, row, column)?;
-            assignments += &format!(", {} = {value}", backtick(&column.name));
+    // From TiKV, only a range with the DDL has the old ids.
+    let with_ddl = Range { after: range.after.ts().prev().into(), ..range };
+    let settings = settings_of(run, &[table], with_ddl)?;
+    let checked = Box::pin(CheckedRange::open(&settings)).await?;
+    if let RangeFeed::Pumps(pumps) = &checked.feed
+        && checked.feed.is_captured()
+    {
+        for commit_ts in pumps.commits_into(&lost_ids(table), range).await? {
+            table.problems.push(format!(
+                "the transaction at {commit_ts} changed old rows during the DDL, and the capture \
+                 lacks these changes. The rows return as they were before it"
+            ));
         }
-        let sql = format!("INSERT INTO {} SET {assignments}", table.entry.side.quoted());
-        run.server.execute(&sql).await?;
-        table.entry.copied_rows += 1;
     }
     Ok(())
 }
 
-fn delete_statement(table: &TableUndo, change: &RowChange, row: &Row) -> Result<String, Error> {
-    let key: Vec<&Column> = table.lineage.key_columns().iter().map(|part| &part.old).collect();
-    let mut conditions = Vec::new();
-    for column in if key.is_empty() { table.saved_columns() } else { key } {
-        let name = backtick(&column.name);
-        let value = literal_of(table, change, row, column)?;
-        conditions.push(match column.ty.tp {
-            tp::JSON => format!("{name} <=> CAST({value} AS JSON)"),
-            _ if column.ty.is_text() => format!(
-                "{name} <=> {value} AND CAST(CONVERT({name} USING utf8mb4) AS BINARY) <=> {value}"
-            ),
-            _ => format!("{name} <=> {value}"),
-        });
+fn transactions(events: &[Event]) -> Vec<&Transaction> {
+    let transactions = events.iter().filter_map(|event| match event {
+        Event::Transaction(txn) => Some(txn),
+        Event::Ddl(_) => None,
+    });
+    transactions.collect()
+}
+
+/// Returns the last commit_ts that a transaction can have if it was open during the DDL.
+fn latest_commit(run: &Run<'_>, table: &TableUndo) -> CommitTs {
+    let limit = Ts::compose(run.ddl.commit_ts.ts().physical() + LONG_JOB_MILLIS, 0);
+    table.lineage.position.min(limit.into())
+}
+
+/// Returns the ids under which TiKV stores the lost data.
+fn lost_ids(table: &TableUndo) -> Vec<i64> {
+    let partitions = partitions_of(&table.before.table);
+    if partitions.is_empty() {
+        return vec![table.before.table.id.0];
     }
-    let side = table.entry.side.quoted();
-    Ok(format!("DELETE FROM {side} WHERE {} LIMIT 1", conditions.join(" AND ")))
+    let names = table.damage.partitions();
+    let lost = partitions.iter().filter(|part| names.is_empty() || names.contains(&part.name));
+    lost.map(|partition| partition.id).collect()
 }
 
-fn literal_of(
-    table: &TableUndo,
-    change: &RowChange,
-    row: &Row,
-    column: &Column,
-) -> Result<String, Error> {
-    let value = value_of(change, row, column);
-    let value = value.ok_or_else(|| inexact(table, "a binlog during the DDL lacks a value"))?;
-    let mut literal = String::new();
-    push_literal(&mut literal, value, column);
-    Ok(literal)
-}
-
-fn inexact(table: &TableUndo, why: &str) -> Error {
-    DdlUndoError::InexactCopy { table: table.name(), why: why.to_owned() }.into()
+/// Returns a test that is false for the rows that are known to lie in other partitions.
+fn lost_rows(table: &TableUndo) -> impl Fn(&Row) -> bool + use<> {
+    let partitioning = Partitioning::new(&table.before.table, &table.before.table);
+    let ids = lost_ids(table);
+    move |row| {
+        let partition = partitioning.as_ref().and_then(|known| known.partition_of(row));
+        partition.is_none_or(|id| ids.contains(&id))
+    }
 }

@@ -2,19 +2,25 @@
 //!
 //! The rows come from a `snapshot` of TiKV's old versions, or else from a `backup`, which is first
 //! restored into a scratch database. `fill` copies them from either. `last_writes` deals with the
-//! transactions that committed while the DDL was running.
+//! transactions that committed while the DDL was running: `job_steps` judges them, and `replay`
+//! repeats them.
 
 mod backup;
 mod fill;
+mod job_steps;
 mod last_writes;
+mod replay;
 mod snapshot;
 
 use binlog_database::names::backtick;
+use binlog_range::CheckedRange;
 use binlog_snapshot::SnapshotReader;
-use binlog_types::local_time;
+use binlog_types::{CommitTs, Range, local_time};
 
 use self::backup::BackupSource;
-use self::last_writes::LastWrites;
+use self::job_steps::JobSteps;
+use self::last_writes::{LastWrites, settings_of};
+use super::damage::Damage;
 use super::journal::Stage;
 use super::run::{Run, TableUndo};
 use super::server::{parse, quoted, text_rows};
@@ -49,8 +55,8 @@ impl OldRows {
             if let Some(moment) = Box::pin(snapshot::find(run, &mut reader, &tables)).await? {
                 let time = local_time(moment.ts());
                 run.report.say(format!("the old rows come from TiKV's versions of {time}"));
-                let last_writes = Box::pin(LastWrites::read(run, &tables, moment)).await?;
-                return Ok(OldRows::Tikv(Box::new(TikvSource { reader, last_writes })));
+                let source = Box::pin(TikvSource::open(run, &tables, reader, moment)).await?;
+                return Ok(OldRows::Tikv(Box::new(source)));
             }
             why = "TiKV no longer has their old versions, or the account may not read them";
         }
@@ -89,19 +95,38 @@ impl OldRows {
             OldRows::Tikv(source) => Box::pin(source.copy(run, tables)).await?,
             OldRows::Backup(source) => Box::pin(source.copy(run, tables)).await?,
         }
+        for table in all {
+            Box::pin(last_writes::name_missing(run, table)).await?;
+        }
         backup::drop_scratch_databases(run).await
     }
 }
 
 impl TikvSource {
+    async fn open(
+        run: &mut Run<'_>,
+        tables: &[&TableUndo],
+        reader: SnapshotReader,
+        moment: CommitTs,
+    ) -> Result<Self, Error> {
+        let range = Range { after: moment, through: run.ddl.commit_ts };
+        let settings = settings_of(run, tables, range)?;
+        let checked = Box::pin(CheckedRange::open(&settings)).await?;
+        let mut steps = Box::pin(JobSteps::read(&run.ddl, &checked)).await?;
+        drop(checked);
+        if tables.iter().any(|table| !matches!(table.damage, Damage::Dropped)) {
+            steps.end_of_wait = Box::pin(snapshot::end_of_wait(run, moment)).await?;
+        }
+        let last_writes = Box::pin(LastWrites::read(run, tables, moment, steps)).await?;
+        Ok(TikvSource { reader, last_writes })
+    }
+
     async fn copy(mut self, run: &mut Run<'_>, tables: Vec<&mut TableUndo>) -> Result<(), Error> {
         for table in tables {
             let schema = table.before.schema.clone();
             let is_written = self.last_writes.concern(table);
             Box::pin(fill::fill(run, table, &mut self.reader, &schema, is_written)).await?;
-            if is_written {
-                Box::pin(self.last_writes.apply(run, table)).await?;
-            }
+            Box::pin(self.last_writes.apply(run, table)).await?;
             fill::finish(run, table, self.last_writes.range.through).await?;
         }
         self.reader.close().await;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use binlog_snapshot::{SnapshotReader, read_before_drops};
-use binlog_types::{CommitTs, Ts};
+use binlog_types::{CommitTs, JobId, Ts};
 
 use crate::commands::undo_ddl::binlogs::{name_of, range_of};
 use crate::commands::undo_ddl::damage::partitions_of;
@@ -11,6 +11,7 @@ use crate::commands::undo_ddl::definition::Definition;
 use crate::commands::undo_ddl::run::{Run, TableUndo};
 use crate::commands::undo_ddl::server::storage_ids_query;
 use crate::error::Error;
+use crate::error::undo_ddl::DdlUndoError;
 
 /// The search ends a day before the DDL's commit.
 const MAX_JOB_MILLIS: u64 = 24 * 3600 * 1000;
@@ -59,6 +60,57 @@ pub(super) async fn find(
     }
     let is_intact = look(reader, table, earlier).await? == Snapshot::Intact;
     Ok(is_intact.then_some(CommitTs::new(earlier)))
+}
+
+/// Returns the last commit_ts before the job went on from the step that followed `moment`. Each
+/// step rewrites the job's row, and first waits for the transactions with an older schema: see
+/// `HandleDDLJobTable` in <https://github.com/pingcap/tidb/blob/v7.1.0/ddl/ddl_worker.go>.
+///
+/// `None`: TiDB does not show the job.
+pub(super) async fn end_of_wait(
+    run: &mut Run<'_>,
+    moment: CommitTs,
+) -> Result<Option<CommitTs>, Error> {
+    let Some(now) = run.server.now().await? else { return Ok(None) };
+    let job = run.ddl.job_id;
+    let mut reader = Box::pin(SnapshotReader::connect(&run.server.address)).await?;
+    let mut waiting = moment.raw() + 1;
+    let step = job_step(&mut reader, job, waiting).await.unwrap_or_else(|error| {
+        tracing::warn!(%error, "cannot see how long the DDL has waited for transactions");
+        None
+    });
+    if step.is_none() {
+        return Ok(None);
+    }
+    let mut gone_on = now.raw();
+    if job_step(&mut reader, job, gone_on).await? == step {
+        return Err(DdlUndoError::DdlWaits.into());
+    }
+    while waiting + 1 < gone_on {
+        let middle = waiting.midpoint(gone_on);
+        if job_step(&mut reader, job, middle).await? == step {
+            waiting = middle;
+        } else {
+            gone_on = middle;
+        }
+    }
+    reader.close().await;
+    Ok(Some(CommitTs::new(waiting)))
+}
+
+/// Returns a hash of a job's state at `ts`. `None`: it was not running.
+async fn job_step(
+    reader: &mut SnapshotReader,
+    job: JobId,
+    ts: u64,
+) -> Result<Option<String>, Error> {
+    if !reader.read_at(CommitTs::new(ts)).await? {
+        return Err(
+            DdlUndoError::NoOldRows { why: "TiKV has just deleted their old versions" }.into()
+        );
+    }
+    let sql = format!("SELECT MD5(job_meta) FROM mysql.tidb_ddl_job WHERE job_id = {job}");
+    Ok(reader.fetch(&sql).await?.into_iter().flatten().flatten().next())
 }
 
 async fn look(reader: &mut SnapshotReader, table: &TableUndo, ts: u64) -> Result<Snapshot, Error> {

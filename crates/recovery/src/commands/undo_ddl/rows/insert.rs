@@ -8,7 +8,7 @@ use crate::commands::undo_ddl::batches::{BatchWork, for_each_batch};
 use crate::commands::undo_ddl::join::{ColumnPair, Join, zero_value};
 use crate::commands::undo_ddl::run::{Run, TableUndo};
 use crate::commands::undo_ddl::server::quoted;
-use crate::commands::undo_ddl::side_table::{RowState, among, subtract};
+use crate::commands::undo_ddl::side_table::{MAY_RETURN, RowState, among, subtract};
 use crate::error::Error;
 use crate::error::undo_ddl::DdlUndoError;
 
@@ -33,7 +33,7 @@ pub(crate) async fn put_back(run: &mut Run<'_>, table: &mut TableUndo) -> Result
     let live = run.server.describe(&table.lineage.table).await?;
     let pairs = ColumnPair::all(&mut run.server, table, &live).await?;
     let mut insert = Insert::new(table, &live, &pairs);
-    for_each_batch(run, table, "TRUE", &mut insert).await
+    for_each_batch(run, table, MAY_RETURN, &mut insert).await
 }
 
 impl Insert {
