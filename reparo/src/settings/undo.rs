@@ -130,7 +130,6 @@ mod tests {
             "-of-undo=x",
             "-by-column",
             "-with-dependents",
-            "-app-zone=utc",
             "-overwrite",
             "-allow-gaps",
             "-seen-tso=5",

@@ -45,4 +45,9 @@ pub enum DdlUndoError {
          command again when it has ended. Nothing was changed"
     )]
     DdlWaits,
+    #[error(
+        "a generated column or an index of {table} depends on the time zone of your application's \
+         sessions. Name it with -app-zone server or -app-zone utc. Nothing was changed"
+    )]
+    UnknownZone { table: String },
 }

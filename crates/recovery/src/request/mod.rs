@@ -67,7 +67,6 @@ impl Request {
             ("-of-undo", undo.undo_id.is_some()),
             ("-by-column", undo.options.by_column),
             ("-with-dependents", undo.options.with_dependents),
-            ("-app-zone", undo.options.app_zone.is_some()),
             ("-overwrite", undo.overwrite_conflicts),
             ("-allow-gaps", self.allow_gaps),
             ("-seen-tso", undo.conflicts_through.is_some()),

@@ -22,9 +22,11 @@ pub(crate) fn mistake(site: &Site, statements: &str) -> anyhow::Result<Vec<Strin
         .source
         .client()
         .sql(&format!("BEGIN; {statements}; SELECT @@tidb_current_ts; COMMIT"))?;
-    let start_ts = start_ts.trim();
+    let start_ts: u64 = start_ts.trim().parse()?;
+    // With async commit, the transaction before it may have committed at its start_ts.
+    let start = start_ts + 1;
     let stop = site.source.now()?;
-    Ok(vec![format!("-txn={start_ts}"), format!("-start={start_ts}"), format!("-stop={stop}")])
+    Ok(vec![format!("-txn={start_ts}"), format!("-start={start}"), format!("-stop={stop}")])
 }
 
 /// Returns the last line of the report.

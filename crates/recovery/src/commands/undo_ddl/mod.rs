@@ -24,6 +24,7 @@ mod server;
 mod side_table;
 mod steps;
 mod verdict;
+mod zone;
 
 use binlog_database::Destination;
 
@@ -76,6 +77,7 @@ async fn check_and_undo(
     Box::pin(server.compare_clusters(found.cluster, &settings.range.cluster)).await;
     let mut run = Run::new(settings, context, server, found);
     let mut tables = Box::pin(run.open_tables()).await?;
+    zone::check_known(&mut run, &tables).await?;
     let old_rows = Box::pin(OldRows::choose(&mut run, &tables)).await?;
     Box::pin(steps::check_account(&mut run, &tables, &old_rows)).await?;
     if settings.dry_run {

@@ -183,3 +183,21 @@ pub(super) fn without_old_versions(
     set(&format!("'{old}'"))?;
     result
 }
+
+pub(super) fn server_zone(site: &mut Site) -> Result<()> {
+    let shop = Shop::open(
+        site,
+        "SET GLOBAL time_zone = '+08:00'; SET time_zone = '+08:00'; CREATE TABLE t (id INT PRIMARY \
+         KEY, v INT, at TIMESTAMP NULL, day DATE AS (DATE(at)) STORED); INSERT t (id, v, at) \
+         VALUES (1, 7, '2026-03-02 01:00:00')",
+    )?;
+    let result = ["TRUNCATE t", "ALTER TABLE t DROP v"].into_iter().try_for_each(|ddl| {
+        let ddl = shop.accident(ddl)?;
+        shop.undo(&ddl, "-app-zone utc. Nothing was changed")?;
+        let undo = shop.start_undo("pd", &ddl, &["-app-zone=server"])?;
+        finish(undo, "\n1 rows came back, 0 are left")?;
+        shop.expect("SELECT v, day FROM t", "7 2026-03-02")
+    });
+    shop.sql("SET GLOBAL time_zone = 'SYSTEM'")?;
+    result
+}

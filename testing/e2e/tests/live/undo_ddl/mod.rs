@@ -9,7 +9,8 @@ use crate::site::Site;
 
 type Test = fn(&mut Site) -> anyhow::Result<()>;
 
-pub(crate) const TESTS: [(&str, Test); 13] = [
+pub(crate) const TESTS: [(&str, Test); 14] = [
+    ("undo_ddl_in_the_zone_of_the_server", kinds::server_zone),
     ("undo_ddl_after_updates_in_each_step", busy::updates_in_each_step),
     ("undo_ddl_after_a_flashback", kinds::after_a_flashback),
     ("undo_ddl_before_an_undo_of_rows", kinds::before_an_undo_of_rows),

@@ -20,6 +20,7 @@ use crate::commands::undo_ddl::server::{parse, text_rows};
 use crate::commands::undo_ddl::side_table::{
     IS_DELETED, MAY_RETURN, ROW, RowState, among, subtract,
 };
+use crate::commands::undo_ddl::zone;
 use crate::error::Error;
 use crate::error::undo_ddl::DdlUndoError;
 
@@ -161,7 +162,13 @@ impl Round {
     }
 
     /// Writes the values, and reads them again.
-    async fn write(&mut self, run: &mut Run<'_>, join: &Join, rows: &[u64]) -> Result<(), Error> {
+    async fn write(
+        &mut self,
+        run: &mut Run<'_>,
+        table: &TableUndo,
+        join: &Join,
+        rows: &[u64],
+    ) -> Result<(), Error> {
         let Join { hint, tables } = join;
         let mut checks = Vec::new();
         for ReturnedColumn { pair, is_unwritten, .. } in &self.columns {
@@ -171,7 +178,7 @@ impl Round {
             let assignments = Vec::from_iter(assignments.into_values()).join(", ");
             let condition = format!("{} AND {is_unwritten}", among(rows));
             let sql = format!("UPDATE {hint} {tables} SET {assignments} WHERE {condition}");
-            run.server.execute(&sql).await?;
+            zone::write(run, table, &sql).await?;
             checks.push(format!("(NOT ({is_unwritten}) OR {})", pair.is_same()));
         }
         let correct = join.find(&mut run.server, rows, &checks.join(" AND ")).await?;
@@ -208,7 +215,7 @@ impl BatchWork for Round {
         table.entry.needless_rows += side.delete(&mut run.server, &superseded).await?;
         subtract(&mut rows, &superseded);
         if !rows.is_empty() {
-            self.write(run, &join, &rows).await?;
+            self.write(run, table, &join, &rows).await?;
             table.entry.returned_rows += side.delete(&mut run.server, &rows).await?;
         }
         Ok(())

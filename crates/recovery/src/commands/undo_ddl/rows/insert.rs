@@ -9,6 +9,7 @@ use crate::commands::undo_ddl::join::{ColumnPair, Join, zero_value};
 use crate::commands::undo_ddl::run::{Run, TableUndo};
 use crate::commands::undo_ddl::server::quoted;
 use crate::commands::undo_ddl::side_table::{MAY_RETURN, RowState, among, subtract};
+use crate::commands::undo_ddl::zone;
 use crate::error::Error;
 use crate::error::undo_ddl::DdlUndoError;
 
@@ -106,7 +107,7 @@ impl BatchWork for Insert {
             subtract(&mut rows, &unfit);
         }
         let sql = format!("{} WHERE {}", self.statement, among(&rows));
-        let inserted = run.server.execute(&sql).await?;
+        let inserted = zone::write(run, table, &sql).await?;
         let same = self.find_same(run, table, &rows).await?;
         if inserted != rows.len() as u64 || same.is_some_and(|same| same != rows) {
             return Err(DdlUndoError::ValueChanged.into());
