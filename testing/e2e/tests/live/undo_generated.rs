@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, ensure};
 
-use crate::site::Site;
+use crate::site::{Mode, Site};
 use crate::undo::{WAYS, Way, mistake, undo};
 
 const ZONE: &str = "SET time_zone = 'Europe/Berlin'";
@@ -138,12 +138,17 @@ fn stale_value(site: &Site) -> anyhow::Result<()> {
 fn taken_expression(site: &Site) -> anyhow::Result<()> {
     let change = "UPDATE shop.t SET id = id + 10, name = CONCAT(name, 'x')";
     let later = "INSERT INTO shop.t (id, name) VALUES (50, 'A')";
+    let unit = match site.mode {
+        Mode::Binlogs => "id = 1",
+        // Capture does not tell which delete belongs to which insert, so both rows are one unit.
+        Mode::Capture => "id IN (1, 2)",
+    };
     Case {
         definition: "name VARCHAR(9), UNIQUE ((LOWER(name))), PRIMARY KEY (id)",
         rows: "INSERT INTO shop.t (id, name) VALUES (1, 'a'), (2, 'b')",
         change,
         later,
-        left: Some(&format!("{change} WHERE id = 1; {later}")),
+        left: Some(&format!("{change} WHERE {unit}; {later}")),
         ..Case::default()
     }
     .check(site)
