@@ -5,10 +5,10 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use binlog_cluster::RunningNode;
-use binlog_monitor::{Disk, Sample};
+use binlog_monitor::{Disk, FirstCopyProgress, Sample};
 use binlog_pull::{Member, SkippedCommits, StreamStatus};
 use binlog_sink::Doubts;
-use binlog_types::{ClockHandle, CommitTs, Doubt, Ts};
+use binlog_types::{ClockHandle, CommitTs, Doubt, DoubtCause, Ts};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::Error;
 use crate::cluster::Cluster;
+use crate::leases::Leases;
 use crate::metrics::Metrics;
 use crate::pause::PauseRequest;
 use crate::reader_state::ReaderStateFile;
@@ -65,8 +66,9 @@ pub(crate) struct Context {
     pub(crate) pauses: mpsc::Sender<PauseRequest>,
     /// The snapshot of the first copy, once it is complete.
     pub(crate) first_copy: watch::Sender<Option<CommitTs>>,
-    /// The snapshot of the running copy.
-    copy_snapshot: Mutex<Option<CommitTs>>,
+    pub(crate) first_copy_progress: Mutex<FirstCopyProgress>,
+    /// The positions after which running copies need the binlogs.
+    pub(crate) kept_binlogs: Leases,
     /// The last saved checkpoint. 0: none yet.
     checkpoint: AtomicU64,
     /// The position at which this run started. Used until a checkpoint is saved. 0: not known yet,
@@ -100,7 +102,7 @@ impl Context {
         clock: ClockHandle,
     ) -> (Self, Requests) {
         let (discovery_requests, discovery) = mpsc::channel(16);
-        let (pauses, pause_requests) = mpsc::channel(1);
+        let (pauses, pause_requests) = mpsc::channel(64);
         let now = clock.monotonic();
         let saved_skips = reader_state.skips().into_iter().map(|skip| skip.commit_ts());
         let skipped_commits = SkippedCommits::new(
@@ -113,7 +115,8 @@ impl Context {
             binlog_tail: watch::Sender::default(),
             pauses,
             first_copy: watch::Sender::default(),
-            copy_snapshot: Mutex::default(),
+            first_copy_progress: Mutex::default(),
+            kept_binlogs: Leases::default(),
             settings,
             cluster,
             node,
@@ -150,14 +153,19 @@ impl Context {
         self.checkpoint().max(CommitTs::new(self.start_position.load(Ordering::SeqCst)))
     }
 
-    /// Makes the pumps keep the binlogs after the snapshot of a running copy. `None` ends that.
-    pub(crate) fn keep_binlogs_after(&self, copy_snapshot: Option<CommitTs>) {
-        *self.copy_snapshot.lock() = copy_snapshot;
+    /// The progress of the first copy, until its snapshot is saved as the checkpoint.
+    pub(crate) fn running_first_copy(&self) -> Option<FirstCopyProgress> {
+        let is_running = self.settings.copies_first() && self.checkpoint() == CommitTs::ZERO;
+        is_running.then(|| *self.first_copy_progress.lock())
     }
 
     /// Pumps must keep the binlogs above this position, and must not go offline with them.
     pub(crate) fn kept_position(&self) -> CommitTs {
-        self.position().min(self.copy_snapshot.lock().unwrap_or(CommitTs::MAX))
+        match self.kept_binlogs.lowest() {
+            Some(leased) if self.running_first_copy().is_some() => leased,
+            Some(leased) => leased.min(self.position()),
+            None => self.position(),
+        }
     }
 
     pub(crate) fn set_checkpoint(&self, ts: CommitTs) {
@@ -260,6 +268,16 @@ impl Context {
     /// # Errors
     /// A text for the operator.
     pub(crate) async fn trust(&self, table: &str) -> Result<(), String> {
+        let is_aside = |doubt: &Doubt| {
+            doubt.cause == DoubtCause::SetAside
+                && doubt.name().to_lowercase() == table.to_lowercase()
+        };
+        if let Some(Doubt { since, .. }) = self.tables_in_doubt().into_iter().find(is_aside) {
+            return Err(format!(
+                "{table} is set aside: it lacks the changes since commit_ts {since}, and gets no \
+                 further ones. Copy it with `binlogctl copy-table`, or take it out of the filter"
+            ));
+        }
         if let Some(doubts) = self.doubts.get()
             && doubts.trust(table)
         {
@@ -272,10 +290,12 @@ impl Context {
         *self.last_applied_at.lock() = self.clock.monotonic();
     }
 
-    /// Whether more than `synced_after` has passed since a transaction was last applied.
+    /// Whether all tables are replicated, and no transaction has come for `synced_after`.
     pub(crate) fn is_synced(&self) -> bool {
-        self.clock.monotonic().saturating_sub(*self.last_applied_at.lock())
-            > self.settings.synced_after
+        let quiet_for = self.clock.monotonic().saturating_sub(*self.last_applied_at.lock());
+        quiet_for > self.settings.synced_after
+            && self.running_first_copy().is_none()
+            && !self.doubts.get().is_some_and(Doubts::has_tables_aside)
     }
 
     /// PD's time. An embedded cluster has the time of this machine, and may have no running pump to

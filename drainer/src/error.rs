@@ -71,9 +71,11 @@ pub enum Error {
         /// Whether a later start may succeed without help.
         is_transient: bool,
     },
-    /// The destination has failed while a copy was taking the place of its table.
+    /// The destination has failed while a copy was taking the place of its table, or while a repair
+    /// was committing.
     #[error(
-        "the swap of a copy may be half done. Start the drainer again, and it finishes the swap"
+        "the swap of a copy may be half done, or the commit of a repair. Start the drainer again, \
+         and it finishes the swap"
     )]
     SwapUnfinished,
     /// The drainer writes MySQL's binlog, and a table may differ from the source from here on.
@@ -82,7 +84,7 @@ pub enum Error {
             since = .0.since)]
     InDoubt(binlog_types::Doubt),
     /// The destination refused a change.
-    #[error("cannot apply the binlogs after commit_ts {after}: {source}")]
+    #[error("cannot apply the binlogs after commit_ts {after}: {source}{}", advice(source))]
     ApplyFailed {
         /// Everything at or below this position is applied.
         after: CommitTs,
@@ -157,6 +159,14 @@ impl Error {
         let path = path.to_owned();
         move |source| Error::File { action, path, source }
     }
+}
+
+fn advice(error: &binlog_sink::Error) -> &'static str {
+    if error.refused_at().is_none() {
+        return "";
+    }
+    ". With -source and -repair, the drainer sets a refused table aside and copies it, unless \
+     event rules, sync-ddl, sync-mode or -repairs-per-day 0 forbid that copy"
 }
 
 pub(crate) fn refuse<T>(text: impl Into<String>) -> Result<T, Error> {

@@ -28,6 +28,7 @@ mod context;
 mod error;
 #[cfg(test)]
 mod fuzz;
+mod leases;
 mod membership;
 mod metrics;
 mod mysql_server;

@@ -29,7 +29,7 @@ use crate::serving::listener;
 use crate::serving::report;
 use crate::settings::checked::Settings;
 use crate::settings::destination::Output;
-use crate::{Config, Error, mysql_server, relay};
+use crate::{Config, Error, mysql_server, relay, upkeep};
 
 /// How many decoded batches may wait between the fetching and the applying task. The memory budget
 /// limits them, too.
@@ -402,7 +402,10 @@ impl Drainer {
         }
         let finish =
             self.context.node.finish(self.context.kept_position(), self.context.approximate_now());
-        if timeout(CLOSE_TIMEOUT, finish).await.is_err() {
+        // If PD does not answer, the hold expires by itself.
+        let release = timeout(CLOSE_TIMEOUT, Box::pin(upkeep::release_gc(&self.context)));
+        let (finished, _) = tokio::join!(timeout(CLOSE_TIMEOUT, finish), release);
+        if finished.is_err() {
             tracing::error!(
                 "the registry does not answer, so it does not show that this drainer has stopped; \
                  binlogctl shows its old state"

@@ -69,9 +69,13 @@ groups:
           description: >-
             No other alert of TiDB Binlog can fire. Start the pumps, or add their addresses to the targets of Prometheus.
 
-      # A node that gains on the clock needs no help.
+      # A node that gains on the clock needs no help. Neither does a first copy that writes rows.
       - alert: BinlogLagGrows
-        expr: binlog:lag_seconds > 600 unless binlog:lag_seconds < (binlog:lag_seconds offset 3m) - 10
+        expr: |
+          binlog:lag_seconds > 600 unless binlog:lag_seconds < (binlog:lag_seconds offset 3m) - 10
+          unless on (cluster_id, kind, node_id) (
+            max_over_time(binlog_drainer_first_copy_rows[5m]) > max_over_time(binlog_drainer_first_copy_rows[1h] offset 5m)
+          )
         for: 5m
         labels: { severity: critical, reason: node }
         annotations:
@@ -135,8 +139,8 @@ groups:
             {{ $value }} tables of drainer {{ $labels.node_id }} of cluster {{ $labels.cluster_id }} may differ from the
             source.
           description: >-
-            http://DRAINER/ names the tables and the reasons. Run binlogctl copy-table for each, or make it equal
-            yourself and run binlogctl trust.
+            http://DRAINER/ names the tables, the reasons, and the repairs that are running. For any other table, run
+            binlogctl copy-table, or make it equal yourself and run binlogctl trust.
 
       - alert: BinlogTableNotProven
         expr: |

@@ -108,6 +108,26 @@ tests:
         expr: group by (node_id) (last_over_time(ALERTS{alertname="BinlogLagGrows",alertstate="firing"}[30m]))
         exp_samples: [{ labels: '{node_id="slow"}', value: 1 }, { labels: '{node_id="dead"}', value: 1 }, { labels: '{node_id="dead-pump"}', value: 1 }, { labels: '{node_id="paused"}', value: 1 }]
 
+  - name: a first copy
+    interval: 1m
+    input_series:
+      - series: 'binlog_node_position_timestamp_seconds{cluster_id="1",kind="drainer",node_id="moves",state="online",job="binlog",instance="p1"}'
+        values: 0x30
+      - series: 'binlog_drainer_first_copy_rows{cluster_id="1",kind="drainer",node_id="moves",job="binlog",instance="moves"}'
+        values: 0+1000x30
+      - series: 'binlog_node_position_timestamp_seconds{cluster_id="1",kind="drainer",node_id="stuck",state="online",job="binlog",instance="p1"}'
+        values: 0x30
+      - series: 'binlog_drainer_first_copy_rows{cluster_id="1",kind="drainer",node_id="stuck",job="binlog",instance="stuck"}'
+        values: 0+1000x5 5000x24
+      - series: 'binlog_node_position_timestamp_seconds{cluster_id="1",kind="drainer",node_id="restarts",state="online",job="binlog",instance="p1"}'
+        values: 0x30
+      - series: 'binlog_drainer_first_copy_rows{cluster_id="1",kind="drainer",node_id="restarts",job="binlog",instance="restarts"}'
+        values: 0 5000 0 5000 0 5000 0 5000 0 5000 0 5000 0 5000 0 5000 0 5000 0 5000 0 5000 0 5000 0 5000 0 5000 0 5000
+    promql_expr_test:
+      - eval_time: 30m
+        expr: group by (node_id) (last_over_time(ALERTS{alertname="BinlogLagGrows",alertstate="firing"}[30m]))
+        exp_samples: [{ labels: '{node_id="stuck"}', value: 1 }, { labels: '{node_id="restarts"}', value: 1 }]
+
   - name: an archive that is behind
     interval: 1m
     input_series:

@@ -51,6 +51,8 @@ pub struct Connection {
     /// Checks for each new session that no later sink has taken over. `None`: the sink keeps no
     /// checkpoint.
     writer: Option<Arc<Writer>>,
+    /// A new session would run the rest of a transaction outside of it.
+    pub(crate) must_keep_session: bool,
     /// The server's warning, if the server coerced a value of the last statement.
     pub(super) changed_value: Option<Warning>,
 }
@@ -66,6 +68,7 @@ impl Connection {
             update_mark_statement: None,
             observer: None,
             writer: None,
+            must_keep_session: false,
             changed_value: None,
         }
     }
@@ -217,6 +220,10 @@ impl Connection {
         }
     }
 
+    pub(crate) fn open_session(&mut self) -> Option<&mut MySqlConnection> {
+        self.session.as_mut()
+    }
+
     pub(crate) fn is_open(&self) -> bool {
         self.session.is_some()
     }
@@ -262,8 +269,11 @@ impl Connection {
     }
 
     /// Returns the open session, or tries once to open one.
-    async fn session(&mut self) -> sqlx::Result<&mut MySqlConnection> {
+    pub(crate) async fn session(&mut self) -> sqlx::Result<&mut MySqlConnection> {
         if self.session.is_none() {
+            if self.must_keep_session {
+                return Err(sqlx::Error::Io(std::io::ErrorKind::NotConnected.into()));
+            }
             let (mut session, id) =
                 opening::open(&self.destination, self.last_session_id.as_ref()).await?;
             if let Some(server) = &self.required_server {
@@ -372,6 +382,7 @@ impl Connection {
     /// Drops the session, even in the middle of a statement. The next statement opens a new
     /// session, and kills the old one on the server.
     pub(crate) fn abandon_session(&mut self) {
+        self.must_keep_session = false;
         self.session = None;
     }
 

@@ -40,7 +40,8 @@ pub fn indexes_query(schema: &str, name: &str) -> String {
     )
 }
 
-fn condition(schema: &str, name: &str) -> String {
+/// The condition that finds a table in the views of information_schema.
+pub fn condition(schema: &str, name: &str) -> String {
     format!("table_schema = {} AND table_name = {}", literal::text(schema), literal::text(name))
 }
 

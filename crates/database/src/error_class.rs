@@ -59,6 +59,8 @@ fn classify_mysql_code(code: u32, message: &str) -> ErrorClass {
         // Lock wait timeout, lock table full, deadlock, tables locked, too many concurrent
         // transactions.
         1205 | 1206 | 1213 | 1223 | 1637 => ErrorClass::Retry,
+        // NOWAIT has found a locked row.
+        3572 => ErrorClass::Retry,
         // MariaDB with snapshot isolation: another transaction has changed the row.
         1020 => ErrorClass::Retry,
         // The disk or a tablespace is full. Many other errors carry the system's reason in their

@@ -1,10 +1,12 @@
 //! A connection to a destination for queries and for statements that do not come from the stream.
 
+mod fenced;
+
 use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_catalog::Table;
-use sqlx::mysql::MySqlRow;
+use sqlx::mysql::{MySqlConnection, MySqlRow};
 use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection, SqliteRow};
 use sqlx::{AssertSqlSafe, ConnectOptions, Connection as _, Row as _};
 
@@ -108,6 +110,14 @@ impl Session {
         match &mut self.backend {
             Backend::Sqlite(connection) => Some(connection),
             Backend::MySql(_) => None,
+        }
+    }
+
+    /// The open connection to a server, for streaming rows. `None` for SQLite, or if it is lost.
+    pub fn server_connection(&mut self) -> Option<&mut MySqlConnection> {
+        match &mut self.backend {
+            Backend::MySql(connection) => connection.open_session(),
+            Backend::Sqlite(_) => None,
         }
     }
 
@@ -318,6 +328,24 @@ impl Session {
              NOT LIKE 'tidb\\_binlog%' ORDER BY table_schema",
             literal::text(table)
         );
+        Ok(self.fetch_texts(&sql).await?.into_iter().flatten().flatten().collect())
+    }
+
+    /// Returns the names of the tables in a database, without the views.
+    pub async fn table_names(&mut self, schema: &str) -> Result<Vec<String>, Error> {
+        let sql = if self.is_sqlite() {
+            let prefix = literal::sqlite_text(&sqlite_table_name(schema, ""));
+            format!(
+                "SELECT substr(name, length({prefix}) + 1) FROM sqlite_master \
+                 WHERE type = 'table' AND instr(name, {prefix}) = 1"
+            )
+        } else {
+            format!(
+                "SELECT table_name FROM information_schema.tables \
+                 WHERE table_schema = {} AND table_type <> 'VIEW'",
+                literal::text(schema)
+            )
+        };
         Ok(self.fetch_texts(&sql).await?.into_iter().flatten().flatten().collect())
     }
 

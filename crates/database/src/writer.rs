@@ -74,15 +74,34 @@ impl Writer {
         self.take_lock(session).await?;
         match self.saved_id(session).await? {
             Some(id) if id != self.id && Some(&id) != self.earlier_id.as_ref() => {
-                Err(sqlx::Error::Configuration(Box::new(TakenOver(self.table.clone()))))
+                Err(self.taken_over())
             }
             _ => Ok(()),
         }
     }
 
+    /// Like [`Writer::admit`], and locks the saved id with the clause `lock`. No sink can take over
+    /// until the session's transaction has ended.
+    pub(crate) async fn lock_id(
+        &self,
+        session: &mut MySqlConnection,
+        lock: &str,
+    ) -> sqlx::Result<()> {
+        self.take_lock(session).await?;
+        let id = first_text(session, format!("{} {lock}", self.id_query())).await?;
+        if id.as_ref() == Some(&self.id) { Ok(()) } else { Err(self.taken_over()) }
+    }
+
     async fn saved_id(&self, session: &mut MySqlConnection) -> sqlx::Result<Option<String>> {
-        let sql = format!("select id from {} where clusterID = {}", self.table, self.cluster);
-        fetch(session, sql).await?.first().map(|row| row.try_get_unchecked(0)).transpose()
+        first_text(session, self.id_query()).await
+    }
+
+    fn id_query(&self) -> String {
+        format!("select id from {} where clusterID = {}", self.table, self.cluster)
+    }
+
+    fn taken_over(&self) -> sqlx::Error {
+        sqlx::Error::Configuration(Box::new(TakenOver(self.table.clone())))
     }
 
     async fn take_lock(&self, session: &mut MySqlConnection) -> sqlx::Result<()> {
@@ -109,6 +128,10 @@ impl Writer {
 async fn fetch(session: &mut MySqlConnection, sql: String) -> sqlx::Result<Vec<MySqlRow>> {
     let rows = sqlx::raw_sql(AssertSqlSafe(sql)).fetch_all(session);
     opening::with_timeout(Some(opening::OPEN_TIMEOUT), rows).await
+}
+
+async fn first_text(session: &mut MySqlConnection, sql: String) -> sqlx::Result<Option<String>> {
+    fetch(session, sql).await?.first().map(|row| row.try_get_unchecked(0)).transpose()
 }
 
 async fn fetch_unless_unsupported(

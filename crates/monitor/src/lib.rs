@@ -11,6 +11,7 @@
 //! **Invariant:** the page answers while the store, the registry or the destination does not.
 
 mod disk;
+mod first_copy;
 mod metrics;
 mod node_page;
 pub mod page;
@@ -20,6 +21,7 @@ mod table_report;
 
 pub use crate::page::assets;
 pub use disk::{Disk, FreeSpace};
+pub use first_copy::FirstCopyProgress;
 pub use report::{DrainerReport, GapList, Peer, PumpReport, Report, Role, Source, StoreReport};
 pub use sample::Sample;
 pub use table_report::TableReport;

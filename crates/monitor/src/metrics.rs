@@ -9,6 +9,7 @@ use binlog_cluster::{NodeKind, NodeState};
 use binlog_types::{CommitTs, Doubt, NodeId};
 use prometheus::{GaugeVec, Opts, Registry, TextEncoder};
 
+use crate::first_copy::FirstCopyProgress;
 use crate::{PumpReport, Report, Role};
 
 impl Report {
@@ -47,6 +48,7 @@ impl Report {
             gauges.add_pump(pump)?;
         }
         if let Role::Drainer(drainer) = &self.role {
+            gauges.add_first_copy(drainer.first_copy)?;
             let help = "The tables of the destination that may differ from the source. GET /status \
                         names them.";
             let tables: BTreeSet<String> = drainer.doubts.iter().map(Doubt::name).collect();
@@ -99,6 +101,20 @@ impl Gauges<'_> {
         let family = GaugeVec::new(options, labels)?;
         self.registry.register(Box::new(family.clone()))?;
         Ok(family)
+    }
+
+    fn add_first_copy(&self, copy: Option<FirstCopyProgress>) -> Result<(), prometheus::Error> {
+        let FirstCopyProgress { rows, expected_rows, .. } = copy.unwrap_or_default();
+        for (name, help, value) in [
+            ("running", "1 until the first copy is complete.", u64::from(copy.is_some())),
+            ("rows", "The rows that the running first copy has written.", rows),
+            ("expected_rows", "TiDB's estimate of all rows of that copy.", expected_rows),
+        ] {
+            let name = format!("binlog_drainer_first_copy_{name}");
+            let family = self.register(&name, help, &["kind", "node_id"])?;
+            family.with_label_values(&["drainer", self.report.id.as_str()]).set(value as f64);
+        }
+        Ok(())
     }
 
     fn add_pump(&self, pump: &PumpReport) -> Result<(), prometheus::Error> {

@@ -209,7 +209,7 @@ impl Report {
     }
 }
 
-/// What the drainer is doing with a table, or else why its last copy or comparison failed.
+/// What the drainer is doing with a table, or else what keeps the table unequal.
 fn table_status(table: &TableReport) -> &str {
     if let Some(activity) = &table.activity {
         return activity;
@@ -217,7 +217,7 @@ fn table_status(table: &TableReport) -> &str {
     if table.awaits_copy || table.awaits_comparison.is_some() {
         return "waits for its turn";
     }
-    table.problem.as_deref().unwrap_or_default()
+    table.advice.as_deref().or(table.problem.as_deref()).unwrap_or_default()
 }
 
 fn disk(disk: &Disk) -> Markup {

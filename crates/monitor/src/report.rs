@@ -6,6 +6,7 @@ use binlog_cluster::{NodeKind, NodeState};
 use binlog_types::{ClusterId, CommitTs, NodeId, SourceGap, Ts};
 
 use crate::Disk;
+use crate::first_copy::FirstCopyProgress;
 
 /// How many gaps a report lists. A store can have hundreds of thousands.
 const MAX_LISTED_GAPS: usize = 20;
@@ -111,6 +112,8 @@ pub struct Peer {
 pub struct DrainerReport {
     /// Where it writes, without credentials.
     pub destination: String,
+    /// `None` unless it is making its first copy.
+    pub first_copy: Option<FirstCopyProgress>,
     /// The pumps that it reads.
     pub sources: Vec<Source>,
     /// The gaps that an operator has accepted.

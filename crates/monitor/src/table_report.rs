@@ -18,11 +18,22 @@ pub struct TableReport {
     pub differs_as_of: Option<CommitTs>,
     /// The position of its last copy.
     pub copied_as_of: Option<CommitTs>,
+    /// The position of the last comparison that has made it equal by repairing rows.
+    pub repaired_as_of: Option<CommitTs>,
+    /// How many rows that comparison has written.
+    pub repaired_rows: u64,
+    /// What the last comparison or copy has noticed, but does not count as a difference.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
     /// The first differences. Only `GET /tables` has them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub differences: Vec<String>,
     /// Why the last copy or comparison has failed.
     pub problem: Option<String>,
+    /// Why the drainer leaves it unequal, and the command that helps.
+    pub advice: Option<String>,
+    /// Whether an operator's copy waits for a confirmation.
+    pub is_suspended: bool,
     /// What the drainer is doing with it.
     pub activity: Option<String>,
     /// Whether a copy is ordered or running.
@@ -40,10 +51,13 @@ impl TableReport {
     /// The newest result, such as `equal as of 2026-01-31T08:30:00Z`.
     pub fn result(&self) -> String {
         let equal = if self.is_view { "the view works (definition not compared)" } else { "equal" };
+        let unit = if self.repaired_rows == 1 { "row" } else { "rows" };
+        let repaired = format!("differed, {} {unit} repaired", self.repaired_rows);
         let results = [
             (self.differs_as_of, "differs"),
             (self.copied_as_of, "copied"),
             (self.equal_as_of, equal),
+            (self.repaired_as_of, &repaired),
         ];
         match results.into_iter().max_by_key(|(at, _)| *at) {
             Some((Some(at), result)) => format!("{result} as of {}", local_time(at.ts())),

@@ -9,6 +9,13 @@ use binlog_database::server_identity::LostCommits;
 use binlog_database::shorten_sql;
 use binlog_types::CommitTs;
 
+use crate::refusal;
+
+/// The statements around a transaction. Their errors have the location of its last row, although
+/// any of its tables may be the cause.
+pub(crate) const BEGIN: &str = "START TRANSACTION";
+pub(crate) const COMMIT: &str = "COMMIT";
+
 /// The table and the event that an error concerns.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ErrorLocation {
@@ -236,7 +243,27 @@ impl Error {
     /// Whether the cause may go away by itself: the server was down, busy or restarting. The sink
     /// has already retried for minutes before it returns such an error.
     pub fn is_retryable(&self) -> bool {
-        self.statement_error().is_some_and(|source| classify(source) != ErrorClass::Permanent)
+        let may_pass = |source| classify(source) != ErrorClass::Permanent;
+        self.statement_error().is_some_and(may_pass) && self.refused_at().is_none()
+    }
+
+    /// The change that the destination refuses for good, because of its table's definition or rows.
+    /// `None` for all other errors, such as those of the whole server.
+    pub fn refused_at(&self) -> Option<&ErrorLocation> {
+        match self {
+            Error::Statement { statement, .. } if statement == BEGIN || statement == COMMIT => None,
+            Error::Statement { location, source, .. } if refusal::is_refusal(source) => {
+                Some(location)
+            }
+            Error::ValueDoesNotFit { location, .. } => Some(location),
+            _ => None,
+        }
+    }
+
+    /// Whether a TiDB has found a duplicate only at the COMMIT, so that its table is unknown.
+    pub(crate) fn is_duplicate_at_commit(&self) -> bool {
+        self.is_duplicate_key()
+            && matches!(self, Error::Statement { statement, .. } if statement == COMMIT)
     }
 
     /// Whether the destination may have lost acknowledged rows, because the server restarted or was
@@ -257,7 +284,7 @@ impl Error {
         self.statement_error().and_then(server_code) == Some(8141)
     }
 
-    fn statement_error(&self) -> Option<&sqlx::Error> {
+    pub(crate) fn statement_error(&self) -> Option<&sqlx::Error> {
         match self {
             Error::Database(error) => Some(error.cause()),
             Error::Statement { source, .. } | Error::SinkStatement { source, .. } => Some(source),

@@ -42,12 +42,14 @@ pub mod mysql_binlog;
 mod options;
 mod position;
 mod queue;
+mod refusal;
 pub mod row_counts;
 mod schedule;
 mod sink;
 mod sql;
 mod sqlite;
 mod table_mapper;
+mod temporary_checkpoint;
 mod topic;
 mod warn_once;
 
@@ -78,4 +80,5 @@ pub use sql::render::{BEGIN_SQL, SESSION_SQL, SqlDialect, render_ddl_sql, render
 pub use sql::write_zone::WriteZone;
 pub use table_mapper::TableMapper;
 pub use table_mapper::error::MapperError;
+pub use temporary_checkpoint::TemporaryCheckpoint;
 pub use topic::TopicDestination;

@@ -63,6 +63,10 @@ pub struct SinkOptions {
     /// The caller repairs tables in doubt by copying them again. A missing row then adds a doubt
     /// instead of causing an error.
     pub expects_repairs: bool,
+    /// Set a table aside if the destination refuses one of its changes, instead of failing. The
+    /// caller must copy it, and then call [`Doubts::take_back`](crate::Doubts::take_back). Has no
+    /// effect without `keep_checkpoint`.
+    pub sets_tables_aside: bool,
 }
 
 /// Knows the tables of which the caller leaves out inserts, updates or deletes on purpose.
@@ -73,6 +77,12 @@ pub struct SinkOptions {
 pub trait ChangeFilter: fmt::Debug + Send + Sync {
     /// Whether some changes of this table are left out.
     fn leaves_out_changes(&self, database: &str, table: &str) -> bool;
+
+    /// Whether some row changes or DDLs of this table are left out. A copy would undo that, so the
+    /// sink never sets such a table aside.
+    fn leaves_out_events(&self, database: &str, table: &str) -> bool {
+        self.leaves_out_changes(database, table)
+    }
 }
 
 impl Default for SinkOptions {
@@ -96,6 +106,7 @@ impl Default for SinkOptions {
             source_compares_bytes: false,
             change_filter: None,
             expects_repairs: false,
+            sets_tables_aside: false,
         }
     }
 }

@@ -1,8 +1,10 @@
 //! The interface of the crate: a sink for any kind of destination.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use binlog_catalog::{Ddl, Event, Remarks, SequenceValue};
+use binlog_database::writer::Writer;
 use binlog_database::{DbKind, Destination};
 use binlog_types::{CommitTs, RecordId, TableId};
 
@@ -11,6 +13,7 @@ use crate::ddl::doubts::{UncheckedExchange, unknown_rows};
 use crate::doubts::{Doubts, Place};
 use crate::files::{FileDestination, FileSink};
 use crate::mysql::sink::MySqlSink;
+use crate::mysql::tables;
 use crate::sqlite::actor::SqliteActor;
 use crate::sqlite::sink::SqliteSink;
 use crate::topic::{TopicDestination, TopicSink};
@@ -56,7 +59,7 @@ impl Sink {
                 options.cluster_id,
             )
         });
-        let doubts = Doubts::new(options.expects_repairs);
+        let doubts = Doubts::new(&options, tables::used_with_each_change(&options));
         let backend = match destination {
             Destination::MySql(server) => Backend::MySql(Box::new(
                 Box::pin(MySqlSink::open(server, options, doubts.clone())).await?,
@@ -82,6 +85,12 @@ impl Sink {
     /// checkpoint.
     pub fn doubts(&self) -> &Doubts {
         &self.doubts
+    }
+
+    /// The sink's right to write. `None`: the destination is no server, or has no checkpoint.
+    pub fn writer(&self) -> Option<Arc<Writer>> {
+        let Backend::MySql(sink) = &self.backend else { return None };
+        sink.saved_state.as_ref().map(|state| Arc::clone(&state.writer))
     }
 
     /// Adds the doubts and sequence values that records carry besides their events. Call this
@@ -341,11 +350,13 @@ impl Sink {
     /// checkpoint are durable ([`Sink::wait_for_progress`]).
     ///
     /// A sink for a bucket saves the checkpoint in a later call, once the events are uploaded. A
-    /// sink for Kafka may skip a checkpoint. [`Sink::checkpoint`] returns the saved one.
+    /// sink for Kafka may skip a checkpoint. [`Sink::checkpoint`] returns the saved one. It is
+    /// never consistent while a table is set aside.
     ///
     /// # Errors
     /// If the destination cannot be written.
-    pub async fn save_checkpoint(&mut self, checkpoint: Checkpoint) -> Result<(), Error> {
+    pub async fn save_checkpoint(&mut self, mut checkpoint: Checkpoint) -> Result<(), Error> {
+        checkpoint.consistent &= !self.doubts.has_tables_aside();
         self.doubts.save().await?;
         let due_sequences: Vec<_> = self
             .sequences

@@ -29,8 +29,6 @@ pub fn copy_statement(create_table: &str, copy: &str) -> Option<String> {
 /// require constraint names to be unique in a database: see `checkConstraintNamesNotExists` in
 /// <https://github.com/pingcap/tidb/blob/v8.5.0/pkg/ddl/table.go>.
 pub fn with_own_check_names(create_table: &str, copy: &str) -> String {
-    /// A name has at most 64 characters, and the suffix takes nine.
-    const MAX_KEPT_CHARS: usize = 55;
     let words: Vec<Token<'_>> = tokens(create_table).collect();
     let mut text = create_table.to_owned();
     for window in words.windows(3).rev() {
@@ -39,20 +37,24 @@ pub fn with_own_check_names(create_table: &str, copy: &str) -> String {
             && check.is_word("check")
             && let Some(old) = name.name()
         {
-            let mut hasher = DefaultHasher::new();
-            (copy, &old).hash(&mut hasher);
-            let kept: String = old.chars().take(MAX_KEPT_CHARS).collect();
-            text.replace_range(
-                name.start..name.end(),
-                &backtick(&format!("{kept}_{:08x}", hasher.finish() as u32)),
-            );
+            text.replace_range(name.start..name.end(), &backtick(&own_check_name(&old, copy)));
         }
     }
     text
 }
 
+/// Returns the name that the constraint `name` gets in the table `copy`.
+pub(crate) fn own_check_name(name: &str, copy: &str) -> String {
+    /// A name has at most 64 characters, and the suffix takes nine.
+    const MAX_KEPT_CHARS: usize = 55;
+    let mut hasher = DefaultHasher::new();
+    (copy, name).hash(&mut hasher);
+    let kept: String = name.chars().take(MAX_KEPT_CHARS).collect();
+    format!("{kept}_{:08x}", hasher.finish() as u32)
+}
+
 /// Whether a line of SHOW CREATE TABLE defines a foreign key.
-pub(crate) fn is_foreign_key(line: &str) -> bool {
+fn is_foreign_key(line: &str) -> bool {
     line.starts_with("  CONSTRAINT ") && line.contains(" FOREIGN KEY (")
 }
 

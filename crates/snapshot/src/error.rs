@@ -69,6 +69,18 @@ pub enum Error {
     /// The row count of a copy differs from the number of rows that were written to it.
     #[error("the copy of {table} has {found} rows, but should have {expected}")]
     CopyIncomplete { table: String, expected: u64, found: u64 },
+    /// Somebody else has added rows to a table while it was filled.
+    #[error(
+        "{table} has {found} rows, but the copy has written only {expected}. Somebody else writes \
+         to it. Remove their rows, or empty the table"
+    )]
+    ForeignRows { table: String, expected: u64, found: u64 },
+    /// The values of a fill have more bytes than allowed.
+    #[error("the copy has more than {limit} bytes")]
+    CopyTooLarge { limit: u64 },
+    /// A table cannot be walked along its key.
+    #[error("cannot read {table} along its key: {why}")]
+    UnusableKey { table: String, why: String },
 }
 
 impl Error {

@@ -11,6 +11,7 @@
 //! - [`Fill`] fills the tables of a replica, and continues after a crash. [`Swap`] puts a copy in
 //!   the place of a table.
 //! - [`Comparison`] finds the rows in which a replica differs from a snapshot.
+//! - `ranges` reads a table page by page for a fill, a comparison or a repair, at a [`Pace`].
 
 mod batch;
 mod compare;
@@ -23,24 +24,36 @@ mod kept_versions;
 mod load;
 mod moment;
 mod new_name;
+mod pace;
+mod ranges;
 mod reader;
+mod repair;
 mod source_table;
 mod swap;
 mod table_pair;
 mod text_rows;
 
-pub use compare::{Comparison, Side};
+pub use compare::{
+    CompareProgress, ComparedRange, Comparison, Findings, HalfReadRange, RangeComparison, Sides,
+    SumComparison,
+};
 pub use copy::{CopyTarget, CopyWriter, copy_names};
 pub use definition::{copy_statement, ddl_of, next_auto_increment, with_own_check_names};
 pub use dump::{BackedUpTable, BackupDirectory, Dump, FileChecksum};
 pub use error::Error;
-pub use fill::Fill;
+pub use fill::{Fill, FilledTable};
 pub use kept_versions::KeptVersions;
 pub use load::{LOAD_TABLES, Load, LoadRow, LoadTable, SCHEMA, SelectedBackup};
 pub use moment::read_before_drops;
 pub use new_name::NewName;
+pub use pace::Pace;
+pub use ranges::{Bound, Side};
 pub use reader::{ResultColumn, SnapshotReader, SnapshotRows, TableSize};
+pub use repair::{Repair, RepairError, RepairedRows, SavedRows};
 pub use source_table::SourceTable;
-pub use swap::{Swap, SwapOutcome};
+pub use swap::{
+    Blueprint, Keep, SourceDefinitions, Swap, SwapError, SwapOutcome, SwapPlanner, SwapReport,
+    SwapSession,
+};
 pub use table_pair::TablePair;
 pub use text_rows::{TextRows, text};

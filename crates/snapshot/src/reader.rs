@@ -2,18 +2,21 @@
 //!
 //! [`SnapshotReader`] runs only queries. In addition, the server rejects writes in its session.
 
+mod rows;
 mod schema;
 
-use binlog_catalog::{Row, TableRef, Value};
-use binlog_database::names::{backtick, mysql_table};
+use binlog_catalog::{Row, TableRef};
+use binlog_database::error_class::server_code;
+use binlog_database::names::mysql_table;
 use binlog_database::{DbKind, MySqlDestination, literal, opening};
 use binlog_sink::{RowPattern, row_counts};
 use binlog_types::CommitTs;
 use sqlx::mysql::{MySqlConnection, MySqlRow};
 use sqlx::{AssertSqlSafe, Connection as _, Row as _};
 
+pub use self::rows::SnapshotRows;
 use crate::error::Error;
-use crate::text_rows::{TextRows, parse_row, select_list, text};
+use crate::text_rows::TextRows;
 
 /// The session's `wait_timeout` and `net_write_timeout`. Set to the server's maximum, because this
 /// program may be busy with other work between reads.
@@ -27,6 +30,7 @@ pub struct SnapshotReader {
     connection: MySqlConnection,
     kind: DbKind,
     position: Option<CommitTs>,
+    is_prepared_for_pages: bool,
 }
 
 /// The size of a table, as the server estimates it.
@@ -57,7 +61,12 @@ impl SnapshotReader {
         let (connection, _) = connected.map_err(|source| {
             Error::live(binlog_database::Error::Connect { destination: server.to_string(), source })
         })?;
-        let mut reader = SnapshotReader { connection, kind: DbKind::MySql, position: None };
+        let mut reader = SnapshotReader {
+            connection,
+            kind: DbKind::MySql,
+            position: None,
+            is_prepared_for_pages: false,
+        };
         let version = reader.fetch(&format!("SELECT {}", binlog_database::VERSION)).await?;
         reader.kind = DbKind::of_version(&first_text(version).unwrap_or_default());
         for variable in ["net_write_timeout", "wait_timeout"] {
@@ -85,6 +94,11 @@ impl SnapshotReader {
             return Err(Error::SnapshotCollected { time: binlog_types::local_time(position.ts()) });
         }
         Ok(reader)
+    }
+
+    /// The database system.
+    pub fn kind(&self) -> DbKind {
+        self.kind
     }
 
     /// Whether the server is TiDB.
@@ -123,6 +137,9 @@ impl SnapshotReader {
     /// # Errors
     /// If a statement fails.
     pub async fn read_now(&mut self) -> Result<(), Error> {
+        if self.position.is_some() {
+            self.release().await?;
+        }
         self.run("START TRANSACTION WITH CONSISTENT SNAPSHOT").await?;
         if !self.is_tidb() {
             return Ok(());
@@ -135,6 +152,42 @@ impl SnapshotReader {
         match present {
             Some(present) if self.read_at(CommitTs::new(present)).await? => Ok(()),
             _ => Err(with_statement(PRESENT_TS)(sqlx::Error::RowNotFound)),
+        }
+    }
+
+    /// Ends the snapshot, and releases its locks. Choose another one before the next read.
+    ///
+    /// # Errors
+    /// If a statement fails.
+    pub async fn release(&mut self) -> Result<(), Error> {
+        self.position = None;
+        self.run(if self.is_tidb() { "SET SESSION tidb_snapshot = ''" } else { "ROLLBACK" }).await
+    }
+
+    /// Makes TiDB ask one region after the other, and each of them once. Otherwise, it would read
+    /// the rows of a LIMIT from many regions at once, and return those that come first.
+    pub(crate) async fn prepare_for_pages(&mut self) -> Result<(), Error> {
+        if self.is_tidb() && !self.is_prepared_for_pages {
+            self.set_if_known("tidb_distsql_scan_concurrency = 1").await?;
+            self.set_if_known("tidb_enable_paging = 0").await?;
+            self.is_prepared_for_pages = true;
+        }
+        Ok(())
+    }
+
+    /// Lets TiDB ask many regions at once again, for a query about a whole table.
+    pub(crate) async fn prepare_for_scan(&mut self) -> Result<(), Error> {
+        if std::mem::take(&mut self.is_prepared_for_pages) {
+            self.set_if_known("tidb_distsql_scan_concurrency = DEFAULT").await?;
+        }
+        Ok(())
+    }
+
+    async fn set_if_known(&mut self, setting: &str) -> Result<(), Error> {
+        const UNKNOWN_VARIABLE: u32 = 1193;
+        match self.run(&format!("SET SESSION {setting}")).await {
+            Err(error) if error.cause().and_then(server_code) == Some(UNKNOWN_VARIABLE) => Ok(()),
+            result => result,
         }
     }
 
@@ -160,8 +213,7 @@ impl SnapshotReader {
     pub async fn count_equal(&mut self, table: &TableRef, rows: &[&Row]) -> Result<u64, Error> {
         let patterns: Vec<RowPattern<'_>> = rows.iter().map(|row| RowPattern::from(*row)).collect();
         let sql = row_counts::count_any_query(table, self.kind, &patterns);
-        let count = first_text(self.fetch(&sql).await?).and_then(|text| text.parse().ok());
-        count.ok_or_else(|| with_statement(&sql)(sqlx::Error::RowNotFound))
+        self.fetch_number(&sql).await
     }
 
     /// Counts the rows of `table` that have the same key as one of `rows`, byte for byte.
@@ -243,28 +295,6 @@ impl SnapshotReader {
         }
     }
 
-    /// Starts to read all rows of a table. Leaves out generated columns.
-    pub fn rows(&mut self, table: &TableRef) -> SnapshotRows<'_> {
-        self.rows_in(table, &[])
-    }
-
-    /// Like [`SnapshotReader::rows`], but only in `partitions`, unless that list is empty.
-    pub fn rows_in(&mut self, table: &TableRef, partitions: &[String]) -> SnapshotRows<'_> {
-        let writable =
-            table.table.columns.iter().enumerate().filter(|(_, column)| column.is_writable());
-        let columns: Vec<usize> = writable.map(|(offset, _)| offset).collect();
-        let mut name = mysql_table(&table.schema, &table.table.name);
-        if !partitions.is_empty() {
-            let quoted: Vec<String> = partitions.iter().map(|name| backtick(name)).collect();
-            name += &format!(" PARTITION ({})", quoted.join(", "));
-        }
-        let rows = self.stream(format!(
-            "SELECT {} FROM {name}",
-            select_list(&table.table, &columns).join(", ")
-        ));
-        SnapshotRows { rows, columns, table: table.clone() }
-    }
-
     /// Runs one SELECT that the caller has checked, in a time zone. Returns the name and type of
     /// each column, and the rows.
     ///
@@ -317,6 +347,12 @@ impl SnapshotReader {
         rows.and_then(|rows| rows.iter().map(texts).collect()).map_err(with_statement(sql))
     }
 
+    /// Runs a query whose result is one number.
+    pub(crate) async fn fetch_number(&mut self, sql: &str) -> Result<u64, Error> {
+        let number = first_text(self.fetch(sql).await?).and_then(|text| text.parse().ok());
+        number.ok_or_else(|| with_statement(sql)(sqlx::Error::RowNotFound))
+    }
+
     /// Closes the connection.
     pub async fn close(self) {
         // An error does no harm, because nothing was written.
@@ -332,48 +368,9 @@ fn first_text(rows: Vec<Vec<Option<String>>>) -> Option<String> {
     rows.into_iter().next()?.into_iter().next()?
 }
 
-/// The rows of a table.
-pub struct SnapshotRows<'a> {
-    rows: TextRows<'a>,
-    /// Positions of the columns that are read.
-    columns: Vec<usize>,
-    table: TableRef,
-}
-
-impl SnapshotRows<'_> {
-    /// Returns the positions of the columns that are read.
-    pub fn columns(&self) -> &[usize] {
-        &self.columns
-    }
-
-    /// Returns the next row as the server sends it: one text for each column in
-    /// [`SnapshotRows::columns`].
-    ///
-    /// # Errors
-    /// If the connection is lost, or TiDB deletes old versions that the snapshot needs.
-    pub async fn next_texts(&mut self) -> Result<Option<Vec<Option<Vec<u8>>>>, Error> {
-        let texts = |row| {
-            (0..self.columns.len()).map(|index| text(&row, index).map(<[u8]>::to_vec)).collect()
-        };
-        Ok(self.rows.next().await?.map(texts))
-    }
-
-    /// Returns the next row, with one element for each column of the table. Generated columns have
-    /// no value.
-    ///
-    /// # Errors
-    /// As [`SnapshotRows::next_texts`], and if a value does not fit its column's type.
-    pub async fn next(&mut self) -> Result<Option<Row>, Error> {
-        self.rows
-            .next()
-            .await?
-            .map(|row| parse_row(&row, &self.table, &self.columns, Value::from_text))
-            .transpose()
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use binlog_catalog::Value;
     use binlog_testkit::SqlServer;
 
     use super::*;

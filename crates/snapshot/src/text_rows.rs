@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use binlog_catalog::{Column, Row, Table, TableRef, Value, tp};
 use binlog_database::names::backtick;
+use binlog_database::{DbKind, literal};
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use sqlx::mysql::{MySqlConnection, MySqlRow};
@@ -38,13 +39,42 @@ impl<'a> TextRows<'a> {
 }
 
 /// The expressions that read these columns without loss.
-pub(crate) fn select_list(table: &Table, columns: &[usize]) -> Vec<String> {
-    let expression = |column: &Column| {
-        let name = backtick(&column.name);
-        // Widen FLOAT to DOUBLE, because servers round a FLOAT when they send it as text.
-        if column.ty.tp == tp::FLOAT { format!("({name} + 0E0)") } else { name }
-    };
-    columns.iter().filter_map(|offset| table.columns.get(*offset)).map(expression).collect()
+pub(crate) fn select_list(table: &Table, columns: &[usize], kind: DbKind) -> Vec<String> {
+    let columns = columns.iter().filter_map(|offset| table.columns.get(*offset));
+    columns.map(|column| read_expression(column, kind)).collect()
+}
+
+/// The expression that reads a column without loss. A server gives an ENUM or SET as its number,
+/// because the value 0 and the member `''` have the same name.
+pub(crate) fn read_expression(column: &Column, kind: DbKind) -> String {
+    // Backticks also for SQLite, which takes the double-quoted name of a missing column for a text.
+    let name = backtick(&column.name);
+    match kind {
+        DbKind::Sqlite => name,
+        DbKind::TiDb if is_wide_set(column) => {
+            let bits = column.ty.elems.iter().enumerate().map(|(bit, member)| {
+                format!("((FIND_IN_SET({}, {name}) > 0) << {bit})", literal::text(member))
+            });
+            let bits = bits.collect::<Vec<_>>().join(" | ");
+            let exact = 1_u64 << f64::MANTISSA_DIGITS;
+            format!("IF({name} + 0 < {exact}, CAST({name} AS UNSIGNED), {bits})")
+        }
+        _ if matches!(column.ty.tp, tp::ENUM | tp::SET) => format!("CAST({name} AS UNSIGNED)"),
+        _ => print_expression(column),
+    }
+}
+
+/// Like [`read_expression`], but gives the names of an ENUM or SET.
+pub(crate) fn print_expression(column: &Column) -> String {
+    let name = backtick(&column.name);
+    // Widen FLOAT to DOUBLE, because servers round a FLOAT when they send it as text.
+    if column.ty.tp == tp::FLOAT { format!("({name} + 0E0)") } else { name }
+}
+
+/// Whether TiDB may round the number of this SET, which it computes as a double: see `ToNumber` in
+/// <https://github.com/pingcap/tidb/blob/ad01574a71b3/types/set.go>.
+pub(crate) fn is_wide_set(column: &Column) -> bool {
+    column.ty.tp == tp::SET && column.ty.elems.len() > f64::MANTISSA_DIGITS as usize
 }
 
 /// One value of a row. `None` is NULL.
@@ -52,27 +82,36 @@ pub fn text(row: &MySqlRow, index: usize) -> Option<&[u8]> {
     row.try_get_unchecked::<Option<&[u8]>, _>(index).ok().flatten()
 }
 
-/// Parses a row that was read with [`select_list`]. The other columns get no value.
+/// Parses what a server has sent for a [`read_expression`].
+pub(crate) fn parse_value(text: &[u8], column: &Column) -> Result<Value, binlog_catalog::Error> {
+    let number = || std::str::from_utf8(text).ok()?.parse().ok();
+    let value = match column.ty.tp {
+        tp::ENUM => number().map(Value::Enum),
+        tp::SET => number().map(Value::Set),
+        _ => None,
+    };
+    value.map_or_else(|| Value::from_text(text, column), Ok)
+}
+
+/// Builds a row from the `value` at each place of `columns`. The other columns get no value.
 pub(crate) fn parse_row(
-    texts: &MySqlRow,
     table: &TableRef,
     columns: &[usize],
-    parse: impl Fn(&[u8], &Column) -> Result<Value, binlog_catalog::Error>,
+    value: impl Fn(usize, &Column) -> Result<Value, binlog_catalog::Error>,
 ) -> Result<Row, Error> {
-    let unreadable = |source| {
-        let table = format!("{}.{}", table.schema, table.table.name);
-        Error::Live(binlog_sink::Error::UnreadableValue { table, source: Box::new(source) })
-    };
     let mut row: Row = vec![None; table.table.columns.len()];
-    for (index, offset) in columns.iter().enumerate() {
-        if let (Some(column), Some(value)) =
-            (table.table.columns.get(*offset), row.get_mut(*offset))
-        {
-            *value = match text(texts, index) {
-                Some(text) => Some(parse(text, column).map_err(unreadable)?),
-                None => Some(Value::Null),
-            };
+    for (place, offset) in columns.iter().enumerate() {
+        if let Some(column) = table.table.columns.get(*offset) {
+            row[*offset] = Some(value(place, column).map_err(unreadable(table))?);
         }
     }
     Ok(row)
+}
+
+/// Returns a closure that adds the table to the error about a value.
+pub(crate) fn unreadable(table: &TableRef) -> impl Fn(binlog_catalog::Error) -> Error {
+    move |source| {
+        let table = format!("{}.{}", table.schema, table.table.name);
+        Error::Live(binlog_sink::Error::UnreadableValue { table, source: Box::new(source) })
+    }
 }

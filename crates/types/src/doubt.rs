@@ -37,6 +37,10 @@ pub enum DoubtCause {
     MisplacedRows,
     /// The destination has refused to create a view.
     View,
+    /// The destination has refused a change. The table gets no rows until it has been copied.
+    SetAside,
+    /// The destination may still have an outdated table under a name that is no longer replicated.
+    LeftBehind,
     /// Any other cause, such as one that only a later version knows.
     #[serde(other)]
     Other,

@@ -73,7 +73,6 @@ pub(crate) async fn open(context: &Arc<Context>) -> Result<Arc<Server>, Error> {
         dir: files.dir.clone(),
         tls,
         source,
-        holds: Default::default(),
     }))
 }
 

@@ -1,7 +1,6 @@
 //! The snapshot of a session: a position in the binlog files, and the source's tables at the same
 //! commit_ts.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use binlog_database::names::{backtick, mysql_table};
@@ -17,6 +16,7 @@ use super::wire::{CommandError, Wire};
 use crate::selection::table_name::Name;
 use crate::source::expect_no_ddl;
 use crate::source::failure::Failure;
+use crate::source::gc::GcHold;
 
 /// How long a session waits for the files to reach the current time. After that, it takes an older
 /// snapshot.
@@ -31,7 +31,7 @@ pub(super) struct Snapshot {
     /// Since when no command has used the snapshot. `None`: the current command uses it.
     unused_since: Option<Instant>,
     tables: Option<Tables>,
-    gc_hold: Option<Arc<()>>,
+    gc_hold: Option<GcHold>,
 }
 
 pub(super) struct Tables {

@@ -25,6 +25,15 @@ pub enum RelayError {
         /// What is wrong with them.
         why: String,
     },
+    /// The log is applied, but some tables lack earlier changes.
+    #[error("these tables are set aside, and lack changes: {}. The other tables have all changes \
+             up to commit_ts {through}", tables.join(", "))]
+    TablesSetAside {
+        /// As `DATABASE.TABLE`.
+        tables: Vec<String>,
+        /// The end of the log.
+        through: CommitTs,
+    },
     /// The directory has the relay log of another source.
     #[error("the relay log in {} belongs to cluster {found}, not to cluster {expected}; delete it \
              if you no longer need it, or set another log-dir", dir.display())]

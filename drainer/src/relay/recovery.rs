@@ -9,8 +9,8 @@ use binlog_database::{Destination, Session};
 use binlog_formats::files::framing::list_files;
 use binlog_formats::messages::Decoded;
 use binlog_formats::relay::{Coverage, Reader};
-use binlog_sink::{Checkpoint, Sink, TableMapper};
-use binlog_types::{ClusterId, CommitTs, SchemaVersion};
+use binlog_sink::{Checkpoint, Sink, SinkOptions, TableMapper};
+use binlog_types::{ClusterId, CommitTs, Doubt, DoubtCause, SchemaVersion};
 use jiff::tz::TimeZone;
 
 use super::blocking::{Blocking, run_blocking};
@@ -35,7 +35,9 @@ pub(crate) async fn recover(
         Some(coverage) => (coverage.cluster, coverage.compares_bytes),
         None => (cluster_of_checkpoint(settings, destination).await?, false),
     };
-    let options = settings.sink_options(cluster, compares_bytes);
+    // Nobody can copy a table now. After an error, the operator can mend it and recover again.
+    let options =
+        SinkOptions { sets_tables_aside: false, ..settings.sink_options(cluster, compares_bytes) };
     let sink = Sink::open(destination, options).await.map_err(Error::DestinationUnavailable)?;
     let checkpoint = sink.checkpoint().await.map_err(Error::DestinationUnavailable)?;
     let position = checkpoint.map(|checkpoint| checkpoint.commit_ts).or(settings.initial_commit_ts);
@@ -81,7 +83,13 @@ pub(crate) async fn recover(
     if checkpoint.is_none_or(|checkpoint| !checkpoint.consistent || checkpoint.commit_ts < end) {
         recovery.save_checkpoint(end, true).await?;
     }
+    let mut set_aside = recovery.sink.doubts().list();
+    set_aside.retain(|doubt| doubt.cause == DoubtCause::SetAside);
     recovery.sink.close().await.map_err(|source| Error::ApplyFailed { after: end, source })?;
+    if !set_aside.is_empty() {
+        let tables = set_aside.iter().map(Doubt::name).collect();
+        return Err(RelayError::TablesSetAside { tables, through: end }.into());
+    }
     Ok(end)
 }
 

@@ -11,11 +11,11 @@ use binlog_sink::{Checkpoint, Sink, SinkQueue};
 use binlog_types::{CommitTs, Doubt, DoubtCause, SchemaVersion};
 use prometheus::HistogramTimer;
 use tokio::sync::mpsc;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use crate::Error;
 use crate::context::Context;
-use crate::pause::{Pause, PauseOutcome, PauseRequest};
+use crate::pause::{PauseOutcome, PauseQueue, PauseRequest};
 use crate::relay::{self, Blocking, Ready};
 use crate::settings::destination::Output;
 
@@ -50,6 +50,8 @@ pub(crate) struct Applier {
     saved_at: Instant,
     /// Whether the last events that the sink received end within a transaction.
     is_mid_transaction: bool,
+    /// Whether a pause has waited in vain for the oldest submission, such as a long DDL.
+    has_slow_submission: bool,
     /// Receives the position from which a new drainer starts.
     start_position: mpsc::Receiver<CommitTs>,
     /// The reasons of the doubts about missing binlogs that this run has raised. Each is raised
@@ -74,6 +76,7 @@ impl Applier {
             saved,
             saved_at: Instant::now(),
             is_mid_transaction: false,
+            has_slow_submission: false,
             start_position,
             reported_gaps: HashSet::new(),
         }
@@ -85,7 +88,7 @@ impl Applier {
     pub(crate) async fn run(
         mut self,
         mut batches: mpsc::Receiver<EventBatch>,
-        mut pauses: mpsc::Receiver<PauseRequest>,
+        pauses: mpsc::Receiver<PauseRequest>,
         stop_timeout: Duration,
     ) -> Result<(), Error> {
         // The destination is about to change. After a crash, the checkpoint must not say that it is
@@ -94,6 +97,7 @@ impl Applier {
         if saved.is_some_and(|checkpoint| checkpoint.consistent) {
             self.save_checkpoint().await?;
         }
+        let mut pauses = PauseQueue::new(pauses);
         let mut stop_deadline: Option<Instant> = None;
         loop {
             let is_unsaved = self.queue.durable() != self.saved;
@@ -107,6 +111,7 @@ impl Applier {
                 self.context.settings.workers,
             );
             let checkpoint_at = self.saved_at + CHECKPOINT_INTERVAL;
+            let has_caught_up = batches.is_empty() && self.queue.unfinished() == 0;
             tokio::select! {
                 biased;
                 // Save the first position before applying anything. Otherwise, after a failure, the
@@ -119,8 +124,11 @@ impl Applier {
                     self.save_checkpoint().await?;
                 }
                 () = self.context.stop.cancelled(), if is_stalled => break,
-                Some(request) = pauses.recv(), if !self.is_mid_transaction => {
-                    Box::pin(self.pause(request)).await?;
+                () = pauses.wait_until_due(has_caught_up), if self.can_pause() => {
+                    let paused_at = Instant::now();
+                    Box::pin(self.pause(&mut pauses)).await?;
+                    let has_delayed = !batches.is_empty();
+                    pauses.resume(if has_delayed { paused_at.elapsed() } else { Duration::ZERO });
                 }
                 finished = self.queue.wait_for_progress(), if self.queue.unfinished() > 0 => {
                     let finished = finished.map_err(|source| Error::ApplyFailed { after, source })?;
@@ -145,17 +153,35 @@ impl Applier {
         }
         self.wait_for_sink(0).await?;
         if self.queue.durable().commit_ts > CommitTs::ZERO {
-            let consistent = !self.is_mid_transaction;
+            let consistent =
+                !self.is_mid_transaction && !self.queue.sink.doubts().has_tables_aside();
             self.write_checkpoint(Checkpoint { consistent, ..self.queue.durable() }).await?;
         }
         let after = self.queue.durable().commit_ts;
         self.queue.sink.close().await.map_err(|source| Error::ApplyFailed { after, source })
     }
 
-    async fn pause(&mut self, request: PauseRequest) -> Result<(), Error> {
-        self.wait_for_sink(0).await?;
-        self.save_checkpoint().await?;
-        match Pause::grant(request, self.queue.durable().commit_ts).await {
+    fn can_pause(&self) -> bool {
+        !self.is_mid_transaction && !self.has_slow_submission && !self.context.stop.is_cancelled()
+    }
+
+    /// Grants a pause, unless the other tables would have to wait for a slow or locked one.
+    async fn pause(&mut self, pauses: &mut PauseQueue) -> Result<(), Error> {
+        while self.queue.unfinished() > 0 {
+            let after = self.queue.durable().commit_ts;
+            let Ok(finished) = timeout(pauses.patience(), self.queue.wait_for_progress()).await
+            else {
+                self.has_slow_submission = true;
+                pauses.postpone();
+                return Ok(());
+            };
+            let finished = finished.map_err(|source| Error::ApplyFailed { after, source })?;
+            self.finish_events(finished).await?;
+        }
+        if self.queue.durable() != self.saved {
+            self.save_checkpoint().await?;
+        }
+        match pauses.grant(self.queue.durable().commit_ts, self.queue.sink.writer()).await {
             PauseOutcome::Untouched => {}
             PauseOutcome::Swapped => self.queue.sink.reread_tables(),
             PauseOutcome::Unknown => return Err(Error::SwapUnfinished),
@@ -296,6 +322,7 @@ impl Applier {
     async fn finish_events(&mut self, finished: Vec<SubmittedEvents>) -> Result<(), Error> {
         let mut has_ddl = false;
         for events in finished {
+            self.has_slow_submission = false;
             has_ddl |= events.has_ddl;
             if let Some(timer) = events.timer {
                 timer.observe_duration();

@@ -197,6 +197,11 @@ impl EventRules {
             .any(|rule| !rule.ignored_events.is_empty() || !rule.ignored_sql.is_empty())
     }
 
+    /// Whether the rules leave out all changes of this table's rows.
+    pub(crate) fn keeps_rows_out_of(&self, schema: &str, table: &str) -> bool {
+        ["insert", "update", "delete"].iter().all(|kind| self.ignores(schema, table, kind, None))
+    }
+
     /// Whether the rules skip an event. `ddl_text` is `None` for a row change.
     fn ignores(&self, schema: &str, table: &str, event_kind: &str, ddl_text: Option<&str>) -> bool {
         let is_ddl = ddl_text.is_some();

@@ -39,7 +39,9 @@ pub(crate) fn router(context: ArcContext) -> Router {
         .route("/locate/{place}", get(locate))
         .route("/copy/{table}", put(copy))
         .route("/compare", put(compare))
-        .route("/compare/{table}", put(compare));
+        .route("/compare/{table}", put(compare))
+        .route("/cancel", put(cancel))
+        .route("/cancel/{table}", put(cancel));
     Router::new()
         .route("/metrics", get(metrics))
         // A drainer that cannot go on ends its process. So one that answers is healthy.
@@ -96,6 +98,8 @@ struct Status {
     tables_in_doubt: Vec<TableInDoubt>,
     /// The tables that the drainer has copied or compared, or is going to.
     tables: Vec<binlog_monitor::TableReport>,
+    /// Null unless the first copy is running.
+    first_copy: Option<binlog_monitor::FirstCopyProgress>,
 }
 
 #[derive(Debug, Serialize)]
@@ -134,6 +138,7 @@ async fn status(State(context): State<ArcContext>) -> Response {
         accepted_gaps: context.reader_state.accepted_gaps(),
         skips: context.reader_state.skips(),
         tables: context.tables.reports(Detail::Summary),
+        first_copy: context.running_first_copy(),
         tables_in_doubt: context
             .tables_in_doubt()
             .into_iter()
@@ -237,6 +242,11 @@ async fn compare(State(context): State<ArcContext>, table: Option<Path<String>>)
         "comparison",
         orders::compare(&context, table.as_ref().map(|table| table.as_str())).await,
     )
+}
+
+async fn cancel(State(context): State<ArcContext>, table: Option<Path<String>>) -> Response {
+    let table = table.as_ref().map(|table| table.as_str());
+    order_response("cancellation", orders::cancel(&context, table))
 }
 
 async fn locate(State(context): State<ArcContext>, Path(place): Path<String>) -> Response {

@@ -73,6 +73,7 @@ pub(crate) fn current(context: &Context) -> Report {
             skips: context.reader_state.skips().len(),
             doubts: context.tables_in_doubt(),
             tables: context.tables.reports(Detail::Summary),
+            first_copy: context.running_first_copy(),
             compare_every: context.settings.source.as_ref().and_then(|source| source.compare_every),
         }),
     }

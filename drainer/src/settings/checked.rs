@@ -26,6 +26,7 @@ use crate::{Config, Error, Relay, Syncer, TableName};
 
 const DEFAULT_PORT: u16 = 8249;
 const DEFAULT_CHECKPOINT_SCHEMA: &str = "tidb_binlog";
+const DEFAULT_CHECKPOINT_TABLE: &str = "checkpoint";
 const DEFAULT_RELAY_FILE_BYTES: u64 = 10 << 20;
 
 /// The settings after [`Config::check`], with units and defaults. See the fields of [`Config`].
@@ -100,6 +101,7 @@ impl Settings {
                 routes: self.routes.clone(),
             })),
             expects_repairs: self.source.is_some(),
+            sets_tables_aside: self.source.as_ref().is_some_and(SourceSettings::sets_tables_aside),
         }
     }
 
@@ -122,6 +124,11 @@ impl ChangeFilter for RoutedRules {
         }
         let source = self.routes.source(&Name::new(database, table));
         self.rules.leaves_out_changes(&source.database, &source.table)
+    }
+
+    fn leaves_out_events(&self, database: &str, table: &str) -> bool {
+        let source = self.routes.source(&Name::new(database, table));
+        self.rules.may_skip_events_of(&source.database, &source.table)
     }
 }
 
@@ -210,13 +217,7 @@ impl Config {
                 "" => DEFAULT_CHECKPOINT_SCHEMA.to_owned(),
                 schema => schema.to_owned(),
             },
-            checkpoint_table: match syncer.to.checkpoint.table.as_str() {
-                // As in the Go version, `table` is ignored unless a checkpoint `type` is set.
-                table if !table.is_empty() && !syncer.to.checkpoint.kind.is_empty() => {
-                    table.to_owned()
-                }
-                _ => "checkpoint".to_owned(),
-            },
+            checkpoint_table: checkpoint_table(syncer).to_owned(),
             checkpoint_destination: destination::parse_checkpoint(syncer, &env)?,
             relay: parse_relay(&syncer.relay),
             relay_retention: parse_relay_retention(&syncer.relay.retention)?,
@@ -297,6 +298,25 @@ impl Config {
             }
             None => Ok(()),
         }
+    }
+}
+
+/// As in the Go version, `table` is ignored unless a checkpoint `type` is set. To obey it would
+/// lose the checkpoint of a drainer that has always run with such a file.
+fn checkpoint_table(syncer: &Syncer) -> &str {
+    let checkpoint = &syncer.to.checkpoint;
+    match checkpoint.table.as_str() {
+        "" | DEFAULT_CHECKPOINT_TABLE => DEFAULT_CHECKPOINT_TABLE,
+        table if checkpoint.kind.is_empty() => {
+            tracing::warn!(
+                table,
+                "syncer.to.checkpoint.table is ignored without syncer.to.checkpoint.type. If \
+                 another drainer writes to this destination, both use one checkpoint: give each \
+                 its own syncer.to.checkpoint.schema"
+            );
+            DEFAULT_CHECKPOINT_TABLE
+        }
+        table => table,
     }
 }
 

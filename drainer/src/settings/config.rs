@@ -50,15 +50,25 @@ binlog_cli::settings! {
             source: SourceConfig = section::<SourceConfig>(),
             /// Without a checkpoint, first copy the existing tables from -source.
             copy: bool = switch(),
+            /// Start an unfinished first copy over at a new snapshot, and keep its finished tables.
+            copy_anew: bool = switch(),
+            /// How long the first copy holds TiKV's GC back without progress.
+            copy_hold: String = text("DURATION").default("1h"),
+            /// The most rows that all copies together read in a second. 0: no limit.
+            copy_rate: u32 = integer("ROWS").default("0"),
             /// Compare all tables with -source this often, for example 24h. Default: never.
             compare_every: String = text("DURATION"),
-            /// The most rows that a comparison reads in a second. 0: no limit.
+            /// The most rows that all comparisons together read in a second. 0: no limit.
             compare_rate: u32 = integer("ROWS").default("500000"),
-            /// Copy a table again if a comparison finds a difference.
+            /// Repair what a comparison finds, and copy a table whose changes the destination
+            /// refuses.
             repair: bool = switch(),
-            /// Copy no larger table without an order, by the estimate of TiDB.
+            /// How long the destination keeps the rows and tables that a repair has replaced.
+            repair_keep: String = text("DURATION").default("168h"),
+            /// Copy no larger table without an order. Repairs of rows have no such limit.
             repair_max_size: binlog_types::ByteSize = text("SIZE").default("10GiB"),
-            /// Copy a table at most this often in a day without an order. 0: never.
+            /// Copy a table at most this often in a day without an order. 0: repair nothing, not
+            /// even rows.
             repairs_per_day: u32 = integer("N").default("3"),
         }
         MYSQL_BINLOG => {

@@ -18,9 +18,13 @@ const TIDB_PORT: u16 = 4000;
 pub(crate) struct SourceSettings {
     pub(crate) server: MySqlDestination,
     pub(crate) copy: bool,
+    pub(crate) copy_anew: bool,
+    pub(crate) copy_hold: Duration,
+    pub(crate) copy_rate: Option<NonZeroU32>,
     pub(crate) compare_every: Option<Duration>,
     pub(crate) compare_rate: Option<NonZeroU32>,
     pub(crate) repair: bool,
+    pub(crate) repair_keep: Duration,
     pub(crate) repair_max_size: ByteSize,
     pub(crate) repairs_per_day: u32,
     /// Whether the operator defines the destination's tables.
@@ -38,6 +42,7 @@ impl SourceSettings {
         if source.url.is_empty() {
             let flags = [
                 ("copy", config.copy),
+                ("copy-anew", config.copy_anew),
                 ("compare-every", !config.compare_every.is_empty()),
                 ("repair", config.repair),
             ];
@@ -49,6 +54,7 @@ impl SourceSettings {
             };
         }
         let conflicts = [
+            (config.copy_anew && !config.copy, "-copy-anew starts the first copy over: add -copy"),
             (
                 matches!(syncer.db_type.as_str(), "file" | "pb" | "kafka"),
                 "-source needs a database as the destination",
@@ -85,16 +91,10 @@ impl SourceSettings {
         };
         let password = decrypt("source.encrypted_password", &source.encrypted_password, env)?
             .unwrap_or_else(|| source.password.clone());
-        let every = config.compare_every.trim();
-        // Refuse a number without a unit, which `parse_retention` would read as days.
-        let compare_every = parse_retention(every)
-            .ok()
-            .filter(|time| !time.is_zero() && every.parse::<u64>().is_err());
-        if compare_every.is_none() && !every.is_empty() {
-            return refuse(format!(
-                "invalid compare-every {every:?}: write a duration such as 24h"
-            ));
-        }
+        let compare_every = match config.compare_every.trim() {
+            "" => None,
+            every => Some(parse_duration("compare-every", every)?),
+        };
         Ok(Some(SourceSettings {
             server: MySqlDestination {
                 host,
@@ -105,13 +105,30 @@ impl SourceSettings {
                 ..MySqlDestination::default()
             },
             copy: config.copy,
+            copy_anew: config.copy_anew,
+            copy_hold: parse_duration("copy-hold", &config.copy_hold)?,
+            copy_rate: NonZeroU32::new(config.copy_rate),
             compare_every,
             compare_rate: NonZeroU32::new(config.compare_rate),
             repair: config.repair,
+            repair_keep: parse_duration("repair-keep", &config.repair_keep)?,
             repair_max_size: config.repair_max_size,
             repairs_per_day: config.repairs_per_day,
             has_own_definitions: !syncer.sync_ddl || syncer.to.sync_mode == 2,
         }))
+    }
+
+    /// Whether the replication may go on without a table, because a repair will copy it.
+    pub(crate) fn sets_tables_aside(&self) -> bool {
+        self.repair && self.repairs_per_day > 0 && !self.has_own_definitions
+    }
+}
+
+/// Refuses zero, and a number without a unit, which `parse_retention` would read as days.
+fn parse_duration(flag: &str, text: &str) -> Result<Duration, Error> {
+    match parse_retention(text) {
+        Ok(time) if !time.is_zero() && text.trim().parse::<u64>().is_err() => Ok(time),
+        _ => refuse(format!("invalid {flag} {text:?}: write a duration such as 24h")),
     }
 }
 
@@ -128,6 +145,9 @@ mod tests {
             ("-source mysql://u:secret@h", "Set password in [source]"),
             ("-source mysql://u@h -copy -initial-commit-ts 5", "remove -initial-commit-ts"),
             ("-source mysql://u@h -compare-every 24", "such as 24h"),
+            ("-source mysql://u@h -repair-keep 0s", "invalid repair-keep"),
+            ("-source mysql://u@h -copy-hold 1", "invalid copy-hold"),
+            ("-source mysql://u@h -copy-anew", "add -copy"),
             ("-source mysql://u@h -dest-db-type file", "needs a database"),
             ("-source mysql://u@h -loopback-control", "flow back"),
         ] {

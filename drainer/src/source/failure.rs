@@ -43,15 +43,21 @@ impl From<binlog_snapshot::Error> for Failure {
         if error.is_too_old() {
             return Failure::snapshot_collected();
         }
-        if matches!(error, binlog_snapshot::Error::CopyIncomplete { .. }) {
-            return Failure::Outdated(error.to_string());
-        }
         match error.cause() {
             Some(cause) if is_full(cause) => Failure::Full(error.to_string()),
             cause => Failure::of(
                 cause.is_some_and(|cause| classify(cause) != ErrorClass::Permanent),
                 &error,
             ),
+        }
+    }
+}
+
+impl From<binlog_snapshot::SwapError> for Failure {
+    fn from(error: binlog_snapshot::SwapError) -> Self {
+        match error {
+            binlog_snapshot::SwapError::Redefined => Failure::Outdated(error.to_string()),
+            _ => Failure::of(error.is_retryable(), &error),
         }
     }
 }

@@ -1,36 +1,33 @@
 //! Reads snapshots of the TiDB that `-source` names, for `upkeep` and `mysql_server`.
 //!
-//! [`Source`] opens the connections, and holds TiKV's GC at a snapshot. `schema` reads the table
-//! definitions of a snapshot from TiKV. `failure` classifies errors by how the work can continue.
+//! [`Source`] opens the connections, and `gc` holds TiKV's GC at snapshots. `schema` reads the
+//! table definitions of a snapshot from TiKV. `failure` classifies errors by how work can go on.
 
 pub(crate) mod failure;
+pub(crate) mod gc;
 pub(crate) mod schema;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use binlog_catalog::TableRef;
 use binlog_catalog::meta::JobStep;
 use binlog_cluster::PdClient;
-use binlog_snapshot::{KeptVersions, SnapshotReader};
-use binlog_types::{CommitTs, Ts};
-use parking_lot::Mutex;
+use binlog_snapshot::SnapshotReader;
+use binlog_types::CommitTs;
 
 use self::failure::Failure;
+use self::gc::{GcHold, GcHolds};
 use self::schema::Schema;
 use crate::context::Context;
 use crate::selection::table_name::Name;
 use crate::settings::source::SourceSettings;
 
-/// How long TiKV's GC stays held after the drainer has stopped.
-const HOLD_FOR: Duration = Duration::from_secs(3600);
-
 #[derive(Debug)]
 pub(crate) struct Source {
     pub(crate) context: Arc<Context>,
     pub(crate) settings: SourceSettings,
+    pub(crate) gc: GcHolds,
     pd: PdClient,
-    hold: Mutex<Option<KeptVersions>>,
 }
 
 impl Source {
@@ -38,7 +35,8 @@ impl Source {
     pub(crate) fn of(context: &Arc<Context>) -> Option<Self> {
         let settings = context.settings.source.clone()?;
         let pd = context.cluster.pd.clone()?;
-        Some(Source { context: Arc::clone(context), settings, pd, hold: Mutex::default() })
+        let gc = GcHolds::new(pd.clone(), format!("drainer-{}", context.node.id()));
+        Some(Source { context: Arc::clone(context), settings, gc, pd })
     }
 
     pub(crate) async fn now(&self) -> Result<CommitTs, Failure> {
@@ -85,31 +83,13 @@ impl Source {
         Ok(reader)
     }
 
-    fn gc_service_name(&self) -> String {
-        format!("drainer-{}", self.context.node.id())
+    pub(crate) fn pd(&self) -> &PdClient {
+        &self.pd
     }
 
-    /// Holds TiKV's GC at `wanted`, in place of any earlier hold. Returns where GC is held, which
-    /// is later than `wanted` if GC has already passed it.
-    pub(crate) async fn hold_gc(&self, wanted: CommitTs) -> Result<CommitTs, Failure> {
-        let (hold, kept) =
-            KeptVersions::since(self.pd.clone(), self.gc_service_name(), wanted.ts(), HOLD_FOR)
-                .await?;
-        *self.hold.lock() = Some(hold);
-        Ok(kept.into())
-    }
-
-    /// Releases the hold on TiKV's GC, including one that an earlier run has left.
-    pub(crate) async fn release_gc(&self) {
-        *self.hold.lock() = None;
-        if let Err(error) = self
-            .pd
-            .update_service_safe_point(&self.gc_service_name(), Duration::ZERO, Ts::ZERO)
-            .await
-        {
-            tracing::warn!(%error, "cannot release TiKV's GC; the hold ends by itself within an \
-                hour");
-        }
+    /// Holds TiKV's GC at a snapshot, until the result is dropped.
+    pub(crate) async fn keep_versions(&self, at: CommitTs) -> Result<GcHold, Failure> {
+        Ok(Box::pin(self.gc.hold(at)).await?)
     }
 }
 

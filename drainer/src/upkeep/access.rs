@@ -5,29 +5,45 @@ use std::time::Duration;
 
 use binlog_database::{Destination, Session};
 use binlog_sink::{Doubts, RecycleBin, SinkOptions};
-use binlog_snapshot::Fill;
-use binlog_types::{CommitTs, DoubtCause};
-use tokio::sync::oneshot;
+use binlog_snapshot::{Fill, Pace};
+use binlog_types::{CommitTs, Doubt, DoubtCause};
 use tokio::time::{Instant, sleep};
 
+use super::schema_cache::SchemaCache;
 use crate::context::Context;
-use crate::pause::Pause;
+use crate::pause::{Pause, Sharing};
 use crate::selection::table_name::Name;
 use crate::settings::destination::Output;
 use crate::source::Source;
 use crate::source::failure::Failure;
+use crate::source::schema::Schema;
 
 /// How long to wait while the replication makes no progress.
 const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The number of connections that write a copy while the replication runs.
 pub(super) const SIDE_WRITERS: usize = 2;
+/// Copies and comparisons give way while the replication is further behind than this. It is twice
+/// the usual interval of a pump's fake binlogs.
+const MAX_LAG: Duration = Duration::from_secs(6);
+/// An import has ended if no pump has reported it for this long. Pumps report a running import
+/// every two seconds.
+const IMPORT_SILENCE: Duration = Duration::from_secs(30);
+
+pub(super) fn time_between(earlier: CommitTs, later: CommitTs) -> Duration {
+    Duration::from_millis(later.ts().physical().saturating_sub(earlier.ts().physical()))
+}
 
 #[derive(Debug)]
 pub(super) struct Access {
     source: Source,
     pub(super) destination: Destination,
     pub(super) doubts: Doubts,
+    /// PD's timestamp at the start of this run. No earlier run has applied a change above it.
+    pub(super) started_at: CommitTs,
+    pub(super) schemas: SchemaCache,
+    compare_pace: Pace,
+    copy_pace: Pace,
 }
 
 impl std::ops::Deref for Access {
@@ -40,13 +56,41 @@ impl std::ops::Deref for Access {
 
 impl Access {
     /// Creates the access. Returns `None` without `-source`, or if the destination is no database.
-    pub(super) fn of(context: &Arc<Context>) -> Option<Self> {
-        let Output::Database(destination) = &context.settings.destination else { return None };
-        Some(Access {
-            source: Source::of(context)?,
+    pub(super) async fn open(context: &Arc<Context>) -> Result<Option<Self>, Failure> {
+        let Output::Database(destination) = &context.settings.destination else { return Ok(None) };
+        let Some(source) = Source::of(context) else { return Ok(None) };
+        let started_at = source.now().await?;
+        let is_lagging = lag_detector(Arc::clone(context), started_at);
+        let compare_pace = Pace::new(source.settings.compare_rate).giving_way(is_lagging);
+        Ok(Some(Access {
             destination: Destination::clone(destination),
             doubts: context.doubts.get().cloned().unwrap_or_default(),
-        })
+            started_at,
+            schemas: SchemaCache::default(),
+            copy_pace: compare_pace.with_rate(source.settings.copy_rate),
+            compare_pace,
+            source,
+        }))
+    }
+
+    /// The earliest position at which new work can be exact.
+    pub(super) fn position(&self) -> CommitTs {
+        self.context.applied_through().max(self.started_at)
+    }
+
+    /// The schema at `position`. Its field `at` may be earlier, if no DDL lies in between.
+    pub(super) async fn schema_at(&self, position: CommitTs) -> Result<Arc<Schema>, Failure> {
+        self.schemas.get(&self.source, position).await
+    }
+
+    /// The pace that all comparisons share.
+    pub(super) fn pace(&self) -> Pace {
+        self.compare_pace.clone()
+    }
+
+    /// The pace that all copies share.
+    pub(super) fn copy_pace(&self) -> Pace {
+        self.copy_pace.clone()
     }
 
     pub(super) async fn session(&self) -> Result<Session, Failure> {
@@ -73,12 +117,15 @@ impl Access {
         Fill {
             source: self.settings.server.clone(),
             snapshot,
+            id: snapshot,
             destination: self.destination.clone(),
             own_schema: settings.checkpoint_schema.clone(),
             writers: settings.workers,
             shares_destination: false,
             skip_missing_columns: settings.skip_missing_columns,
             rows: Arc::default(),
+            pace: self.copy_pace(),
+            max_bytes: None,
         }
     }
 
@@ -107,30 +154,56 @@ impl Access {
     /// point, the destination may be ahead of the pause's position, because a killed run may have
     /// applied changes above its checkpoint.
     pub(super) async fn pause(&self) -> Pause {
-        let (request, pause) = oneshot::channel();
-        drop(self.context.pauses.send(request).await);
-        match pause.await {
-            Ok(pause) => pause,
-            // The drainer is stopping, and will abort this task.
-            Err(_) => std::future::pending().await,
+        Pause::request(&self.context.pauses, Sharing::Alone).await
+    }
+
+    /// Like [`Access::pause`], but the tasks of other tables may use the same pause.
+    pub(super) async fn shared_pause(&self) -> Pause {
+        Pause::request(&self.context.pauses, Sharing::Shared).await
+    }
+
+    /// The doubts that cover a table of the source, by its name or by a wildcard.
+    pub(super) fn doubts_about(&self, name: &Name) -> Vec<Doubt> {
+        let target = self.context.settings.routes.target(name);
+        self.doubts.about(&target.database, &target.table)
+    }
+
+    /// Adds a doubt about a table of the source.
+    pub(super) fn add_doubt(&self, name: &Name, since: CommitTs, cause: DoubtCause, reason: &str) {
+        let target = self.context.settings.routes.target(name);
+        self.doubts.add(Doubt::new((&target.database, &target.table), since, cause, reason));
+    }
+
+    /// Whether one of `doubts` is about an import, and an import may have run shortly before
+    /// `position`, or later.
+    pub(super) async fn is_importing(&self, doubts: &[Doubt], position: CommitTs) -> bool {
+        if doubts.iter().all(|doubt| doubt.cause != DoubtCause::Import) {
+            return false;
+        }
+        match self.context.cluster.registry.import_last_seen().await {
+            Ok(seen_at) => seen_at.is_some_and(|at| time_between(at, position) < IMPORT_SILENCE),
+            Err(error) => {
+                tracing::warn!(%error, "cannot tell whether an import has ended");
+                true
+            }
         }
     }
 
-    /// Returns why a table may differ from the source on purpose, or `None` if it should be equal.
-    pub(super) fn reason_to_differ(&self, name: &Name) -> Option<&'static str> {
-        let target = self.context.settings.routes.target(name);
-        let rules = &self.context.settings.event_filter.event_rules;
-        if self.settings.has_own_definitions {
-            Some("sync-ddl or sync-mode leaves its definition to you")
-        } else if rules.may_skip_events_of(&name.database, &name.table) {
-            Some("an event rule leaves out some of its changes")
-        } else {
-            let is_skipped = self
-                .doubts
-                .list()
-                .iter()
-                .any(|doubt| doubt.cause == DoubtCause::Skip && target.is_affected_by(doubt));
-            is_skipped.then_some("an operator has skipped a change")
+    /// Saves the table states. A failure stops no work, and the next call tries again.
+    pub(super) fn save_states(&self) {
+        if let Err(error) = self.context.tables.save() {
+            tracing::warn!(%error, "cannot save the orders and results of the tables");
         }
+    }
+}
+
+/// Returns a test for whether the replication lags. `now` is PD's time, from which the clock of
+/// this machine may be far off.
+fn lag_detector(context: Arc<Context>, now: CommitTs) -> impl Fn() -> bool {
+    let skew = now.ts().physical().cast_signed() - context.clock.unix_millis().cast_signed();
+    move || {
+        let present = context.clock.unix_millis().saturating_add_signed(skew);
+        let applied = context.applied_through().ts().physical();
+        Duration::from_millis(present.saturating_sub(applied)) > MAX_LAG
     }
 }

@@ -1,72 +1,179 @@
 //! Brings the copy of a table up to date. A second stream reads the changes since the copy's
-//! snapshot.
+//! snapshot, and a second sink applies them.
+//!
+//! That sink has a checkpoint of its own, so each change takes effect once, also after a crash.
+
+use std::time::Duration;
 
 use binlog_catalog::{Event, Start};
+use binlog_database::Session;
 use binlog_proto::store::{Selection, TablePattern, TableSelection};
-use binlog_pull::{ConnectOptions, EventFilter, EventStream, StreamOptions};
-use binlog_sink::{Sink, SinkOptions};
+use binlog_pull::{ConnectOptions, EventBatch, EventFilter, EventStream, Member, StreamOptions};
+use binlog_sink::{Checkpoint, Sink, SinkOptions, TemporaryCheckpoint};
 use binlog_types::{CommitTs, Doubt};
+use tokio::time::{Instant, timeout};
 
 use super::access::Access;
-use super::journal::TableCopy;
 use crate::selection::routes::Routes;
 use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 
-const MEMORY_BUDGET: usize = 32 << 20;
+const MEMORY_BUDGET: usize = 16 << 20;
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
+/// How often a silent stream checks whether one of its pumps has left.
+const MEMBERS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Which changes go where.
+pub(super) struct Course {
+    /// Names the checkpoint.
+    pub(super) id: CommitTs,
+    /// The table in the source.
+    pub(super) table: Name,
+    /// The table in the destination that has the rows of `snapshot`.
+    pub(super) target: Name,
+    pub(super) snapshot: CommitTs,
+}
 
 pub(super) struct CatchUp<'a> {
     access: &'a Access,
     table: Name,
     /// Redirects the table's changes to the copy.
     route: Routes,
-    sink: Sink,
-    /// The commit_ts at which the copy equals the source.
+    checkpoint: TemporaryCheckpoint,
+    saved_at: Instant,
+    /// Opened for the first change, because many copies get none.
+    sink: Option<Sink>,
+    feed: Option<Feed>,
+    /// All changes up to here are applied.
     position: CommitTs,
 }
 
+/// Stays open between the rounds, so that the round in the pause need not connect or read a schema.
+struct Feed {
+    stream: EventStream,
+    members: Vec<Member>,
+    /// What has been read, but is not applied yet.
+    batch: EventBatch,
+}
+
+fn checkpoint_of(schema: &str, id: CommitTs) -> TemporaryCheckpoint {
+    TemporaryCheckpoint { schema: schema.to_owned(), name: format!("catch_up_{id}") }
+}
+
+/// Drops the checkpoint of the course `id`.
+pub(super) async fn forget(
+    session: &mut Session,
+    own_schema: &str,
+    id: CommitTs,
+) -> Result<(), Failure> {
+    Ok(Box::pin(checkpoint_of(own_schema, id).remove(session)).await?)
+}
+
 impl<'a> CatchUp<'a> {
-    pub(super) async fn open(access: &'a Access, copy: &TableCopy) -> Result<Self, Failure> {
-        let sink = Sink::open(
-            &access.destination,
-            SinkOptions { expects_repairs: false, ..access.sink_options() },
-        )
-        .await?;
-        let route = Routes::new(vec![(copy.table.clone(), copy.temporary_name())])?;
-        Ok(CatchUp { access, table: copy.table.clone(), route, sink, position: copy.snapshot })
+    pub(super) fn new(access: &'a Access, course: Course) -> Result<Self, Failure> {
+        Ok(CatchUp {
+            access,
+            route: Routes::new(vec![(course.table.clone(), course.target)])?,
+            table: course.table,
+            checkpoint: checkpoint_of(&access.context.settings.checkpoint_schema, course.id),
+            saved_at: Instant::now(),
+            sink: None,
+            feed: None,
+            position: course.snapshot,
+        })
     }
 
-    /// Applies the changes up to `through`. The replication must have reached `through`: only then
-    /// are all pumps known that have binlogs up to there.
+    /// Continues from the checkpoint of an earlier attempt, if there is one.
+    pub(super) async fn resume(&mut self) -> Result<(), Failure> {
+        let mut session = self.access.session().await?;
+        let exists = self.checkpoint.exists(&mut session).await?;
+        session.close().await;
+        if exists && let Some(saved) = self.sink().await?.checkpoint().await? {
+            self.position = saved.commit_ts;
+        }
+        Ok(())
+    }
+
+    pub(super) fn position(&self) -> CommitTs {
+        self.position
+    }
+
+    async fn sink(&mut self) -> Result<&mut Sink, Failure> {
+        let sink = match self.sink.take() {
+            Some(sink) => sink,
+            None => {
+                let destination = &self.access.destination;
+                let options = SinkOptions {
+                    expects_repairs: false,
+                    sets_tables_aside: false,
+                    ..self.access.sink_options()
+                };
+                let options = self.checkpoint.options(destination, options);
+                Box::pin(Sink::open(destination, options)).await?
+            }
+        };
+        Ok(self.sink.insert(sink))
+    }
+
+    /// Applies exactly the changes up to `through`. The replication must have reached `through`:
+    /// only then are all pumps known that have binlogs up to there. Not cancel safe. After an
+    /// error, resume with a new `CatchUp`.
     pub(super) async fn advance(&mut self, through: CommitTs) -> Result<(), Failure> {
         if through <= self.position {
             return Ok(());
         }
-        let mut stream = self.stream(through);
+        let members = self.access.context.members.lock().clone();
+        // A stream that has read ahead may have passed the first binlogs of a new pump.
+        let feed = self.feed.take().filter(|feed| feed.members == members);
+        let mut feed = feed.unwrap_or_else(|| Feed {
+            stream: self.stream(members.clone()),
+            members,
+            batch: EventBatch::default(),
+        });
+        Box::pin(self.apply(&mut feed.batch, through)).await?;
         while self.position < through {
-            let mut batch =
-                stream.next().await.map_err(|error| Failure::Outdated(error.to_string()))?;
-            if let Some(doubt) =
-                batch.remarks.doubts.iter().find(|doubt| self.table.is_affected_by(doubt))
-            {
-                return Err(Failure::Outdated(doubt.reason.clone()));
-            }
-            if batch.events.iter().any(|event| matches!(event, Event::Ddl(_))) {
-                return Err(Failure::changed_by_ddl());
-            }
-            if !batch.events.is_empty() {
-                self.route.apply(&mut batch.events)?;
-                Box::pin(self.sink.apply(std::mem::take(&mut batch.events))).await?;
-            }
-            if batch.is_last {
+            if !feed.batch.events.is_empty() {
+                // The events come in order, and the next one is later.
                 self.position = through;
+                break;
             }
+            Box::pin(feed.read(self.access)).await?;
+            Box::pin(self.apply(&mut feed.batch, through)).await?;
+        }
+        self.feed = Some(feed);
+        Ok(())
+    }
+
+    /// Takes the events up to `through` out of `batch`, and applies them.
+    async fn apply(&mut self, batch: &mut EventBatch, through: CommitTs) -> Result<(), Failure> {
+        let concerns_us = |doubt: &&Doubt| self.table.is_affected_by(doubt);
+        if let Some(doubt) = batch.remarks.doubts.iter().find(concerns_us) {
+            return Err(Failure::Outdated(doubt.reason.clone()));
+        }
+        let due = batch.events.iter().take_while(|event| event.commit_ts() <= through).count();
+        let mut events: Vec<Event> = batch.events.drain(..due).collect();
+        if events.iter().any(|event| matches!(event, Event::Ddl(_))) {
+            return Err(Failure::changed_by_ddl());
+        }
+        if !events.is_empty() {
+            self.route.apply(&mut events)?;
+            let sink = self.sink().await?;
+            Box::pin(sink.apply(events)).await?;
+            sink.doubts().save().await?;
+        }
+        self.position = batch.complete_through.clamp(self.position, through);
+        if let Some(sink) = &mut self.sink
+            && self.saved_at.elapsed() >= CHECKPOINT_INTERVAL
+        {
+            let checkpoint = Checkpoint { commit_ts: self.position, ..Checkpoint::default() };
+            Box::pin(sink.save_checkpoint(checkpoint)).await?;
+            self.saved_at = Instant::now();
         }
         Ok(())
     }
 
     /// Opens a stream of the table's row changes and DDLs.
-    fn stream(&self, through: CommitTs) -> EventStream {
+    fn stream(&self, members: Vec<Member>) -> EventStream {
         let context = &self.access.context;
         let settings = &self.access.context.settings;
         let exact_pattern = |name: &str| format!("~^{}$", regex::escape(name));
@@ -80,7 +187,6 @@ impl<'a> CatchUp<'a> {
             schema_source: context.cluster.schema_source.clone(),
             cluster: context.cluster.id,
             after: self.position,
-            through: Some(through),
             selection: Some(Selection { tables, ..Selection::default() }),
             needed_tables: Some(settings.event_filter.needed_tables()),
             memory_budget: MEMORY_BUDGET,
@@ -101,21 +207,34 @@ impl<'a> CatchUp<'a> {
         };
         let filter = EventFilter::new(move |event| is_relevant(&event).then_some(event))
             .with_table_filter(wants_table);
-        EventStream::open_with(
-            options,
-            context.members.lock().clone(),
-            Start::At(self.position),
-            filter,
-        )
+        EventStream::open_with(options, members, Start::At(self.position), filter)
     }
 
     /// The doubts about the copy.
     pub(super) fn doubts(&self) -> Vec<Doubt> {
-        self.sink.doubts().list()
+        self.sink.as_ref().map(|sink| sink.doubts().list()).unwrap_or_default()
     }
 
     pub(super) async fn close(self) {
-        // All rows are already durable, so an error does no harm.
-        let _ = self.sink.close().await;
+        if let Some(sink) = self.sink {
+            // All rows are already durable, so an error does no harm.
+            let _ = Box::pin(sink.close()).await;
+        }
+    }
+}
+
+impl Feed {
+    async fn read(&mut self, access: &Access) -> Result<(), Failure> {
+        // Release the memory of the last batch, for which the stream may be waiting.
+        self.batch = EventBatch::default();
+        loop {
+            if let Ok(batch) = timeout(MEMBERS_INTERVAL, self.stream.next()).await {
+                self.batch = batch.map_err(|error| Failure::Outdated(error.to_string()))?;
+                return Ok(());
+            }
+            if *access.context.members.lock() != self.members {
+                return Err(Failure::Transient("the pumps have changed".to_owned()));
+            }
+        }
     }
 }

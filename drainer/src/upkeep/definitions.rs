@@ -2,12 +2,12 @@
 //! which translates them like any DDL of the source.
 
 use binlog_catalog::ddl::{creation_order, rename_tables};
-use binlog_catalog::{Ddl, Event, SchemaChange, Table, TableKind, TableRef};
+use binlog_catalog::{Ddl, Event, SchemaChange, TableKind, TableRef};
 use binlog_database::Session;
 use binlog_database::names::{backtick, mysql_table};
 use binlog_sink::Sink;
 use binlog_snapshot::{
-    SnapshotReader, TablePair, copy_statement, ddl_of, next_auto_increment, with_own_check_names,
+    SnapshotReader, copy_statement, ddl_of, next_auto_increment, with_own_check_names,
 };
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 
@@ -77,20 +77,16 @@ pub(super) async fn definition(
     }))
 }
 
-/// Creates the table `copy`, without foreign keys. Returns the columns that only the replica has.
-///
-/// If the replica has the right columns and keys, the copy gets the replica's definition. This
-/// keeps indexes and options that were added in the destination.
+/// Creates the table `copy` with the source's definition `text`, but without foreign keys.
 pub(super) async fn create_copy(
     access: &Access,
     reader: &mut SnapshotReader,
-    table: &TablePair,
+    table: &TableRef,
+    text: &str,
     copy: &Name,
-) -> Result<Vec<String>, Failure> {
-    let source = Name::of(&table.source);
-    let target = Name::of(&table.target);
-    let text = reader.create_table_statement(&source.database, &source.table).await?;
-    let text = copy_statement(&text, &backtick(&source.table))
+) -> Result<(), Failure> {
+    let source = Name::of(table);
+    let text = copy_statement(text, &backtick(&source.table))
         .ok_or_else(|| Failure::Permanent(format!("cannot read this definition: {text}")))?;
     let text = with_own_check_names(&text, &copy.table);
     // Keep the other routes, because a column's default may name a routed sequence.
@@ -99,47 +95,8 @@ pub(super) async fn create_copy(
     routes.push((source, copy.clone()));
     let mut creator = Creator::open(access, reader.position().unwrap_or_default()).await?;
     creator.session.create_database(&copy.database).await?;
-    creator.create(reader, &Routes::new(routes)?, &table.source, text.clone()).await?;
-    let session = &mut creator.session;
-    let mut columns = Vec::new();
-    if session.is_sqlite() {
-        let name = session.text_literal(&binlog_database::names::sqlite_table_name(
-            &target.database,
-            &target.table,
-        ));
-        let rows =
-            session.fetch_texts(&format!("SELECT name FROM pragma_table_info({name})")).await?;
-        columns.extend(rows.into_iter().flatten().flatten());
-    } else if let Some(replica) = session.describe(&target.database, &target.table).await? {
-        let wanted = session.describe(&copy.database, &copy.table).await?.unwrap_or_default();
-        // TiDB gets later DDLs with the source's partition names, so the copy needs those.
-        let needs_source_partitions = session.is_tidb() && table.source.table.partitioned;
-        if is_compatible(&replica, &wanted) && !needs_source_partitions {
-            let [new, old] = [copy, &target].map(|name| mysql_table(&name.database, &name.table));
-            session.execute(&format!("DROP TABLE {new}")).await?;
-            session.execute(&format!("CREATE TABLE {new} LIKE {old}")).await?;
-            raise_auto_increment(session, &new, &text).await?;
-        } else {
-            tracing::info!(table = %target, "the copy gets the definition of the source");
-        }
-        columns.extend(replica.columns.into_iter().map(|column| column.name));
-    }
-    columns.retain(|name| table.source.table.column(name).is_none());
-    creator.close().await?;
-    Ok(columns)
-}
-
-/// Whether `replica` has the columns and indexes of `wanted`. It may have additional indexes, but
-/// no unique ones.
-fn is_compatible(replica: &Table, wanted: &Table) -> bool {
-    let keys = |table: &Table| {
-        table.indexes.iter().map(|index| (index.unique, index.columns.clone())).collect::<Vec<_>>()
-    };
-    let found = keys(replica);
-    let needed = keys(wanted);
-    replica.columns == wanted.columns
-        && needed.iter().all(|key| found.contains(key))
-        && found.iter().all(|key @ (is_unique, _)| !*is_unique || needed.contains(key))
+    creator.create(reader, &Routes::new(routes)?, table, text).await?;
+    creator.close().await
 }
 
 /// Lets AUTO_INCREMENT continue above the ids that the source has used, also for deleted rows.

@@ -1,10 +1,10 @@
 //! Finds the tables that a wider filter or another route adds to a replica.
 //!
 //! These tables are created empty, and put in doubt. The replication can then apply their changes,
-//! and a repair copies their older rows.
+//! and a repair brings their older rows. A table that already has rows in the destination gets the
+//! doubt `differs`, which keeps repairs away unless the drainer has `-repair`.
 
-use binlog_catalog::doubt_about;
-use binlog_types::{CommitTs, DoubtCause};
+use binlog_types::{CommitTs, Doubt, DoubtCause};
 
 use super::access::Access;
 use super::journal::Selection;
@@ -12,6 +12,7 @@ use super::{definitions, privileges};
 use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 use crate::source::schema::stores_rows;
+use crate::table_states::CopyOrder;
 
 /// Creates the selected objects that the destination lacks, and puts the new tables in doubt.
 /// `earlier` is the selection of the last run with `-source`.
@@ -21,11 +22,12 @@ pub(super) async fn add(
     checkpoint: CommitTs,
 ) -> Result<(), Failure> {
     let earlier = earlier.and_then(Selection::parse);
-    let held_at = access.hold_gc(checkpoint).await?;
-    let schema = access.schema(held_at).await?;
+    let versions = access.keep_versions(checkpoint).await?;
+    let schema = access.schema(versions.at()).await?;
     let present = access.schema(access.now().await?).await?;
     let mut session = access.session().await?;
     let mut missing = Vec::new();
+    let mut empty = Vec::new();
     for (key, object) in &schema.objects {
         let name = Name::of(object);
         let target = access.context.settings.routes.pair(object)?.target;
@@ -42,15 +44,23 @@ pub(super) async fn add(
             missing.push(object);
         }
         if (is_new || is_missing) && stores_rows(&object) {
-            access.doubts.add(doubt_about(
-                &target,
-                checkpoint,
-                DoubtCause::MissingRows,
-                "it was not replicated before",
-            ));
+            // The advice to drop the table no longer holds.
+            let is_left_behind = |doubt: &Doubt| doubt.cause == DoubtCause::LeftBehind;
+            access.doubts.settle(&Name::of(&target).to_string(), CommitTs::MAX, is_left_behind);
+            if !is_missing && session.has_rows(&target.schema, &target.table.name).await? {
+                protect(access, &name, checkpoint);
+            } else {
+                empty.push(name);
+            }
         }
     }
     session.close().await;
+    // These come last, so that a full list of doubts still names the protected tables.
+    for name in &empty {
+        forget_results(access, name);
+        access.add_doubt(name, checkpoint, DoubtCause::MissingRows, "it was not replicated before");
+    }
+    access.context.tables.save()?;
     if access.settings.has_own_definitions {
         return Ok(access.doubts.save().await?);
     }
@@ -60,4 +70,27 @@ pub(super) async fn add(
     Box::pin(definitions::create_all(access, &mut reader, &schema, &missing)).await?;
     reader.close().await;
     Ok(())
+}
+
+/// Keeps repairs, and an older order, away from the rows that a new table has in the destination.
+fn protect(access: &Access, name: &Name, checkpoint: CommitTs) {
+    let reason = "it had rows in the destination before it was replicated";
+    access.add_doubt(name, checkpoint, DoubtCause::Differs, reason);
+    forget_results(access, name);
+    access.context.tables.with(name, |state| {
+        if state.copy == Some(CopyOrder::Operator) {
+            state.suspend_copy(reason);
+        }
+    });
+}
+
+/// Forgets what was known about the table under an earlier filter or route.
+fn forget_results(access: &Access, name: &Name) {
+    access.context.tables.with(name, |state| {
+        state.equal_as_of = None;
+        state.copied_as_of = None;
+        state.repaired = None;
+        state.differences = None;
+        state.progress = None;
+    });
 }

@@ -1,25 +1,34 @@
-//! Takes the orders of `binlogctl copy-table` and `binlogctl compare`. They survive a restart.
+//! Takes the orders of `binlogctl copy-table`, `compare` and `cancel`. They survive a restart.
 
 use std::sync::Arc;
 
 use binlog_catalog::{TableKind, TableRef};
 use binlog_database::Destination;
 use binlog_sink::ChangeFilter as _;
+use binlog_types::CommitTs;
 
-use super::access::Access;
+use super::permission::skips_in;
 use crate::context::Context;
 use crate::error::{Error, refuse};
 use crate::selection::table_name::Name;
 use crate::settings::destination::Output;
+use crate::source::Source;
 use crate::source::failure::Failure;
 use crate::source::schema::{Schema, unknown_table};
 use crate::table_states::{CompareOrder, CopyOrder, States, TableState};
 
+const CANCELLED: &str = "an operator has cancelled the order";
+
+fn source_of(context: &Arc<Context>) -> Result<Source, Error> {
+    match (&context.settings.destination, Source::of(context)) {
+        (Output::Database(_), Some(source)) => Ok(source),
+        _ => refuse("this needs a drainer into a database, with -source mysql://USER@HOST:PORT"),
+    }
+}
+
 async fn current_schema(context: &Arc<Context>) -> Result<Schema, Error> {
-    let Some(access) = Access::of(context) else {
-        return refuse("this needs a drainer into a database, with -source mysql://USER@HOST:PORT");
-    };
-    Ok(access.schema(access.now().await?).await?)
+    let source = source_of(context)?;
+    Ok(source.schema(source.now().await?).await?)
 }
 
 /// The tables, and the views if the destination can have any.
@@ -56,14 +65,28 @@ pub(crate) async fn copy(context: &Arc<Context>, table: &str) -> Result<Vec<Name
     let schema = current_schema(context).await?;
     let object = find(&objects(context, &schema), table)?;
     let name = Name::of(object);
-    match &mut state_of(&mut context.tables.lock(), object).copy {
-        Some(_) => {
-            return refuse(format!("{name} is being copied already; GET /status shows how far"));
-        }
-        order => *order = Some(CopyOrder::Operator),
+    let skips = known_skips(context, &name);
+    let mut states = context.tables.lock();
+    let state = state_of(&mut states, object);
+    if state.copy.is_some() {
+        return refuse(format!(
+            "{name} is being copied already; GET /status shows how far, and `binlogctl cancel` \
+             ends that copy"
+        ));
     }
+    state.order_copy(CopyOrder::Operator, schema.at);
+    state.overridden_skips = skips;
+    drop(states);
     context.tables.save()?;
     Ok(vec![name])
+}
+
+/// The skips that have concerned the table, and all that the drainer has been told to make.
+fn known_skips(context: &Context, name: &Name) -> Vec<CommitTs> {
+    let target = context.settings.routes.target(name);
+    let mut doubts = context.tables_in_doubt();
+    doubts.retain(|doubt| target.is_affected_by(doubt));
+    skips_in(&doubts).chain(context.skipped_commits.list()).collect()
 }
 
 /// Orders a comparison of one table or view. Without `table`, selects all whose row changes no
@@ -86,10 +109,51 @@ pub(crate) async fn compare(
         state_of(&mut context.tables.lock(), object).order_comparison(order);
     }
     let names = objects.into_iter().map(Name::of).collect();
-    // Forget the tables that the filter no longer selects. No DDL would remove their states.
-    context.tables.lock().tables.retain(|key, state| {
-        schema.objects.contains_key(key) || state.copy.is_some() || state.comparison.is_some()
-    });
+    forget_unselected(&mut context.tables.lock(), &schema);
+    context.tables.save()?;
+    Ok(names)
+}
+
+/// Forgets the tables that the filter no longer selects. No DDL would remove their states.
+fn forget_unselected(states: &mut States, schema: &Schema) {
+    let is_unselected = |state: &TableState| {
+        !schema.objects.contains_key(&state.name.key()) && !is_cancellable(state)
+    };
+    for name in states.names_where(is_unselected) {
+        states.remove(&name);
+    }
+}
+
+fn is_cancellable(state: &TableState) -> bool {
+    state.has_order() || state.is_suspended
+}
+
+/// Ends the orders of one table, or of all. Returns the tables that had one. Their work stops a
+/// moment later, when their `activity` ends. Needs neither the source nor the destination.
+pub(crate) fn cancel(context: &Arc<Context>, table: Option<&str>) -> Result<Vec<Name>, Error> {
+    source_of(context)?;
+    let wanted = table.map(str::to_lowercase);
+    let is_wanted = |name: &Name| wanted.as_ref().is_none_or(|key| name.key().to_string() == *key);
+    let mut states = context.tables.lock();
+    let names = states.names_where(|state| is_cancellable(state) && is_wanted(&state.name));
+    if names.is_empty()
+        && let Some(table) = table
+    {
+        return refuse(format!("{table} has no copy or comparison to cancel"));
+    }
+    for name in &names {
+        let state = states.entry(name);
+        let has_copy = state.copy.is_some() || state.is_suspended;
+        if state.comparison.is_some() {
+            state.fail_comparison(CANCELLED);
+        }
+        if has_copy {
+            state.fail_copy(CANCELLED);
+        }
+        state.progress = None;
+        state.postpone_repairs(context.applied_through());
+    }
+    drop(states);
     context.tables.save()?;
     Ok(names)
 }

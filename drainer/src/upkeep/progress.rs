@@ -8,6 +8,7 @@ use binlog_types::CommitTs;
 use tokio::time::{Instant, sleep};
 
 use super::access::POLL_INTERVAL;
+use super::position::expect_unchanged;
 use crate::context::Context;
 use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
@@ -25,9 +26,9 @@ pub(super) struct Progress<'a> {
 impl Progress<'_> {
     /// Runs `work`, and calls `show` with a progress text many times a second. An error from `show`
     /// aborts the work.
-    pub(super) async fn watch<T>(
+    pub(super) async fn watch<T, E: Into<Failure>>(
         self,
-        work: impl Future<Output = Result<T, binlog_snapshot::Error>>,
+        work: impl Future<Output = Result<T, E>>,
         mut show: impl FnMut(String) -> Result<(), Failure>,
     ) -> Result<T, Failure> {
         tokio::pin!(work);
@@ -56,7 +57,7 @@ impl Progress<'_> {
             }
             show(text)?;
             tokio::select! {
-                result = &mut work => return Ok(result?),
+                result = &mut work => return result.map_err(E::into),
                 () = sleep(POLL_INTERVAL) => {}
             }
         }
@@ -71,9 +72,6 @@ pub(super) fn report_activity(
     after: CommitTs,
     activity: String,
 ) -> Result<(), Failure> {
-    let changed_at = context.tables.with(name, |state| {
-        state.activity = Some(activity);
-        state.changed_at
-    });
-    if changed_at.is_some_and(|at| at <= after) { Ok(()) } else { Err(Failure::changed_by_ddl()) }
+    context.tables.with(name, |state| state.activity = Some(activity));
+    expect_unchanged(context, name, after)
 }

@@ -1,28 +1,52 @@
-//! Decides which tables in doubt the drainer compares or copies by itself.
+//! Decides how and when the drainer tries to end a doubt about one table. Does no I/O.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 
-use super::access::Access;
-use crate::selection::table_name::Name;
-use crate::source::failure::Failure;
+use super::access::time_between;
+use super::permission::Protection;
 use crate::table_states::{CompareOrder, CopyOrder, TableState};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
-/// How long an import is assumed to run, because an older BR does not signal its end. This is also
-/// the shortest pause between two attempts to resolve a doubt.
-const IMPORT_TIME: Duration = Duration::from_secs(600);
-/// An import has ended if no pump has reported it for this long. Pumps report a running import
-/// every two seconds.
-const IMPORT_SILENCE: Duration = Duration::from_secs(30);
-/// A doubt that covers more tables than this is left to the operator, because the list of doubts
-/// cannot hold them all.
-const MAX_EXPANDED_TABLES: usize = 2000;
+/// How long an import is assumed to run, because an older BR does not signal its end.
+pub(super) const IMPORT_TIME: Duration = Duration::from_secs(600);
+/// The shortest wait after an attempt that has failed.
+pub(super) const RETRY_WAIT: Duration = Duration::from_secs(600);
+/// The shortest wait after a comparison that has succeeded, but was overtaken by a new doubt.
+const RECHECK_WAIT: Duration = Duration::from_secs(1);
 
-pub(super) fn time_between(earlier: CommitTs, later: CommitTs) -> Duration {
-    Duration::from_millis(later.ts().physical().saturating_sub(earlier.ts().physical()))
+pub(super) const NO_QUOTA: &str =
+    "it has had as many copies within a day as -repairs-per-day allows";
+
+/// What can end a doubt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Remedy {
+    /// A comparison that repairs the rows that differ.
+    Comparison,
+    /// A whole copy, which also mends the definition.
+    Copy,
+}
+
+impl Remedy {
+    /// `None`: only an operator can end the doubt.
+    pub(super) fn of(cause: DoubtCause) -> Option<Self> {
+        match cause {
+            DoubtCause::Value
+            | DoubtCause::Definition
+            | DoubtCause::RenamedIntoFilter
+            | DoubtCause::SetAside
+            | DoubtCause::View => Some(Remedy::Copy),
+            DoubtCause::Import
+            | DoubtCause::DdlUnderWrites
+            | DoubtCause::Gap
+            | DoubtCause::MissingRows
+            | DoubtCause::Conversion
+            | DoubtCause::MisplacedRows
+            | DoubtCause::Differs => Some(Remedy::Comparison),
+            _ => None,
+        }
+    }
 }
 
 /// Whether a doubt ends if the table is equal at `position`.
@@ -32,205 +56,121 @@ pub(super) fn ends_if_equal(doubt: &Doubt, position: CommitTs, is_lossy: bool) -
         // A wrong column type may have caused the doubt, and would also coerce later rows. Only a
         // copy rules that out, and `is_lossy` says that the doubt stems from a copy.
         DoubtCause::Value => is_lossy,
-        DoubtCause::RenamedIntoFilter
-        | DoubtCause::DdlUnderWrites
-        | DoubtCause::Gap
-        | DoubtCause::MissingRows
-        | DoubtCause::Conversion
-        | DoubtCause::MisplacedRows
-        | DoubtCause::Differs => true,
-        _ => false,
+        DoubtCause::RenamedIntoFilter => true,
+        cause => Remedy::of(cause) == Some(Remedy::Comparison),
     }
 }
 
-/// Counts a repair against the table's daily quota. Returns false if the quota is used up.
-pub(super) fn try_use_quota(state: &mut TableState, now: CommitTs, per_day: u32) -> bool {
-    if !has_quota(state, now, per_day) {
-        return false;
-    }
-    state.repairs.push(now);
-    true
-}
-
-/// Whether the table has had fewer than `per_day` repairs in the last 24 hours. Forgets older ones.
-fn has_quota(state: &mut TableState, now: CommitTs, per_day: u32) -> bool {
-    state.repairs.retain(|at| time_between(*at, now) < DAY);
-    state.repairs.len() < per_day as usize
-}
-
-/// The settings that limit automatic copies.
-#[derive(Clone, Copy)]
-struct Policy {
-    /// `-repair`.
-    repairs_differences: bool,
+/// What limits the repair of one table at one moment.
+#[derive(Debug, Default)]
+pub(super) struct Policy {
+    pub(super) now: CommitTs,
+    /// The start of this run.
+    pub(super) started_at: CommitTs,
+    pub(super) protection: Option<Protection>,
     /// `-repairs-per-day`.
-    per_day: u32,
+    pub(super) copies_per_day: u32,
+    pub(super) is_importing: bool,
 }
 
-/// Orders the copy or the comparison that can resolve `doubt`, if the next attempt is due.
-fn plan(state: &mut TableState, doubt: &Doubt, now: CommitTs, policy: Policy) {
-    let needs_copy = match doubt.cause {
-        DoubtCause::Value | DoubtCause::Differs if state.is_lossy => return,
-        DoubtCause::Differs if policy.repairs_differences => true,
-        DoubtCause::Value
-        | DoubtCause::Definition
-        | DoubtCause::RenamedIntoFilter
-        | DoubtCause::View => true,
-        DoubtCause::Import
-        | DoubtCause::DdlUnderWrites
-        | DoubtCause::Gap
-        | DoubtCause::MissingRows => false,
-        DoubtCause::Conversion | DoubtCause::MisplacedRows => false,
-        _ => return,
+/// Whether the table may get another automatic copy.
+pub(super) fn has_quota(state: &TableState, policy: &Policy) -> bool {
+    let recent = state.repairs.iter().filter(|at| time_between(**at, policy.now) < DAY);
+    recent.count() < policy.copies_per_day as usize
+}
+
+/// Orders an automatic copy, and counts it against the table's quota.
+pub(super) fn order_copy(state: &mut TableState, now: CommitTs) {
+    state.repairs.retain(|at| time_between(*at, now) < DAY);
+    state.repairs.push(now);
+    state.postpone_repairs(now);
+    state.order_copy(CopyOrder::Repair, now);
+}
+
+/// Backs off exponentially: the wait is the age that the doubt had at the last attempt.
+pub(super) fn wait_after(tried_at: CommitTs, doubt: &Doubt, shortest: Duration) -> Duration {
+    time_between(doubt.since, tried_at).clamp(shortest, DAY)
+}
+
+/// How long it is until the next attempt to end `doubt`.
+fn time_until_due(state: &TableState, doubt: &Doubt, policy: &Policy) -> Duration {
+    // A comparison is no attempt to end a doubt that needs a copy.
+    let tried_at = match Remedy::of(doubt.cause) {
+        Some(Remedy::Copy) if policy.protection.is_none() => state.copy_tried_at,
+        _ => state.tried_at,
     };
-    // Back off exponentially: the pause is the age that the doubt had at the last attempt.
-    let tried_at =
-        state.repairs.last().map_or(state.tried_at, |copied_at| state.tried_at.max(*copied_at));
-    let pause = time_between(doubt.since, tried_at).clamp(IMPORT_TIME, DAY);
-    let is_due = tried_at < doubt.since || time_between(tried_at, now) >= pause;
-    if !is_due || state.copy.is_some() || !has_quota(state, now, policy.per_day) {
-        return;
+    // A restart may have brought other settings, so it earns an attempt.
+    if tried_at < doubt.since.max(policy.started_at) {
+        return Duration::ZERO;
     }
-    state.tried_at = now;
-    if needs_copy {
-        state.repairs.push(now);
-        state.copy = Some(CopyOrder::Repair);
-    } else {
-        state.order_comparison(CompareOrder { at: now, repairs: true });
-    }
+    let has_failed = state.problem.is_some() || state.differs();
+    let shortest = match Remedy::of(doubt.cause) {
+        _ if doubt.cause == DoubtCause::Import => IMPORT_TIME,
+        Some(Remedy::Comparison) if !has_failed => RECHECK_WAIT,
+        _ => RETRY_WAIT,
+    };
+    wait_after(tried_at, doubt, shortest).saturating_sub(time_between(tried_at, policy.now))
 }
 
-/// Looks at all doubts, and orders what is due.
-pub(super) async fn plan_all(access: &Access) -> Result<(), Failure> {
-    let context = &access.context;
-    let settings = &access.settings;
-    let mut doubts = access.doubts.list();
-    doubts.retain(|doubt| doubt.since <= context.applied_through());
-    if doubts.is_empty() || settings.repairs_per_day == 0 {
-        return Ok(());
-    }
-    let now = access.now().await?;
-    let is_import = |doubt: &Doubt| doubt.cause == DoubtCause::Import;
-    if doubts.iter().any(is_import) && is_importing(access, now).await? {
-        doubts.retain(|doubt| !is_import(doubt));
-    }
-    let mut by_table: BTreeMap<Name, Vec<Doubt>> = BTreeMap::new();
-    for doubt in doubts {
-        if doubt.table != Doubt::ANY {
-            let name = context.settings.routes.source(&Name::new(&doubt.database, &doubt.table));
-            by_table.entry(name).or_default().push(doubt);
-        } else if matches!(doubt.cause, DoubtCause::Import | DoubtCause::Gap) {
-            expand_doubt(access, &doubt).await?;
-        }
-    }
-    let policy = Policy { repairs_differences: settings.repair, per_day: settings.repairs_per_day };
-    for (name, mut doubts) in by_table {
-        let mut states = context.tables.lock();
-        let last_ddl = states.last_ddl;
-        let state = states.entry(&name);
-        if doubts.iter().any(|doubt| doubt.cause == DoubtCause::View) {
-            state.is_view = true;
-            // A later DDL may have created what the view reads.
-            if state.tried_at < last_ddl {
-                for doubt in &mut doubts {
-                    doubt.since = doubt.since.max(last_ddl);
-                }
-            }
-        }
-        // Plan on a clone, because a table that differs on purpose must get no order.
-        let mut planned = state.clone();
-        for doubt in &doubts {
-            plan(&mut planned, doubt, now, policy);
-        }
-        if planned != *state {
-            state.tried_at = planned.tried_at;
-            if access.reason_to_differ(&name).is_none() {
-                *state = planned;
-            }
-        }
-    }
-    Ok(())
-}
-
-/// Whether an import has run shortly before `position`, or later.
-pub(super) async fn is_importing(access: &Access, position: CommitTs) -> Result<bool, Failure> {
-    let last_seen = access.context.cluster.registry.import_last_seen().await?;
-    Ok(last_seen.is_some_and(|last_seen| time_between(last_seen, position) < IMPORT_SILENCE))
-}
-
-/// Orders a comparison of each table that was created [`IMPORT_TIME`] ago. This finds imports,
-/// because some import tools leave no other trace than their CREATE TABLE.
-///
-/// A difference may also come from rows that somebody has written to the destination. So the table
-/// is copied only with `-repair`.
-pub(super) fn compare_new_tables(access: &Access) {
-    let now = access.context.applied_through();
-    let due = access
-        .context
-        .tables
-        .lock()
-        .take_created(|created_at| time_between(created_at, now) >= IMPORT_TIME);
-    if access.settings.repairs_per_day == 0 {
-        return;
-    }
-    let order = CompareOrder { at: now, repairs: access.settings.repair };
-    for name in due.iter().filter(|name| access.reason_to_differ(name).is_none()) {
-        access.context.tables.with(name, |state| state.order_comparison(order));
-    }
-}
-
-/// Orders a comparison of each table in which a DELETE has found no row. Ignores DELETEs up to
-/// `started_at`, because an earlier run may already have applied them.
-pub(super) fn compare_suspects(access: &Access, started_at: CommitTs) {
-    let context = &access.context;
-    let now = access.context.applied_through();
-    for (database, table) in access.doubts.take_suspects(started_at) {
-        let name = context.settings.routes.source(&Name::new(&database, &table));
-        if access.settings.repairs_per_day == 0 || access.reason_to_differ(&name).is_some() {
-            continue;
-        }
-        let mut states = context.tables.lock();
-        let state = states.entry(&name);
-        // Skip a table that is known to differ, because it is already in doubt.
-        if state.differences.is_none()
-            && state.copy.is_none()
-            && time_between(state.tried_at, now) >= IMPORT_TIME
-        {
-            state.tried_at = now;
-            state.order_comparison(CompareOrder { at: now, repairs: access.settings.repair });
+/// The remedy that the drainer may try for a table without protection.
+fn allowed_remedy(state: &TableState, doubt: &Doubt, policy: &Policy) -> Option<Remedy> {
+    match doubt.cause {
+        DoubtCause::Value | DoubtCause::Differs if state.is_lossy => None,
+        DoubtCause::Import if policy.is_importing => None,
+        cause => {
+            Remedy::of(cause).filter(|remedy| *remedy != Remedy::Copy || has_quota(state, policy))
         }
     }
 }
 
-/// Replaces a doubt that names no table with one doubt for each table that it covers.
-async fn expand_doubt(access: &Access, doubt: &Doubt) -> Result<(), Failure> {
-    let context = &access.context;
-    let position = access.context.applied_through();
-    let schema = access.schema(position).await?;
-    let names =
-        schema.tables().into_iter().map(|table| context.settings.routes.target(&Name::of(table)));
-    let names: Vec<Name> = names.filter(|name| name.is_affected_by(doubt)).collect();
-    if names.len() > MAX_EXPANDED_TABLES {
-        return Err(Failure::Permanent(format!(
-            "{} stands for too many tables. Run `binlogctl compare`, and then `binlogctl trust`",
-            doubt.name()
-        )));
+/// Whether the next attempt is so near that an operator need not act.
+pub(super) fn is_due_soon(state: &TableState, doubt: &Doubt, policy: &Policy) -> bool {
+    allowed_remedy(state, doubt, policy).is_some()
+        && time_until_due(state, doubt, policy) < Duration::from_secs(60)
+}
+
+/// Orders the copy or the comparison that can end the table's `doubts`, if an attempt is due.
+pub(super) fn plan(state: &mut TableState, doubts: &[Doubt], policy: &Policy) {
+    match policy.protection {
+        _ if state.copy.is_some() => {}
+        None => plan_repair(state, doubts, policy),
+        Some(Protection::NeedsRepairFlag(_)) => plan_check(state, doubts, policy),
+        Some(Protection::OnPurpose(_) | Protection::RepairsAreOff) => {}
     }
-    // The names are valid unless a DDL has followed `position`. The lock keeps further DDLs from
-    // reaching the sink meanwhile.
-    let states = context.tables.lock();
-    if states.last_ddl <= position {
-        for name in names {
-            access.doubts.add(Doubt::new(
-                (&name.database, &name.table),
-                position,
-                doubt.cause,
-                &doubt.reason,
-            ));
-        }
-        access.doubts.settle(&doubt.name(), position, |other| other.cause == doubt.cause);
+    state.is_urgent = !doubts.is_empty() && state.comparison.is_some_and(|order| order.repairs);
+}
+
+fn plan_repair(state: &mut TableState, doubts: &[Doubt], policy: &Policy) {
+    let newest_due = |remedy| {
+        let due = doubts.iter().filter(|doubt| {
+            doubt.since <= policy.now
+                && allowed_remedy(state, doubt, policy) == Some(remedy)
+                && time_until_due(state, doubt, policy).is_zero()
+        });
+        due.map(|doubt| doubt.since).max()
+    };
+    if newest_due(Remedy::Copy).is_some() {
+        order_copy(state, policy.now);
+    } else if let Some(since) = newest_due(Remedy::Comparison) {
+        // A later position than the doubt needs would void the progress of a running comparison.
+        let at = if state.has_order() || state.progress.is_some() { since } else { policy.now };
+        state.tried_at = policy.now;
+        state.order_comparison(CompareOrder { at, repairs: true });
     }
-    Ok(())
+}
+
+/// Compares a protected table once for each doubt, because it may turn out to be equal.
+fn plan_check(state: &mut TableState, doubts: &[Doubt], policy: &Policy) {
+    let is_unchecked = |doubt: &Doubt| {
+        doubt.since <= policy.now
+            && ends_if_equal(doubt, policy.now, false)
+            && state.checked_as_of() < Some(doubt.since)
+            && time_until_due(state, doubt, policy).is_zero()
+    };
+    if state.comparison.is_none() && doubts.iter().any(is_unchecked) {
+        state.tried_at = policy.now;
+        state.order_comparison(CompareOrder { at: policy.now, repairs: false });
+    }
 }
 
 #[cfg(test)]
@@ -243,15 +183,18 @@ mod tests {
         Ts::compose(60_000 * (number + 1), 0).into()
     }
 
+    fn doubt(cause: DoubtCause, since: u64) -> [Doubt; 1] {
+        [Doubt::new(("d", "t"), minute(since), cause, "")]
+    }
+
+    fn policy(now: u64) -> Policy {
+        Policy { now: minute(now), copies_per_day: 3, ..Policy::default() }
+    }
+
     /// The minutes of two days in which the drainer begins something, if the doubt never ends.
     fn attempts(cause: DoubtCause, mut state: TableState, since: impl Fn(u64) -> u64) -> Vec<u64> {
         let begins = |now: &u64| {
-            plan(
-                &mut state,
-                &Doubt::new(("d", "t"), minute(since(*now)), cause, ""),
-                minute(*now),
-                Policy { repairs_differences: false, per_day: 3 },
-            );
+            plan(&mut state, &doubt(cause, since(*now)), &policy(*now));
             state.copy.take().is_some() || state.comparison.take().is_some()
         };
         (0..2880).filter(begins).collect()
@@ -262,21 +205,40 @@ mod tests {
         let new = TableState::default;
         assert_eq!(attempts(DoubtCause::Definition, new(), |_| 0), [0, 10, 20, 1440]);
         assert_eq!(attempts(DoubtCause::Definition, new(), |now| now), [0, 1, 2, 1440, 1441, 1442]);
-        assert_eq!(
-            attempts(DoubtCause::Import, new(), |_| 0),
-            [0, 10, 20, 40, 80, 160, 320, 640, 1280, 2560]
-        );
+        let doubling = [0, 10, 20, 40, 80, 160, 320, 640, 1280, 2560];
+        assert_eq!(attempts(DoubtCause::Import, new(), |_| 0), doubling);
+        let refused = TableState { differences: Some((minute(0), Vec::new())), ..new() };
+        assert_eq!(attempts(DoubtCause::Differs, refused, |_| 0), doubling);
         assert!(
             attempts(DoubtCause::Value, TableState { is_lossy: true, ..new() }, |_| 0).is_empty()
         );
-        for cause in [DoubtCause::Skip, DoubtCause::Differs, DoubtCause::Other] {
+        for cause in [DoubtCause::Skip, DoubtCause::Other] {
             assert!(attempts(cause, new(), |_| 0).is_empty(), "{cause:?}");
         }
     }
 
     #[test]
+    fn rows_are_repaired_beyond_the_quota_and_a_long_repair_keeps_its_position() {
+        let mut state = TableState { repairs: vec![minute(0); 3], ..TableState::default() };
+        for now in [1, 100] {
+            plan(&mut state, &doubt(DoubtCause::MissingRows, 0), &policy(now));
+            assert_eq!(state.comparison, Some(CompareOrder { at: minute(1), repairs: true }));
+        }
+    }
+
+    /// After a restart, the replication finds doubts that are older than the first attempts.
+    #[test]
+    fn a_comparison_does_not_delay_the_copy_of_a_table_that_is_set_aside() {
+        let mut state = TableState::default();
+        let policy = Policy { started_at: minute(5), ..policy(5) };
+        plan(&mut state, &doubt(DoubtCause::Differs, 0), &policy);
+        plan(&mut state, &doubt(DoubtCause::SetAside, 1), &policy);
+        assert_eq!(state.copy, Some(CopyOrder::Repair));
+    }
+
+    #[test]
     fn an_import_that_has_just_begun_stays_in_doubt() {
-        let doubt = Doubt::new(("d", "t"), minute(0), DoubtCause::Import, "");
+        let [doubt] = doubt(DoubtCause::Import, 0);
         assert_eq!([1, 10].map(|at| ends_if_equal(&doubt, minute(at), false)), [false, true]);
     }
 }

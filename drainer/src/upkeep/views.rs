@@ -13,6 +13,7 @@ use tokio::time::sleep;
 
 use super::access::Access;
 use super::definitions::{Creator, definition};
+use super::position::reach;
 use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 use crate::source::schema::{Schema, unknown_table};
@@ -97,9 +98,10 @@ pub(super) async fn create(access: &Access, name: &Name) -> Result<(), Failure> 
 async fn attempt(access: &Access, name: &Name) -> Result<(), Failure> {
     let context = &access.context;
     let routes = &context.settings.routes;
-    let position = access.hold_gc(access.now().await?).await?;
-    access.wait_until_applied(position).await?;
-    let schema = access.schema(position).await?;
+    access.may_copy(name)?;
+    let versions = reach(access, access.now().await?).await?;
+    let position = versions.at();
+    let schema = access.schema_at(position).await?;
     let mut reader = access.reader_at(position).await?;
     let wanted = find(&schema, name)?;
 
@@ -112,7 +114,7 @@ async fn attempt(access: &Access, name: &Name) -> Result<(), Failure> {
     let is_wanted = |view: &TableRef| view.table.id == wanted.table.id;
     let mut views = schema.views();
     views.retain(|view| {
-        is_wanted(view) || (was_refused(view) && access.reason_to_differ(&Name::of(view)).is_none())
+        is_wanted(view) || (was_refused(view) && access.may_change(&Name::of(view)).is_ok())
     });
     let mut statements = Vec::new();
     for view in creation_order(&views) {
@@ -124,6 +126,7 @@ async fn attempt(access: &Access, name: &Name) -> Result<(), Failure> {
 
     let mut creator = Creator::open(access, position).await?;
     let pause = access.pause().await;
+    access.may_copy(name)?;
     if context.tables.lock().last_ddl > position {
         return Err(Failure::changed_by_ddl());
     }
@@ -157,9 +160,11 @@ fn record_creation(access: &Access, view: &TableRef, position: CommitTs) {
         |_| true,
     );
     access.context.tables.with(&name, |state| {
-        state.copy = None;
+        // Keep an order that has arrived meanwhile.
+        if position >= state.copy_ordered_at {
+            state.copy = None;
+        }
         state.copied_as_of = Some(position);
-        state.differences = None;
         state.problem = None;
     });
 }

@@ -14,5 +14,5 @@ pub use manual::{Manual, installed_programs};
 pub use programs::program;
 pub use pull::pull_all;
 pub use shell::{Shell, printed_command};
-pub use source::{Committed, Source, Tidb};
+pub use source::{Committed, Source, StandIn, Tidb, with_row_ids};
 pub use system::{System, checkpoint, commit_ts_of};

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use crate::program;
 
-const START_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const START_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The programs of a captured cluster. Dropping this value kills them.
 #[derive(Debug)]
@@ -101,16 +101,9 @@ impl System {
     /// When the pump ends.
     pub fn start_pump(&mut self, i: usize) -> anyhow::Result<()> {
         let port = self.pumps.get(i).context("no such pump")?.port;
-        let args = [
-            format!("-addr=127.0.0.1:{port}"),
-            format!("-pd-urls={}", self.cluster.url()),
-            format!("-data-dir={}", self.pump_dir(i).display()),
-            format!("-node-id=pump{i}"),
-            "-fake-binlog-interval=1".to_owned(),
-            format!("-capture={}", self.captures),
-        ];
-        let mut process = Process::start(program("pump"), args.iter().chain(&self.pump_flags))?;
-        process.wait_for_port(port, START_TIMEOUT)?;
+        let mut flags = vec![format!("-node-id=pump{i}"), format!("-capture={}", self.captures)];
+        flags.extend_from_slice(&self.pump_flags);
+        let mut process = start_pump(&self.cluster.url(), port, &self.pump_dir(i), &flags)?;
         if self.captures {
             // Until then, the pump may not have chosen where it begins.
             process.wait_for_output("pump is online", START_TIMEOUT)?;
@@ -369,6 +362,24 @@ impl System {
         ensure!(output.status.success(), "reparo ended with {}:\n{stderr}", output.status);
         Ok(())
     }
+}
+
+/// Starts a pump, and waits until it listens.
+pub(crate) fn start_pump(
+    pd_url: &str,
+    port: u16,
+    data_dir: &Path,
+    flags: &[String],
+) -> anyhow::Result<Process> {
+    let args = [
+        format!("-addr=127.0.0.1:{port}"),
+        format!("-pd-urls={pd_url}"),
+        format!("-data-dir={}", data_dir.display()),
+        "-fake-binlog-interval=1".to_owned(),
+    ];
+    let mut process = Process::start(program("pump"), args.iter().chain(flags))?;
+    process.wait_for_port(port, START_TIMEOUT)?;
+    Ok(process)
 }
 
 /// The drainer's checkpoint, read as users' scripts read it.

@@ -368,6 +368,11 @@ impl FakeCluster {
         self.state.gc_safe_point.store(ts.raw(), Ordering::Relaxed);
     }
 
+    /// The GC safe point that PD returns.
+    pub fn gc_safe_point(&self) -> Ts {
+        Ts::new(self.state.gc_safe_point.load(Ordering::Relaxed))
+    }
+
     /// The service safe points in PD, by service.
     pub fn service_safe_points(&self) -> BTreeMap<String, Ts> {
         self.state

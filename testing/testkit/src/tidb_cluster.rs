@@ -145,7 +145,13 @@ impl LoneTidb {
         ]);
         let mut process = Process::start(programs.dir.join("tidb-server"), &flags)?;
         process.wait_for_port(port, START_TIMEOUT)?;
-        Ok(LoneTidb { client: SqlClient::new(port), _process: process, _folder: folder })
+        let client = SqlClient::new(port);
+        // TiDB refuses snapshots until its GC has saved a safe point, and this one has no GC.
+        client.sql(
+            "INSERT IGNORE INTO mysql.tidb \
+             VALUES ('tikv_gc_safe_point', '20200101-00:00:00 +0000', '')",
+        )?;
+        Ok(LoneTidb { client, _process: process, _folder: folder })
     }
 }
 

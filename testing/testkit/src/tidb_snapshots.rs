@@ -11,9 +11,10 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::SqlServer;
 
-const SET_SNAPSHOT: &[u8] = b"SET SESSION tidb_snapshot = '";
-const READ_PRESENT_TS: &[u8] = b"SELECT CAST(@@tidb_current_ts AS UNSIGNED)";
-const ROW_ID: &str = "_tidb_rowid";
+const SET_SNAPSHOT: &str = "SET SESSION tidb_snapshot = ";
+const READ_PRESENT_TS: &str = "SELECT CAST(@@tidb_current_ts AS UNSIGNED)";
+/// Three bytes of length, and the sequence number.
+const HEADER_BYTES: usize = 4;
 const COM_QUERY: u8 = 3;
 
 /// What such a TiDB has.
@@ -35,18 +36,38 @@ impl TidbSnapshots<'_> {
     /// The option with which a MariaDB says that it is a TiDB.
     pub const VERSION: &'static str = "--version=8.0.11-TiDB-v8.5.3";
 
+    /// The statement with which a MariaDB says that a snapshot is too old.
+    pub const TOO_OLD: &'static str = "SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 8055";
+
     /// Starts a proxy in front of the servers, and returns its port. It runs until the process
     /// ends.
     ///
     /// # Errors
     /// When there is no moment, or no free port.
     pub fn serve(self) -> anyhow::Result<u16> {
+        self.serve_with(|_, sql| sql.to_owned())
+    }
+
+    /// Like [`Self::serve`]. `translate` gets each statement of a snapshot, beginning with its
+    /// START TRANSACTION, and returns what the server runs instead.
+    ///
+    /// # Errors
+    /// As [`Self::serve`].
+    pub fn serve_with(
+        self,
+        translate: impl Fn(Ts, &str) -> String + Send + Sync + 'static,
+    ) -> anyhow::Result<u16> {
         ensure!(!self.moments.is_empty(), "a TiDB needs the rows of at least one moment");
         let listener = StdListener::bind("127.0.0.1:0")?;
         listener.set_nonblocking(true)?;
         let port = listener.local_addr()?.port();
         let moments = self.moments.iter().map(|(ts, server)| (*ts, server.port())).collect();
-        let proxy = Arc::new(Proxy { moments, present: self.present, safe_point: self.safe_point });
+        let proxy = Arc::new(Proxy {
+            moments,
+            present: self.present,
+            safe_point: self.safe_point,
+            translate,
+        });
         std::thread::Builder::new().name("tidb-snapshots".to_owned()).spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             runtime.expect("a runtime for the proxy").block_on(async move {
@@ -60,14 +81,22 @@ impl TidbSnapshots<'_> {
     }
 }
 
-struct Proxy {
+struct Proxy<T> {
     /// Each with the port of its server.
     moments: Vec<(Ts, u16)>,
     present: Ts,
     safe_point: Ts,
+    translate: T,
 }
 
-impl Proxy {
+/// The state of one client.
+struct Session {
+    /// A connection for each moment that the client can still choose.
+    servers: Vec<(Ts, TcpStream)>,
+    snapshot: Option<Ts>,
+}
+
+impl<T: Fn(Ts, &str) -> String> Proxy<T> {
     /// Until the client chooses its snapshot, each server gets its requests, so that all have the
     /// same session. Only the last server answers. If a connection fails, it is closed, and the
     /// client notices that.
@@ -76,58 +105,62 @@ impl Proxy {
         let mut servers = Vec::new();
         for (ts, port) in &self.moments {
             let server = TcpStream::connect(("127.0.0.1", *port)).await?;
+            server.set_nodelay(true)?;
             // A server takes no request before it has greeted.
             server.readable().await?;
             servers.push((*ts, server));
         }
-        let mut request = vec![0; 1 << 16];
+        let mut session = Session { servers, snapshot: None };
+        let mut received = Vec::with_capacity(1 << 16);
         let mut answer = vec![0; 1 << 16];
         loop {
-            let last = servers.len() - 1;
-            let length = tokio::select! {
-                length = client.read(&mut request) => length?,
-                length = servers[last].1.read(&mut answer) => match length? {
-                    0 => return Ok(()),
-                    length => {
-                        client.write_all(&answer[..length]).await?;
-                        continue;
-                    }
-                }
-            };
-            let replacement = match &request[..length] {
-                [] => return Ok(()),
-                request if after(request, READ_PRESENT_TS).is_some() => {
-                    Some(format!("SELECT {}", self.present))
-                }
-                request => match after(request, SET_SNAPSHOT) {
-                    Some(digits) => Some(self.choose(timestamp(digits), &mut servers).await?),
-                    // MariaDB has no such column, and scans a table in one order anyway.
-                    None => after(request, b"")
-                        .and_then(|sql| std::str::from_utf8(sql).ok())
-                        .filter(|sql| sql.contains(ROW_ID))
-                        .map(|sql| sql.replace(ROW_ID, "NULL")),
+            let last = session.servers.len() - 1;
+            tokio::select! {
+                length = client.read_buf(&mut received) => if length? == 0 {
+                    return Ok(());
                 },
-            };
-            let replacement = replacement.map(|sql| query(&sql));
-            for (_, server) in &mut servers {
-                server.write_all(replacement.as_deref().unwrap_or(&request[..length])).await?;
+                length = session.servers[last].1.read(&mut answer) => match length? {
+                    0 => return Ok(()),
+                    length => client.write_all(&answer[..length]).await?,
+                }
+            }
+            while let Some(mut packet) = take_packet(&mut received) {
+                if let Some(sql) = statement_in(&packet) {
+                    packet = query(&self.for_mariadb(sql, &mut session).await?);
+                }
+                for (_, server) in &mut session.servers {
+                    server.write_all(&packet).await?;
+                }
             }
         }
     }
 
-    /// Keeps only the server of a snapshot. Returns a statement for MariaDB that has the effect of
-    /// TiDB's.
-    async fn choose(&self, snapshot: Ts, servers: &mut Vec<(Ts, TcpStream)>) -> io::Result<String> {
-        if snapshot < self.safe_point {
-            return Ok("SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 8055".to_owned());
+    /// Returns a statement for MariaDB that has the effect of `sql` in TiDB.
+    async fn for_mariadb(&self, sql: &str, session: &mut Session) -> io::Result<String> {
+        if sql == READ_PRESENT_TS {
+            return Ok(format!("SELECT {}", self.present));
         }
-        let Some(index) = servers
-            .iter()
-            .position(|(ts, _)| *ts == snapshot || *ts == Ts::MAX && snapshot >= self.present)
-        else {
+        let Some(value) = sql.strip_prefix(SET_SNAPSHOT) else {
+            let translated = session.snapshot.map(|snapshot| (self.translate)(snapshot, sql));
+            return Ok(translated.unwrap_or_else(|| sql.to_owned()));
+        };
+        session.snapshot = None;
+        match value.trim_matches('\'').parse() {
+            Ok(snapshot) => self.choose(Ts::new(snapshot), session).await,
+            Err(_) => Ok("ROLLBACK".to_owned()),
+        }
+    }
+
+    /// Keeps only the server of a snapshot. Returns the statement that begins the snapshot there.
+    async fn choose(&self, snapshot: Ts, session: &mut Session) -> io::Result<String> {
+        if snapshot < self.safe_point {
+            return Ok(TidbSnapshots::TOO_OLD.to_owned());
+        }
+        let has_rows = |ts: Ts| ts == snapshot || ts == Ts::MAX && snapshot >= self.present;
+        let Some(index) = session.servers.iter().position(|(ts, _)| has_rows(*ts)) else {
             return Ok(signal(&format!("the test expects no snapshot at {snapshot}")));
         };
-        let (_, mut server) = servers.swap_remove(index);
+        let (moment, mut server) = session.servers.swap_remove(index);
         // Discard its answers to the earlier requests.
         const LAST_ANSWER: &str = "the snapshot begins here";
         server.write_all(&query(&signal(LAST_ANSWER))).await?;
@@ -135,19 +168,21 @@ impl Proxy {
         while !answers.ends_with(LAST_ANSWER.as_bytes()) {
             answers.push(server.read_u8().await?);
         }
-        *servers = vec![(snapshot, server)];
-        Ok("START TRANSACTION READ ONLY".to_owned())
+        *session = Session { servers: vec![(moment, server)], snapshot: Some(snapshot) };
+        Ok((self.translate)(snapshot, "START TRANSACTION READ ONLY"))
     }
 }
 
-/// The rest of a request whose statement begins with `start`.
-fn after<'a>(request: &'a [u8], start: &[u8]) -> Option<&'a [u8]> {
-    request.get(4..)?.strip_prefix(&[COM_QUERY])?.strip_prefix(start)
+/// Removes the first packet from `received`, if it is complete.
+fn take_packet(received: &mut Vec<u8>) -> Option<Vec<u8>> {
+    let &[low, middle, high] = received.first_chunk()?;
+    let end = HEADER_BYTES + u32::from_le_bytes([low, middle, high, 0]) as usize;
+    (received.len() >= end).then(|| received.drain(..end).collect())
 }
 
-fn timestamp(text: &[u8]) -> Ts {
-    let digits = text.iter().take_while(|byte| byte.is_ascii_digit());
-    Ts::new(digits.fold(0, |number, digit| 10 * number + u64::from(digit - b'0')))
+fn statement_in(packet: &[u8]) -> Option<&str> {
+    let [_, _, _, 0, COM_QUERY, text @ ..] = packet else { return None };
+    std::str::from_utf8(text).ok()
 }
 
 fn signal(message: &str) -> String {

@@ -61,6 +61,7 @@ pub const PROGRAM: Program = Program {
              differ.",
         ),
         ("copy-table", "Let a drainer copy a table from the source again."),
+        ("cancel", "End a drainer's copies and comparisons: those of -table, or all."),
         (
             "locate",
             "Convert between a commit_ts or time, and a GTID or position of MySQL's binlog.",
@@ -124,8 +125,8 @@ binlog_cli::settings! {
             force: bool = switch(),
             /// For skip: the transaction or DDL.
             commit_ts: String = text("COMMIT_TS"),
-            /// For trust: the table, as the doctor names it. For compare and copy-table: tables of
-            /// the source, with commas between them.
+            /// For trust: the table, as the doctor names it. For compare, copy-table and cancel:
+            /// tables of the source, with commas between them.
             table: String = text("DB.TABLE"),
             /// For locate: a commit_ts, a time, a GTID, or FILE:POSITION.
             at: String = text("PLACE"),
@@ -148,7 +149,7 @@ binlog_cli::settings! {
             /// For encrypt: the password. `-`: read it from standard input, so that the list of
             /// processes does not show it.
             text: String = text("TEXT"),
-            /// For skip, trust, compare, copy-table, locate, -force and doctor from another
+            /// For skip, trust, compare, copy-table, cancel, locate, -force and doctor from another
             /// machine: the token in the node's http-token-file.
             http_token_file: String = text("FILE"),
         }

@@ -240,7 +240,7 @@ async fn connect(config: &Config) -> anyhow::Result<(Oracle, Option<PdClient>)> 
     Ok((pd.oracle(), Some(pd)))
 }
 
-async fn pd_time(config: &Config) -> anyhow::Result<Ts> {
+pub(super) async fn pd_time(config: &Config) -> anyhow::Result<Ts> {
     Ok(connect(config).await?.0.now().await?)
 }
 

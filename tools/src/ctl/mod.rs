@@ -45,7 +45,7 @@ pub async fn run(config: &Config, clock: &ClockHandle) -> anyhow::Result<()> {
         "locate" => locate::run(&open_registry(config).await?, config).await,
         "encrypt" => encrypt::run(&config.text),
         "update-pump" | "update-drainer" | "pause-pump" | "pause-drainer" | "offline-pump"
-        | "offline-drainer" | "skip" | "trust" | "copy-table" | "hold" | "release" => {
+        | "offline-drainer" | "skip" | "trust" | "copy-table" | "cancel" | "hold" | "release" => {
             if config.cmd == "hold" {
                 // Validate `-for` first, so that an invalid command does not reach the action log.
                 hold::parse_length(config)?;
@@ -74,6 +74,7 @@ async fn change_cluster(
         "skip" => nodes::skip(registry, config).await,
         "trust" => nodes::trust(registry, config).await,
         "copy-table" => tables::copy(registry, config).await,
+        "cancel" => tables::cancel(registry, config).await,
         "hold" => hold::hold(registry, config, clock).await?.print(),
         "release" => hold::release(registry, config, clock).await?.print(),
         other => bail!("cmd {other} not supported"),

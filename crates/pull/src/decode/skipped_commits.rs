@@ -23,6 +23,11 @@ impl SkippedCommits {
         self.0.write().insert(commit_ts)
     }
 
+    /// All commits, in ascending order.
+    pub fn list(&self) -> Vec<CommitTs> {
+        self.0.read().iter().copied().collect()
+    }
+
     /// The first commit above `commit_ts`.
     pub(crate) fn next_above(&self, commit_ts: CommitTs) -> Option<CommitTs> {
         self.0.read().range((Bound::Excluded(commit_ts), Bound::Unbounded)).next().copied()

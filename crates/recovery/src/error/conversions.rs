@@ -51,6 +51,9 @@ impl From<Snapshot> for Error {
             Snapshot::OwnTable { source } => Error::RestoreTable { source },
             Snapshot::OwnTableUnreadable { row } => Error::RestoreTableUnreadable { row },
             Snapshot::CopyExists { table } => Error::CopyExists { table },
+            Snapshot::ForeignRows { .. }
+            | Snapshot::CopyTooLarge { .. }
+            | Snapshot::UnusableKey { .. } => Error::Config(error.to_string()),
             Snapshot::CopyNotCreated { statement, why } => Error::CopyNotCreated { statement, why },
             Snapshot::CopyFailed { source } => Error::CopyFailed { source },
             Snapshot::CopyIncomplete { table, expected, found } => {

@@ -1,14 +1,15 @@
 //! Finds the DDLs after which a destination may have other rows than the source.
 //!
-//! These doubts do not depend on the destination's state, so a run after a crash finds them again.
+//! A doubt that needs a query of the destination must be saved before its DDL runs. A run after a
+//! crash finds the others again.
 
-use binlog_catalog::{Ddl, SchemaChange, TableRef, doubt_about};
+use binlog_catalog::{Ddl, SchemaChange, TableKind, TableRef, doubt_about};
 use binlog_database::DbKind;
 use binlog_database::names::mysql_table;
 use binlog_types::{Doubt, DoubtCause};
 
 use super::partition::{delete_dropped_rows, exchange_rows, exchanged_condition, is_unchecked};
-use crate::sql::names::Syntax;
+use crate::sql::names::{Syntax, TableName};
 
 /// The doubts about the rows that a DDL adds or removes, and that a destination cannot know.
 pub(crate) fn unknown_rows(ddl: &Ddl, destination: DbKind) -> Vec<Doubt> {
@@ -42,6 +43,42 @@ pub(crate) fn unknown_rows(ddl: &Ddl, destination: DbKind) -> Vec<Doubt> {
         );
     }
     doubts
+}
+
+/// A table that a DDL creates. The destination may already have rows under its name, which only an
+/// operator may replace.
+pub(crate) struct NewTable {
+    /// Returns a row if there are such rows. Fails if there is no such table.
+    pub(crate) query: String,
+    /// The doubt if the query returns a row.
+    pub(crate) doubt: Doubt,
+}
+
+impl NewTable {
+    pub(crate) fn all_of(ddl: &Ddl, syntax: Syntax) -> Vec<Self> {
+        let reason = "it had rows in the destination before it was replicated";
+        let mut tables = Vec::new();
+        for change in &ddl.changes {
+            if let SchemaChange::CreateTable(table) | SchemaChange::RecoverTable(table) = change
+                && table.table.kind == TableKind::Table
+                && !is_renamed_away(ddl, table)
+            {
+                tables.push(NewTable {
+                    query: format!("SELECT 1 FROM {} LIMIT 1", TableName::of(table).quoted(syntax)),
+                    doubt: doubt_about(table, ddl.commit_ts, DoubtCause::Differs, reason),
+                });
+            }
+        }
+        tables
+    }
+}
+
+/// Whether the DDL itself frees the name of `table`.
+fn is_renamed_away(ddl: &Ddl, table: &TableRef) -> bool {
+    ddl.changes.iter().any(|change| {
+        let SchemaChange::RenameTable { before, .. } = change else { return false };
+        TableName::of(before) == TableName::of(table)
+    })
 }
 
 /// An EXCHANGE PARTITION … WITHOUT VALIDATION, which may put rows into a partition where their

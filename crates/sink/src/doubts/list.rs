@@ -3,6 +3,8 @@
 //! After a crash, some DDLs are replayed. So each entry records the last DDL that was applied to
 //! it.
 
+mod aside;
+
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -11,8 +13,10 @@ use binlog_catalog::{Ddl, SchemaChange, TableKind, TableRef, doubt_about};
 use binlog_types::{CommitTs, Doubt, DoubtCause};
 use serde::{Deserialize, Serialize};
 
+use super::names;
+
 /// The capacity of the list, so that it fits into one row on any server. Further doubts are merged
-/// into one doubt about all tables.
+/// into one doubt about all tables for each cause.
 pub(super) const MAX_ENTRIES: usize = 5000;
 /// How long a dropped table keeps its doubts, in case FLASHBACK brings it back.
 const DROPPED_RETENTION: Duration = Duration::from_secs(30 * 24 * 3600);
@@ -42,6 +46,9 @@ struct Entry {
     doubt: Doubt,
     /// The entry reflects the DDLs up to here.
     followed_through: CommitTs,
+    /// When the cause last occurred, if it has occurred again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    repeated_at: Option<CommitTs>,
     /// The id of the table, if it was dropped or truncated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     dropped_table: Option<i64>,
@@ -51,9 +58,38 @@ struct Entry {
     is_standing: bool,
 }
 
+fn is_same_name(a: &str, b: &str) -> bool {
+    if a.is_ascii() && b.is_ascii() {
+        return a.eq_ignore_ascii_case(b);
+    }
+    a.to_lowercase() == b.to_lowercase()
+}
+
 impl Entry {
     fn new(doubt: Doubt) -> Self {
-        Entry { followed_through: doubt.since, dropped_table: None, is_standing: false, doubt }
+        Entry {
+            followed_through: doubt.since,
+            repeated_at: None,
+            dropped_table: None,
+            is_standing: false,
+            doubt,
+        }
+    }
+
+    fn last_occurred_at(&self) -> CommitTs {
+        self.repeated_at.unwrap_or(self.doubt.since)
+    }
+
+    /// Lets the entry stand for a duplicate, too.
+    fn absorb(&mut self, duplicate: &Entry) {
+        if duplicate.last_occurred_at() > self.last_occurred_at() {
+            self.repeated_at = Some(duplicate.last_occurred_at());
+        }
+    }
+
+    /// Whether this is a doubt about the existing table with this [`Doubt::name`].
+    fn is_doubt_about(&self, name: &str) -> bool {
+        self.dropped_table.is_none() && !self.is_standing && is_same_name(&self.doubt.name(), name)
     }
 
     /// Whether the entry puts an existing table in doubt now.
@@ -66,10 +102,9 @@ impl Entry {
     }
 
     fn has_name(&self, database: &str, table: &str) -> bool {
-        let is_same = |a: &str, b: &str| a.to_lowercase() == b.to_lowercase();
         self.dropped_table.is_none()
-            && is_same(&self.doubt.table, table)
-            && is_same(&self.doubt.database, database)
+            && is_same_name(&self.doubt.table, table)
+            && is_same_name(&self.doubt.database, database)
     }
 
     fn is_duplicate_of(&self, other: &Entry) -> bool {
@@ -124,7 +159,7 @@ impl Entry {
                 Some(entries)
             }
             SchemaChange::RenameTable { before, after } if self.is_about(before) => {
-                Some(vec![self.moved_to(after, ddl)])
+                Some(vec![self.moved_to(names::after_renames(ddl, after), ddl)])
             }
             // Redefining a view ends its doubt. If the destination refuses the new definition, that
             // adds a new doubt.
@@ -138,9 +173,10 @@ impl Entry {
                 tables.iter().find(|table| self.is_about(table)).map(|table| vec![dropped(table)])
             }
             // TRUNCATE ends the doubts about rows. Those about the definition stay, and so do
-            // skips, because the skipped event may have been a DDL.
+            // skips and refusals, because they may concern the definition.
             SchemaChange::TruncateTable { before, after } if self.is_about(before) => {
-                if matches!(self.doubt.cause, DoubtCause::Definition | DoubtCause::Skip) {
+                use DoubtCause::{Definition, SetAside, Skip};
+                if matches!(self.doubt.cause, Definition | Skip | SetAside) {
                     Some(vec![self.moved_to(after, ddl), dropped(before)])
                 } else {
                     Some(vec![dropped(before)])
@@ -161,13 +197,20 @@ impl Entry {
 
 impl List {
     pub(super) fn add(&mut self, doubt: Doubt) {
-        let doubt = if self.entries.len() < MAX_ENTRIES {
-            doubt
-        } else {
+        let mut entry = Entry::new(doubt);
+        if self.entries.len() >= MAX_ENTRIES && !self.has_duplicate_of(&entry) {
             let reason = "more tables are in doubt than the list can name";
-            Doubt::about_all(doubt.since, DoubtCause::Other, reason)
-        };
-        self.add_entry(Entry::new(doubt));
+            entry = Entry::new(Doubt::about_all(entry.doubt.since, entry.doubt.cause, reason));
+        }
+        self.add_entry(entry);
+    }
+
+    fn has_duplicate_of(&self, entry: &Entry) -> bool {
+        self.entries.iter().any(|known| known.is_duplicate_of(entry))
+    }
+
+    fn duplicate_of(&mut self, entry: &Entry) -> Option<&mut Entry> {
+        self.entries.iter_mut().find(|known| known.is_duplicate_of(entry))
     }
 
     /// Adds a doubt about misplaced rows, and a standing entry that outlives the doubt.
@@ -191,8 +234,7 @@ impl List {
     /// Adds an entry. Of two duplicates, the earlier one is listed, and the later one goes to
     /// `repeats`.
     fn add_entry(&mut self, mut entry: Entry) {
-        let Some(known) = self.entries.iter_mut().find(|known| known.is_duplicate_of(&entry))
-        else {
+        let Some(known) = self.duplicate_of(&entry) else {
             if entry.is_current() {
                 tracing::warn!("a table is in doubt: {}", entry.doubt);
             }
@@ -202,6 +244,7 @@ impl List {
         if entry.followed_through < known.doubt.since {
             std::mem::swap(known, &mut entry);
         }
+        known.absorb(&entry);
         if self.repeats.len() == MAX_REPEATS {
             self.repeats.pop_front();
         }
@@ -214,6 +257,7 @@ impl List {
         let now_millis = ddl.commit_ts.ts().physical();
         self.entries.retain(|entry| {
             if entry.followed_through < ddl.commit_ts
+                && !entry.stems_from_refusal()
                 && let Some(replacements) = entry.after(ddl)
             {
                 changed.extend(replacements);
@@ -225,7 +269,9 @@ impl List {
         for entry in changed {
             if entry.doubt.since == ddl.commit_ts {
                 self.add_entry(entry);
-            } else if !self.entries.iter().any(|known| known.is_duplicate_of(&entry)) {
+            } else if let Some(known) = self.duplicate_of(&entry) {
+                known.absorb(&entry);
+            } else {
                 self.entries.push(entry);
             }
         }
@@ -247,6 +293,16 @@ impl List {
         }
     }
 
+    /// The current doubts that name a table, or cover it with [`Doubt::ANY`].
+    pub(super) fn about(&self, database: &str, table: &str) -> Vec<Doubt> {
+        let covers = |pattern: &str, name| pattern == Doubt::ANY || is_same_name(pattern, name);
+        let doubts = self.entries.iter().filter(|entry| entry.is_current()).map(|e| &e.doubt);
+        doubts
+            .filter(|doubt| covers(&doubt.table, table) && covers(&doubt.database, database))
+            .cloned()
+            .collect()
+    }
+
     pub(super) fn current(&self) -> Vec<Doubt> {
         let entries = self.entries.iter().filter(|entry| entry.is_current());
         let mut doubts: Vec<Doubt> = entries.map(|entry| entry.doubt.clone()).collect();
@@ -256,15 +312,18 @@ impl List {
         doubts
     }
 
+    /// Whether the cause of a doubt about the table `name` has occurred after `position`.
+    pub(super) fn has_doubt_after(&self, name: &str, position: CommitTs) -> bool {
+        let mut later = self.entries.iter().filter(|entry| entry.last_occurred_at() > position);
+        later.any(|entry| entry.is_doubt_about(name))
+    }
+
     /// Removes the doubts about the table `name` for which `ends` is true. Returns whether there
-    /// were any.
+    /// were any. A table that is set aside stays so.
     pub(super) fn remove(&mut self, name: &str, ends: impl Fn(&Doubt) -> bool) -> bool {
         let before = self.entries.len();
         self.entries.retain(|entry| {
-            entry.dropped_table.is_some()
-                || entry.is_standing
-                || entry.doubt.name().to_lowercase() != name.to_lowercase()
-                || !ends(&entry.doubt)
+            entry.is_set_aside() || !entry.is_doubt_about(name) || !ends(&entry.doubt)
         });
         self.entries.len() < before
     }

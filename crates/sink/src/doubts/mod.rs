@@ -2,11 +2,15 @@
 //!
 //! [`Doubts`] is the handle that a sink, its connections and its caller share. `list` holds the
 //! doubts, and follows their tables through DDLs. `store` saves the list beside the checkpoint.
+//! `aside` stops the rows of a table whose change the destination refuses, if the `policy` allows.
 //!
 //! **Invariant:** a doubt is saved before a checkpoint or an intent lets a later run pass its
 //! cause.
 
+mod aside;
 mod list;
+mod names;
+mod policy;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -20,7 +24,8 @@ use binlog_database::Destination;
 use binlog_types::{ClusterId, CommitTs, Doubt, DoubtCause};
 
 use self::list::List;
-use crate::{Error, ErrorLocation};
+use self::policy::Policy;
+use crate::{Error, ErrorLocation, SinkOptions};
 
 pub(crate) use self::store::Place;
 
@@ -31,13 +36,11 @@ pub struct Doubts(Arc<Shared>);
 #[derive(Debug, Default)]
 struct Shared {
     list: Mutex<List>,
-    /// The commit_ts of each table's latest doubt in this run, by lowercase name. `list` cannot
-    /// tell this, because it keeps only the earliest doubts.
-    latest: Mutex<BTreeMap<String, CommitTs>>,
     /// The new names of tables that may lack rows, while the DDLs that give these names are not
     /// durable. Until then, `list` has only the old names.
     pending_names: Mutex<BTreeSet<String>>,
     expects_repairs: bool,
+    policy: Policy,
     /// The tables in which a DELETE by key has found no row, and the commit_ts of the last such
     /// DELETE.
     suspects: Mutex<BTreeMap<(String, String), CommitTs>>,
@@ -58,8 +61,11 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Doubts {
-    pub(crate) fn new(expects_repairs: bool) -> Self {
-        Doubts(Arc::new(Shared { expects_repairs, ..Shared::default() }))
+    /// An error that has one of the texts in `own_tables` sets no table aside.
+    pub(crate) fn new(options: &SinkOptions, own_tables: Vec<String>) -> Self {
+        let expects_repairs = options.expects_repairs;
+        let policy = Policy::of(options, own_tables);
+        Doubts(Arc::new(Shared { expects_repairs, policy, ..Shared::default() }))
     }
 
     /// See [`crate::SinkOptions::expects_repairs`].
@@ -205,9 +211,6 @@ impl Doubts {
 
     /// Adds a doubt. A table keeps only the earliest one of each cause.
     pub fn add(&self, doubt: Doubt) {
-        let mut latest = lock(&self.0.latest);
-        let since = latest.entry(doubt.name().to_lowercase()).or_default();
-        *since = doubt.since.max(*since);
         lock(&self.0.list).add(doubt);
     }
 
@@ -226,19 +229,23 @@ impl Doubts {
         lock(&self.0.list).current()
     }
 
+    /// The doubts that concern one table, also those that do not name it.
+    pub fn about(&self, database: &str, table: &str) -> Vec<Doubt> {
+        lock(&self.0.list).about(database, table)
+    }
+
     /// Ends the doubts about a table, named as [`Doubt::name`] does. Returns whether there was one.
+    /// A table that is set aside stays so until [`Doubts::take_back`].
     pub fn trust(&self, name: &str) -> bool {
         lock(&self.0.list).remove(name, |_| true)
     }
 
     /// Ends the doubts for which `ends` is true, after a table was found equal to the source at
-    /// `position`. Does nothing if the table has got a doubt after `position`.
+    /// `position`. Does nothing if the table has got a doubt after `position`, in any run.
     pub fn settle(&self, name: &str, position: CommitTs, ends: impl Fn(&Doubt) -> bool) {
-        let latest = lock(&self.0.latest);
-        if latest.get(&name.to_lowercase()).is_none_or(|since| *since <= position) {
-            lock(&self.0.list).remove(name, |doubt| {
-                doubt.since <= position && doubt.after_job.is_none() && ends(doubt)
-            });
+        let mut list = lock(&self.0.list);
+        if !list.has_doubt_after(name, position) {
+            list.remove(name, |doubt| doubt.after_job.is_none() && ends(doubt));
         }
     }
 

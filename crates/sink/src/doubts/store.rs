@@ -10,8 +10,10 @@ use serde::{Deserialize, Serialize};
 use super::list::List;
 use crate::Error;
 
-/// The version of the format.
-const VERSION: u32 = 1;
+/// The version of the format while a table is set aside. A program that knows only the first one
+/// would write that table's later rows.
+const VERSION: u32 = 2;
+const FIRST_VERSION: u32 = 1;
 
 /// Where the doubts of a sink are saved.
 #[derive(Debug)]
@@ -81,7 +83,8 @@ impl Place {
     }
 
     pub(super) async fn write(&self, list: &List) -> Result<(), Error> {
-        let text = serde_json::to_string(&Saved { version: VERSION, doubts: list });
+        let version = if list.has_tables_aside() { VERSION } else { FIRST_VERSION };
+        let text = serde_json::to_string(&Saved { version, doubts: list });
         let text = text.map_err(|error| self.error(error.to_string()))?;
         match self {
             Place::File(path) => binlog_disk::replace_shared_file(path, text.as_bytes())

@@ -127,7 +127,7 @@ async fn the_frozen_list_is_written_and_read() {
 
     std::fs::write(&path, frozen.replace("\"import\"", "\"a later cause\"")).unwrap();
     assert_eq!(open().await.unwrap().list(), [doubt("a", DoubtCause::Other)]);
-    std::fs::write(&path, frozen.replace("\"version\":1", "\"version\":2")).unwrap();
+    std::fs::write(&path, frozen.replace("\"version\":1", "\"version\":3")).unwrap();
     assert!(open().await.unwrap_err().to_string().contains("a later version"));
 }
 
@@ -224,4 +224,75 @@ fn the_refusal_of_a_second_definition_of_a_view_survives_a_crash() {
         vec![SchemaChange::AlterTable { before: table(1, "v"), after: table(2, "v") }],
     ));
     assert_eq!(list.current().len(), 1);
+}
+
+#[tokio::test]
+async fn the_frozen_list_with_a_table_aside_is_written_and_read() {
+    let frozen = include_str!("../../../../testdata/formats/doubts-2.json").trim_end();
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("doubts.json");
+    let doubts = Doubts::default();
+    doubts.open(Place::File(path.clone())).await.unwrap();
+    doubts.add(doubt("a", DoubtCause::SetAside));
+    doubts.add(doubt("b", DoubtCause::LeftBehind));
+    doubts.save().await.unwrap();
+    assert_eq!(std::fs::read_to_string(&path).unwrap(), frozen);
+    assert!(store::parse(frozen).unwrap().is_set_aside("D", "A"));
+}
+
+#[test]
+fn a_table_stays_aside_through_its_ddls_also_if_they_come_twice() {
+    let doubts = doubting("a", DoubtCause::SetAside);
+    let truncate = SchemaChange::TruncateTable { before: table(1, "b"), after: table(3, "b") };
+    let exchange =
+        SchemaChange::ExchangePartition { partitioned: table(4, "p"), plain: table(5, "c") };
+    let steps = [
+        (vec![rename(1, "a", "x"), rename(2, "b", "a"), rename(1, "x", "b")], "d.b"),
+        (vec![truncate], "d.b"),
+        (vec![SchemaChange::DropTable(table(3, "b"))], ""),
+        (vec![SchemaChange::RecoverTable(table(3, "c"))], "d.c"),
+        (vec![exchange], "d.c d.p"),
+    ];
+    for (commit_ts, (changes, expected)) in (20..).zip(steps) {
+        let ddl = ddl(commit_ts, changes);
+        for _ in 0..2 {
+            doubts.move_refusals(&ddl);
+            doubts.follow(&ddl);
+            assert_eq!(names(&doubts).join(" "), expected);
+        }
+    }
+    doubts.leave_behind("d", "p", CommitTs::new(23));
+    assert!(doubts.is_set_aside("d", "p"), "the caller has not seen the last DDL");
+    doubts.leave_behind("d", "p", CommitTs::new(24));
+    assert!(doubts.trust("d.p"));
+}
+
+#[test]
+fn a_full_list_keeps_the_cause_of_further_doubts() {
+    let doubts = Doubts::default();
+    for number in (0..list::MAX_ENTRIES).chain([0]) {
+        doubts.add(doubt(&number.to_string(), DoubtCause::Import));
+    }
+    assert_eq!(doubts.about("d", "other"), []);
+    doubts.add(doubt("other", DoubtCause::Gap));
+    assert_eq!(doubts.about("d", "other")[0].cause, DoubtCause::Gap);
+    doubts.add(Doubt::new(("d", "later"), CommitTs::new(30), DoubtCause::Gap, "why"));
+    doubts.settle("*.*", CommitTs::new(20), |_| true);
+    assert_eq!(doubts.about("d", "later").len(), 1);
+}
+
+#[test]
+fn a_doubt_that_has_come_again_stays_after_a_restart_and_a_rename() {
+    let frozen = include_str!("../../../../testdata/formats/doubts-1-repeated.json");
+    let killed = doubting("a", DoubtCause::Gap);
+    killed.add(Doubt::new(("d", "a"), CommitTs::new(30), DoubtCause::Gap, "why"));
+    let list = store::parse(frozen).unwrap();
+    assert_eq!(list, *lock(&killed.0.list));
+
+    let doubts = Doubts(Arc::new(Shared { list: Mutex::new(list), ..Shared::default() }));
+    doubts.follow(&ddl(40, vec![rename(1, "a", "b")]));
+    doubts.settle("d.b", CommitTs::new(20), |_| true);
+    assert_eq!(names(&doubts), ["d.b"]);
+    doubts.settle("d.b", CommitTs::new(30), |_| true);
+    assert_eq!(names(&doubts), [""; 0]);
 }

@@ -54,7 +54,7 @@ pub(crate) struct MySqlSink {
     pub(super) main_connection: Connection,
     pub(super) pipeline: Pipeline,
     /// Checkpoint, progress and intents. `None`: the sink saves nothing.
-    pub(super) saved_state: Option<SavedState>,
+    pub(crate) saved_state: Option<SavedState>,
     /// A comment in each row statement. If this run crashes, the next one finds its statements by
     /// the comment.
     run_comment: String,
@@ -159,11 +159,15 @@ impl MySqlSink {
     /// timestamp, about once a minute. This is possible only while the destination contains exactly
     /// the events up to the checkpoint.
     pub(crate) async fn save_checkpoint(&mut self, checkpoint: Checkpoint) -> Result<(), Error> {
-        let equals_source = self.server.dialect.is_tidb()
+        let equals_source = self.records_destination_time()
             && self.pipeline.unfinished_jobs() == 0
             && self.highest_submitted <= checkpoint.commit_ts;
         let Some(state) = &mut self.saved_state else { return Ok(()) };
         state.save(&mut self.main_connection, checkpoint, equals_source).await
+    }
+
+    fn records_destination_time(&self) -> bool {
+        self.server.dialect.is_tidb() && !self.main_connection.doubts.has_tables_aside()
     }
 
     /// Advances a sequence to the source's value. SETVAL never moves a sequence backwards.
@@ -192,7 +196,7 @@ impl MySqlSink {
         let Some(state) = &self.saved_state else { return false };
         let saved = state.checkpoint.map_or(CommitTs::ZERO, |c| c.commit_ts);
         // With late rows, the destination seldom equals the source.
-        let may_equal_source = self.server.dialect.is_tidb() && !self.options.late_rows;
+        let may_equal_source = self.records_destination_time() && !self.options.late_rows;
         may_equal_source && self.highest_submitted > saved && state.wants_destination_time()
     }
 
@@ -324,15 +328,13 @@ impl MySqlSink {
             if self.options.keep_transactions_whole { Claim::Everything } else { scope.claim() };
         let ddl_run = DdlRun {
             record,
-            job_id: ddl.job_id.0,
-            query: ddl.query.clone(),
+            ddl: Box::new(ddl.clone()),
             statements,
             // This cannot fail, because a scope only has names.
             scope: serde_json::to_string(&scope).unwrap_or_default(),
             earlier_intent,
             unsure,
             skip_missing_objects: self.options.skip_ddl_of_missing_objects,
-            changes: ddl.changes.clone(),
             is_for_tidb: dialect.is_tidb(),
             unchecked_exchange: UncheckedExchange::of(ddl, dialect.kind),
         };

@@ -25,7 +25,7 @@ pub(super) async fn copy_rows(
         return convert_rows(connection, copy, &insert_into, location).await;
     }
     let sources: Vec<String> =
-        copy.columns.iter().map(|(_, source)| select_expression(source)).collect();
+        copy.columns.iter().map(|(_, source)| select_expression(copy, source)).collect();
     let sql = format!("{insert_into} SELECT {} FROM {}", sources.join(","), copy.old_table);
     let mut query = sqlx::query(AssertSqlSafe(sql.clone()));
     for (column, source) in &copy.columns {
@@ -39,11 +39,19 @@ pub(super) async fn copy_rows(
     result.map(drop).map_err(|source| Error::statement(location, &sql, source))
 }
 
-fn select_expression(source: &ValueSource) -> String {
+/// If the table lacks the column, SQLite takes its bare quoted name for a text, and would store
+/// that in every row. With the table's name, the statement fails.
+fn old_column(copy: &TableCopy, quoted_name: &str) -> String {
+    format!("{}.{quoted_name}", copy.old_table)
+}
+
+fn select_expression(copy: &TableCopy, source: &ValueSource) -> String {
     match source {
         ValueSource::Column { name, for_null: None }
-        | ValueSource::ConvertedColumn { name, .. } => name.clone(),
-        ValueSource::Column { name, for_null: Some(_) } => format!("coalesce({name},?)"),
+        | ValueSource::ConvertedColumn { name, .. } => old_column(copy, name),
+        ValueSource::Column { name, for_null: Some(_) } => {
+            format!("coalesce({},?)", old_column(copy, name))
+        }
         ValueSource::Constant(_) => "?".to_owned(),
     }
 }
@@ -55,12 +63,12 @@ async fn convert_rows(
     insert_into: &str,
     location: &ErrorLocation,
 ) -> Result<(), Error> {
-    let source_names: Vec<&str> = copy
+    let source_names: Vec<String> = copy
         .columns
         .iter()
         .filter_map(|(_, source)| match source {
             ValueSource::Column { name, .. } | ValueSource::ConvertedColumn { name, .. } => {
-                Some(name.as_str())
+                Some(old_column(copy, name))
             }
             ValueSource::Constant(_) => None,
         })

@@ -108,7 +108,7 @@ fn bind_columns<'q>(
 }
 
 /// Runs a statement with the values of these columns and rows. Returns the number of changed rows.
-async fn execute<C: AsRef<[usize]>>(
+pub(crate) async fn execute<C: AsRef<[usize]>>(
     connection: &mut SqliteConnection,
     layout: &Layout,
     commit_ts: CommitTs,

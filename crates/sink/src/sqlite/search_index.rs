@@ -22,25 +22,28 @@ pub(super) async fn create(
     connection: &mut SqliteConnection,
     changes: &[OrderedChange<'_>],
 ) -> Result<Vec<String>, Error> {
-    let mut searches: HashMap<_, (&Layout, Vec<&Row>)> = HashMap::new();
+    let mut searches: HashMap<_, (&OrderedChange<'_>, Vec<&Row>)> = HashMap::new();
     for change in changes {
         if let ChangeKind::Delete(row) | ChangeKind::Update { before: row, .. } = change.kind {
             let table = &change.layout.table;
             let name = (&table.schema, &table.table.name);
-            let (_, rows) = searches.entry(name).or_insert((&change.layout, Vec::new()));
+            let (_, rows) = searches.entry(name).or_insert((change, Vec::new()));
             rows.push(row);
         }
     }
     let mut names = Vec::new();
-    for ((database, table), (layout, rows)) in
+    for ((database, table), (first, rows)) in
         searches.iter().filter(|(_, (_, rows))| rows.len() >= MIN_SEARCHES)
     {
         let name = format!("_tidb_binlog_search_{}", names.len());
-        let columns = most_selective_columns(layout, rows);
+        let columns = most_selective_columns(&first.layout, rows);
         if !columns.is_empty() {
             let table = sqlite_table(database, table);
             let sql = format!("CREATE INDEX {name} ON {table} ({})", columns.join(","));
-            run(connection, sql).await?;
+            let location = first.layout.location_at(first.commit_ts);
+            run(connection, &sql)
+                .await
+                .map_err(|cause| Error::statement(&location, &sql, cause))?;
             names.push(name);
         }
     }
@@ -52,7 +55,8 @@ pub(super) async fn remove(
     names: Vec<String>,
 ) -> Result<(), Error> {
     for name in names {
-        run(connection, format!("DROP INDEX {name}")).await?;
+        let sql = format!("DROP INDEX {name}");
+        run(connection, &sql).await.map_err(binlog_database::Error::in_statement(&sql))?;
     }
     Ok(())
 }
@@ -81,7 +85,6 @@ fn most_selective_columns(layout: &Layout, rows: &[&Row]) -> Vec<String> {
         .collect()
 }
 
-async fn run(connection: &mut SqliteConnection, sql: String) -> Result<(), Error> {
-    let result = sqlx::raw_sql(AssertSqlSafe(sql.clone())).execute(connection).await;
-    Ok(result.map(drop).map_err(binlog_database::Error::in_statement(&sql))?)
+async fn run(connection: &mut SqliteConnection, sql: &str) -> sqlx::Result<()> {
+    sqlx::raw_sql(AssertSqlSafe(sql.to_owned())).execute(connection).await.map(drop)
 }

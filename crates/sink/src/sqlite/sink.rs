@@ -2,12 +2,12 @@
 //!
 //! Each call of `apply` is one transaction, which also saves the position. So each event is applied
 //! exactly once, including DDL and rows of keyless tables. With `late_rows`, rows of tables with a
-//! key may be applied again.
+//! key may be applied again. If the caller copies tables, each DDL has a transaction of its own.
 
 use std::path::Path;
 use std::time::Duration;
 
-use binlog_catalog::{Ddl, Event, SchemaChange, Transaction};
+use binlog_catalog::{Ddl, Event, SchemaChange, TableRef, Transaction};
 use binlog_database::DbKind;
 use binlog_database::literal::sqlite_text;
 use binlog_database::names::{double_quote, sqlite_table_name};
@@ -19,10 +19,12 @@ use super::state::SavedState;
 use super::{rows, statements};
 use crate::ddl;
 use crate::ddl::dialect::Dialect;
+use crate::ddl::doubts::NewTable;
 use crate::ddl::recycle_bin::{self, BinContents};
 use crate::dml::batch::{Batch, split_at_table_changes};
 use crate::doubts::Doubts;
 use crate::position::RowProgress;
+use crate::refusal::is_refusal;
 use crate::sql::layout::Layout;
 use crate::sql::names::Syntax;
 use crate::warn_once::WarnOnce;
@@ -102,6 +104,52 @@ impl SqliteSink {
     }
 
     pub(crate) async fn apply(&mut self, events: &[Event]) -> Result<(), Error> {
+        if !self.dialect.expects_repairs && !self.doubts.may_leave_out_rows() {
+            return self.commit_new_events(events).await;
+        }
+        // Tables are set aside by name, so a rollback must not undo an earlier rename.
+        let has_rows = |event: &Event| matches!(event, Event::Transaction(_));
+        let groups: Vec<&[Event]> = events.chunk_by(|a, b| has_rows(a) && has_rows(b)).collect();
+        for group in groups {
+            if let [event @ Event::Ddl(ddl)] = group {
+                Box::pin(self.commit_ddl_or_set_aside(event, ddl)).await?;
+                continue;
+            }
+            while let Err(error) = self.commit_new_events(group).await {
+                self.doubts.set_aside_for_rows(error).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn commit_ddl_or_set_aside(&mut self, event: &Event, ddl: &Ddl) -> Result<(), Error> {
+        if self.saved_state.is_some() && RowProgress::after(event) > self.applied_progress() {
+            self.look_for_earlier_rows(ddl).await?;
+        }
+        if let Err(error) = self.commit_new_events(std::slice::from_ref(event)).await {
+            self.doubts.set_aside_for_ddl(ddl, error).await?;
+            return self.commit(&[], RowProgress::after(event)).await;
+        }
+        // Do this also for a DDL of an earlier run, which may have been killed right here.
+        self.doubts.move_refusals(ddl);
+        self.doubts.save().await
+    }
+
+    /// See [`NewTable`].
+    async fn look_for_earlier_rows(&mut self, ddl: &Ddl) -> Result<(), Error> {
+        for NewTable { query, doubt } in NewTable::all_of(ddl, Syntax::Sqlite) {
+            match sqlx::raw_sql(AssertSqlSafe(query)).fetch_all(&mut self.connection).await {
+                Ok(rows) if rows.is_empty() => {}
+                Ok(_) => self.doubts.add(doubt),
+                Err(error) if is_refusal(&error) => {}
+                Err(error) => return Err(Error::cannot("look for rows in a new table")(error)),
+            }
+        }
+        self.doubts.save().await
+    }
+
+    /// Applies the events that no earlier run has applied, in one transaction.
+    async fn commit_new_events(&mut self, events: &[Event]) -> Result<(), Error> {
         let applied = self.applied_progress();
         // Late rows may be older than the progress. `write_rows` skips the ones that are already
         // applied.
@@ -113,9 +161,12 @@ impl SqliteSink {
         let Some(last) = events.iter().map(|event| RowProgress::after(event)).max() else {
             return Ok(());
         };
-        let progress = last.max(applied);
+        self.commit(&events, last.max(applied)).await
+    }
+
+    async fn commit(&mut self, events: &[&Event], progress: RowProgress) -> Result<(), Error> {
         self.run_control_statement("BEGIN IMMEDIATE").await?;
-        let mut result = self.apply_events(&events).await;
+        let mut result = self.apply_events(events).await;
         if result.is_ok()
             && let Some(state) = &mut self.saved_state
         {
@@ -166,7 +217,12 @@ impl SqliteSink {
             self.recycle_bin.forget(id);
         }
         let planned = ddl::plan(&self.dialect, ddl, &self.recycle_bin, false, &mut self.warnings)?;
-        statements::run(&mut self.connection, planned).await?;
+        let has_table_aside = ddl
+            .changes
+            .iter()
+            .flat_map(SchemaChange::tables)
+            .any(|table| self.doubts.is_set_aside(&table.schema, &table.table.name));
+        statements::run(&mut self.connection, planned, has_table_aside).await?;
         for change in &ddl.changes {
             if let SchemaChange::DropDatabase { database, .. } = change {
                 self.drop_remaining_tables(&database.name, ddl.commit_ts).await?;
@@ -213,12 +269,15 @@ impl SqliteSink {
         // into different chunks.
         let saved_state = self.saved_state.as_ref();
         let applied = saved_state.map(|state| state.applied_progress).unwrap_or_default();
+        let has_tables_aside = self.doubts.has_tables_aside();
         for transactions in split_at_table_changes(transactions) {
-            let is_applied = |table: &_, record| {
+            let is_left_out = |table: &TableRef, record| {
                 saved_state.is_some_and(|state| state.is_applied(table, record))
+                    || (has_tables_aside
+                        && self.doubts.is_set_aside(&table.schema, &table.table.name))
             };
             let layout_of = |table: &_| Layout::new(table).with_kind(DbKind::Sqlite);
-            let batch = Batch::new(transactions, applied, is_applied, layout_of)?;
+            let batch = Batch::new(transactions, applied, is_left_out, layout_of)?;
             rows::apply_batch(&mut self.connection, &self.doubts, &batch).await?;
         }
         Ok(())

@@ -3,21 +3,29 @@
 use binlog_catalog::Ddl;
 use binlog_database::Session;
 use binlog_database::literal::sqlite_text;
+use binlog_database::names::sqlite_table_name;
 use sqlx::sqlite::SqliteConnection;
 use sqlx::{AssertSqlSafe, Connection as _};
 
 use super::copy;
+use super::own_objects::OwnObjects;
 use crate::Error;
 use crate::ddl::dialect::Dialect;
 use crate::ddl::recycle_bin::BinContents;
 use crate::ddl::{DdlStatement, plan};
+use crate::refusal::is_refusal;
 use crate::warn_once::WarnOnce;
 
 /// Runs the statements in order. Must run in a transaction.
+///
+/// A RENAME creates the indexes again. A table that is set aside may not fit them, but must still
+/// free its name. So with `has_table_aside`, a refused index is left to the table's copy.
 pub(crate) async fn run(
     connection: &mut SqliteConnection,
     statements: Vec<DdlStatement>,
+    has_table_aside: bool,
 ) -> Result<(), Error> {
+    let mut rebuilt = Vec::new();
     for planned in statements {
         let with_statement = |source| Error::statement(&planned.location, &planned.sql, source);
         if let Some(table) = &planned.required_table {
@@ -28,12 +36,26 @@ pub(crate) async fn run(
             }
         }
         if let Some(copy) = &planned.sqlite_copy {
+            let table = sqlite_table_name(&planned.location.schema, &planned.location.table);
+            rebuilt.push(OwnObjects::of(connection, table).await.map_err(with_statement)?);
             copy::copy_rows(connection, copy, &planned.location).await?;
             continue;
         }
         let result =
             sqlx::raw_sql(AssertSqlSafe(planned.sql.clone())).execute(&mut *connection).await;
-        result.map_err(with_statement)?;
+        let is_optional = has_table_aside
+            && ["CREATE INDEX", "CREATE UNIQUE INDEX"]
+                .iter()
+                .any(|verb| planned.sql.starts_with(verb));
+        if let Err(error) = result
+            && !(is_optional && is_refusal(&error))
+        {
+            return Err(with_statement(error));
+        }
+    }
+    for objects in rebuilt {
+        let restored = objects.restore(connection).await;
+        restored.map_err(Error::cannot("create an index or a trigger again"))?;
     }
     Ok(())
 }
@@ -47,6 +69,6 @@ pub(crate) async fn alter_file(session: &mut Session, ddl: &Ddl) -> Result<(), E
     let begin = "BEGIN IMMEDIATE";
     let mut transaction =
         connection.begin_with(begin).await.map_err(binlog_database::Error::in_statement(begin))?;
-    run(&mut transaction, planned).await?;
+    run(&mut transaction, planned, false).await?;
     Ok(transaction.commit().await.map_err(binlog_database::Error::in_statement("COMMIT"))?)
 }

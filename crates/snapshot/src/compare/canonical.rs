@@ -4,8 +4,44 @@
 use std::borrow::Cow;
 
 use binlog_catalog::{Column, tp};
+use binlog_database::DbKind;
 use binlog_database::literal::{decode_text, is_latin1};
 use serde_json::Value as Json;
+
+use crate::ranges::RawRow;
+
+/// Returns the bytes by which a value of either side is compared. `None` is NULL.
+pub(crate) fn comparable(
+    row: &RawRow,
+    index: usize,
+    column: &Column,
+    replica: DbKind,
+) -> Option<Vec<u8>> {
+    let text = stored_text(row, index, column, replica)?;
+    Some(canonical(&text, column).into_owned())
+}
+
+/// Returns a value of either side as the replica stores it. SQLite stores the names of the members
+/// of an ENUM or SET, and a server their numbers.
+pub(super) fn stored_text<'a>(
+    row: &'a RawRow,
+    index: usize,
+    column: &Column,
+    replica: DbKind,
+) -> Option<Cow<'a, [u8]>> {
+    if replica == DbKind::Sqlite
+        && has_members(column)
+        && matches!(row, RawRow::Server(_))
+        && let Ok(value) = row.value(index, column)
+    {
+        return value.to_text(column).map(Cow::Owned);
+    }
+    row.text(index, column)
+}
+
+pub(super) fn has_members(column: &Column) -> bool {
+    matches!(column.ty.tp, tp::ENUM | tp::SET)
+}
 
 /// Returns the normal form of a value of `column`, which is the source's column. Returns `text`
 /// unchanged if it is not valid for the column's type.
@@ -64,9 +100,10 @@ fn normalise(json: &mut Json) {
         }
         Json::Number(number) if number.is_f64() => {
             let whole = number.as_f64().filter(|double| double.fract() == 0.0);
-            if let Some(integer) =
-                whole.and_then(|double| serde_json::Number::from_i128(double as i128))
-            {
+            // Above 2^53, TiDB prints a double's shortest digits followed by zeros, and not its
+            // exact value. So does `to_string`.
+            let digits = whole.and_then(|double| double.to_string().parse().ok());
+            if let Some(integer) = digits.and_then(serde_json::Number::from_i128) {
                 *number = integer;
             }
         }
@@ -102,6 +139,7 @@ mod tests {
                 r#"{"bb": "1", "c": [1e15]}"#,
             ),
             (tp::JSON, "9007199254740993", " 9007199254740993", "9007199254740992"),
+            (tp::JSON, "86593400423993740", "8.659340042399374e16", "8.659340042399376e16"),
             (tp::VARCHAR, "a", "a", "A"),
             (tp::VARCHAR, "01", "01", "01 "),
         ] {

@@ -157,7 +157,7 @@ async fn dump_table(
     reader: &mut SnapshotReader,
     table: &TableRef,
 ) -> Result<BackedUpTable, Error> {
-    let mut rows = reader.rows(table);
+    let mut rows = reader.printed_rows(table);
     let mut files = TableFiles::new(&queue.directory, table, rows.columns());
     while let Some(row) = rows.next_texts().await? {
         files.write_row(&row)?;

@@ -1,129 +1,235 @@
-//! The table in the destination that has an entry for each committed batch.
+//! The table in the destination that has an entry for each committed page, and a mark for each
+//! finished table.
+//!
+//! An entry has its bounds, and also the number of rows before it in its lane. The snapshot fixes
+//! that number, so it orders the entries and shows the gaps without any comparison of keys.
 
-use std::ops::Range;
+use std::collections::BTreeMap;
 
-use binlog_database::{OwnTable, Session};
-use binlog_types::CommitTs;
+use binlog_database::{DbKind, OwnTable, Session};
+use binlog_types::{CommitTs, TableId};
+use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
+use crate::ranges::{Bound, KeyRange};
 
-const COLUMNS: &str = "part BIGINT, first_row BIGINT, row_count BIGINT NOT NULL, last_handle \
-    VARCHAR(20) NOT NULL, is_last INT NOT NULL, warning TEXT, PRIMARY KEY (part, first_row)";
-const PAGE_ENTRIES: usize = 10_000;
+const COLUMNS: &str = "lane INT, part BIGINT, first_row BIGINT, row_count BIGINT NOT NULL, \
+    byte_count BIGINT NOT NULL, details LONGTEXT NOT NULL, PRIMARY KEY (lane, part, first_row)";
+/// The `lane` of a mark. Its `part` is the id of the table, and its `details` a [`FilledTable`].
+const MARK: i64 = -1;
+pub(super) const PAGE_ENTRIES: usize = 10_000;
 
-/// Returns the name of the progress table. The `1` is the version of its format.
-fn table_name(snapshot: CommitTs) -> String {
-    format!("fill1_{snapshot}")
+/// A table of the destination that has all rows of the snapshot.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FilledTable {
+    /// Its database in the destination.
+    pub database: String,
+    /// Its name in the destination.
+    pub table: String,
+    /// The number of its rows.
+    pub rows: u64,
+    /// The destination's first warning about a coerced value.
+    pub warning: Option<String>,
 }
 
-/// A row of the progress table. It describes one batch.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct LaneId {
+    /// The id of the table or partition in TiKV.
+    pub(super) part: i64,
+    /// Counts from 1. The lane 0 is the whole part.
+    pub(super) number: i64,
+}
+
+impl LaneId {
+    pub(super) fn whole(part: i64) -> Self {
+        LaneId { part, number: 0 }
+    }
+
+    fn condition(self) -> String {
+        format!("lane = {} AND part = {}", self.number, self.part)
+    }
+}
+
+/// A committed page. Only the last one of a lane may be empty.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Entry {
     pub(super) first_row: u64,
     pub(super) rows: u64,
-    /// The handle of the batch's last row, if handles are integers.
-    pub(super) last_handle: Option<i128>,
+    pub(super) bytes: u64,
+    pub(super) range: KeyRange,
+    pub(super) is_last: bool,
+    pub(super) warning: Option<String>,
+}
+
+/// The JSON in an entry's column `details`.
+#[derive(Serialize, Deserialize)]
+struct Details {
+    after: Option<Bound>,
+    through: Option<Bound>,
+    is_last: bool,
+    warning: Option<String>,
+}
+
+impl Entry {
+    /// The number of the row after the page.
+    pub(super) fn end(&self) -> u64 {
+        self.first_row + self.rows
+    }
+
+    fn parse(row: &[Option<String>]) -> Option<Self> {
+        let [Some(first_row), Some(rows), Some(bytes), Some(details)] = row else { return None };
+        let Details { after, through, is_last, warning } = serde_json::from_str(details).ok()?;
+        Some(Entry {
+            first_row: first_row.parse().ok()?,
+            rows: rows.parse().ok()?,
+            bytes: bytes.parse().ok()?,
+            range: KeyRange { after, through },
+            is_last,
+            warning,
+        })
+    }
+}
+
+/// Rows of a lane that are not committed.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Gap {
+    pub(super) first_row: u64,
+    pub(super) range: KeyRange,
+    /// Whether it reaches to the end of the lane.
     pub(super) is_last: bool,
 }
 
-/// The committed rows of a part.
+/// What the entries of a lane say.
 #[derive(Debug, Default)]
-pub(super) struct CommittedRows {
-    /// All rows below this number are committed.
-    pub(super) first_missing: u64,
-    /// The handle of the row before `first_missing`.
-    pub(super) last_handle: Option<i128>,
-    /// Committed rows after a missing one.
-    later_ranges: Vec<Range<u64>>,
-    /// The number of rows in the source. `None`: the last batch is not committed.
-    pub(super) total: Option<u64>,
+pub(super) struct Committed {
+    pub(super) gaps: Vec<Gap>,
+    pub(super) written_rows: u64,
+    /// The rows that the source has up to the end of the last entry.
+    pub(super) source_rows: u64,
+    /// Whether rows were written twice, because a commit of a killed run came very late.
+    pub(super) has_overlap: bool,
     /// The destination's first warning about a coerced value.
     pub(super) warning: Option<String>,
 }
 
-impl CommittedRows {
-    /// Adds a committed batch. Call this in the order of `first_row`.
-    fn add(&mut self, entry: &Entry) {
-        let end = entry.first_row + entry.rows;
-        match self.later_ranges.last_mut() {
-            None if entry.first_row == self.first_missing => {
-                self.first_missing = end;
-                self.last_handle = entry.last_handle;
-            }
-            Some(last) if entry.first_row == last.end => last.end = end,
-            _ => self.later_ranges.push(entry.first_row..end),
+impl Committed {
+    fn nothing_of(lane: &KeyRange) -> Self {
+        let gap = Gap { first_row: 0, range: lane.clone(), is_last: true };
+        Committed { gaps: vec![gap], ..Committed::default() }
+    }
+
+    /// Cuts an entry out of the last gap. Call this in the order of `first_row`.
+    fn add(&mut self, entry: Entry) {
+        let end = entry.end();
+        self.has_overlap |= entry.first_row < self.source_rows;
+        self.written_rows += entry.rows;
+        self.source_rows = self.source_rows.max(end);
+        self.warning = self.warning.take().or(entry.warning);
+        let Some(Gap { first_row, range, .. }) = self.gaps.pop_if(|gap| gap.is_last) else {
+            return;
+        };
+        if first_row < entry.first_row {
+            let range = KeyRange { after: range.after, through: entry.range.after };
+            self.gaps.push(Gap { first_row, range, is_last: false });
         }
-        if entry.is_last && self.total.is_none() {
-            self.total = Some(end);
+        if !entry.is_last {
+            let range = KeyRange { after: entry.range.through, through: range.through };
+            self.gaps.push(Gap { first_row: end, range, is_last: true });
         }
-    }
-
-    pub(super) fn has(&self, row: u64) -> bool {
-        row < self.first_missing || self.later_ranges.iter().any(|range| range.contains(&row))
-    }
-
-    pub(super) fn rows(&self) -> u64 {
-        self.first_missing
-            + self.later_ranges.iter().map(|range| range.end - range.start).sum::<u64>()
-    }
-
-    pub(super) fn is_complete(&self) -> bool {
-        self.total == Some(self.first_missing)
     }
 }
 
+/// The sums of all entries.
+pub(super) struct Totals {
+    pub(super) rows: u64,
+    pub(super) bytes: u64,
+}
+
 /// The progress table of one fill.
-#[derive(Clone)]
 pub(super) struct ProgressTable {
+    schema: String,
+    name: String,
     quoted_name: String,
 }
 
 impl ProgressTable {
-    pub(super) async fn create(
-        session: &mut Session,
-        schema: &str,
-        snapshot: CommitTs,
-    ) -> Result<Self, Error> {
-        OwnTable::new(schema, &table_name(snapshot), COLUMNS)
-            .create(session)
-            .await
-            .map_err(Error::copy)?;
-        Ok(ProgressTable { quoted_name: session.quoted_table_name(schema, &table_name(snapshot)) })
+    pub(super) fn new(session: &Session, schema: &str, id: CommitTs) -> Self {
+        // The `2` is the version of the format.
+        let name = format!("fill2_{id}");
+        let quoted_name = session.quoted_table_name(schema, &name);
+        ProgressTable { schema: schema.to_owned(), name, quoted_name }
     }
 
-    pub(super) async fn remove(
-        session: &mut Session,
-        schema: &str,
-        snapshot: CommitTs,
-    ) -> Result<(), Error> {
-        OwnTable::new(schema, &table_name(snapshot), COLUMNS)
-            .remove(session)
-            .await
-            .map_err(Error::copy)
+    fn table(&self) -> OwnTable<'_> {
+        OwnTable::new(&self.schema, &self.name, COLUMNS)
     }
 
+    pub(super) async fn create(&self, session: &mut Session) -> Result<(), Error> {
+        self.table().create(session).await.map_err(Error::copy)
+    }
+
+    pub(super) async fn remove(&self, session: &mut Session) -> Result<(), Error> {
+        self.table().remove(session).await.map_err(Error::copy)
+    }
+
+    /// Adds up the entries. Waits for the commits that a killed run has begun: in InnoDB by a lock,
+    /// and in TiDB as every read does.
+    pub(super) async fn totals(&self, session: &mut Session) -> Result<Totals, Error> {
+        let is_innodb = matches!(session.kind(), DbKind::MySql | DbKind::MariaDb);
+        let lock = if is_innodb { " LOCK IN SHARE MODE" } else { "" };
+        let sql = format!("SELECT SUM(row_count), SUM(byte_count) FROM {}{lock}", self.quoted_name);
+        let sums = session.fetch_texts(&sql).await.map_err(Error::copy)?;
+        let sum = |index: usize| sums.first()?.get(index)?.as_ref()?.parse().ok();
+        Ok(Totals { rows: sum(0).unwrap_or(0), bytes: sum(1).unwrap_or(0) })
+    }
+
+    /// Returns the committed rows of each table or partition.
+    pub(super) async fn rows_by_part(
+        &self,
+        session: &mut Session,
+    ) -> Result<BTreeMap<i64, u64>, Error> {
+        let sums = self.table().select(session, "part, SUM(row_count)", "GROUP BY part").await;
+        let parse = |row: &[Option<String>]| {
+            let [Some(part), Some(rows)] = row else { return None };
+            part.parse().ok().zip(rows.parse().ok())
+        };
+        let sums = sums.map_err(Error::copy)?;
+        sums.iter().map(|row| parse(row).ok_or_else(|| self.unreadable())).collect()
+    }
+
+    pub(super) async fn has_entries(
+        &self,
+        session: &mut Session,
+        lane: LaneId,
+    ) -> Result<bool, Error> {
+        let sql = format!("SELECT 1 FROM {} WHERE {} LIMIT 1", self.quoted_name, lane.condition());
+        Ok(!session.fetch_texts(&sql).await.map_err(Error::copy)?.is_empty())
+    }
+
+    /// Reads the entries of the lane that covers `range`.
     pub(super) async fn read(
         &self,
         session: &mut Session,
-        part: i64,
-    ) -> Result<CommittedRows, Error> {
-        let mut done = CommittedRows::default();
+        lane: LaneId,
+        range: &KeyRange,
+    ) -> Result<Committed, Error> {
+        let mut committed = Committed::nothing_of(range);
         let mut from = 0;
         loop {
             let sql = format!(
-                "SELECT first_row, row_count, last_handle, is_last, warning FROM {} WHERE part = \
-                 {part} AND first_row >= {from} ORDER BY first_row LIMIT {PAGE_ENTRIES}",
-                self.quoted_name
+                "SELECT first_row, row_count, byte_count, details FROM {} WHERE {} AND first_row \
+                 >= {from} ORDER BY first_row LIMIT {PAGE_ENTRIES}",
+                self.quoted_name,
+                lane.condition()
             );
             let page = session.fetch_texts(&sql).await.map_err(Error::copy)?;
             for row in &page {
-                let entry = parse(row)
-                    .ok_or_else(|| Error::OwnTableUnreadable { row: format!("{row:?}") })?;
-                done.add(&entry);
-                done.warning = done.warning.or_else(|| row.last()?.clone());
+                let entry = Entry::parse(row).ok_or_else(|| self.unreadable())?;
                 from = entry.first_row + 1;
+                committed.add(entry);
             }
             if page.len() < PAGE_ENTRIES {
-                return Ok(done);
+                return Ok(committed);
             }
         }
     }
@@ -132,86 +238,136 @@ impl ProgressTable {
     pub(super) async fn save(
         &self,
         session: &mut Session,
-        part: i64,
-        entry: &Entry,
-        warning: Option<String>,
+        lane: LaneId,
+        entry: Entry,
     ) -> Result<(), binlog_database::Error> {
-        let Entry { first_row, rows, last_handle, is_last } = entry;
-        let handle = last_handle.map(|handle| handle.to_string()).unwrap_or_default();
-        let warning = warning.map_or("NULL".to_owned(), |text| session.text_literal(&text));
-        let values = format!("{part}, {first_row}, {rows}, '{handle}', {is_last}, {warning}");
-        session
-            .execute(&format!("INSERT INTO {} VALUES ({values})", self.quoted_name))
-            .await
-            .map(drop)
+        let Entry { first_row, rows, bytes, range, is_last, warning } = entry;
+        let details = Details { after: range.after, through: range.through, is_last, warning };
+        let details = session.text_literal(&serde_json::json!(details).to_string());
+        let LaneId { part, number } = lane;
+        let values = format!("{number}, {part}, {first_row}, {rows}, {bytes}, {details}");
+        let sql = format!("INSERT INTO {} VALUES ({values})", self.quoted_name);
+        session.execute(&sql).await.map(drop)
     }
 
-    pub(super) fn count_entry_sql(
-        &self,
-        part: i64,
-        Entry { first_row, rows, .. }: &Entry,
-    ) -> String {
+    pub(super) fn count_entry_sql(&self, lane: LaneId, entry: &Entry) -> String {
+        let Entry { first_row, rows, .. } = entry;
         format!(
-            "SELECT COUNT(*) FROM {} WHERE part = {part} AND first_row = {first_row} AND row_count \
-             = {rows}",
-            self.quoted_name
+            "SELECT COUNT(*) FROM {} WHERE {} AND first_row = {first_row} AND row_count = {rows}",
+            self.quoted_name,
+            lane.condition()
         )
+    }
+
+    pub(super) async fn clear(&self, session: &mut Session, lane: LaneId) -> Result<(), Error> {
+        let sql = format!("DELETE FROM {} WHERE {}", self.quoted_name, lane.condition());
+        session.execute_with_retry(&sql).await.map(drop).map_err(Error::copy)
+    }
+
+    pub(super) async fn mark(
+        &self,
+        session: &mut Session,
+        id: TableId,
+        table: &FilledTable,
+    ) -> Result<(), Error> {
+        let details = session.text_literal(&serde_json::json!(table).to_string());
+        let values = format!("{MARK}, {}, 0, 0, 0, {details}", id.0);
+        self.table().replace(session, &values).await.map_err(Error::copy)
+    }
+
+    pub(super) async fn unmark(&self, session: &mut Session, id: TableId) -> Result<(), Error> {
+        self.clear(session, LaneId { part: id.0, number: MARK }).await
+    }
+
+    /// Returns the marked tables, except those that somebody has dropped or emptied.
+    pub(super) async fn finished(
+        &self,
+        session: &mut Session,
+    ) -> Result<BTreeMap<TableId, FilledTable>, Error> {
+        let marks = format!("WHERE lane = {MARK}");
+        let marks = self.table().select(session, "part, details", &marks).await;
+        let mut finished = BTreeMap::new();
+        for row in marks.map_err(Error::copy)? {
+            let [Some(id), Some(details)] = &row[..] else { return Err(self.unreadable()) };
+            let id = id.parse().map_err(|_| self.unreadable())?;
+            let table = serde_json::from_str(details).map_err(|_| self.unreadable())?;
+            if is_still_filled(session, &table).await.map_err(Error::copy)? {
+                finished.insert(TableId(id), table);
+            }
+        }
+        Ok(finished)
+    }
+
+    /// The message does not show the row, which has keys.
+    fn unreadable(&self) -> Error {
+        Error::OwnTableUnreadable { row: format!("a row of {}", self.quoted_name) }
     }
 }
 
-fn parse(row: &[Option<String>]) -> Option<Entry> {
-    let [Some(first_row), Some(rows), Some(handle), Some(is_last), _] = row else { return None };
-    Some(Entry {
-        first_row: first_row.parse().ok()?,
-        rows: rows.parse().ok()?,
-        last_handle: handle.parse().ok(),
-        is_last: is_last == "1",
-    })
+async fn is_still_filled(
+    session: &mut Session,
+    FilledTable { database, table, rows, .. }: &FilledTable,
+) -> Result<bool, binlog_database::Error> {
+    match session.has_rows(database, table).await {
+        Ok(has_rows) => Ok(has_rows == (*rows > 0)),
+        Err(error) if session.has_table(database, table).await? => Err(error),
+        Err(_) => Ok(false),
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use binlog_database::Destination;
+    use binlog_testkit::fixtures::testdata_dir;
+
     use super::*;
 
     #[tokio::test]
-    async fn version_1_opens() {
+    async fn version_2_opens() {
         let folder = tempfile::tempdir().unwrap();
-        let mut session =
-            Session::open(&binlog_database::Destination::Sqlite(folder.path().join("db")))
-                .await
-                .unwrap();
-        let file = binlog_testkit::fixtures::testdata_dir().join("formats/fill-1.sql");
-        session.execute(&std::fs::read_to_string(file).unwrap()).await.unwrap();
-        let table =
-            ProgressTable::create(&mut session, "tidb_binlog", CommitTs::new(5)).await.unwrap();
-        let done = table.read(&mut session, 80).await.unwrap();
-        assert_eq!(
-            (done.first_missing, done.last_handle, done.rows()),
-            (10, Some(18_446_744_073_709_551_000), 13)
-        );
-        assert_eq!((done.total, done.warning.as_deref()), (Some(23), Some("cut")));
+        let file = Destination::Sqlite(folder.path().join("db"));
+        let session = &mut Session::open(&file).await.unwrap();
+        let frozen = std::fs::read_to_string(testdata_dir().join("formats/fill-2.sql")).unwrap();
+        session.execute(&frozen).await.unwrap();
+        let table = ProgressTable::new(session, "tidb_binlog", CommitTs::new(5));
+        let lane = table.read(session, LaneId::whole(80), &KeyRange::default()).await.unwrap();
+        let after = serde_json::from_str(r#"["-1.5", "t:it's", "x:00FF"]"#).unwrap();
+        let through = serde_json::from_str(r#"["2.0", "t:", "x:"]"#).unwrap();
+        let range = KeyRange { after, through };
+        assert_eq!(lane.gaps, [Gap { first_row: 10, range, is_last: false }]);
+        assert_eq!((lane.source_rows, lane.warning.as_deref()), (23, Some("cut")));
+        let totals = table.totals(session).await.unwrap();
+        assert_eq!((totals.rows, totals.bytes), (14, 131));
+        assert_eq!(table.finished(session).await.unwrap()[&TableId(90)].table, "done");
     }
 
     #[test]
-    fn any_set_of_committed_batches_gives_exactly_its_rows() {
-        const BATCHES: u64 = 7;
-        for committed in 0..1_u64 << BATCHES {
-            let mut done = CommittedRows::default();
-            for batch in (0..BATCHES).filter(|batch| committed >> batch & 1 == 1) {
-                done.add(&Entry {
-                    first_row: 3 * batch,
-                    rows: 3,
-                    last_handle: Some(batch.into()),
-                    is_last: batch == BATCHES - 1,
-                });
+    fn the_gaps_are_exactly_the_pages_that_are_not_committed() {
+        const PAGES: u64 = 7;
+        let bound = |page: u64| (1..PAGES).contains(&page).then(|| Bound::of_integer(page.into()));
+        let entry = |page| Entry {
+            first_row: 3 * page,
+            rows: 3,
+            range: KeyRange { after: bound(page), through: bound(page + 1) },
+            is_last: page + 1 == PAGES,
+            ..Entry::default()
+        };
+        for pages in 0..1_u64 << PAGES {
+            let (done, missing): (Vec<u64>, Vec<u64>) =
+                (0..PAGES).partition(|page| pages >> page & 1 == 1);
+            let mut lane = Committed::nothing_of(&KeyRange::default());
+            done.iter().for_each(|page| lane.add(entry(*page)));
+            let gaps = missing.chunk_by(|page, next| page + 1 == *next).map(|pages| {
+                let [first, last] = [pages[0], pages[pages.len() - 1]].map(entry);
+                let range = KeyRange { after: first.range.after, through: last.range.through };
+                Gap { first_row: first.first_row, range, is_last: last.is_last }
+            });
+            assert_eq!(lane.gaps, gaps.collect::<Vec<_>>());
+            assert!(!lane.has_overlap);
+            if let Some(last) = done.last() {
+                lane.add(Entry { first_row: 3 * last + 2, ..entry(*last) });
+                assert!(lane.has_overlap);
             }
-            assert!(
-                (0..3 * BATCHES).all(|row| done.has(row) == (committed >> (row / 3) & 1 == 1)),
-                "{done:?}"
-            );
-            assert_eq!(done.rows(), 3 * u64::from(committed.count_ones()));
-            assert_eq!(done.last_handle, committed.trailing_ones().checked_sub(1).map(i128::from));
-            assert_eq!(done.is_complete(), committed == (1 << BATCHES) - 1);
         }
     }
 }

@@ -14,6 +14,8 @@
 //!      ├─ binlog_writer   sends schema objects and binlogs to the pumps of an embedded cluster
 //!      └─ tidb            commits in the fake TiKV (schema_keys), and goes on when pumps fail
 //! ```
+//!
+//! [`StandIn`] also writes through `tidb`, but takes its changes as SQL, and serves snapshots.
 
 mod binlog_writer;
 mod changes;
@@ -22,6 +24,7 @@ mod job;
 mod manual;
 mod schema_keys;
 mod sql_text;
+mod stand_in;
 mod tables;
 mod tidb;
 mod values;
@@ -39,6 +42,7 @@ use rand::{Rng as _, SeedableRng as _};
 
 use binlog_writer::{BinlogWriter, CommitTsChoice};
 use job::Job;
+pub use stand_in::{StandIn, with_row_ids};
 use tables::LiveTable;
 pub use tidb::{Committed, Tidb};
 use writer::Writer;

@@ -24,6 +24,8 @@ pub(super) type Puts = Vec<(Bytes, Option<Vec<u8>>)>;
 pub(super) struct SchemaKeys {
     /// The JSON of each table after its last job.
     tables: HashMap<TableId, Bytes>,
+    /// The id of each table's database.
+    databases: HashMap<TableId, i64>,
 }
 
 impl SchemaKeys {
@@ -43,8 +45,12 @@ impl SchemaKeys {
                     diff["old_table_id"] = job.table_id.0.into();
                     puts.push((table_key(database, job.table_id), None));
                 }
+                let old_database = self.databases.insert(table.id, database).unwrap_or(database);
+                if old_database != database {
+                    puts.push((table_key(old_database, table.id), None));
+                }
                 if job.kind == job_type::RENAME_TABLE {
-                    diff["old_schema_id"] = database.into();
+                    diff["old_schema_id"] = old_database.into();
                 }
                 let exists = job.kind != job_type::DROP_TABLE;
                 puts.push((table_key(database, table.id), exists.then(|| table.json.to_vec())));

@@ -1,12 +1,20 @@
-//! Copies, comparisons and repairs from a source that nobody writes: a MariaDB with the rows of the
-//! capture `types`. The live tests do them under writes, from a real TiDB.
+//! Copies, comparisons and repairs. The tests in this file read a source that nobody writes: a
+//! MariaDB with the rows of the capture `types`. Tests with writes use [`binlog_e2e::StandIn`].
+
+mod compare;
+mod first_copy;
+mod planning;
+mod repair;
+mod set_aside;
+mod stand_in;
+mod swap;
 
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use binlog_e2e::{System, program};
+use binlog_e2e::{System, program, with_row_ids};
 use binlog_testkit::{Mariadb, Replica, SqlClient, SqlServer, TidbSnapshots, wait_until};
 use binlog_types::Ts;
 
@@ -34,7 +42,7 @@ impl Source {
             system.cluster.cluster_id()
         ))?;
         let port = TidbSnapshots { moments: &[(Ts::MAX, &tidb)], present, safe_point: Ts::ZERO }
-            .serve()?;
+            .serve_with(|_, sql| with_row_ids(sql))?;
         Ok(Source { system, tidb, url: format!("mysql://reader@127.0.0.1:{port}") })
     }
 
@@ -222,8 +230,11 @@ async fn after_a_restore_only_an_order_copies_what_differs_on_purpose() -> Resul
     expect_all(&replica.log(), &["starting where the restore into the destination has ended"])?;
     expect_all(
         &replica.ctl("compare -table types.nopk,types.ints", 3)?,
-        &["on purpose: an event rule"],
+        &["on purpose: an event rule", "types.ints: differed, "],
     )?;
+    // Repaired rows have left the column alone. Without a key, only a copy can mend the table.
+    server.sql("USE types; TRUNCATE ints; ALTER TABLE ints MODIFY id BIGINT, DROP PRIMARY KEY")?;
+    replica.ctl("compare -table types.ints", 3)?;
     replica.wait_for("a copy would lose the destination's column own")?;
     assert_eq!(server.sql("SELECT own FROM types.ints; SELECT 1 FROM types.nopk")?, "");
     replica.ctl("copy-table -table types.nopk,types.ints", 0)?;

@@ -27,6 +27,7 @@ mod replicate;
 mod scenario;
 mod sessions;
 mod site;
+mod staged;
 mod under_writes;
 mod undo;
 mod undo_ddl;
@@ -34,6 +35,7 @@ mod undo_generated;
 mod undo_later_ddl;
 mod undo_oracle;
 mod upkeep;
+mod upkeep_oracle;
 mod whole_accident;
 
 use std::process::ExitCode;
@@ -60,6 +62,7 @@ fn main() -> anyhow::Result<ExitCode> {
     let repeats = || generator::seeds_repeat_and_differ().map_err(failure);
     let mut trials = vec![Trial::test("generator::seeds_repeat_and_differ", repeats)];
     trials.extend(undo_oracle::trials_without_a_cluster()?);
+    trials.extend(upkeep_oracle::trials_without_a_cluster());
     for mode in Mode::ALL {
         for scenario in &scenarios {
             if mode.has_recording(&scenario.name) {
@@ -206,6 +209,19 @@ fn main() -> anyhow::Result<ExitCode> {
                 Needs::default(),
                 upkeep::repeated_hour,
             ),
+            live.trial(mode, "upkeep_seeds", has_foreign_keys, upkeep_oracle::seeds_in_tidb),
+            live.trial(mode, "upkeep_files", has_foreign_keys, upkeep_oracle::files_in_tidb),
+            live.trial(mode, "upkeep_staged", has_foreign_keys, staged::all_files),
+            live.trial(
+                mode,
+                "upkeep_sets_tables_aside",
+                Needs::default(),
+                upkeep::set_aside::refused_tables,
+            ),
+            live.trial(mode, "upkeep_repairs_rows", Needs::default(), upkeep::repair::rows_in_tidb),
+            live.trial(mode, "upkeep_along_any_key", Needs::default(), upkeep::ranges::any_key),
+            live.trial(mode, "upkeep_compares", Needs::default(), upkeep::compare::by_type),
+            live.trial(mode, "upkeep_swaps_in_tidb", Needs::default(), upkeep::swap::in_tidb),
             live.trial(mode, "upkeep_by_the_guide", Needs::default(), upkeep::by_the_guide),
             live.trial(mode, "upkeep_under_faults", Needs::default(), upkeep::under_faults),
             live.trial(mode, "upkeep_under_writes", Needs::default(), upkeep::under_writes),

@@ -211,11 +211,17 @@ fn quoted(database: &str, table: &str) -> String {
     format!("`{}`.`{}`", database.replace('`', "``"), table.replace('`', "``"))
 }
 
-fn documented_privileges() -> Result<String> {
+/// The manual's statements for an account, as `GRANT … ON …`.
+pub(crate) fn documented_grants(account: &str) -> Result<Vec<String>> {
     let page = std::fs::read_to_string(testdata_dir().join("../docs/first-replica.md"))?;
-    let privileges = page
-        .lines()
-        .find_map(|line| line.strip_prefix("GRANT ")?.strip_suffix(" ON shop.* TO writer;"));
+    let end = format!(" TO {account};");
+    Ok(page.lines().filter_map(|line| line.strip_suffix(&end)).map(str::to_owned).collect())
+}
+
+fn documented_privileges() -> Result<String> {
+    let grants = documented_grants("writer")?;
+    let privileges =
+        grants.iter().find_map(|grant| grant.strip_prefix("GRANT ")?.strip_suffix(" ON shop.*"));
     Ok(privileges.context("docs/first-replica.md grants nothing to the writer")?.to_owned())
 }
 

@@ -1,6 +1,12 @@
 //! Drainers with `-source` copy, compare and repair their tables in MySQL, TiDB, MariaDB and
 //! SQLite.
 
+pub(crate) mod compare;
+pub(crate) mod ranges;
+pub(crate) mod repair;
+pub(crate) mod set_aside;
+pub(crate) mod swap;
+
 use std::process::Command;
 use std::time::{Duration, Instant};
 

@@ -150,11 +150,12 @@ fn check_doubts(state: &State, drainer: &str, status: &DrainerStatus, findings: 
 /// and then those whose last successful comparison is the oldest.
 fn check_tables(state: &State, drainer: &str, status: &DrainerStatus, findings: &mut Findings<'_>) {
     let mut tables: Vec<_> = status.tables.iter().collect();
-    tables.sort_by_key(|table| (table.problem.is_none(), table.equal_as_of));
+    tables
+        .sort_by_key(|table| (table.problem.is_none(), table.advice.is_none(), table.equal_as_of));
     let Some(first) = tables.first() else { return };
     let described = tables.iter().take(MAX_NAMED).map(|table| {
-        let problem =
-            table.problem.as_ref().map(|problem| format!(" ({problem})")).unwrap_or_default();
+        let problem = table.advice.as_ref().or(table.problem.as_ref());
+        let problem = problem.map(|problem| format!(" ({problem})")).unwrap_or_default();
         format!("{}: {}{problem}", table.table, table.result())
     });
     let mut described: Vec<String> = described.collect();

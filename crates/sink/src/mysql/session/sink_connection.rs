@@ -21,6 +21,11 @@ impl Connection {
         Connection { inner: connection::Connection::new(destination), doubts: Doubts::default() }
     }
 
+    /// Whether the table at `location` is set aside.
+    pub(crate) fn leaves_out(&self, location: &ErrorLocation) -> bool {
+        self.doubts.is_set_aside(&location.schema, &location.table)
+    }
+
     /// Puts the table in doubt if the server altered a value that the last statement wrote.
     pub(crate) async fn doubt_changed_value(&mut self, location: &ErrorLocation) {
         if let Some(warning) =

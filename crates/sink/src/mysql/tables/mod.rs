@@ -13,3 +13,14 @@ pub(crate) mod recycle_bin;
 pub(crate) mod sink_tables;
 pub(crate) mod state;
 mod topic_row;
+
+/// How a server's errors name the sink's tables that any change may need, or their databases: a new
+/// session reads the writer's id, and a transaction updates the loopback mark.
+pub(crate) fn used_with_each_change(options: &crate::SinkOptions) -> Vec<String> {
+    let names = |schema, table| [format!("'{schema}.{table}"), format!("database '{schema}'")];
+    let mut all = names(options.checkpoint_schema.as_str(), "writer").to_vec();
+    if options.loopback_marks.is_some() {
+        all.extend(names(loopback::LOOPBACK_MARK_SCHEMA, loopback::LOOPBACK_MARK_TABLE));
+    }
+    all
+}

@@ -1,7 +1,7 @@
 //! Applies a DDL to a server. Records each finished statement, so that a later run can continue
 //! after a crash.
 
-use binlog_catalog::{SchemaChange, TableKind, doubt_about};
+use binlog_catalog::{Ddl, SchemaChange, TableKind, doubt_about};
 use binlog_database::connection::Retries;
 use binlog_database::describe::HIDDEN_KEY;
 use binlog_database::error_class::{
@@ -14,9 +14,11 @@ use sqlx::Row as _;
 use super::ddl_history::MarkedDdl;
 use super::ddl_result;
 use crate::ddl::DdlStatement;
-use crate::ddl::doubts::UncheckedExchange;
+use crate::ddl::doubts::{NewTable, UncheckedExchange};
 use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::tables::sink_tables::{Intent, SinkTables};
+use crate::refusal::is_refusal;
+use crate::sql::names::Syntax;
 use crate::{Error, ErrorLocation};
 
 /// A DDL to apply. If an earlier run started it, the statements recorded as finished are skipped.
@@ -25,8 +27,7 @@ use crate::{Error, ErrorLocation};
 #[derive(Debug)]
 pub(crate) struct DdlRun {
     pub(crate) record: RecordId,
-    pub(crate) job_id: i64,
-    pub(crate) query: String,
+    pub(crate) ddl: Box<Ddl>,
     pub(crate) statements: Vec<DdlStatement>,
     /// The databases and tables that the DDL changes, as JSON for the intent row.
     pub(crate) scope: String,
@@ -36,7 +37,6 @@ pub(crate) struct DdlRun {
     pub(crate) unsure: bool,
     /// See [`crate::SinkOptions::skip_ddl_of_missing_objects`].
     pub(crate) skip_missing_objects: bool,
-    pub(crate) changes: Vec<SchemaChange>,
     /// A TiDB gets the user's text, so the new definitions are compared with the source's.
     pub(crate) is_for_tidb: bool,
     pub(crate) unchecked_exchange: Option<UncheckedExchange>,
@@ -54,13 +54,12 @@ impl DdlRun {
         if finished == 0 {
             self.look_for_misplaced_rows(connection).await?;
         }
-        if self.earlier_intent.is_none()
-            && let Some(sink_tables) = sink_tables
-        {
+        if self.earlier_intent.is_none() {
+            if connection.doubts.expects_repairs() && sink_tables.is_some() && !self.unsure {
+                self.look_for_earlier_rows(connection).await?;
+            }
             // After a crash, the intent means that all earlier rows of these tables are applied.
-            sink_tables
-                .save_intent(connection, intent, self.job_id, &self.query, &self.scope)
-                .await?;
+            self.save_intent(connection, sink_tables, intent).await?;
         }
         for (number, statement) in (0u64..).zip(&self.statements) {
             if number < finished {
@@ -71,21 +70,58 @@ impl DdlRun {
             if statement.time_zone.is_some() || !statement.sql_modes.is_empty() {
                 connection.close_session().await;
             }
-            // A killed run may have ended between the statement and its check.
-            let has_run = result? || (unsure && !self.unsure);
-            if has_run && self.is_for_tidb && number + 1 == self.statements.len() as u64 {
-                self.check_result(connection).await?;
-            }
-            connection.doubts.save().await?;
+            let has_run = match result {
+                // A killed run may have ended between the statement and its check.
+                Ok(has_run) => has_run || (unsure && !self.unsure),
+                Err(error) => {
+                    // The statement may have left a transaction open.
+                    connection.close_session().await;
+                    Box::pin(connection.doubts.set_aside_for_ddl(&self.ddl, error)).await?;
+                    intent.is_done = true;
+                    return self.save_intent(connection, sink_tables, intent).await;
+                }
+            };
             intent.finished_statements = number + 1;
             intent.is_done = number + 1 == self.statements.len() as u64;
-            if let Some(sink_tables) = sink_tables {
-                sink_tables
-                    .save_intent(connection, intent, self.job_id, &self.query, &self.scope)
-                    .await?;
+            if intent.is_done {
+                if has_run && self.is_for_tidb {
+                    self.check_result(connection).await?;
+                }
+                connection.doubts.move_refusals(&self.ddl);
             }
+            connection.doubts.save().await?;
+            self.save_intent(connection, sink_tables, intent).await?;
         }
         Ok(())
+    }
+
+    async fn save_intent(
+        &self,
+        connection: &mut Connection,
+        sink_tables: Option<&SinkTables>,
+        intent: Intent,
+    ) -> Result<(), Error> {
+        let Some(sink_tables) = sink_tables else { return Ok(()) };
+        let Ddl { job_id, query, .. } = &*self.ddl;
+        sink_tables.save_intent(connection, intent, job_id.0, query, &self.scope).await
+    }
+
+    fn is_rename(&self) -> bool {
+        self.ddl.changes.iter().all(|change| matches!(change, SchemaChange::RenameTable { .. }))
+    }
+
+    /// See [`NewTable`].
+    async fn look_for_earlier_rows(&self, connection: &mut Connection) -> Result<(), Error> {
+        for NewTable { query, doubt } in NewTable::all_of(&self.ddl, Syntax::MySql) {
+            match connection.fetch(&query).await {
+                Ok(rows) if rows.is_empty() => {}
+                Ok(_) => connection.doubts.add(doubt),
+                // As a rule, the table is missing. Without SELECT, no copy can replace it either.
+                Err(error) if classify(&error) == ErrorClass::Permanent => {}
+                Err(error) => return Err(Error::cannot("look for rows in a new table")(error)),
+            }
+        }
+        connection.doubts.save().await
     }
 
     /// Does the validation that the source has left out of an exchange.
@@ -108,13 +144,13 @@ impl DdlRun {
     }
 
     fn has_table_in_doubt(&self, connection: &Connection) -> bool {
-        let mut tables = self.changes.iter().flat_map(SchemaChange::tables);
+        let mut tables = self.ddl.changes.iter().flat_map(SchemaChange::tables);
         tables.any(|table| connection.doubts.may_lack_rows(&table.schema, &table.table.name))
     }
 
     /// Puts the tables of the DDL in doubt.
     fn put_in_doubt(&self, connection: &Connection, reason: &str) {
-        let tables = self.changes.iter().flat_map(|change| match change {
+        let tables = self.ddl.changes.iter().flat_map(|change| match change {
             SchemaChange::RenameTable { before, .. } => vec![before],
             change => change.tables(),
         });
@@ -127,7 +163,7 @@ impl DdlRun {
 
     /// Puts the tables in doubt that the DDL has defined in another way than in the source.
     async fn check_result(&self, connection: &mut Connection) -> Result<(), Error> {
-        for change in &self.changes {
+        for change in &self.ddl.changes {
             if let Some(difference) = Box::pin(ddl_result::difference(connection, change)).await?
                 && let Some(table) = change.tables().pop()
             {
@@ -155,7 +191,7 @@ impl DdlRun {
         let mut retries = Retries::default();
         let mut refusals = Refusals::default();
         let marked = if self.is_for_tidb {
-            MarkedDdl::new(&statement.sql, &self.changes, self.record.commit_ts)
+            MarkedDdl::new(&statement.sql, &self.ddl.changes, self.record.commit_ts)
         } else {
             None
         };
@@ -243,6 +279,11 @@ impl DdlRun {
                 }
                 return Ok(have_all_run);
             }
+            // Another table has the new name, and must not get the rows of this one.
+            let is_name_taken = code == Some(TABLE_EXISTS) && !unsure && self.is_rename();
+            if is_name_taken && connection.doubts.may_pass(&self.ddl) {
+                return Err(with_statement(error));
+            }
             let may_have_nothing_to_do = unsure || statement.required_table.is_some();
             if code_in(&ALREADY_DONE) || (may_have_nothing_to_do && code_in(&MISSING_OBJECT)) {
                 tracing::warn!(
@@ -272,10 +313,10 @@ impl DdlRun {
                 );
                 return Ok(false);
             }
-            if classify(&error) == ErrorClass::Permanent {
+            if classify(&error) == ErrorClass::Permanent || is_refusal(&error) {
                 if statement.skip_if_refused {
                     tracing::warn!(
-                        location = %statement.location, statement = self.query, %error,
+                        location = %statement.location, statement = self.ddl.query, %error,
                         "skipped a DDL that the server does not support"
                     );
                     let location = &statement.location;
@@ -294,7 +335,7 @@ impl DdlRun {
                         destination: "this server",
                         advice: "Load the time zone tables with mysql_tzinfo_to_sql, then start \
                                  again",
-                        query: shorten_sql(&self.query),
+                        query: shorten_sql(&self.ddl.query),
                     });
                 }
                 return Err(with_statement(error));
@@ -316,6 +357,8 @@ impl DdlRun {
     }
 }
 
+/// Error code: the name of a table is taken.
+const TABLE_EXISTS: u32 = 1050;
 /// Error code: a row has the unique value of another one.
 const DUPLICATE_ENTRY: u32 = 1062;
 /// Error codes of MySQL: a text is no JSON, or bytes cannot become JSON.

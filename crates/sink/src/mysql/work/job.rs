@@ -28,8 +28,24 @@ pub(crate) enum Job {
 }
 
 impl Job {
+    /// Runs the job. If that sets a table aside, runs it again without that table's rows.
     pub(crate) async fn run(
         self,
+        connection: &mut Connection,
+        sink_tables: Option<&SinkTables>,
+    ) -> Result<(), Error> {
+        loop {
+            match self.attempt(connection, sink_tables).await {
+                Err(error) if !matches!(self, Job::Ddl(_)) => {
+                    Box::pin(connection.doubts.set_aside_for_rows(error)).await?;
+                }
+                result => return result,
+            }
+        }
+    }
+
+    async fn attempt(
+        &self,
         connection: &mut Connection,
         sink_tables: Option<&SinkTables>,
     ) -> Result<(), Error> {
@@ -37,8 +53,27 @@ impl Job {
             Err(error) if error.is_failed_assertion() => {
                 Box::pin(self.run_despite_misplaced_rows(connection, sink_tables, error)).await
             }
+            // Let each statement check its keys, to learn which table has the duplicate.
+            Err(error) if error.is_duplicate_at_commit() => {
+                let setting = "tidb_constraint_check_in_place = 1";
+                Box::pin(self.run_with(setting, connection, sink_tables)).await
+            }
             result => result,
         }
+    }
+
+    /// Runs the job once, with another value of one of TiDB's variables.
+    async fn run_with(
+        &self,
+        setting: &str,
+        connection: &mut Connection,
+        sink_tables: Option<&SinkTables>,
+    ) -> Result<(), Error> {
+        let changed = connection.execute(&format!("SET SESSION {setting}")).await;
+        changed.map_err(Error::cannot("change a setting of the session"))?;
+        let result = self.run_once(connection, sink_tables).await;
+        connection.close_session().await;
+        result
     }
 
     /// Retries the job with TiDB's assertions off.
@@ -62,11 +97,7 @@ impl Job {
                 "the destination has not found a row in the partition where its values belong";
             connection.doubts.add_at(table, DoubtCause::MisplacedRows, reason.to_owned());
         }
-        let turned_off = connection.execute("SET SESSION tidb_txn_assertion_level = 'OFF'").await;
-        turned_off.map_err(Error::cannot("turn TiDB's assertions off"))?;
-        let result = self.run_once(connection, sink_tables).await;
-        connection.close_session().await;
-        result
+        self.run_with("tidb_txn_assertion_level = 'OFF'", connection, sink_tables).await
     }
 
     /// The tables in which the job writes rows. A table may appear several times.
@@ -90,10 +121,13 @@ impl Job {
     ) -> Result<(), Error> {
         match self {
             Job::Fence => Ok(()),
+            Job::Rows(statement) if connection.leaves_out(&statement.location) => Ok(()),
             Job::Rows(statement) => statement.run(connection).await,
             Job::SingleRows(statements) => {
                 for statement in statements {
-                    statement.run(connection).await?;
+                    if !connection.leaves_out(&statement.location) {
+                        statement.run(connection).await?;
+                    }
                 }
                 Ok(())
             }

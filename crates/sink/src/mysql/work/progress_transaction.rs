@@ -17,6 +17,7 @@ use crate::dml::copy_counts::{CopyCount, net_copy_counts};
 use crate::dml::ordered_change::OrderedChange;
 use crate::dml::statement;
 use crate::doubts::Copies;
+use crate::error::{BEGIN, COMMIT};
 use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::tables::sink_tables::SinkTables;
 use crate::mysql::work::bulk_delete::{BulkDelete, PlannedDelete, plan_deletes};
@@ -130,7 +131,7 @@ impl ProgressTransaction {
                 }
             }
             if !retries.wait(&source).await {
-                return Err(Error::statement(&self.location, "COMMIT", source));
+                return Err(Error::statement(&self.location, COMMIT, source));
             }
         }
     }
@@ -149,10 +150,12 @@ impl ProgressTransaction {
         overwrite_duplicates: bool,
     ) -> Result<(), FailedAttempt> {
         let before_commit = |error| FailedAttempt { error, commit_sent: false };
-        let begun =
-            connection.begin().await.map_err(RowError::sql(&self.location, "START TRANSACTION"));
+        let begun = connection.begin().await.map_err(RowError::sql(&self.location, BEGIN));
         begun.map_err(before_commit)?;
         for part in &self.parts {
+            if connection.leaves_out(&part.location()) {
+                continue;
+            }
             part.run(connection, overwrite_duplicates).await.map_err(before_commit)?;
         }
         if let (Some(sink_tables), Some(after)) = (sink_tables, self.progress_after) {
@@ -171,7 +174,7 @@ impl ProgressTransaction {
                 return Err(before_commit(RowError::Permanent(progress_error(lost))));
             }
         }
-        let committed = connection.commit().await.map_err(RowError::sql(&self.location, "COMMIT"));
+        let committed = connection.commit().await.map_err(RowError::sql(&self.location, COMMIT));
         committed.map_err(|error| FailedAttempt { error, commit_sent: true })
     }
 }

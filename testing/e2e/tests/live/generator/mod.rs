@@ -1,12 +1,14 @@
 //! Generates scenarios from seeds, and lets the [oracle](crate::oracle) judge them.
-//! Those of `undo` are for the [undo's oracle](crate::undo_oracle). docs/design/tests.md describes
-//! both.
+//! Those of `undo` are for the [undo's oracle](crate::undo_oracle), and those of `upkeep` for the
+//! [upkeep's](crate::upkeep_oracle). docs/design/tests.md describes all three.
 
+pub(crate) mod batch;
 mod script;
 pub(crate) mod shrink;
-mod table;
+pub(crate) mod table;
 pub(crate) mod types;
 pub(crate) mod undo;
+pub(crate) mod upkeep;
 
 use std::ops::Range;
 

@@ -3,6 +3,8 @@
 //! Each row belongs to one session: the column `w` names it, and its key contains it. So no session
 //! waits for a lock of another one.
 
+use std::fmt;
+
 use rand::Rng as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
@@ -16,19 +18,25 @@ pub(super) fn pick<'a, T>(random: &mut StdRng, choices: &'a [T]) -> &'a T {
     choices.choose(random).expect("there is a choice")
 }
 
-pub(super) fn quoted(name: &str) -> String {
+pub(crate) fn quoted(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Name {
-    pub(super) database: String,
-    pub(super) table: String,
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Name {
+    pub(crate) database: String,
+    pub(crate) table: String,
 }
 
 impl Name {
-    pub(super) fn sql(&self) -> String {
+    pub(crate) fn sql(&self) -> String {
         format!("{}.{}", quoted(&self.database), quoted(&self.table))
+    }
+}
+
+impl fmt::Display for Name {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", self.database, self.table)
     }
 }
 

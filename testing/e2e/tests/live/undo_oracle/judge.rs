@@ -1,6 +1,5 @@
 //! Runs a scenario in the model and in a real database, and compares them after each undo.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
@@ -12,6 +11,7 @@ use super::report::outcome;
 use super::source::{DATABASE, Source};
 use super::steps::{self, Run, Statement, Step};
 use super::tables::{self, Contents};
+use crate::generator::batch::Tally;
 use crate::site::Mode;
 
 /// Reparo allows one undo at a time in a server, and none while another one is incomplete.
@@ -20,9 +20,6 @@ static TURN: Mutex<()> = Mutex::new(());
 static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
 /// Leaves time for a kill between the transactions of an undo.
 const SLOW_RATE: &str = "-rate=100";
-
-/// How often each notable thing has happened.
-pub(super) type Tally = BTreeMap<&'static str, usize>;
 
 /// The text of an error names the kind of the fault before its first colon.
 pub(super) fn judge(source: &mut dyn Source, mode: Mode, scenario: &str) -> Result<Tally> {

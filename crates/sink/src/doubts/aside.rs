@@ -1,0 +1,154 @@
+//! Sets a table aside if the destination refuses one of its changes. docs/design/setting-aside.md
+//! explains the method.
+//!
+//! **Invariant:** the doubt is saved before the refused change counts as done. So no checkpoint,
+//! intent or row progress passes a row that was left out, unless a later run knows of it.
+
+use binlog_catalog::{Ddl, SchemaChange, TableKind, TableRef, doubt_about};
+use binlog_database::error_class::server_code;
+use binlog_types::{CommitTs, Doubt, DoubtCause};
+
+use super::{Doubts, lock, names};
+use crate::Error;
+use crate::refusal::is_missing_table;
+
+impl Doubts {
+    /// Whether the rows of this table are left out.
+    pub fn is_set_aside(&self, database: &str, table: &str) -> bool {
+        lock(&self.0.list).is_set_aside(database, table)
+    }
+
+    /// Whether the rows of any table are left out.
+    pub fn has_tables_aside(&self) -> bool {
+        lock(&self.0.list).has_tables_aside()
+    }
+
+    /// Lets a table get its rows again, after a copy has made it equal to the source at `position`.
+    /// The sink must be idle, with its checkpoint at `position`.
+    pub fn take_back(&self, database: &str, table: &str, position: CommitTs) {
+        if let Some(doubt) = lock(&self.0.list).take_back(database, table, position) {
+            tracing::info!(table = doubt.name(), %position, "a table is no longer set aside");
+        }
+    }
+
+    /// Gives up a table that is set aside, because its name is no longer replicated at `position`.
+    pub fn leave_behind(&self, database: &str, table: &str, position: CommitTs) {
+        let mut list = lock(&self.0.list);
+        if let Some(mut doubt) = list.take_back(database, table, position) {
+            doubt.cause = DoubtCause::LeftBehind;
+            doubt.reason = left_behind_reason("it was set aside, and is no longer replicated");
+            list.add_refusal(doubt, position);
+        }
+    }
+
+    /// Whether a table is set aside, or the next events may set one aside.
+    pub(crate) fn may_leave_out_rows(&self) -> bool {
+        self.0.policy.is_on || lock(&self.0.list).has_refusals()
+    }
+
+    /// Sets the table aside whose rows have caused `error`. Returns the error if that is not
+    /// allowed. No transaction may be open.
+    pub(crate) async fn set_aside_for_rows(&self, error: Error) -> Result<(), Error> {
+        let policy = &self.0.policy;
+        let Some(location) = error.refused_at() else { return Err(error) };
+        let is_allowed = policy.is_on
+            && policy.can_copy(&location.schema, &location.table)
+            && !policy.is_about_own_table(&error)
+            && !(policy.skips_missing_columns && error.is_unknown_column())
+            && lock(&self.0.list).has_room_for_refusals();
+        if !is_allowed {
+            return Err(error);
+        }
+        tracing::warn!(%error, "the destination refuses a change; the other tables go on");
+        let name = (&*location.schema, location.table.as_str());
+        let since = location.commit_ts;
+        let doubt = Doubt::new(name, since, DoubtCause::SetAside, set_aside_reason(&error));
+        self.add_refusal(doubt, since.ts().prev().into());
+        self.save().await
+    }
+
+    /// Whether a refusal of `ddl` sets its tables aside. A table that is set aside already must not
+    /// stop the others, whatever the options say.
+    pub(crate) fn may_pass(&self, ddl: &Ddl) -> bool {
+        let policy = &self.0.policy;
+        let drops_database = |change: &_| matches!(change, SchemaChange::DropDatabase { .. });
+        let mut tables: Vec<&TableRef> =
+            ddl.changes.iter().flat_map(SchemaChange::tables).collect();
+        tables.retain(|table| table.table.kind == TableKind::Table);
+        let list = lock(&self.0.list);
+        tables.iter().any(|table| policy.is_on || list.has_refusal_of(table))
+            && tables.iter().all(|table| policy.can_copy(&table.schema, &table.table.name))
+            && !ddl.changes.iter().any(drops_database)
+            && list.has_room_for_refusals()
+    }
+
+    /// Sets all tables of a DDL aside, which may be half done. Returns the error if that is not
+    /// allowed. No transaction may be open.
+    pub(crate) async fn set_aside_for_ddl(&self, ddl: &Ddl, error: Error) -> Result<(), Error> {
+        let is_refusal = error.refused_at().is_some() || is_forbidden_recovery(ddl, &error);
+        if !is_refusal || !self.may_pass(ddl) || self.0.policy.is_about_own_table(&error) {
+            return Err(error);
+        }
+        tracing::warn!(%error, "the destination refuses a change; the other tables go on");
+        let followed_through =
+            if ddl.early_index_drop { ddl.commit_ts.ts().prev().into() } else { ddl.commit_ts };
+        self.move_refusals(ddl);
+        for doubt in doubts_after_refusal(ddl, &error) {
+            self.add_refusal(doubt, followed_through);
+        }
+        self.save().await
+    }
+
+    /// Lets the tables that are set aside follow a DDL. Call this before their next rows are due.
+    pub(crate) fn move_refusals(&self, ddl: &Ddl) {
+        lock(&self.0.list).move_refusals(ddl);
+    }
+
+    fn add_refusal(&self, doubt: Doubt, followed_through: CommitTs) {
+        lock(&self.0.list).add_refusal(doubt, followed_through);
+    }
+}
+
+/// Whether a TiDB wants SUPER for a FLASHBACK. A copy needs no such privilege.
+fn is_forbidden_recovery(ddl: &Ddl, error: &Error) -> bool {
+    let recovers = ddl.changes.iter().any(|change| matches!(change, SchemaChange::RecoverTable(_)));
+    recovers && matches!(error.statement_error().and_then(server_code), Some(1227 | 8121))
+}
+
+fn doubts_after_refusal(ddl: &Ddl, error: &Error) -> Vec<Doubt> {
+    let mut doubts = Vec::new();
+    let mut add = |table, cause, reason: String| {
+        doubts.push(doubt_about(table, ddl.commit_ts, cause, reason));
+    };
+    for table in names::remaining(ddl) {
+        match table.table.kind {
+            TableKind::Table => add(table, DoubtCause::SetAside, set_aside_reason(error)),
+            TableKind::View => add(table, DoubtCause::View, describe(error)),
+            TableKind::Sequence => add(table, DoubtCause::Other, describe(error)),
+        }
+    }
+    let is_gone = ddl.changes.len() == 1 && error.statement_error().is_some_and(is_missing_table);
+    if !is_gone {
+        for table in names::removed(ddl) {
+            let why = format!("the source has dropped or renamed it, but {}", describe(error));
+            add(table, DoubtCause::LeftBehind, left_behind_reason(&why));
+        }
+    }
+    doubts
+}
+
+/// Names only the error's code. Its text may have values of rows, and anybody can read the doubts.
+fn describe(error: &Error) -> String {
+    match error.statement_error().and_then(server_code) {
+        Some(code) => format!("the destination has refused a change (error {code}; see the log)"),
+        None => "the destination has refused a change (see the log)".to_owned(),
+    }
+}
+
+fn set_aside_reason(error: &Error) -> String {
+    format!("it is set aside until it is copied, because {}", describe(error))
+}
+
+fn left_behind_reason(why: &str) -> String {
+    format!("{why}. Drop it in the destination if it is still there, and run `binlogctl trust`")
+}

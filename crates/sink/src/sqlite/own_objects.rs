@@ -1,0 +1,60 @@
+//! Carries the user's indexes and triggers over to a table that an ALTER TABLE has rebuilt.
+
+use sqlx::AssertSqlSafe;
+use sqlx::sqlite::SqliteConnection;
+
+use crate::refusal::is_refusal;
+
+pub(super) struct OwnObjects {
+    table: String,
+    columns: Vec<String>,
+    statements: Vec<String>,
+}
+
+impl OwnObjects {
+    /// Leaves out the indexes that the sink has made, whose names begin with the table's.
+    pub(super) async fn of(connection: &mut SqliteConnection, table: String) -> sqlx::Result<Self> {
+        let query = "SELECT sql FROM sqlite_master WHERE tbl_name = ?1 COLLATE NOCASE \
+                     AND sql IS NOT NULL AND (type = 'trigger' \
+                     OR type = 'index' AND instr(lower(name), lower(?1) || '.') <> 1)";
+        let statements = sqlx::query_scalar(query).bind(&table).fetch_all(&mut *connection).await?;
+        let columns = columns_of(connection, &table).await?;
+        Ok(OwnObjects { table, columns, statements })
+    }
+
+    /// Creates the objects again. Logs the statement of each one that no longer fits the table.
+    pub(super) async fn restore(self, connection: &mut SqliteConnection) -> sqlx::Result<()> {
+        let OwnObjects { table, columns: mut gone, statements } = self;
+        let present = columns_of(connection, &table).await?;
+        gone.retain(|column| !present.contains(column));
+        for statement in statements {
+            // SQLite does not check a trigger's columns, and takes an unknown "name" for a text.
+            let why = if let Some(column) = gone.iter().find(|name| mentions(&statement, name)) {
+                format!("the column {column} is gone")
+            } else {
+                let create = sqlx::raw_sql(AssertSqlSafe(statement.clone()));
+                match create.execute(&mut *connection).await {
+                    Ok(_) => continue,
+                    Err(error) if is_refusal(&error) => error.to_string(),
+                    Err(error) => return Err(error),
+                }
+            };
+            tracing::warn!(table, why, statement, "a DDL has removed your index or trigger");
+        }
+        Ok(())
+    }
+}
+
+async fn columns_of(connection: &mut SqliteConnection, table: &str) -> sqlx::Result<Vec<String>> {
+    let query = "SELECT lower(name) FROM pragma_table_xinfo(?1)";
+    sqlx::query_scalar(query).bind(table).fetch_all(connection).await
+}
+
+/// Whether `statement` has the lowercase `name` as a whole word.
+fn mentions(statement: &str, name: &str) -> bool {
+    let text = statement.to_ascii_lowercase();
+    let is_in_word = |c: char| c.is_alphanumeric() || c == '_';
+    text.match_indices(name).any(|(at, _)| {
+        !text[..at].ends_with(is_in_word) && !text[at + name.len()..].starts_with(is_in_word)
+    })
+}

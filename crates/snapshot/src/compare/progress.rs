@@ -1,0 +1,63 @@
+//! How far a comparison by ranges has come. This is a stored format.
+
+use binlog_types::CommitTs;
+use serde::{Deserialize, Serialize};
+
+use super::findings::Findings;
+use crate::ranges::Bound;
+
+pub(super) const VERSION: u32 = 1;
+
+/// The result of all ranges before some key. It contains keys, which are user data.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CompareProgress {
+    pub(super) version: u32,
+    /// A hash of all that must stay the same for the ranges to remain valid.
+    pub(super) fingerprint: u64,
+    pub(super) cursor: Cursor,
+    /// A row counts once for the walk of the source, and once for that of the replica.
+    pub(super) walked_rows: u64,
+    /// No range was compared at an earlier position.
+    pub as_of: CommitTs,
+    /// What the ranges have shown.
+    pub findings: Findings,
+    /// The rows that repairs have written.
+    pub repaired_rows: u64,
+    /// Whether some wrong rows were not given to a repair.
+    pub has_skipped_repairs: bool,
+    /// Why the first refused repair was refused.
+    pub refusal: Option<String>,
+}
+
+/// Where the next range begins.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Cursor {
+    /// The index of the current pass.
+    pub(super) pass: usize,
+    /// The current pass has come this far.
+    pub(super) after: Option<Bound>,
+    /// The later passes begin here, because both sides are compared through this key.
+    pub(super) floor: Option<Bound>,
+}
+
+impl CompareProgress {
+    /// Returns the finished work. At the end, this is about the number of rows in the table.
+    pub fn rows(&self) -> u64 {
+        self.walked_rows / 2
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn version_1_keeps_its_form() {
+        let path = binlog_testkit::fixtures::testdata_dir().join("formats/compare-progress-1.json");
+        let text = std::fs::read_to_string(path).unwrap();
+        let progress: CompareProgress = serde_json::from_str(&text).unwrap();
+        assert_eq!(progress.version, VERSION);
+        assert_eq!(progress.findings.differences()[1], "missing: id = 7");
+        assert_eq!(serde_json::to_string(&progress).unwrap(), text.trim_end());
+    }
+}

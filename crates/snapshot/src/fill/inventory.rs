@@ -1,0 +1,44 @@
+//! Tells what a fill has written, also after GC has passed its snapshot.
+
+use std::collections::BTreeMap;
+
+use binlog_catalog::TableRef;
+use binlog_database::Session;
+use binlog_types::CommitTs;
+
+use super::progress::ProgressTable;
+use super::{Fill, table};
+use crate::error::Error;
+use crate::ranges::Walk;
+
+impl Fill {
+    /// Returns the ids under which [`Fill::written_rows`] lists a table of the source.
+    pub fn parts_of(table: &TableRef) -> Vec<i64> {
+        Walk::by_handle(table, &[]).iter().map(Walk::id).collect()
+    }
+
+    /// Returns how many rows the fill `id` has committed in each table or partition.
+    ///
+    /// # Errors
+    /// If the destination cannot be read.
+    pub async fn written_rows(
+        session: &mut Session,
+        own_schema: &str,
+        id: CommitTs,
+    ) -> Result<BTreeMap<i64, u64>, Error> {
+        ProgressTable::new(session, own_schema, id).rows_by_part(session).await
+    }
+
+    /// Counts the rows of a table in the destination, however long that takes.
+    ///
+    /// # Errors
+    /// If the table cannot be read.
+    pub async fn count_rows(
+        session: &mut Session,
+        database: &str,
+        table: &str,
+    ) -> Result<u64, Error> {
+        let name = session.quoted_table_name(database, table);
+        table::count(session, &name).await
+    }
+}

@@ -1,0 +1,28 @@
+//! Reads a table range by range, or by keys, in TiDB, MySQL, MariaDB and SQLite.
+//!
+//! - [`Walk`] cuts a table into pages along a key. A [`Bound`] is the place between two pages.
+//! - [`Lookup`] reads the rows that have certain keys.
+//! - [`Side`] is the connection that both use, and [`RawRow`] what they return.
+//!
+//! Only the database compares keys, so this module needs to know no collation.
+
+mod bound;
+mod count;
+mod json_doubles;
+mod key;
+mod lookup;
+mod scan;
+mod side;
+#[cfg(test)]
+mod tests;
+mod walk;
+
+pub use self::bound::Bound;
+pub(crate) use self::bound::{KeyRange, bounds_carry_over};
+pub(crate) use self::count::count_in_steps;
+pub(crate) use self::json_doubles::ExactRows;
+pub(crate) use self::lookup::Lookup;
+pub use self::side::Side;
+pub(crate) use self::side::{RawRow, Rows};
+pub(crate) use self::walk::{Page, Walk};
+pub(crate) use crate::text_rows::select_list;

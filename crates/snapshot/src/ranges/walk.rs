@@ -1,0 +1,303 @@
+//! Cuts a table into pages along a key. Each page costs about as much as it returns.
+//!
+//! Where the index gives the order, a page is `WHERE key > … ORDER BY key LIMIT n`. Elsewhere, that
+//! would sort the rest of the table for each page. There, the walk takes the highest of any n keys
+//! as a bound, and then reads all rows up to it. That is correct in whatever order the server
+//! scans, and gives n rows if it scans in the order of the key, as it usually does.
+
+use std::sync::Arc;
+
+use binlog_catalog::{Column, ColumnType, TableRef, tp};
+use binlog_database::DbKind;
+
+use super::bound::{Bound, KeyRange};
+use super::json_doubles::ExactRows;
+use super::scan::Scan;
+use super::side::{RawRow, Side};
+use crate::error::Error;
+
+const DEFAULT_PAGE_BYTES: usize = 4 << 20;
+const FIRST_PAGE_ROWS: u64 = 256;
+/// For a table whose rows may have megabytes.
+const FIRST_PAGE_LARGE_ROWS: u64 = 32;
+const MAX_GROWTH: u64 = 8;
+
+/// All rows from the start of a range up to a bound, in any order.
+pub(crate) struct Page {
+    pub(crate) rows: Vec<RawRow>,
+    /// The length of their values.
+    pub(crate) bytes: usize,
+    pub(crate) through: Option<Bound>,
+    /// Whether `through` is the end of the range.
+    pub(crate) is_last: bool,
+}
+
+/// Reads a table, or one partition, in one database. The caller keeps the position.
+#[derive(Clone, Debug)]
+pub(crate) struct Walk {
+    scan: Arc<Scan>,
+    page_bytes: usize,
+    /// How many rows like the last ones fit into `page_bytes`.
+    page_rows: u64,
+}
+
+/// The first rows of a query's result.
+struct Fetched {
+    rows: Vec<RawRow>,
+    /// Whether the result had more rows than fit into a page.
+    is_cut: bool,
+}
+
+impl Walk {
+    /// Walks each partition of a table of the source in the order in which TiKV stores it. The
+    /// table needs no key.
+    pub(crate) fn by_handle(table: &TableRef, columns: &[usize]) -> Vec<Walk> {
+        Scan::by_handle(table, columns).into_iter().map(Walk::new).collect()
+    }
+
+    /// Walks each partition of a table of the source along the unique index over `key`.
+    pub(crate) fn by_key(table: &TableRef, columns: &[usize], key: &[usize]) -> Vec<Walk> {
+        Scan::by_key(table, columns, key).into_iter().map(Walk::new).collect()
+    }
+
+    /// Walks a replica, in which `key` must be unique and not NULL. Only in TiDB, each partition
+    /// needs its own walk.
+    pub(crate) async fn in_replica(
+        side: &mut Side,
+        table: &TableRef,
+        columns: &[usize],
+        key: &[usize],
+    ) -> Result<Vec<Walk>, Error> {
+        let scans = Scan::in_replica(side, table, columns, key).await?;
+        Ok(scans.into_iter().map(Walk::new).collect())
+    }
+
+    fn new(scan: Scan) -> Self {
+        let is_large =
+            |column: &Column| matches!(column.ty.tp, tp::MEDIUM_BLOB | tp::LONG_BLOB | tp::JSON);
+        let has_large_rows = scan.table.table.columns.iter().any(is_large);
+        let page_rows = if has_large_rows { FIRST_PAGE_LARGE_ROWS } else { FIRST_PAGE_ROWS };
+        Walk { scan: Arc::new(scan), page_bytes: DEFAULT_PAGE_BYTES, page_rows }
+    }
+
+    /// Sets the memory that a page should take. It takes at most twice as much, plus two rows.
+    pub(crate) fn with_page_bytes(self, page_bytes: usize) -> Self {
+        Walk { page_bytes, ..self }
+    }
+
+    pub(crate) fn partition(&self) -> Option<&str> {
+        self.scan.partition.as_deref()
+    }
+
+    /// The id of the table or partition in the source's TiKV.
+    pub(crate) fn id(&self) -> i64 {
+        self.scan.id
+    }
+
+    /// Reads the first rows of `range`, at most `max_rows`. `side` must be pinned to a snapshot.
+    pub(crate) async fn page(
+        &mut self,
+        side: &mut Side,
+        range: &KeyRange,
+        max_rows: u64,
+    ) -> Result<Page, Error> {
+        let mut bounds = range.after.iter().chain(&range.through);
+        if bounds.any(|bound| bound.0.len() != self.scan.key.columns.len()) {
+            return Err(self.scan.error("a saved position belongs to another key"));
+        }
+        if let Side::Server(reader) = side {
+            reader.prepare_for_pages().await?;
+        }
+        let page = if self.scan.keeps_order {
+            Box::pin(self.ordered_page(side, range, max_rows.max(1))).await?
+        } else {
+            Box::pin(self.unordered_page(side, range, max_rows.max(1))).await?
+        };
+        if !page.is_last && page.through == range.after {
+            return Err(self.scan.error("the database takes a key to be greater than itself"));
+        }
+        Ok(page)
+    }
+
+    async fn ordered_page(
+        &mut self,
+        side: &mut Side,
+        range: &KeyRange,
+        max_rows: u64,
+    ) -> Result<Page, Error> {
+        let limit = self.page_rows.min(max_rows);
+        let select = self.scan.select_rows(&self.condition(side, range).await?);
+        let sql = format!("{select} {} LIMIT {limit}", self.scan.key.order("ASC"));
+        let Fetched { rows, is_cut } = self.fetch(side, sql).await?;
+        let through = match rows.last() {
+            Some(last) if is_cut || rows.len() as u64 == limit => Some(self.scan.key_of(last)?),
+            _ => range.through.clone(),
+        };
+        Ok(Page::of(range, rows, through))
+    }
+
+    async fn unordered_page(
+        &mut self,
+        side: &mut Side,
+        range: &KeyRange,
+        max_rows: u64,
+    ) -> Result<Page, Error> {
+        let mut part = self.without_wrap(range);
+        let Some(bound) = self.highest_of(side, &part, self.page_rows.min(max_rows)).await? else {
+            return Ok(Page::of(range, Vec::new(), part.through));
+        };
+        part.through = Some(bound);
+        let max_rows = max_rows.min(2 * self.page_rows);
+        loop {
+            let select = self.scan.select_rows(&self.condition(side, &part).await?);
+            let sql = format!("{select} LIMIT {}", max_rows + 1);
+            let Fetched { rows, is_cut } = self.fetch(side, sql).await?;
+            if !is_cut && rows.len() as u64 <= max_rows {
+                return Ok(Page::of(range, rows, part.through));
+            }
+            // There are at least two rows. Any key but the bound itself gives a smaller range.
+            let middle = rows.len() / 2;
+            let mut bound = self.scan.key_of(&rows[middle - 1])?;
+            if part.through.as_ref() == Some(&bound) {
+                bound = self.scan.key_of(&rows[middle])?;
+            }
+            if part.through.as_ref() == Some(&bound) {
+                return Err(self.scan.error("two rows have the same key"));
+            }
+            part.through = Some(bound);
+        }
+    }
+
+    /// TiKV stores an unsigned handle as a signed one, so a scan returns those above `i64::MAX`
+    /// first. Ends the range there, if it has both kinds.
+    fn without_wrap(&self, range: &KeyRange) -> KeyRange {
+        const WRAP: i128 = i64::MAX as i128;
+        let integer = |bound: &Option<Bound>| bound.as_ref().and_then(Bound::integer);
+        let wraps = self.scan.key.integer_type().is_some_and(ColumnType::is_unsigned)
+            && integer(&range.after).is_none_or(|after| after < WRAP)
+            && integer(&range.through).is_none_or(|through| through > WRAP);
+        let through = if wraps { Some(Bound::of_integer(WRAP)) } else { range.through.clone() };
+        KeyRange { after: range.after.clone(), through }
+    }
+
+    /// Returns the highest of the first `count` keys that the server finds in `range`.
+    async fn highest_of(
+        &self,
+        side: &mut Side,
+        range: &KeyRange,
+        count: u64,
+    ) -> Result<Option<Bound>, Error> {
+        let key = &self.scan.key;
+        let keys = self.scan.select(&key.names(), &self.condition(side, range).await?);
+        let list = key.select_list().join(", ");
+        let order = key.order("DESC");
+        let sql = format!("SELECT {list} FROM ({keys} LIMIT {count}) t {order} LIMIT 1");
+        Ok(self.scan.fetch_keys(side, sql).await?.pop())
+    }
+
+    async fn condition(&self, side: &mut Side, range: &KeyRange) -> Result<String, Error> {
+        let key = &self.scan.key;
+        let mut shared = 0;
+        if let KeyRange { after: Some(after), through: Some(through) } = range
+            && key.kind != DbKind::Sqlite
+        {
+            while shared + 1 < key.columns.len() && self.agree(side, after, through, shared).await?
+            {
+                shared += 1;
+            }
+        }
+        Ok(key.range_condition(range, shared))
+    }
+
+    /// Whether two bounds are equal in the column `index`, as `a` and `A` may be. If no row has
+    /// that value, the answer may be a wrong no. The range is then empty either way.
+    async fn agree(
+        &self,
+        side: &mut Side,
+        after: &Bound,
+        through: &Bound,
+        index: usize,
+    ) -> Result<bool, Error> {
+        if after.0[index] == through.0[index] {
+            return Ok(true);
+        }
+        if after.0[index].integer().is_some() {
+            return Ok(false);
+        }
+        let select = self.scan.select("1", &self.scan.key.equals_both(after, through, index));
+        Ok(!side.fetch(select + " LIMIT 1").await?.is_empty())
+    }
+
+    /// Runs the query of a page, and learns from it how many rows the next one should have.
+    async fn fetch(&mut self, side: &mut Side, sql: String) -> Result<Fetched, Error> {
+        let mut stream = side.query(sql)?;
+        let mut rows = Vec::new();
+        let mut seen_rows = 0;
+        let mut seen_bytes = 0;
+        while let Some(row) = stream.next().await? {
+            seen_rows += 1;
+            seen_bytes += row.size();
+            if seen_bytes <= 2 * self.page_bytes || rows.len() < 2 {
+                rows.push(row);
+            }
+        }
+        if let Some(fitting) = (self.page_bytes * seen_rows).checked_div(seen_bytes) {
+            let most = self.page_rows.max(MAX_GROWTH * seen_rows as u64);
+            self.page_rows = (fitting as u64).clamp(1, most);
+        }
+        Ok(Fetched { is_cut: rows.len() < seen_rows, rows })
+    }
+
+    /// Asks the server for what the texts of a page's rows do not show.
+    pub(crate) async fn exact(
+        &self,
+        side: &mut Side,
+        rows: Vec<RawRow>,
+    ) -> Result<ExactRows, Error> {
+        ExactRows::read(side, Arc::clone(&self.scan), rows).await
+    }
+
+    fn has_ordered_integers(&self) -> bool {
+        self.scan.keeps_order && self.scan.key.integer_type().is_some()
+    }
+
+    /// Returns the lowest and the highest key, if they are integers that need no scan.
+    pub(crate) async fn integer_span(&self, side: &mut Side) -> Result<Option<[i128; 2]>, Error> {
+        let key = &self.scan.key;
+        if !self.has_ordered_integers() {
+            return Ok(None);
+        }
+        let select = self.scan.select(&key.names(), "TRUE");
+        let mut ends = Vec::new();
+        for direction in ["ASC", "DESC"] {
+            let rows = side.fetch(format!("{select} {} LIMIT 1", key.order(direction))).await?;
+            ends.extend(rows.first().and_then(|row| key.bound(row, 0..)?.integer()));
+        }
+        Ok(ends.try_into().ok())
+    }
+
+    /// Checks that a whole walk has found `rows` rows. A key that changes on its way to us and
+    /// back, as a text in a rare character set may, would make the walk skip some. A walk that has
+    /// an [`Walk::integer_span`] is not checked, so it may cover a part of its table.
+    pub(crate) async fn expect_rows(&self, side: &mut Side, rows: u64) -> Result<(), Error> {
+        let Side::Server(reader) = side else { return Ok(()) };
+        if self.has_ordered_integers() {
+            return Ok(());
+        }
+        reader.prepare_for_scan().await?;
+        let count = reader.fetch_number(&self.scan.select("COUNT(*)", "TRUE")).await?;
+        if count != rows {
+            return Err(self
+                .scan
+                .error(format!("its ranges have {rows} rows, but it has {count}")));
+        }
+        Ok(())
+    }
+}
+
+impl Page {
+    fn of(range: &KeyRange, rows: Vec<RawRow>, through: Option<Bound>) -> Self {
+        let bytes = rows.iter().map(RawRow::value_bytes).sum();
+        Page { rows, bytes, is_last: through == range.through, through }
+    }
+}

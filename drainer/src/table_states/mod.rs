@@ -1,0 +1,93 @@
+//! The results of copies and comparisons for each table, and the orders that are waiting. Tables
+//! have their names in the source.
+//!
+//! `state` describes one table, `states` holds them all, and `file` saves them in the data
+//! directory. Losing that file does not harm the replica: the doubts that protect tables are in the
+//! destination. But the orders are gone, and all tables count as never compared.
+
+mod file;
+mod state;
+mod states;
+#[cfg(test)]
+mod tests;
+
+use std::path::Path;
+
+use binlog_catalog::Ddl;
+use binlog_monitor::TableReport;
+use parking_lot::{Mutex, MutexGuard};
+
+use self::file::StateFile;
+use crate::error::Error;
+use crate::selection::table_name::Name;
+
+pub(crate) use self::file::parse_versioned;
+pub(crate) use self::state::{CompareOrder, CopyOrder, Detail, RepairedRows, TableState};
+pub(crate) use self::states::States;
+
+#[derive(Debug)]
+pub(crate) struct TableStates {
+    /// Locked before `states`.
+    file: Mutex<StateFile>,
+    states: Mutex<States>,
+}
+
+impl TableStates {
+    /// Starts without states. Unless [`TableStates::load`] follows, the first save ends those of
+    /// an earlier run.
+    pub(crate) fn new(data_dir: &Path) -> Self {
+        let file = StateFile::new(data_dir.join("tables.json"));
+        TableStates { file: Mutex::new(file), states: Mutex::default() }
+    }
+
+    pub(crate) fn load(&self) -> Result<(), Error> {
+        let mut states = States::default();
+        for record in self.file.lock().read()? {
+            states.replay(record);
+        }
+        *self.lock() = states;
+        Ok(())
+    }
+
+    /// Makes the changes of the states durable.
+    pub(crate) fn save(&self) -> Result<(), Error> {
+        let mut file = self.file.lock();
+        let appends = file.can_append();
+        let mut states = self.lock();
+        if states.is_saved() {
+            return Ok(());
+        }
+        if !appends {
+            states.mark_all_unsaved();
+        }
+        let record = states.take_unsaved();
+        drop(states);
+        let written = if appends { file.append(&record) } else { file.replace(&record) };
+        written.inspect_err(|_| self.lock().note_failed_save())
+    }
+
+    pub(crate) fn lock(&self) -> MutexGuard<'_, States> {
+        self.states.lock()
+    }
+
+    /// Calls `visit` with the state of a table. Returns `None` if there is no state, for example
+    /// because a DDL has dropped or renamed the table.
+    pub(crate) fn with<T>(
+        &self,
+        name: &Name,
+        visit: impl FnOnce(&mut TableState) -> T,
+    ) -> Option<T> {
+        self.lock().get_mut(name).map(visit)
+    }
+
+    /// Notes a DDL, before the sink gets it.
+    pub(crate) fn follow(&self, ddl: &Ddl) -> Result<(), Error> {
+        let needs_save = self.lock().follow(ddl);
+        if needs_save { self.save() } else { Ok(()) }
+    }
+
+    /// Returns a report for each table.
+    pub(crate) fn reports(&self, detail: Detail) -> Vec<TableReport> {
+        self.lock().all().map(|state| state.report(detail)).collect()
+    }
+}

@@ -1,0 +1,75 @@
+//! Tells the operator why a table stays unequal, and which command helps.
+
+use binlog_cli::shell_word;
+use binlog_monitor::TableReport;
+use binlog_types::{Doubt, DoubtCause};
+
+use super::access::Access;
+use super::permission::FOUND_DIFFERENCE;
+use super::repairs::{self, Policy, Remedy};
+use crate::table_states::TableState;
+
+/// Returns the advice for a table, or `None` if it needs no operator. `doubts` are those that name
+/// the table.
+pub(super) fn advise(
+    access: &Access,
+    state: &TableState,
+    doubts: &[Doubt],
+    policy: &Policy,
+) -> Option<String> {
+    let command = |name: &str| {
+        let node = shell_word(access.context.node.id().as_str());
+        let table = shell_word(&state.name.to_string());
+        format!("`binlogctl {name} -node-id {node} -table {table}`")
+    };
+    let copy = command("copy-table");
+    if state.is_suspended {
+        return Some(format!(
+            "its copy is suspended, because it may remove rows that you want to keep. {copy} \
+             confirms the order, and {} ends it",
+            command("cancel")
+        ));
+    }
+    let will_be_repaired = state.comparison.is_some() && policy.protection.is_none();
+    if state.copy.is_some() || will_be_repaired || (doubts.is_empty() && !state.differs()) {
+        return None;
+    }
+    if let Some(protection) = &policy.protection {
+        return Some(format!("{protection}. {copy} replaces its rows with those of the source"));
+    }
+    let retry = if access.settings.repair { command("compare") } else { copy.clone() };
+    if let Some(problem) = &state.problem {
+        return Some(if problem.starts_with(TableReport::NOT_COMPARED) {
+            format!("{problem}. To mend the table now, run {retry}")
+        } else {
+            format!("{problem}. {copy} tries again, without the limits of a repair")
+        });
+    }
+    if let Some(refusal) = &state.refusal {
+        return Some(format!("not repaired: {refusal}. Remove the cause, and then run {retry}"));
+    }
+    if state.is_lossy {
+        return Some(format!(
+            "the destination has changed values in its last copy. Give its columns types that hold \
+             them, and then run {copy}"
+        ));
+    }
+    let reason = reason_to_wait(state, doubts, policy)?;
+    Some(format!("{reason}. {copy} copies it now"))
+}
+
+/// Returns why nothing is ordered for a table whose last attempt has not failed. `None`: the next
+/// attempt follows in a moment.
+fn reason_to_wait(state: &TableState, doubts: &[Doubt], policy: &Policy) -> Option<String> {
+    if doubts.is_empty() {
+        return Some(FOUND_DIFFERENCE.to_owned());
+    }
+    let doubt = doubts.iter().find(|doubt| !repairs::is_due_soon(state, doubt, policy))?;
+    let obstacle = match Remedy::of(doubt.cause) {
+        None => "no repair can end this doubt",
+        Some(Remedy::Copy) if !repairs::has_quota(state, policy) => repairs::NO_QUOTA,
+        Some(_) if doubt.cause == DoubtCause::Import => "the import may still be running",
+        Some(_) => "the drainer tries again later",
+    };
+    Some(format!("{}, and {obstacle}", doubt.reason))
+}

@@ -1,0 +1,210 @@
+//! Adds up the ranges of a table, has their wrong rows repaired, and saves the progress.
+//!
+//! The saved progress never covers a row that still waits for its repair.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use binlog_catalog::Value;
+use binlog_snapshot::{CompareProgress, ComparedRange, RangeComparison};
+use binlog_types::CommitTs;
+use tokio::time::Instant;
+
+use super::subject::Subject;
+use super::verdict::{Outcome, Verdict};
+use crate::source::failure::Failure;
+use crate::table_states::CompareOrder;
+use crate::upkeep::row_repair::{RepairOutcome, RowRepair};
+
+/// Wrong rows are collected up to this number, or for this time, so that they share a pause.
+const BATCH_ROWS: usize = 2000;
+const BATCH_TIME: Duration = Duration::from_secs(3);
+/// Up to this many rows are always repaired one by one.
+const FEW_ROWS: u64 = 1000;
+/// After this many refused batches in a row, the rest of the table is only compared.
+const MAX_REFUSALS: u32 = 10;
+
+pub(super) struct Ledger<'a> {
+    subject: &'a Subject<'a>,
+    progress: CompareProgress,
+    saved_at: Instant,
+    /// `None` if no row is to be repaired.
+    repair: Option<&'a mut RowRepair>,
+    waiting_keys: Vec<Vec<Value>>,
+    refusals: u32,
+    reason_to_copy: Option<String>,
+}
+
+impl<'a> Ledger<'a> {
+    /// Continues the saved progress, or begins anew if that is void.
+    pub(super) fn open(
+        subject: &'a Subject<'a>,
+        comparison: &RangeComparison,
+        order: CompareOrder,
+        repair: &'a mut RowRepair,
+    ) -> Self {
+        let name = subject.name;
+        let mut progress = comparison.beginning(subject.defined_at);
+        let saved = subject.access.context.tables.with(name, |state| state.progress.clone());
+        if let Some(saved) = saved.flatten() {
+            if let Some(why) = why_void(subject, comparison, order, &saved) {
+                tracing::info!(table = %name, why, "the comparison begins again");
+                progress.repaired_rows = saved.repaired_rows;
+            } else {
+                tracing::info!(table = %name, rows = saved.rows(), "the comparison resumes");
+                progress = saved;
+            }
+        }
+        let mut ledger = Ledger {
+            subject,
+            progress,
+            saved_at: Instant::now(),
+            repair: order.repairs.then_some(repair),
+            waiting_keys: Vec::new(),
+            refusals: 0,
+            reason_to_copy: None,
+        };
+        subject.rows.store(ledger.progress.rows(), Ordering::Relaxed);
+        ledger.save();
+        ledger
+    }
+
+    pub(super) fn progress(&self) -> &CompareProgress {
+        &self.progress
+    }
+
+    pub(super) fn needs_copy(&self) -> bool {
+        self.reason_to_copy.is_some()
+    }
+
+    /// Adds the next range.
+    pub(super) async fn add(&mut self, range: ComparedRange) -> Result<(), Failure> {
+        self.subject.expect_unchanged()?;
+        if has_doubt_after(self.subject, self.progress.as_of) {
+            return Err(Failure::Outdated("the table has a new doubt".to_owned()));
+        }
+        range.add_to(&mut self.progress);
+        self.subject.rows.store(self.progress.rows(), Ordering::Relaxed);
+        if self.repair.is_some() {
+            self.reason_to_copy = self.find_reason_to_copy(&range).await?;
+            self.waiting_keys.extend(range.wrong_keys);
+        } else if range.has_invalid_key || !range.wrong_keys.is_empty() {
+            self.progress.has_skipped_repairs = true;
+        }
+        if self.waiting_keys.len() >= BATCH_ROWS || self.saved_at.elapsed() >= BATCH_TIME {
+            self.repair_waiting_rows().await?;
+        }
+        if self.waiting_keys.is_empty() && !self.needs_copy() {
+            self.save();
+        }
+        Ok(())
+    }
+
+    /// Repairs the last rows, and returns the verdict.
+    pub(super) async fn close(mut self) -> Result<Verdict, Failure> {
+        self.repair_waiting_rows().await?;
+        let CompareProgress { as_of, findings, repaired_rows, refusal, .. } = self.progress;
+        let outcome = if self.reason_to_copy.is_some() {
+            Outcome::NeedsCopy
+        } else if refusal.is_some() || self.progress.has_skipped_repairs {
+            Outcome::Differs { refusal }
+        } else if findings.wrong_rows > 0 || repaired_rows > 0 {
+            Outcome::Repaired
+        } else {
+            Outcome::Equal
+        };
+        let differences = match self.reason_to_copy {
+            Some(reason) => findings.examples_below(reason),
+            None => findings.differences(),
+        };
+        Ok(Verdict { as_of, outcome, differences, notes: findings.notes(), repaired_rows })
+    }
+
+    fn save(&mut self) {
+        let Subject { access, name, defined_at, .. } = self.subject;
+        access.context.tables.with(name, |state| {
+            // After a DDL, the name may be another table's. After a cancel, there is no order.
+            if state.changed_at <= *defined_at && state.comparison.is_some() {
+                state.progress = Some(self.progress.clone());
+            }
+        });
+        self.saved_at = Instant::now();
+    }
+
+    async fn find_reason_to_copy(&self, range: &ComparedRange) -> Result<Option<String>, Failure> {
+        if range.has_invalid_key {
+            return Ok(Some("a key in the destination is no value of its type".to_owned()));
+        }
+        let findings = &self.progress.findings;
+        let wrong = findings.wrong_rows;
+        let compared = findings.source_rows.max(findings.replica_rows).max(wrong);
+        // The last condition keeps damage at the start of a large table from deciding alone.
+        let is_mostly_wrong = wrong > FEW_ROWS
+            && wrong > compared / 2
+            && wrong > self.subject.expected_rows().await? / 10;
+        Ok(is_mostly_wrong.then(|| format!("{wrong} of the first {compared} rows differ")))
+    }
+
+    async fn repair_waiting_rows(&mut self) -> Result<(), Failure> {
+        if self.waiting_keys.is_empty() || self.needs_copy() {
+            return Ok(());
+        }
+        let Some(repair) = &mut self.repair else { return Ok(()) };
+        let Subject { snapshots, name, table, defined_at, .. } = self.subject;
+        let keys = std::mem::take(&mut self.waiting_keys);
+        let written_before = repair.written_rows();
+        let outcome = Box::pin(repair.run(table, *defined_at, keys)).await;
+        let written = repair.written_rows() - written_before;
+        snapshots.outdate(name);
+        self.count_repaired_rows(written);
+        match outcome {
+            Ok(RepairOutcome::Equal) => self.refusals = 0,
+            Ok(RepairOutcome::NeedsCopy(why)) => self.reason_to_copy = Some(why),
+            Ok(RepairOutcome::Refused(why)) | Err(Failure::Permanent(why)) => {
+                self.progress.refusal.get_or_insert(why);
+                self.refusals += 1;
+                if self.refusals == MAX_REFUSALS {
+                    self.repair = None;
+                }
+            }
+            Err(failure) => return Err(failure),
+        }
+        Ok(())
+    }
+
+    /// Saves the count at once, because another attempt would find these rows equal.
+    fn count_repaired_rows(&mut self, rows: u64) {
+        self.progress.repaired_rows += rows;
+        self.subject.access.context.tables.with(self.subject.name, |state| {
+            if let Some(saved) = &mut state.progress {
+                saved.repaired_rows = self.progress.repaired_rows;
+            }
+        });
+    }
+}
+
+/// Whether the replication has reached a doubt about the table that began after `as_of`. If the
+/// cause of an older one recurs, the comparison goes on, but its result does not end that doubt.
+fn has_doubt_after(Subject { access, name, .. }: &Subject<'_>, as_of: CommitTs) -> bool {
+    let applied = access.context.applied_through();
+    access.doubts_about(name).iter().any(|doubt| as_of < doubt.since && doubt.since <= applied)
+}
+
+fn why_void(
+    subject: &Subject<'_>,
+    comparison: &RangeComparison,
+    order: CompareOrder,
+    saved: &CompareProgress,
+) -> Option<&'static str> {
+    if !comparison.can_resume(saved) {
+        Some("a DDL has changed the table's rows, columns or key")
+    } else if saved.as_of < order.at {
+        Some("a newer request has arrived")
+    } else if has_doubt_after(subject, saved.as_of) {
+        Some("a doubt may concern the compared rows")
+    } else if order.repairs && saved.has_skipped_repairs && saved.refusal.is_none() {
+        Some("the wrong rows are now to be repaired")
+    } else {
+        None
+    }
+}

@@ -1,0 +1,40 @@
+//! Why an attempt to repair a batch has failed.
+
+use binlog_database::error_class::server_code;
+use binlog_snapshot::RepairError;
+
+use crate::source::failure::Failure;
+
+/// Error codes: the account lacks a privilege for a database, a table, a column or a statement.
+const ACCESS_DENIED: [u32; 4] = [1044, 1142, 1143, 8121];
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Setback {
+    #[error("{}", RepairError::TooLarge)]
+    TooLarge,
+    #[error("the repair does not fit a short pause: a server is slow, or somebody holds a lock")]
+    TooSlow,
+    #[error("{0}")]
+    NeedsCopy(String),
+    #[error("{0}")]
+    Denied(String),
+    #[error(transparent)]
+    Failed(#[from] Failure),
+}
+
+impl From<RepairError> for Setback {
+    fn from(error: RepairError) -> Self {
+        let why = error.to_string();
+        if error.cause().and_then(server_code).is_some_and(|code| ACCESS_DENIED.contains(&code)) {
+            return Setback::Denied(why);
+        }
+        match error {
+            RepairError::TooLarge => Setback::TooLarge,
+            RepairError::NeedsCopy(_) => Setback::NeedsCopy(why),
+            RepairError::Refused(_) => Failure::Permanent(why).into(),
+            RepairError::Unprepared => Failure::Transient(why).into(),
+            RepairError::Read(error) => Failure::from(error).into(),
+            RepairError::Destination(error) => Failure::from(error).into(),
+        }
+    }
+}

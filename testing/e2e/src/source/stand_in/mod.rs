@@ -1,0 +1,179 @@
+//! A stand-in for a TiDB cluster: it takes SQL, sends binlogs, and answers each snapshot with the
+//! rows of that moment.
+//!
+//! A MariaDB runs the statements. After each commit, `engine` freezes a copy of every changed
+//! table, and sends the binlog: `rows` makes it for a transaction, and `definitions` for a DDL.
+//! `versions` knows which copy belongs to which moment, and directs the `queries` of a snapshot
+//! there.
+//!
+//! It has no views, partitions, foreign keys or generated columns. Every primary key is clustered.
+
+mod connection;
+mod definitions;
+mod engine;
+mod queries;
+mod rows;
+mod versions;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use anyhow::Result;
+use binlog_testkit::{
+    FakeCluster, Mariadb, Process, Replica, SqlClient, SqlServer, TidbSnapshots, free_port,
+};
+use binlog_types::Ts;
+use parking_lot::{Mutex, MutexGuard};
+use tempfile::TempDir;
+
+use self::connection::Connection;
+use self::engine::Engine;
+pub use self::queries::with_row_ids;
+use self::versions::{FROZEN, Versions};
+use super::tidb::Tidb;
+use crate::programs::program;
+use crate::system::{START_TIMEOUT, start_pump};
+
+const OPTIONS: [&str; 8] = [
+    TidbSnapshots::VERSION,
+    "--collation-server=utf8mb4_bin",
+    "--default-time-zone=+00:00",
+    "--explicit-defaults-for-timestamp",
+    "--max-connections=1000",
+    // These make DDL fast.
+    "--debug-no-sync",
+    "--innodb-file-per-table=0",
+    "--innodb-stats-persistent=0",
+];
+
+/// The fake PD and TiKV, a real pump, and a MariaDB as TiDB. Its functions block, so do not use it
+/// in an async test.
+#[derive(Debug)]
+pub struct StandIn {
+    engine: Mutex<Engine>,
+    port: u16,
+    _pump: Process,
+    cluster: Arc<Mutex<FakeCluster>>,
+    server: SqlServer,
+    _pump_dir: TempDir,
+}
+
+impl StandIn {
+    /// Starts a cluster without databases.
+    ///
+    /// # Errors
+    /// When a program does not start.
+    pub fn start() -> Result<Self> {
+        let cluster = FakeCluster::start()?;
+        let pd_url = cluster.url();
+        let pump_dir = tempfile::tempdir()?;
+        let pump_port = free_port();
+        let mut pump = start_pump(&pd_url, pump_port, pump_dir.path(), &[])?;
+        let server = Mariadb::start_with(&OPTIONS)?;
+        server.sql(&format!(
+            "CREATE DATABASE {FROZEN};
+             GRANT SELECT ON {FROZEN}.* TO PUBLIC;
+             CREATE TABLE mysql.tidb_ddl_job (job_meta BLOB);
+             CREATE TABLE mysql.tidb SELECT 'cluster_id' VARIABLE_NAME, '{}' VARIABLE_VALUE",
+            cluster.cluster_id()
+        ))?;
+        pump.wait_for_output("pump is online", START_TIMEOUT)?;
+        let cluster = Arc::new(Mutex::new(cluster));
+        let versions = Arc::default();
+        let port = serve_snapshots(&server, &cluster, Arc::clone(&versions))?;
+        let connection = Connection::open(&server.url())?;
+        let pumps = [format!("127.0.0.1:{pump_port}")];
+        let tidb = connection.block_on(Tidb::connect(Arc::clone(&cluster), &pd_url, &pumps))?;
+        let engine = Mutex::new(Engine::new(connection, tidb, versions));
+        Ok(StandIn { engine, port, _pump: pump, cluster, server, _pump_dir: pump_dir })
+    }
+
+    /// Runs statements, and sends their binlogs. Returns the rows of queries, with tabs between the
+    /// values. USE and BEGIN last at most until the end of `sql`.
+    ///
+    /// # Errors
+    /// At the first statement that fails.
+    pub fn sql(&self, sql: &str) -> Result<String> {
+        self.engine.lock().run(sql)
+    }
+
+    /// Runs one query at a snapshot, as the drainer does.
+    ///
+    /// # Errors
+    /// When the query fails, or GC has passed the snapshot.
+    pub fn sql_at(&self, snapshot: Ts, query: &str) -> Result<String> {
+        let mut connection = Connection::open(&self.url())?;
+        connection.query(&format!("SET SESSION tidb_snapshot = '{snapshot}'"))?;
+        connection.lines(query)
+    }
+
+    /// A client that reads the present rows. Its writes would be in no binlog and no snapshot.
+    pub fn client(&self) -> SqlClient {
+        *self.server
+    }
+
+    /// The port that answers `tidb_snapshot`.
+    pub fn port(&self) -> u16 {
+        self.port
+    }
+
+    /// The value for `-source`.
+    pub fn url(&self) -> String {
+        format!("mysql://root@127.0.0.1:{}", self.port)
+    }
+
+    /// PD and TiKV. Snapshots below their GC safe point fail.
+    pub fn cluster(&self) -> MutexGuard<'_, FakeCluster> {
+        self.cluster.lock()
+    }
+
+    /// The value for `-pd-urls`.
+    pub fn pd_url(&self) -> String {
+        self.cluster().url()
+    }
+
+    /// A new TSO.
+    pub fn now(&self) -> Ts {
+        self.cluster().now()
+    }
+
+    /// The commit_ts of the last transaction or DDL.
+    pub fn last_commit(&self) -> Ts {
+        self.engine.lock().last_commit
+    }
+
+    /// Prepares a drainer for this cluster. Without a server, its destination is SQLite.
+    ///
+    /// # Errors
+    /// When there is no temporary directory.
+    pub fn replica(&self, server: Option<SqlClient>) -> Result<Replica> {
+        Replica::new(&program("drainer"), &self.pd_url(), &self.url(), server)
+    }
+
+    /// The holds on TiKV's GC, by service.
+    pub fn service_safe_points(&self) -> BTreeMap<String, Ts> {
+        self.cluster().service_safe_points()
+    }
+
+    /// Whether any drainer holds TiKV's GC.
+    pub fn holds_gc(&self) -> bool {
+        self.service_safe_points().keys().any(|service| service.starts_with("drainer-"))
+    }
+}
+
+fn serve_snapshots(
+    server: &SqlServer,
+    cluster: &Arc<Mutex<FakeCluster>>,
+    versions: Arc<Mutex<Versions>>,
+) -> Result<u16> {
+    // The proxy outlives the test, and must not keep its etcd running.
+    let cluster = Arc::downgrade(cluster);
+    let moments = &[(Ts::MAX, server)];
+    let tidb = TidbSnapshots { moments, present: Ts::ZERO, safe_point: Ts::ZERO };
+    tidb.serve_with(move |snapshot, sql| {
+        if cluster.upgrade().is_none_or(|cluster| snapshot < cluster.lock().gc_safe_point()) {
+            return TidbSnapshots::TOO_OLD.to_owned();
+        }
+        with_row_ids(&versions.lock().redirect(sql, snapshot))
+    })
+}

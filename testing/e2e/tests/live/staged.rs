@@ -1,0 +1,204 @@
+//! Runs the files in `testdata/staged` line by line, beside a drainer with `-source`.
+//!
+//! | line | effect |
+//! |---|---|
+//! | a statement | runs in the source |
+//! | `-- copy` | starts the drainer with `-copy`, and waits for the first copy |
+//! | `-- interrupted-copy: db.t` | starts it, and kills it while it copies this table |
+//! | `-- down: SQL` | runs in the destination |
+//! | `-- check-down: SQL => value` | the destination must give this value, by default 1 |
+//! | `-- differs: db.t \| text \| …` | `binlogctl compare` must end with 3, and print each text |
+//! | `-- copy-table: db.t,…` | `binlogctl copy-table` must succeed |
+//! | `-- compare` | `binlogctl compare` and the test must both find all tables equal |
+//!
+//! Each file ends with `-- compare`. `-- down mysql: …` limits a step to that destination.
+
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use binlog_e2e::program;
+use binlog_testkit::fixtures::testdata_dir;
+use binlog_testkit::{Replica, SqlClient, wait_until};
+use serde_json::Value;
+use tokio::runtime::Runtime;
+
+use crate::sessions::Sessions;
+use crate::site::{PATIENCE, Site, Target};
+
+const ROWS_BEFORE_KILL: u64 = 3000;
+/// Writes a SELECT for each table. It names the columns, and reads ENUM and SET as numbers.
+const ROW_QUERIES: &str = "
+    SELECT CONCAT('SELECT ', GROUP_CONCAT(CASE
+        WHEN data_type IN ('enum', 'set') THEN CONCAT(column_name, ' + 0')
+        WHEN data_type = 'json' THEN column_name
+        ELSE CONCAT('SHA2(', column_name, ', 256)')
+    END), ' FROM ', table_schema, '.', table_name)
+    FROM information_schema.columns WHERE table_schema LIKE 'case%'
+    GROUP BY table_schema, table_name";
+
+pub(crate) fn all_files(site: &mut Site) -> Result<()> {
+    let mut failures = Vec::new();
+    for entry in std::fs::read_dir(testdata_dir().join("staged"))? {
+        let path = entry?.path();
+        let text = std::fs::read_to_string(&path)?;
+        for target in Target::ALL {
+            eprintln!("{} into {target:?}", path.display());
+            if let Err(error) = Stage::new(site, target)?.run(&text) {
+                failures.push(format!("{} into {target:?}: {error:#}", path.display()));
+            }
+            site.clear()?;
+        }
+    }
+    ensure!(failures.is_empty(), "{}", failures.join("\n"));
+    Ok(())
+}
+
+/// A global variable, with the value that it had before the file changed it.
+struct ChangedGlobal {
+    server: SqlClient,
+    name: String,
+    value: String,
+}
+
+struct Stage<'a> {
+    site: &'a Site,
+    target: Target,
+    destination: SqlClient,
+    replica: Replica,
+    is_replicating: bool,
+    changed_globals: Vec<ChangedGlobal>,
+    source: Sessions,
+    runtime: Runtime,
+}
+
+impl<'a> Stage<'a> {
+    fn new(site: &'a Site, target: Target) -> Result<Self> {
+        let source = site.source.client();
+        let destination = site.client(target);
+        let pd_url = site.source.pd_url();
+        Ok(Stage {
+            site,
+            target,
+            destination,
+            replica: Replica::new(&program("drainer"), &pd_url, &source.url(), Some(destination))?,
+            is_replicating: false,
+            changed_globals: Vec::new(),
+            source: Sessions::new(source),
+            runtime: Runtime::new()?,
+        })
+    }
+
+    fn run(mut self, text: &str) -> Result<()> {
+        let mut lines = text.lines().filter(|line| !line.is_empty()).chain(["-- compare"]);
+        let result = lines.try_for_each(|line| self.step(line).with_context(|| line.to_owned()));
+        for ChangedGlobal { server, name, value } in self.changed_globals.iter().rev() {
+            server.sql(&format!("SET GLOBAL {name} = {value}"))?;
+        }
+        result
+    }
+
+    fn step(&mut self, line: &str) -> Result<()> {
+        let Some(comment) = line.strip_prefix("-- ") else {
+            self.remember_global(self.site.source.client(), line)?;
+            return self.runtime.block_on(self.source.run(0, line))?.map_err(|why| anyhow!(why));
+        };
+        let (head, value) = comment.split_once(": ").unwrap_or((comment, ""));
+        let (key, targets) = head.split_once(' ').unwrap_or((head, self.target.db_type()));
+        if !targets.split(',').any(|target| target == self.target.db_type()) {
+            return Ok(());
+        }
+        if self.is_replicating {
+            let now = self.site.source.now()?.raw();
+            self.replica.wait_for_status(|status| status["LastTS"].as_u64() >= Some(now))?;
+        }
+        match key {
+            "source" | "symptom" | "needs" | "kind" | "expect" => Ok(()),
+            "copy" => {
+                self.is_replicating = true;
+                self.replica.start(&["-copy"])
+            }
+            "interrupted-copy" => self.interrupt_copy(value),
+            "down" => {
+                self.remember_global(self.destination, value)?;
+                self.destination.sql(value).map(drop)
+            }
+            "check-down" => self.expect_answer(value),
+            "differs" => self.expect_difference(value),
+            "copy-table" => self.replica.ctl(&format!("copy-table -table {value}"), 0).map(drop),
+            "compare" => self.expect_equal(),
+            _ => bail!("there is no step `{key}`"),
+        }
+    }
+
+    fn remember_global(&mut self, server: SqlClient, sql: &str) -> Result<()> {
+        if let Some(assignment) = sql.strip_prefix("SET GLOBAL ")
+            && let Some((name, _)) = assignment.split_once(' ')
+        {
+            let value = server.sql(&format!("SELECT @@GLOBAL.{name}"))?;
+            self.changed_globals.push(ChangedGlobal { server, name: name.to_owned(), value });
+        }
+        Ok(())
+    }
+
+    fn interrupt_copy(&mut self, table: &str) -> Result<()> {
+        self.replica.launch(&["-copy"])?;
+        let query = format!("SELECT 1 FROM {table} LIMIT {ROWS_BEFORE_KILL}, 1");
+        let has_rows = || self.destination.sql(&query).is_ok_and(|answer| !answer.is_empty());
+        ensure!(wait_until(PATIENCE, has_rows), "{}", self.replica.log());
+        self.replica.kill9();
+        ensure!(!self.replica.log().contains("replicating"), "the kill came too late");
+        Ok(())
+    }
+
+    fn expect_answer(&self, check: &str) -> Result<()> {
+        let (query, expected) = check.split_once(" => ").unwrap_or((check, "1"));
+        let answer = self.destination.sql(query)?;
+        ensure!(answer.trim() == expected, "the destination answers {answer:?}");
+        Ok(())
+    }
+
+    fn expect_difference(&self, expected: &str) -> Result<()> {
+        let mut texts = expected.split(" | ");
+        let table = texts.next().unwrap_or_default();
+        let report = self.replica.ctl(&format!("compare -table {table}"), 3)?;
+        ensure!(texts.all(|text| report.contains(text)), "{report}");
+        Ok(())
+    }
+
+    fn expect_equal(&self) -> Result<()> {
+        self.replica.ctl("compare", 0)?;
+        let source = self.site.source.client();
+        let queries = source.sql(ROW_QUERIES)?;
+        ensure!(!queries.is_empty(), "the name of the file's database must begin with `case`");
+        for query in queries.lines() {
+            // A file may have lowered the quota, which is meant for the drainer's queries.
+            let expected = sorted_rows(source, &format!("SET tidb_mem_quota_query = -1; {query}"))?;
+            let found = sorted_rows(self.destination, query)?;
+            let first = expected.iter().zip(&found).find(|(expected, found)| expected != found);
+            ensure!(expected == found, "compare says equal, but `{query}` differs: {first:?}");
+        }
+        Ok(())
+    }
+}
+
+fn sorted_rows(server: SqlClient, query: &str) -> Result<Vec<Vec<String>>> {
+    let exact = |text: &str| match serde_json::from_str(text) {
+        Ok(json @ (Value::Object(_) | Value::Array(_))) => with_doubles(json).to_string(),
+        _ => text.to_owned(),
+    };
+    let text = server.sql(query)?;
+    let mut rows: Vec<Vec<String>> =
+        text.lines().map(|line| line.split('\t').map(exact).collect()).collect();
+    rows.sort();
+    Ok(rows)
+}
+
+/// TiDB prints a large double like an integer, and MySQL with an exponent.
+fn with_doubles(json: Value) -> Value {
+    match json {
+        Value::Number(number) => number.as_f64().into(),
+        Value::Array(items) => items.into_iter().map(with_doubles).collect(),
+        Value::Object(members) => {
+            members.into_iter().map(|(name, value)| (name, with_doubles(value))).collect()
+        }
+        other => other,
+    }
+}
