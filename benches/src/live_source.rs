@@ -8,6 +8,14 @@ use tempfile::TempDir;
 
 const INSERT_ROWS: u64 = 20_000;
 
+/// The primary key of `sb.t`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Key {
+    Integer,
+    /// A text and a number, in a table with four partitions.
+    CompositeText,
+}
+
 /// Dropping it stops the processes.
 pub(crate) struct LiveSource {
     pub(crate) cluster: TidbCluster,
@@ -19,7 +27,7 @@ pub(crate) struct LiveSource {
 
 impl LiveSource {
     /// Starts the programs in `$BINLOG_CLUSTER`, and fills `sb.t` with the ids below `rows`.
-    pub(crate) fn start(rows: u64) -> anyhow::Result<Self> {
+    pub(crate) fn start(rows: u64, key: Key) -> anyhow::Result<Self> {
         let programs = TidbPrograms::given()?.context(
             "set BINLOG_CLUSTER to a directory with pd-server, tikv-server and tidb-server",
         )?;
@@ -34,7 +42,7 @@ impl LiveSource {
         let mut pump = Process::start(std::env::current_exe()?.with_file_name("pump"), flags)?;
         pump.wait_for_output("pump is online", Duration::from_secs(600))?;
         cluster.start(TidbPart::Tidb)?;
-        fill(cluster.client(), rows)?;
+        fill(cluster.client(), rows, key)?;
         Ok(LiveSource { cluster, _pump: pump, programs, folder })
     }
 
@@ -43,12 +51,18 @@ impl LiveSource {
     }
 }
 
-fn fill(client: SqlClient, rows: u64) -> anyhow::Result<()> {
-    client.sql(
+fn fill(client: SqlClient, rows: u64, key: Key) -> anyhow::Result<()> {
+    let rest = match key {
+        Key::Integer => "PRIMARY KEY (id))",
+        Key::CompositeText => {
+            "PRIMARY KEY (pad, id) CLUSTERED) PARTITION BY HASH (id) PARTITIONS 4"
+        }
+    };
+    client.sql(&format!(
         "SET GLOBAL tidb_enable_auto_analyze = 0;
          CREATE DATABASE sb;
-         CREATE TABLE sb.t (id BIGINT PRIMARY KEY, k INT, c CHAR(128), pad CHAR(40), at DATETIME)",
-    )?;
+         CREATE TABLE sb.t (id BIGINT, k INT, c CHAR(128), pad CHAR(40), at DATETIME, {rest}"
+    ))?;
     for first in (0..rows).step_by(INSERT_ROWS as usize) {
         let end = rows.min(first + INSERT_ROWS);
         client.sql(&format!(

@@ -22,6 +22,7 @@ mod readrange;
 mod readseq;
 mod readwhilewriting;
 mod reopen;
+mod repair;
 mod tail;
 mod upkeep;
 
@@ -144,6 +145,13 @@ const BENCHMARKS: &[Benchmark] = &[
     Benchmark { name: "compare", run: upkeep::compare, baseline: None,
         about: "a drainer compares --num rows of that cluster with their replica; then a plain \
                 SELECT reads both" },
+    Benchmark { name: "repair", run: repair::integer_key, baseline: None,
+        about: "a drainer copies and compares --num rows of that cluster under writes, mends ten, \
+                is killed, and swaps a table beside a reader" },
+    Benchmark { name: "repair-text", run: repair::text_key, baseline: None,
+        about: "the same with a composite text key, in a table with partitions" },
+    Benchmark { name: "repair-tables", run: repair::many_tables, baseline: None,
+        about: "a drainer mends --num tables of one row, and then copies them again" },
 ];
 
 /// The benchmarks with these names, in this order.

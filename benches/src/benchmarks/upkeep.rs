@@ -9,25 +9,25 @@ use futures::TryStreamExt as _;
 use sqlx::{AssertSqlSafe, Connection as _, MySqlConnection};
 use tokio::runtime::Runtime;
 
-use crate::live_source::LiveSource;
+use crate::live_source::{Key, LiveSource};
 use crate::process::Meter;
 use crate::report::Report;
 use crate::session::Session;
 
-const ROW_BYTES: u64 = 190;
+pub(super) const ROW_BYTES: u64 = 190;
 /// The drainer's default.
 const WRITERS: usize = 16;
 
-struct Site {
-    replica: Replica,
-    destination: SqlServer,
-    source: LiveSource,
-    runtime: Runtime,
+pub(super) struct Site {
+    pub(super) replica: Replica,
+    pub(super) destination: SqlServer,
+    pub(super) source: LiveSource,
+    pub(super) runtime: Runtime,
 }
 
 impl Site {
-    fn start(rows: u64) -> anyhow::Result<Self> {
-        let source = LiveSource::start(rows)?;
+    pub(super) fn start(rows: u64, key: Key) -> anyhow::Result<Self> {
+        let source = LiveSource::start(rows, key)?;
         let client = source.client();
         client.sql(
             "CREATE TABLE sb.other (id INT PRIMARY KEY, n INT); INSERT INTO sb.other VALUES (1, 0)",
@@ -47,7 +47,7 @@ impl Site {
 
     /// Runs `work` beside a writer of another table. Returns the longest time that one of its
     /// changes took to arrive.
-    fn lag_beside(
+    pub(super) fn lag_beside(
         &self,
         work: impl FnOnce() -> anyhow::Result<String> + Send,
     ) -> anyhow::Result<f64> {
@@ -78,7 +78,7 @@ impl Site {
 
 pub(super) fn copy(session: &mut Session) -> anyhow::Result<Report> {
     let rows = session.options.num;
-    let mut site = Site::start(rows)?;
+    let mut site = Site::start(rows, Key::Integer)?;
     let dumpling =
         site.source.programs.find("dumpling").context("BINLOG_CLUSTER has no dumpling")?;
     let dump = site.source.folder.path().join("dump");
@@ -145,7 +145,7 @@ async fn read_all(server: SqlClient) -> anyhow::Result<u64> {
 
 pub(super) fn compare(session: &mut Session) -> anyhow::Result<Report> {
     let rows = session.options.num;
-    let mut site = Site::start(rows)?;
+    let mut site = Site::start(rows, Key::Integer)?;
     site.replica.start(&["-copy"])?;
     site.replica.ctl("compare", 0)?;
     let pid = site.replica.launch(&["-compare-rate=0"])?.pid();

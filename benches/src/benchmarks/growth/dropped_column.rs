@@ -4,7 +4,7 @@ use anyhow::{Context as _, ensure};
 use binlog_types::Ts;
 use serde_json::Value;
 
-use crate::live_source::LiveSource;
+use crate::live_source::{Key, LiveSource};
 use crate::reparo;
 use crate::session::Session;
 
@@ -12,7 +12,7 @@ use crate::session::Session;
 const ROWS_PER_LATER_UPDATE: u64 = 100;
 
 pub(super) fn measure(_: &Session, rows: u64) -> anyhow::Result<Vec<(&'static str, f64)>> {
-    let source = LiveSource::start(rows)?;
+    let source = LiveSource::start(rows, Key::Integer)?;
     let client = source.client();
     let checksum = |column: &str| {
         client.sql(&format!("SELECT COUNT(*), SUM(CRC32(CONCAT(id, '/', {column}))) FROM sb.t"))
