@@ -64,7 +64,7 @@ pub(crate) struct Context {
     /// The durable end of MySQL's binlog files, if they are the destination.
     pub(crate) binlog_tail: watch::Sender<binlog_sink::mysql_binlog::Tail>,
     pub(crate) pauses: mpsc::Sender<PauseRequest>,
-    /// The snapshot of the first copy, once it is complete.
+    /// The snapshot of the first copy, from its last row until it has cleaned up.
     pub(crate) first_copy: watch::Sender<Option<CommitTs>>,
     pub(crate) first_copy_progress: Mutex<FirstCopyProgress>,
     /// The positions after which running copies need the binlogs.
@@ -153,9 +153,10 @@ impl Context {
         self.checkpoint().max(CommitTs::new(self.start_position.load(Ordering::SeqCst)))
     }
 
-    /// The progress of the first copy, until its snapshot is saved as the checkpoint.
+    /// The progress of the first copy, until its snapshot is the checkpoint and it has cleaned up.
     pub(crate) fn running_first_copy(&self) -> Option<FirstCopyProgress> {
-        let is_running = self.settings.copies_first() && self.checkpoint() == CommitTs::ZERO;
+        let is_unsaved = self.settings.copies_first() && self.checkpoint() == CommitTs::ZERO;
+        let is_running = is_unsaved || self.first_copy.borrow().is_some();
         is_running.then(|| *self.first_copy_progress.lock())
     }
 

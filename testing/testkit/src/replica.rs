@@ -90,9 +90,13 @@ impl Replica {
         Ok(self.process.insert(Process::start(&self.drainer, [&own, flags].concat())?))
     }
 
-    /// Like [`Replica::launch`], and waits until the replication runs.
+    /// Like [`Replica::launch`], and waits until the replication runs and a first copy has ended.
     pub fn start(&mut self, flags: &[&str]) -> anyhow::Result<()> {
-        self.launch(flags)?.wait_for_output("replicating", PATIENCE)
+        self.launch(flags)?.wait_for_output("replicating", PATIENCE)?;
+        if self.log().contains("the first copy is complete") {
+            self.wait_for_status(|status| status["FirstCopy"].is_null())?;
+        }
+        Ok(())
     }
 
     /// Expects that the drainer does not start, and says `why`.
@@ -153,14 +157,15 @@ impl Replica {
         Ok(())
     }
 
-    /// Waits until the replication has passed `position`, no table is in doubt, and no order is
-    /// open.
+    /// Waits until the replication has passed `position`, no table is in doubt, and no copy or
+    /// comparison is open.
     pub fn wait_for_repairs(&self, position: binlog_types::Ts) -> anyhow::Result<()> {
         self.wait_for_status(|status| {
             let is_done = |table: &Value| {
                 table["awaits_copy"] == false && table["awaits_comparison"].is_null()
             };
             status["LastTS"].as_u64() >= Some(position.raw())
+                && status["FirstCopy"].is_null()
                 && status["TablesInDoubt"][0].is_null()
                 && status["Tables"].as_array().is_some_and(|tables| tables.iter().all(is_done))
         })

@@ -79,6 +79,7 @@ pub(super) async fn finish_earlier_run(
 ) -> Result<(), Failure> {
     match journal.first_copy() {
         Some(copy) if checkpoint.is_some() => {
+            context.first_copy.send_replace(Some(copy.snapshot));
             end(context, journal, destination, copy.snapshot).await
         }
         Some(_) => Err(Failure::Permanent(
@@ -115,7 +116,9 @@ async fn end(
     let mut session = Box::pin(Session::open_with_retry(destination)).await?;
     Fill::forget(&mut session, &context.settings.checkpoint_schema, snapshot).await?;
     session.close().await;
-    journal.save_first_copy(None).await
+    journal.save_first_copy(None).await?;
+    context.first_copy.send_replace(None);
+    Ok(())
 }
 
 /// Returns the snapshot of the complete copy. Keeps trying while a server is down or full.

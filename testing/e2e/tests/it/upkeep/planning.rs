@@ -51,6 +51,15 @@ impl Shop {
         })
     }
 
+    /// The status shows a doubt a moment before the destination has it.
+    fn wait_for_saved_doubt(&self, table: &str) -> Result<()> {
+        let saved = || self.server.sql("SELECT doubts FROM tidb_binlog.checkpoint_doubts");
+        let entry = format!(r#""table":"{table}""#);
+        let is_saved = wait_until(PATIENCE, || saved().is_ok_and(|all| all.contains(&entry)));
+        ensure!(is_saved, "{:?}", saved());
+        Ok(())
+    }
+
     fn expect_no_hold(&self) -> Result<()> {
         ensure!(wait_until(PATIENCE, || !self.source.holds_gc()), "GC is still held");
         Ok(())
@@ -71,6 +80,7 @@ fn own_rows_stay_without_repair_even_if_the_table_states_are_lost() -> Result<()
         &["had rows in the destination before", "only with -repair", "-table crm.users`"],
     )?;
 
+    shop.wait_for_saved_doubt("archive")?;
     shop.replica.kill9();
     std::fs::remove_file(shop.replica.file().with_file_name("data/tables.json"))?;
     shop.source.sql("ALTER TABLE shop.archive MODIFY v DECIMAL(12,2)")?;
@@ -126,7 +136,9 @@ fn a_repair_interrupts_comparisons_that_fill_all_slots() -> Result<()> {
     ensure!(wait_until(PATIENCE, || shop.count("shop.log").is_ok_and(|rows| rows == 2)));
     shop.server.sql("DELETE FROM shop.log")?;
     shop.source.sql("DELETE FROM shop.log WHERE v = 1")?;
-    shop.wait_for_table("shop.log", |table| table["copied_as_of"].is_u64())?;
+    shop.wait_for_table("shop.log", |table| {
+        table["copied_as_of"].is_u64() && table["awaits_copy"] == false
+    })?;
     assert_eq!(shop.replica.ctl("cancel", 0)?.matches(": cancelled").count(), large.len());
     shop.expect_no_hold()
 }
@@ -159,6 +171,7 @@ fn a_new_table_is_filled_although_the_list_of_doubts_is_full() -> Result<()> {
     let mut shop = Shop::start(&["shop.t", "crm.t"], 2, &[])?;
     shop.server.sql("INSERT INTO shop.t VALUES (9, 9)")?;
     shop.replica.ctl("compare", 3)?;
+    shop.wait_for_saved_doubt("t")?;
     shop.replica.kill9();
     // Dropped tables keep their entries for a month.
     let now = shop.source.now().raw();
