@@ -54,6 +54,7 @@ pub(super) async fn advance_all(
     schema: &Schema,
     copy: &mut FirstCopy,
 ) -> Result<(), Failure> {
+    forget_ended(access, copy).await?;
     if copy.claims.iter().all(|claim| claim.finished().is_none()) {
         return Ok(());
     }
@@ -77,7 +78,7 @@ pub(super) async fn advance_all(
             cost.add(started_at.elapsed());
             outcome
         };
-        let ended_catch_up = finished.catch_up.take();
+        copy.ended_catch_up = finished.catch_up.take();
         copy.claims[index].content = match outcome {
             Outcome::Kept { rows } => {
                 tracing::info!(table = %claim.table, rows, "the first copy keeps a finished table");
@@ -88,16 +89,22 @@ pub(super) async fn advance_all(
                 Content::Obsolete
             }
         };
-        if let Some(id) = ended_catch_up {
+        if copy.ended_catch_up.is_some() {
             // Without its checkpoint, a catch-up that the journal still names would run twice.
             journal.save_first_copy(Some(copy.clone())).await?;
-            let mut session = access.session().await?;
-            catch_up::forget(&mut session, &access.context.settings.checkpoint_schema, id).await?;
-            session.close().await;
+            forget_ended(access, copy).await?;
             hold::renew(access, schema.at).await?;
         }
     }
     journal.save_first_copy(Some(copy.clone())).await
+}
+
+async fn forget_ended(access: &Access, copy: &mut FirstCopy) -> Result<(), Failure> {
+    let Some(id) = copy.ended_catch_up.take() else { return Ok(()) };
+    let mut session = access.session().await?;
+    catch_up::forget(&mut session, &access.context.settings.checkpoint_schema, id).await?;
+    session.close().await;
+    Ok(())
 }
 
 /// Afterwards, the drainer knows every pump that can have a binlog from before the call.

@@ -15,6 +15,9 @@ pub(crate) struct FirstCopy {
     pub(crate) has_tables: bool,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) claims: Vec<Claim>,
+    /// The last catch-up that has ended. Its checkpoint may still have to be dropped.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) ended_catch_up: Option<CommitTs>,
 }
 
 /// An object of the destination that the first copy creates or fills.
