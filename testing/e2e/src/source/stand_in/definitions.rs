@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use binlog_catalog::ddl::{Statement, StatementEffect};
 use binlog_catalog::meta::{job_type, table_json};
 use binlog_catalog::sql::{backtick, tokens};
-use binlog_catalog::{ColumnType, Table, TableRef, flag, tp};
+use binlog_catalog::{ColumnType, Table, TableBuilder, TableKind, TableRef, flag, tp};
 use binlog_types::{SchemaVersion, TableId};
 
 use super::connection::Connection;
@@ -79,6 +79,23 @@ pub(super) fn complete(
     number_columns(&mut table, earlier);
     table.json = table_json(&table).into();
     Ok(Definition { declared: declared.clone(), in_tidb: table })
+}
+
+/// Returns the definition of a view. Only the names of its columns count, and not their types.
+pub(super) fn view(
+    name: &str,
+    query: &str,
+    shown_columns: &[Vec<String>],
+    version: SchemaVersion,
+) -> Result<Table> {
+    let mut builder = TableBuilder::new(TableId(version.0), name, version);
+    for column in shown_columns.iter().filter_map(|shown| shown.first()) {
+        builder = builder.column(column.as_str(), ColumnType::int());
+    }
+    let table = builder.build();
+    let mut json: serde_json::Value = serde_json::from_slice(&table_json(&table))?;
+    json["view"] = serde_json::json!({ "view_select": query });
+    Ok(Table { kind: TableKind::View, json: json.to_string().into_bytes().into(), ..table })
 }
 
 fn cluster_primary_key(table: &mut Table) {

@@ -151,6 +151,17 @@ impl Engine {
         }
     }
 
+    pub(super) fn create_view(&mut self, database: &str, name: &str, query: &str) -> Result<()> {
+        let view = quoted(database, name);
+        let ddl = format!("CREATE VIEW {view} AS {query}");
+        let columns = self.connection.texts(&format!("{ddl}; SHOW COLUMNS FROM {view}"))?;
+        self.schema_version.0 += 1;
+        let view = definitions::view(name, query, &columns, self.schema_version)?;
+        let database = self.database(database)?;
+        let job = job(job_type::CREATE_VIEW, &ddl, &database);
+        self.commit_job(&Job { table: Some(&view), table_id: view.id, ..job })
+    }
+
     fn create_database(&mut self, ddl: &str, name: &str) -> Result<()> {
         let database = Database {
             id: self.schema_version.0,
@@ -200,8 +211,8 @@ impl Engine {
         let definition =
             definitions::complete(&mut self.connection, table, earlier, self.schema_version)?;
         let rows = rows::read(&mut self.connection, &name, &definition.in_tidb)?;
+        self.tables.insert(name.clone(), PresentTable { definition: definition.clone(), rows });
         self.freeze(&name)?;
-        self.tables.insert(name, PresentTable { definition: definition.clone(), rows });
         Ok(definition)
     }
 
@@ -216,10 +227,11 @@ impl Engine {
     fn freeze(&mut self, name: &str) -> Result<()> {
         self.frozen_copies += 1;
         let copy = format!("{FROZEN}.version_{}", self.frozen_copies);
+        let rows = rows::query(name, &self.tables[name].definition.in_tidb);
         let shown = self.connection.texts(&format!(
             "CREATE TABLE {copy} LIKE {name};
              SET STATEMENT sql_mode = 'NO_AUTO_VALUE_ON_ZERO' FOR
-             INSERT INTO {copy} SELECT * FROM {name};
+             INSERT INTO {copy} {rows};
              SHOW CREATE TABLE {name}"
         ))?;
         let create_table = shown.concat().pop().context("no definition")?;

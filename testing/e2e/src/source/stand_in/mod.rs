@@ -6,7 +6,8 @@
 //! `versions` knows which copy belongs to which moment, and directs the `queries` of a snapshot
 //! there.
 //!
-//! It has no views, partitions, foreign keys or generated columns. Every primary key is clustered.
+//! It has no partitions, foreign keys or generated columns. Every primary key is clustered. A view
+//! can only be created.
 
 mod connection;
 mod definitions;
@@ -95,6 +96,14 @@ impl StandIn {
     /// At the first statement that fails.
     pub fn sql(&self, sql: &str) -> Result<String> {
         self.engine.lock().run(sql)
+    }
+
+    /// Creates a view. A query of it reads the present rows, at any snapshot.
+    ///
+    /// # Errors
+    /// When the statement fails.
+    pub fn create_view(&self, database: &str, name: &str, query: &str) -> Result<()> {
+        self.engine.lock().create_view(database, name, query)
     }
 
     /// Runs one query at a snapshot, as the drainer does.

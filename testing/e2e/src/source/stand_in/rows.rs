@@ -13,15 +13,20 @@ use super::connection::Connection;
 /// Readers of binlogs do not use TiDB's hidden key.
 const ROW_ID: i64 = 1;
 
-/// Returns the rows of the table `name`, sorted.
-pub(super) fn read(connection: &mut Connection, name: &str, table: &Table) -> Result<Vec<Row>> {
+/// Returns the query for the exact values of the table `name`.
+pub(super) fn query(name: &str, table: &Table) -> String {
     let expression = |column: &Column| match column.ty.tp {
         tp::ENUM | tp::SET | tp::BIT => format!("CAST({} AS UNSIGNED)", backtick(&column.name)),
         tp::FLOAT => format!("CAST({} AS DOUBLE)", backtick(&column.name)),
         _ => backtick(&column.name),
     };
     let list = Vec::from_iter(table.columns.iter().map(expression)).join(", ");
-    let mut rows = connection.query(&format!("SELECT {list} FROM {name}"))?;
+    format!("SELECT {list} FROM {name}")
+}
+
+/// Returns the rows of the table `name`, sorted.
+pub(super) fn read(connection: &mut Connection, name: &str, table: &Table) -> Result<Vec<Row>> {
+    let mut rows = connection.query(&query(name, table))?;
     rows.sort_unstable();
     Ok(rows)
 }
