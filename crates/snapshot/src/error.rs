@@ -39,6 +39,13 @@ pub enum Error {
     /// TiKV's GC has passed the snapshot.
     #[error("TiDB no longer has all rows of {time}")]
     SnapshotCollected { time: String },
+    /// TiDB checks each snapshot against a safe point that its GC has not saved yet.
+    #[error(
+        "{server} opens no snapshot until its GC has run once. Check that tidb_gc_enable is ON \
+         there, and try again in some minutes. If it has no GC, as with unistore, run there: \
+         INSERT IGNORE INTO mysql.tidb VALUES ('tikv_gc_safe_point', '20200101-00:00:00 +0000', '')"
+    )]
+    NoSafePoint { server: String, source: binlog_sink::Error },
     /// A backup has TIMESTAMPs, and does not say in which time zone.
     #[error("{backup} does not name the time zone of {table}")]
     UnknownTimeZone { backup: PathBuf, table: String },
@@ -75,6 +82,13 @@ pub enum Error {
          to it. Remove their rows, or empty the table"
     )]
     ForeignRows { table: String, expected: u64, found: u64 },
+    /// A unique key refuses a row in SQLite, and has a SET or an ENUM with an empty member.
+    #[error(
+        "SQLite cannot tell the value 0 from the member '' in the column `{column}` of {table}, \
+         and a unique key refuses a row. Use only one of these values in the source, or leave the \
+         table out"
+    )]
+    EmptyMember { table: String, column: String },
     /// The values of a fill have more bytes than allowed.
     #[error("the copy has more than {limit} bytes")]
     CopyTooLarge { limit: u64 },
@@ -88,6 +102,7 @@ impl Error {
     pub fn cause(&self) -> Option<&sqlx::Error> {
         match self {
             Error::Live(binlog_sink::Error::Database(error))
+            | Error::NoSafePoint { source: binlog_sink::Error::Database(error), .. }
             | Error::CopyFailed { source: binlog_sink::Error::Database(error) } => {
                 Some(error.cause())
             }

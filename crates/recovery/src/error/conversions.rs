@@ -32,7 +32,9 @@ impl From<binlog_changes::Error> for Error {
 impl From<Snapshot> for Error {
     fn from(error: Snapshot) -> Self {
         match error {
-            Snapshot::Live(source) => Error::LiveDatabase { source },
+            Snapshot::Live(source) | Snapshot::NoSafePoint { source, .. } => {
+                Error::LiveDatabase { source }
+            }
             Snapshot::Backup(error) => error.into(),
             Snapshot::Mapper(error) => error.into(),
             Snapshot::Config(text) => Error::Config(text),
@@ -52,6 +54,7 @@ impl From<Snapshot> for Error {
             Snapshot::OwnTableUnreadable { row } => Error::RestoreTableUnreadable { row },
             Snapshot::CopyExists { table } => Error::CopyExists { table },
             Snapshot::ForeignRows { .. }
+            | Snapshot::EmptyMember { .. }
             | Snapshot::CopyTooLarge { .. }
             | Snapshot::UnusableKey { .. } => Error::Config(error.to_string()),
             Snapshot::CopyNotCreated { statement, why } => Error::CopyNotCreated { statement, why },

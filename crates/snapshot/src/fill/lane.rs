@@ -119,6 +119,11 @@ impl ParsedPage<'_> {
             if let binlog_sink::Error::RowTooLarge { location, .. } = &mut error {
                 location.commit_ts = fill.snapshot;
             }
+            if session.is_sqlite()
+                && let Some(explained) = explain_duplicate(&self.lane.target, &error)
+            {
+                return Err(explained);
+            }
             return Err(Error::copy(error));
         }
         fill.rows.fetch_add(self.entry.rows, Ordering::Relaxed);
@@ -127,6 +132,19 @@ impl ParsedPage<'_> {
         }
         Ok(())
     }
+}
+
+/// SQLite stores the names of members, so two values of the source can be one there.
+fn explain_duplicate(target: &TableRef, error: &binlog_sink::Error) -> Option<Error> {
+    let binlog_sink::Error::Statement { source, .. } = error else { return None };
+    // The message ends with the key's columns, each as `TABLE.COLUMN`.
+    let key = source.as_database_error().filter(|refusal| refusal.is_unique_violation())?.message();
+    let column = target.table.columns.iter().find(|column| {
+        column.ty.elems.iter().any(String::is_empty)
+            && format!("{key},").contains(&format!(".{},", column.name))
+    })?;
+    let table = format!("{}.{}", target.schema, target.table.name);
+    Some(Error::EmptyMember { table, column: column.name.clone() })
 }
 
 impl Batch for ParsedPage<'_> {

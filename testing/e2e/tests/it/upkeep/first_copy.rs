@@ -50,6 +50,35 @@ impl Failed {
         self.replica.start(flags)?;
         assert_eq!(self.server.dump(&["shop"])?, self.source.client().dump(&["shop"])?);
         ensure!(wait_until(PATIENCE, || !self.source.holds_gc()), "GC is still held");
+        let own = self.server.sql("SHOW TABLES FROM tidb_binlog")?;
+        ensure!(!own.contains("fill2_") && !own.contains("catch_up_"), "{own}");
+        Ok(())
+    }
+
+    /// Starts the copy over, and returns when it saves its journal while `condition` holds. That
+    /// statement waits for [`Failed::let_journal_pass`].
+    fn start_over_until(&mut self, condition: &str) -> Result<()> {
+        self.source
+            .sql("USE shop; DELETE FROM words WHERE word = 'A'; DELETE FROM keyless LIMIT 1")?;
+        self.server.sql(&format!(
+            "USE tidb_binlog; DROP TRIGGER shop.late;
+             DELIMITER //
+             CREATE TRIGGER held BEFORE INSERT ON checkpoint_copy FOR EACH ROW
+             WHILE @@global.userstat AND {condition}
+             DO DO GET_LOCK('held', 0), SLEEP(0.02); END WHILE"
+        ))?;
+        self.replica.launch(&["-copy", "-copy-anew", "-synced-check-time=0"])?;
+        self.wait_until_true("IS_USED_LOCK('held') IS NOT NULL")
+    }
+
+    fn let_journal_pass(&self) -> Result<()> {
+        self.server.sql("SET GLOBAL userstat = 0").map(drop)
+    }
+
+    fn wait_until_true(&self, condition: &str) -> Result<()> {
+        let is_true =
+            || self.server.sql(&format!("SELECT {condition}")).is_ok_and(|is| is == "1\n");
+        ensure!(wait_until(PATIENCE, is_true), "{}\n{condition}", self.replica.log());
         Ok(())
     }
 
@@ -152,4 +181,40 @@ fn ignored_rows_stay_out_and_a_drainer_says_that_it_has_never_copied() -> Result
     second.syncer = second.syncer.replace("'root'", "'root', checkpoint.table = 'second'");
     second.start(&["-copy"])?;
     expect_all(&second.log(), &["checkpoint.table is ignored", "no record of a first copy"])
+}
+
+#[test]
+fn the_status_shows_a_copy_until_it_has_cleaned_up() -> Result<()> {
+    let mut copy = Failed::start()?;
+    copy.start_over_until("NEW.journal NOT LIKE '%has_tables%'")?;
+    let status: Value = serde_json::from_str(&copy.replica.http("GET", "/status")?)?;
+    ensure!(status["FirstCopy"].is_object() && status["Synced"] == false, "{status}");
+    copy.let_journal_pass()?;
+    copy.replica.wait_for_status(|now| now["FirstCopy"].is_null() && now["Synced"] == true)
+}
+
+#[test]
+fn a_kill_at_the_end_of_a_catch_up_leaves_no_checkpoint_behind() -> Result<()> {
+    let mut copy = Failed::start()?;
+    copy.start_over_until(
+        "EXISTS (SELECT 1 FROM information_schema.tables WHERE table_name LIKE 'catch_up%')",
+    )?;
+    copy.replica.kill9();
+    copy.let_journal_pass()?;
+    copy.wait_until_true(r#"journal LIKE '%"rows":599%' FROM tidb_binlog.checkpoint_copy"#)?;
+    copy.expect_success(&COPY)
+}
+
+#[test]
+fn a_unique_value_that_sqlite_cannot_tell_from_another_is_named() -> Result<()> {
+    let source = StandIn::start()?;
+    source.sql(
+        "CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY, tags SET('', 'a') UNIQUE);
+         INSERT INTO d.t VALUES (1, 0), (2, 1), (3, 2), (4, 3)",
+    )?;
+    let mut replica = source.replica(None)?;
+    replica.expect_refusal(&COPY, "the value 0 from the member '' in the column `tags` of d.t")?;
+    source.sql("DELETE FROM d.t WHERE id = 1")?;
+    replica.start(&COPY_ANEW)?;
+    replica.ctl("compare", 0).map(drop)
 }
