@@ -11,6 +11,7 @@ use super::session::SwapSession;
 use super::shown::{Kind, Part, ShownTable, is_same_name};
 
 const NO_SUCH_COLUMN: u32 = 1091;
+const NEEDS_PRIVILEGE: u32 = 1227;
 /// MySQL has no partitions in the engine MEMORY. A partitioned table cannot have children there.
 const HAS_PARTITIONS: u32 = 1178;
 
@@ -150,6 +151,35 @@ pub(super) async fn references_in_tidb(
         _ => None,
     };
     Ok(plan.iter().filter_map(describe).collect())
+}
+
+/// Counts the keys from and to `table` in MySQL or MariaDB, also those of tables that the account
+/// cannot see. Refuses the copy if the server asks for the PROCESS privilege.
+pub(super) async fn count_in_innodb(
+    session: &mut SwapSession,
+    table: &TableName,
+) -> Result<usize, SwapError> {
+    let is_mariadb = session.kind() == DbKind::MariaDb;
+    let list = if is_mariadb { "innodb_sys_foreign" } else { "innodb_foreign" };
+    let [database, name] = [&table.database, &table.name].map(|name| {
+        let name = literal::text(name);
+        let name = format!("IF(@@lower_case_table_names, LOWER({name}), {name})");
+        // MariaDB lists the names of the files.
+        if is_mariadb { format!("CONVERT({name} USING filename)") } else { name }
+    });
+    let sql = format!(
+        "SELECT 1 FROM information_schema.{list} WHERE \
+         CONCAT(CAST({database} AS BINARY), '/', CAST({name} AS BINARY)) IN (for_name, ref_name)"
+    );
+    match session.rows(&sql).await.map_err(SwapError::from) {
+        Err(error) if error.code() == Some(NEEDS_PRIVILEGE) => Err(SwapError::CannotKeep(
+            "a copy would lose the foreign key of any table that the drainer's account may not \
+             see, because the source has other columns or indexes. Grant it PROCESS ON *.* in the \
+             destination, so that it can look for such keys"
+                .to_owned(),
+        )),
+        keys => Ok(keys?.len()),
+    }
 }
 
 /// Whether `table` may be the parent of any table, visible or not. In MySQL and MariaDB, its own

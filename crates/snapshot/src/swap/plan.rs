@@ -117,10 +117,7 @@ impl<'a> SwapPlanner<'a> {
         });
         let key = if let Some(key) = misfit {
             format!("the foreign key {} of {}", key.name, key.child)
-        } else if keys.is_empty()
-            && !fits_any_child(&old, &new)
-            && may_be_parent(self.session, &self.name).await?
-        {
+        } else if !fits_any_child(&old, &new) && self.has_hidden_child(keys).await? {
             "the foreign key of a table that the drainer's account may not alter".to_owned()
         } else {
             return Ok(());
@@ -129,6 +126,26 @@ impl<'a> SwapPlanner<'a> {
             "a copy would lose {key}, because the source has other columns or indexes. Drop that \
              key in the destination"
         )))
+    }
+
+    /// Whether a key refers to the table that is not among the `known` ones.
+    async fn has_hidden_child(&mut self, known: &[ForeignKey]) -> Result<bool, SwapError> {
+        if self.session.kind() == DbKind::TiDb {
+            // There, each hidden child has been refused already.
+            return Ok(false);
+        }
+        if known.is_empty() {
+            return may_be_parent(self.session, &self.name).await;
+        }
+        if foreign_keys::count_in_innodb(self.session, &self.name).await? == known.len() {
+            return Ok(false);
+        }
+        // The swap of a parent or a child may be moving a key.
+        self.children = foreign_keys::children(self.session, &self.name).await?;
+        if self.foreign_keys().await? != known {
+            return Err(SwapError::Busy("a change of the table's keys".to_owned()));
+        }
+        Ok(true)
     }
 
     /// Reads the table's foreign keys, and those of its children that refer to it.
