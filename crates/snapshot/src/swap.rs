@@ -4,7 +4,8 @@
 //! RENAME moves triggers and foreign keys along with the old table, while grants stay with the
 //! name: <https://dev.mysql.com/doc/refman/8.4/en/rename-table.html>.
 //!
-//! 1. `blueprint` gives the empty copy the table's indexes, `checks` and options.
+//! 1. `blueprint` gives the empty copy the table's indexes, `checks` and options. In TiDB,
+//!    `tidb_options` chooses these options.
 //! 2. `plan` refuses a swap that would lose `triggers` or `foreign_keys`, or writes its `steps`.
 //! 3. The steps rename the tables and move the triggers. `old_table` does the rest.
 //!
@@ -20,6 +21,7 @@ mod plan;
 mod session;
 mod shown;
 mod steps;
+mod tidb_options;
 mod triggers;
 
 pub use self::blueprint::{Blueprint, SourceDefinitions};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use binlog_catalog::sql::tokens;
 use binlog_catalog::{Column, Index, Table, TableRef};
-use binlog_database::names::sqlite_table_name;
+use binlog_database::names::{backtick, sqlite_table_name};
 use binlog_database::{DbKind, describe};
 use serde::{Deserialize, Serialize};
 
@@ -13,6 +13,7 @@ use super::error::{ADVICE, SwapError};
 use super::names::TableName;
 use super::session::SwapSession;
 use super::shown::{Kind, Part, ShownTable};
+use super::tidb_options;
 use crate::definition::next_auto_increment;
 
 /// How the source defines a table.
@@ -28,9 +29,12 @@ pub struct SourceDefinitions {
 }
 
 impl SourceDefinitions {
+    fn earlier_tables(&self) -> Vec<ShownTable> {
+        self.earlier.iter().filter_map(|text| ShownTable::parse(text)).collect()
+    }
+
     fn had(&self, kind: Kind, name: &str) -> bool {
-        let mut earlier = self.earlier.iter().filter_map(|text| ShownTable::parse(text));
-        earlier.any(|table| table.find(kind, name).is_some())
+        self.earlier_tables().iter().any(|table| table.find(kind, name).is_some())
     }
 }
 
@@ -115,6 +119,12 @@ impl Blueprint {
         let copy = Definition::read(session, copy).await?;
         let tailor = Tailor { session, replica: &replica, copy: &copy, source };
         tailor.run().await
+    }
+
+    /// Gives the copy's constraints in `message` the names that they have in the table.
+    pub fn with_lasting_names(&self, message: &str) -> String {
+        let rename = |text: String, check: &Check| text.replace(&check.temporary_name, &check.name);
+        self.checks.iter().fold(message.to_owned(), rename)
     }
 
     /// SQLite cannot add a constraint to a table. Its indexes follow in the swap.
@@ -230,6 +240,9 @@ impl<'a> Tailor<'a> {
 
     async fn add_own_parts(&mut self) -> Result<(), SwapError> {
         let Tailor { replica, copy, source, .. } = *self;
+        if self.session.kind() == DbKind::TiDb {
+            self.take_options_in_tidb().await?;
+        }
         for index in self.surviving(Kind::Index) {
             if !copy.has(index) && !source.had(Kind::Index, &index.name) {
                 self.alter(&format!("ADD {}", index.text), &format!("the index {}", index.name))
@@ -245,6 +258,22 @@ impl<'a> Tailor<'a> {
             self.alter(&replica.shown.options, "the table's options").await?;
         }
         Ok(())
+    }
+
+    /// Creates the copy again, because TiDB cannot alter all options, such as `AUTO_ID_CACHE=1`.
+    async fn take_options_in_tidb(&mut self) -> Result<(), SwapError> {
+        let Tailor { replica, copy, source, .. } = *self;
+        let create = tidb_options::create_statement(
+            &copy.shown,
+            &replica.shown,
+            &source.earlier_tables(),
+            source.is_placeholder,
+        );
+        let Some(create) = create else { return Ok(()) };
+        self.session.run(&format!("DROP TABLE {}", copy.name)).await?;
+        let setup = [format!("USE {}", backtick(&copy.name.database))];
+        let result = self.session.run_after(&setup, &create).await;
+        result.map_err(|error| error.would_lose("the table's options", ADVICE))
     }
 
     async fn add_tiflash_replicas(&mut self) -> Result<(), SwapError> {

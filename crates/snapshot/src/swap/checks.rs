@@ -20,8 +20,8 @@ const MAX_REWRITTEN_BYTES: u64 = 16 << 20;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Check {
-    name: String,
-    temporary_name: String,
+    pub(super) name: String,
+    pub(super) temporary_name: String,
     /// `CHECK (…)`
     clause: String,
 }

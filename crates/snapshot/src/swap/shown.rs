@@ -63,6 +63,7 @@ pub(super) struct ShownTable {
     /// The options and the partitions, without the counters that each insert may change.
     pub(super) options: String,
     pub(super) text: String,
+    options_start: usize,
 }
 
 impl ShownTable {
@@ -82,7 +83,12 @@ impl ShownTable {
             }
         }
         let options = without_counters(text.get(start..)?);
-        Some(ShownTable { parts, options, text: text.to_owned() })
+        Some(ShownTable { parts, options, text: text.to_owned(), options_start: start })
+    }
+
+    /// Returns the text through the bracket that ends the parts, and the text after it.
+    pub(super) fn split_at_options(&self) -> (&str, &str) {
+        self.text.split_at(self.options_start)
     }
 
     pub(super) fn all(&self, kind: Kind) -> Vec<&Part> {

@@ -39,6 +39,17 @@ pub(crate) fn in_tidb(site: &mut Site) -> Result<()> {
     assert_eq!(copies.sql(definitions)?, before);
     assert_eq!(copies.sql("SELECT n FROM maker ORDER BY id")?, "4 5");
     ensure!(!copies.replica.log().contains("rows are repaired"), "{}", copies.replica.log());
+    own_options_stay(&mut copies)
+}
+
+fn own_options_stay(copies: &mut Copies<'_>) -> Result<()> {
+    copies.sql(
+        "DROP TABLE log; CREATE TABLE log (n INT, a TINYTEXT) COMMENT 'ours' AUTO_ID_CACHE 1
+         SHARD_ROW_ID_BITS 2 PRE_SPLIT_REGIONS 1 PARTITION BY HASH (n) PARTITIONS 2",
+    )?;
+    let wanted = copies.sql("SHOW CREATE TABLE log")?.replace("tinytext", "text");
+    copies.replica.ctl("copy-table -table shop.log", 0)?;
+    assert_eq!(copies.sql("SHOW CREATE TABLE log")?, wanted);
     Ok(())
 }
 
