@@ -33,7 +33,12 @@ pub(super) async fn run(
     name: &Name,
 ) -> Result<(), Failure> {
     let mut copier = Copier { access, journal, name, attempts: Attempts::new(), versions: None };
-    let result = copier.run().await;
+    let mut result = copier.run().await;
+    if let (Err(Failure::Permanent(why)), Some(copy)) = (&mut result, journal.copy_of(name))
+        && !copy.is_swapped()
+    {
+        *why = copy.blueprint.with_lasting_names(why);
+    }
     if result.is_err() {
         journal.discard(name).await?;
     }

@@ -37,7 +37,9 @@ pub(super) async fn run(job: &mut Job<'_>, attempts: &mut Attempts) -> Result<()
             && size.bytes > limit.0
         {
             let size = ByteSize(size.bytes);
-            return Err(objection(&format!("it has {size}, and repair-max-size is {limit}")));
+            return Err(Failure::Permanent(format!(
+                "it has {size}, and repair-max-size is {limit}"
+            )));
         }
         Box::pin(create(job, &mut reader)).await?;
     }
@@ -45,11 +47,6 @@ pub(super) async fn run(job: &mut Job<'_>, attempts: &mut Attempts) -> Result<()
     let snapshot = job.copy.snapshot;
     tracing::info!(table = %job.copy.table, %snapshot, resumed, "copying a table");
     Box::pin(fill(job, size.rows, attempts)).await
-}
-
-/// Refuses an automatic copy.
-fn objection(reason: &str) -> Failure {
-    Failure::Permanent(format!("{reason}. `binlogctl copy-table` copies it anyway"))
 }
 
 async fn create(job: &mut Job<'_>, reader: &mut SnapshotReader) -> Result<(), Failure> {
@@ -79,7 +76,7 @@ async fn adapt(job: &Job<'_>, source: &SourceDefinitions) -> Result<Blueprint, F
     let blueprint = Blueprint::adapt(&mut session, copy, &job.replica, source).await?;
     for what in &blueprint.lost {
         if job.copy.order == CopyOrder::Repair {
-            return Err(objection(&format!("a copy would lose the destination's {what}")));
+            return Err(Failure::Permanent(format!("a copy would lose the destination's {what}")));
         }
         tracing::warn!(table = %job.copy.table, "only the replaced table will keep the {what}");
     }
@@ -150,7 +147,7 @@ fn explain(error: binlog_snapshot::Error) -> Failure {
     match &error {
         binlog_snapshot::Error::CopyTooLarge { limit } => {
             let limit = ByteSize(*limit);
-            objection(&format!("it has more than {limit}, and repair-max-size is {limit}"))
+            Failure::Permanent(format!("it has more than {limit}, and repair-max-size is {limit}"))
         }
         binlog_snapshot::Error::CopyFailed { source: binlog_sink::Error::Database(refusal) }
             if refusal.is_duplicate_key() || refusal.is_refused_row() =>

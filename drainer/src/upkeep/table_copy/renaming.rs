@@ -67,7 +67,7 @@ pub(super) async fn run(
                 swap: swap.clone(),
                 problems,
                 is_confirmed,
-                is_lossy: !doubts.is_empty(),
+                is_lossy: doubts.iter().any(|doubt| doubt.cause != DoubtCause::Differs),
             };
             journal.save(&copy.at_stage(stage)).await?;
             Ok(None)

@@ -76,11 +76,30 @@ fn keeps_all_or_refuses(copies: &mut Copies<'_>, _: &StandIn) -> Result<()> {
     expect_all(&copies.sql("SHOW CREATE TABLE beat")?, &["`id` int", "PARTITIONS 2"])
 }
 
+/// The table has a visible key, too, and a name that its file spells otherwise.
+fn refuses_a_hidden_misfit(copies: &mut Copies<'_>, source: &StandIn) -> Result<()> {
+    source.sql("CREATE TABLE shop.`Café-1` (id INT PRIMARY KEY, n INT)")?;
+    copies.replica.wait_for_repairs(source.last_commit())?;
+    copies.sql(
+        "ALTER TABLE `Café-1` MODIFY id BIGINT, ADD FOREIGN KEY (n) REFERENCES country (id);
+         CREATE TABLE hidden.cup (id BIGINT, FOREIGN KEY (id) REFERENCES shop.`Café-1` (id))",
+    )?;
+    if copies.sql("SELECT VERSION()")?.contains("MariaDB") {
+        copies.expect_refusal("shop.Café-1", "Grant it PROCESS")?;
+    }
+    copies.sql("GRANT PROCESS ON *.* TO copier@'127.0.0.1'")?;
+    copies.expect_refusal("shop.Café-1", "that the drainer's account may not alter")?;
+    copies.sql("DROP TABLE hidden.cup")?;
+    copies.replica.ctl("copy-table -table shop.Café-1", 0)?;
+    expect_all(&copies.sql("SHOW CREATE TABLE `Café-1`")?, &["`id` int", "REFERENCES `country`"])
+}
+
 #[test]
 fn a_swap_keeps_all_or_refuses_in_mariadb() -> Result<()> {
     let server = Mariadb::start()?;
     with_copies(Some(*server), |copies, source| {
         keeps_all_or_refuses(copies, source)?;
+        refuses_a_hidden_misfit(copies, source)?;
         copies.sql("ALTER TABLE log ADD SYSTEM VERSIONING")?;
         copies.expect_refusal("shop.log", "would lose the history of its rows")
     })
@@ -89,7 +108,24 @@ fn a_swap_keeps_all_or_refuses_in_mariadb() -> Result<()> {
 #[test]
 fn a_swap_keeps_all_or_refuses_in_mysql() -> Result<()> {
     let server = Mysql::start()?;
-    with_copies(Some(*server), keeps_all_or_refuses)
+    with_copies(Some(*server), |copies, source| {
+        keeps_all_or_refuses(copies, source)?;
+        refuses_a_hidden_misfit(copies, source)?;
+        a_refusal_shows_no_value(copies)
+    })
+}
+
+fn a_refusal_shows_no_value(copies: &mut Copies<'_>) -> Result<()> {
+    for (change, name) in [
+        ("ADD CONSTRAINT large CHECK (n > 1)", "constraint 'large'"),
+        ("DROP CHECK large, ADD UNIQUE KEY once (a(1))", "once'"),
+    ] {
+        copies.sql(&format!("DELETE FROM log; ALTER TABLE log {change}"))?;
+        expect_all(&copies.replica.ctl("copy-table -table shop.log", 1)?, &[name])?;
+        let status = copies.replica.http("GET", "/status")?;
+        ensure!(!status.contains("'a'") && !status.contains("INSERT"), "{status}");
+    }
+    expect_all(&copies.replica.log(), &["Duplicate entry 'a'"])
 }
 
 #[test]
@@ -205,9 +241,60 @@ fn a_copy_waits_for_a_slow_ddl_and_for_a_slow_destination() -> Result<()> {
             &format!("port = {}", slow_link::to(server.port(), "information_schema.triggers")?),
         );
         copies.replica.start(&[])?;
+        copies.expect_end()?;
         copies.replica.ctl("copy-table -table shop.maker", 0)?;
         expect_all(&copies.replica.log(), &["fast enough for a pause"])
     })
+}
+
+/// The table has no key, so a change that is applied twice would show.
+#[test]
+fn a_copy_catches_up_in_sqlite() -> Result<()> {
+    with_copies(None, |copies, source| {
+        source.sql("USE shop; INSERT INTO log SELECT 7, seq FROM seq_1_to_900")?;
+        copies.replica.start(&["-copy-rate=5"])?;
+        copies.replica.http("PUT", "/copy/shop.log")?;
+        copies.replica.wait_for("copying a table")?;
+        source.sql(
+            "USE shop; DELETE FROM log WHERE n = 7; INSERT INTO log VALUES (2, 'b'), (2, 'b');
+             UPDATE log SET n = 3 WHERE n = 1 LIMIT 1",
+        )?;
+        let rows = "SELECT n FROM `shop.log` ORDER BY n";
+        copies.wait_for(rows, "1 2 2 3")?;
+        copies.replica.kill9();
+        copies.sql("DELETE FROM `shop.log`")?;
+        copies.replica.start(&[])?;
+        copies.expect_end()?;
+        let log = copies.replica.log();
+        ensure!(log.contains("resumed=true") && !log.contains("resumed=false"), "{log}");
+        assert_eq!(copies.sql(rows)?, "1 2 2 3");
+        Ok(())
+    })
+}
+
+#[test]
+fn a_view_is_created_again_but_replaces_no_table() -> Result<()> {
+    let source = StandIn::start()?;
+    source.sql("CREATE DATABASE d; CREATE TABLE d.t (n INT); INSERT INTO d.t VALUES (1), (2)")?;
+    source.create_view("d", "v", "SELECT n FROM d.t WHERE n > 1")?;
+    let server = Mariadb::start()?;
+    let mut replica = source.replica(Some(*server))?;
+    replica.start(&["-copy", "-repair"])?;
+    assert_eq!(server.sql("SELECT n FROM d.v")?, "2\n");
+
+    server.sql("ALTER VIEW d.v AS SELECT 9 n")?;
+    replica.ctl("copy-table -table d.v", 0)?;
+    assert_eq!(server.sql("SELECT n FROM d.v")?, "2\n");
+
+    server.sql("DROP VIEW d.v")?;
+    replica.ctl("compare -table d.v", 3)?;
+    replica.wait_for_repairs(source.last_commit())?;
+    assert_eq!(server.sql("SELECT n FROM d.v")?, "2\n");
+
+    server.sql("DROP VIEW d.v; CREATE TABLE d.v SELECT 9 n")?;
+    replica.ctl("copy-table -table d.v", 1)?;
+    assert_eq!(server.sql("SELECT n FROM d.v")?, "9\n");
+    Ok(())
 }
 
 #[test]
