@@ -31,28 +31,28 @@ impl Schema {
         settings: &Settings,
         at: CommitTs,
     ) -> Result<Self, Failure> {
-        let snapshot = SchemaSnapshot::read(&TikvClient::new(pd.clone()), at.ts()).await;
+        let filter = &settings.event_filter.table_filter;
+        // A source that is itself a replica has a checkpoint schema. A copy of that schema would
+        // overwrite this drainer's checkpoint.
+        let is_wanted = |name: &str| {
+            filter.needs_database(name) && !name.eq_ignore_ascii_case(&settings.checkpoint_schema)
+        };
+        let tikv = TikvClient::new(pd.clone());
+        let snapshot = SchemaSnapshot::read_databases(&tikv, at.ts(), is_wanted).await;
         let snapshot = snapshot.map_err(|error| {
             Failure::Transient(format!("cannot read the schema from TiKV: {error}"))
         })?;
         let unreadable =
             |error| Failure::Permanent(format!("cannot read the schema from TiKV: {error}"));
-        let filter = &settings.event_filter.table_filter;
         let mut schema = Schema { at, ..Schema::default() };
-        // Each database precedes its tables. `None` while those of a skipped database pass.
+        // Each database precedes its tables.
         let mut database = None::<Arc<str>>;
         for object in &snapshot.objects {
             if object.kind() == ObjectKind::Database {
                 let found =
                     meta::parse_database(&object.json, snapshot.version).map_err(unreadable)?;
-                // A source that is itself a replica has a checkpoint schema. A copy of that schema
-                // would overwrite this drainer's checkpoint.
-                let is_wanted = filter.needs_database(&found.name)
-                    && !found.name.eq_ignore_ascii_case(&settings.checkpoint_schema);
-                database = is_wanted.then(|| found.name.as_str().into());
-                if is_wanted {
-                    schema.databases.push(Arc::new(found));
-                }
+                database = Some(found.name.as_str().into());
+                schema.databases.push(Arc::new(found));
             } else if let Some(database) = &database {
                 let json = binlog_catalog::packed::unpack_json(&object.json);
                 let table =

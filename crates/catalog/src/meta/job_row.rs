@@ -187,7 +187,12 @@ impl JobStep {
             // These jobs name only one of their tables, so any table may be affected.
             job_type::RENAME_TABLES | job_type::EXCHANGE_TABLE_PARTITION => true,
             _ if self.table_id == 0 => is_same(&self.schema_name, &table.schema),
-            _ => self.table_id == table.table.id.0 || is_same(&self.table_name, &table.table.name),
+            _ if self.table_id == table.table.id.0 => true,
+            // TRUNCATE gives the table another id than the job has.
+            _ => {
+                is_same(&self.table_name, &table.table.name)
+                    && (self.schema_name.is_empty() || is_same(&self.schema_name, &table.schema))
+            }
         }
     }
 

@@ -1,5 +1,6 @@
 //! Reads the whole schema of a TiDB cluster as it was at one moment.
 
+use binlog_catalog::meta;
 use binlog_proto::store::SchemaObject;
 use binlog_types::{SchemaVersion, Ts};
 
@@ -29,9 +30,25 @@ impl SchemaSnapshot {
     /// # Errors
     /// When TiKV fails, or has an invalid database or table.
     pub async fn read(tikv: &TikvClient, ts: Ts) -> Result<Self, FollowError> {
+        Self::read_databases(tikv, ts, |_| true).await
+    }
+
+    /// Like [`SchemaSnapshot::read`], but only with the databases whose names are wanted.
+    ///
+    /// # Errors
+    /// As [`SchemaSnapshot::read`].
+    pub async fn read_databases(
+        tikv: &TikvClient,
+        ts: Ts,
+        is_wanted: impl Fn(&str) -> bool,
+    ) -> Result<Self, FollowError> {
         let reader = MetaReader::new(tikv.clone());
         let mut objects = Vec::new();
         for database in reader.databases(ts).await? {
+            let parsed = meta::parse_database(&database.json, SchemaVersion(0));
+            if parsed.is_ok_and(|parsed| !is_wanted(&parsed.name)) {
+                continue;
+            }
             let id = database.id;
             let mut start_key = None;
             objects.push(database);
