@@ -21,6 +21,8 @@ use crate::text_rows::TextRows;
 /// The session's `wait_timeout` and `net_write_timeout`. Set to the server's maximum, because this
 /// program may be busy with other work between reads.
 const MAX_TIMEOUT_SECONDS: u32 = 31_536_000;
+/// TiDB's error for a snapshot before its first GC. It has no code of its own.
+const NO_SAFE_POINT: &str = "can not get 'tikv_gc_safe_point'";
 
 /// A connection that reads one snapshot of a server. Choose the snapshot with
 /// [`SnapshotReader::read_at`] or [`SnapshotReader::read_now`]. If the connection is lost, all
@@ -28,6 +30,8 @@ const MAX_TIMEOUT_SECONDS: u32 = 31_536_000;
 #[derive(Debug)]
 pub struct SnapshotReader {
     connection: MySqlConnection,
+    /// For messages.
+    server: String,
     kind: DbKind,
     position: Option<CommitTs>,
     is_prepared_for_pages: bool,
@@ -63,6 +67,7 @@ impl SnapshotReader {
         })?;
         let mut reader = SnapshotReader {
             connection,
+            server: server.to_string(),
             kind: DbKind::MySql,
             position: None,
             is_prepared_for_pages: false,
@@ -128,6 +133,9 @@ impl SnapshotReader {
                 Ok(true)
             }
             Err(error) if error.is_too_old() => Ok(false),
+            Err(Error::Live(source)) if source.to_string().contains(NO_SAFE_POINT) => {
+                Err(Error::NoSafePoint { server: self.server.clone(), source })
+            }
             Err(error) => Err(error),
         }
     }
