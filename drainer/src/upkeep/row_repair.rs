@@ -12,13 +12,16 @@ use binlog_snapshot::TablePair;
 use binlog_types::{Backoff, CommitTs};
 use tokio::time::{Instant, sleep};
 
-use self::attempt::{Attempt, SavedTable};
+use self::attempt::{Attempt, SMALL_BATCH_KEYS, SavedTable};
 use self::setback::Setback;
 use super::access::Access;
 use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
 
 const MAX_BATCH_KEYS: usize = 250;
+/// Finding a refused row takes up to 16 pauses. After this many rows, a refused batch stays as it
+/// is, because a column that is too narrow may refuse every row.
+const MAX_REFUSED_ROWS: usize = 50;
 /// How long to try a batch while its rows are locked, or a server is down.
 const PATIENCE: Duration = Duration::from_secs(20);
 const FIRST_WAIT: Duration = Duration::from_millis(200);
@@ -30,10 +33,19 @@ const ROW_PRIVILEGES: [&str; 4] = ["SELECT", "INSERT", "UPDATE", "DELETE"];
 pub(super) enum RepairOutcome {
     /// All rows were read back, and equal the source's.
     Equal,
+    /// The destination refuses some rows, but other keys are worth a try.
+    RowsRefused(String),
     /// An operator must help.
     Refused(String),
     /// Only a copy of the whole table can help.
     NeedsCopy(String),
+}
+
+/// The keys of one transaction.
+struct Batch {
+    length: usize,
+    /// Why it was rolled back.
+    refusal: Option<String>,
 }
 
 /// The repairs during one comparison of a table.
@@ -42,9 +54,10 @@ pub(super) struct RowRepair {
     access: Arc<Access>,
     name: Name,
     saved: Option<SavedTable>,
-    /// Halves after a batch that was too large, and grows slowly after a success.
+    /// Shrinks after a batch that was too large, and grows slowly after a success.
     batch_keys: usize,
     written_rows: u64,
+    refused_rows: usize,
 }
 
 impl RowRepair {
@@ -55,6 +68,7 @@ impl RowRepair {
             saved: None,
             batch_keys: MAX_BATCH_KEYS,
             written_rows: 0,
+            refused_rows: 0,
         }
     }
 
@@ -71,23 +85,59 @@ impl RowRepair {
         defined_at: CommitTs,
         keys: Vec<Vec<Value>>,
     ) -> Result<RepairOutcome, Failure> {
-        let mut rest = keys.as_slice();
-        while !rest.is_empty() {
-            match Box::pin(self.repair_first(table, defined_at, rest)).await {
-                Ok(count) => rest = &rest[count..],
+        let written_before = self.written_rows;
+        let mut first_refusal = None;
+        // The last part is next.
+        let mut parts = vec![keys.as_slice()];
+        while let Some(part) = parts.pop() {
+            if part.is_empty() {
+                continue;
+            }
+            let batch = match Box::pin(self.repair_first(table, defined_at, part)).await {
+                Ok(batch) => batch,
                 Err(setback) => return Box::pin(self.give_up(table, setback)).await,
+            };
+            let (tried, rest) = part.split_at(batch.length);
+            parts.push(rest);
+            let Some(why) = batch.refusal else { continue };
+            if tried.len() > 1 && self.looks_for_refused_rows() {
+                let (first, second) = tried.split_at(tried.len() / 2);
+                parts.extend([second, first]);
+            } else {
+                self.count_refused_row();
+                first_refusal.get_or_insert(why);
             }
         }
-        Ok(RepairOutcome::Equal)
+        let is_worth_going_on = self.looks_for_refused_rows() || self.written_rows > written_before;
+        Ok(match first_refusal {
+            None => RepairOutcome::Equal,
+            Some(why) if is_worth_going_on => RepairOutcome::RowsRefused(why),
+            Some(why) => RepairOutcome::Refused(why),
+        })
     }
 
-    /// Repairs a batch from the start of `keys`, and returns its length.
+    fn looks_for_refused_rows(&self) -> bool {
+        self.refused_rows < MAX_REFUSED_ROWS
+    }
+
+    fn count_refused_row(&mut self) {
+        self.refused_rows += 1;
+        if self.refused_rows == MAX_REFUSED_ROWS {
+            tracing::warn!(
+                table = %self.name,
+                "the destination has refused {MAX_REFUSED_ROWS} rows. From here on, a batch with \
+                 a refused row stays unrepaired as a whole"
+            );
+        }
+    }
+
+    /// Repairs a batch from the start of `keys`.
     async fn repair_first(
         &mut self,
         table: &TablePair,
         defined_at: CommitTs,
         keys: &[Vec<Value>],
-    ) -> Result<usize, Setback> {
+    ) -> Result<Batch, Setback> {
         let deadline = Instant::now() + PATIENCE;
         let mut backoff = Backoff::new(FIRST_WAIT, MAX_WAIT);
         let mut timeouts = 0;
@@ -106,11 +156,14 @@ impl RowRepair {
                 Ok(rows) => {
                     self.written_rows += rows.total();
                     self.batch_keys = MAX_BATCH_KEYS.min(self.batch_keys + count.div_ceil(8));
-                    return Ok(count);
+                    return Ok(Batch { length: count, refusal: None });
+                }
+                Err(Setback::RowRefused(why)) => {
+                    return Ok(Batch { length: count, refusal: Some(why) });
                 }
                 Err(Setback::TooLarge) if count > 1 => self.batch_keys = count / 2,
                 Err(Setback::TooSlow) if count > 1 && Instant::now() < deadline => {
-                    self.batch_keys = count / 2;
+                    self.batch_keys = SMALL_BATCH_KEYS.min(count / 2);
                 }
                 Err(why @ (Setback::TooSlow | Setback::Failed(Failure::Transient(_))))
                     if Instant::now() < deadline =>
@@ -133,7 +186,9 @@ impl RowRepair {
                 let advice = self.advice_on_grants(table).await?;
                 Ok(RepairOutcome::Refused(advice.unwrap_or(why)))
             }
-            Setback::Failed(Failure::Permanent(_)) => Ok(RepairOutcome::Refused(why)),
+            Setback::RowRefused(_) | Setback::Failed(Failure::Permanent(_)) => {
+                Ok(RepairOutcome::Refused(why))
+            }
             Setback::Failed(failure) => Err(failure),
         }
     }

@@ -15,6 +15,7 @@ use super::verdict::{Outcome, Verdict};
 use crate::source::failure::Failure;
 use crate::table_states::CompareOrder;
 use crate::upkeep::row_repair::{RepairOutcome, RowRepair};
+use crate::upkeep::{planning, repairs};
 
 /// Wrong rows are collected up to this number, or for this time, so that they share a pause.
 const BATCH_ROWS: usize = 2000;
@@ -117,7 +118,14 @@ impl<'a> Ledger<'a> {
             Some(reason) => findings.examples_below(reason),
             None => findings.differences(),
         };
-        Ok(Verdict { as_of, outcome, differences, notes: findings.notes(), repaired_rows })
+        let mut notes = findings.notes();
+        if repaired_rows > 0 && outcome != Outcome::Repaired {
+            notes.push(format!(
+                "the drainer has repaired {repaired_rows} of the rows that differed. Another \
+                 comparison names those that are left"
+            ));
+        }
+        Ok(Verdict { as_of, outcome, differences, notes, repaired_rows })
     }
 
     fn save(&mut self) {
@@ -141,6 +149,7 @@ impl<'a> Ledger<'a> {
         // The last condition keeps damage at the start of a large table from deciding alone.
         let is_mostly_wrong = wrong > FEW_ROWS
             && wrong > compared / 2
+            && is_copy_promising(self.subject)
             && wrong > self.subject.expected_rows().await? / 10;
         Ok(is_mostly_wrong.then(|| format!("{wrong} of the first {compared} rows differ")))
     }
@@ -159,6 +168,10 @@ impl<'a> Ledger<'a> {
         self.count_repaired_rows(written);
         match outcome {
             Ok(RepairOutcome::Equal) => self.refusals = 0,
+            Ok(RepairOutcome::RowsRefused(why)) => {
+                self.progress.refusal.get_or_insert(why);
+                self.refusals = 0;
+            }
             Ok(RepairOutcome::NeedsCopy(why)) => self.reason_to_copy = Some(why),
             Ok(RepairOutcome::Refused(why)) | Err(Failure::Permanent(why)) => {
                 self.progress.refusal.get_or_insert(why);
@@ -181,6 +194,17 @@ impl<'a> Ledger<'a> {
             }
         });
     }
+}
+
+/// Whether the table may get an automatic copy, and its last one has not failed. Otherwise single
+/// rows are the only way, however many differ.
+fn is_copy_promising(Subject { access, name, .. }: &Subject<'_>) -> bool {
+    let doubts = access.doubts_about(name);
+    access.context.tables.lock().get(name).is_some_and(|state| {
+        let last_ordered_at = state.repairs.last().copied();
+        last_ordered_at <= state.copied_as_of
+            && repairs::has_quota(state, &planning::policy(access, state, &doubts, false))
+    })
 }
 
 /// Whether the replication has reached a doubt about the table that began after `as_of`. If the

@@ -17,7 +17,10 @@ use crate::upkeep::saved;
 
 /// How long a batch may hold the pause before its COMMIT.
 const PAUSE_LIMIT: Duration = Duration::from_millis(500);
-/// The most that a single key gets, if its row is large, a trigger slow or a server distant.
+/// A batch up to this size gets a longer pause if preparing it was slow. Fewer keys would not save
+/// the round trips that every batch needs.
+pub(super) const SMALL_BATCH_KEYS: usize = 32;
+/// The most that a small batch gets, if a row is large, a trigger slow or a server distant.
 const LONGEST_PAUSE_LIMIT: Duration = Duration::from_secs(5);
 /// Preparing holds TiKV's GC, so it must not wait for a locked table without end.
 const PREPARE_LIMIT: Duration = Duration::from_secs(30);
@@ -81,8 +84,8 @@ impl Attempt<'_> {
         self.expect_permission()?;
         let versions = position::reach(access, self.defined_at).await?;
         let mut source = Side::Server(access.reader().await?);
-        self.pin(&mut source, versions.at()).await?;
         let started_at = Instant::now();
+        self.pin(&mut source, versions.at()).await?;
         let preparing = Repair::prepare(&access.destination, table, &mut source, keys);
         let repair = timeout(PREPARE_LIMIT, preparing).await.map_err(|_| Setback::TooSlow)?;
         let pause_limit = self.pause_limit(started_at.elapsed());
@@ -92,7 +95,7 @@ impl Attempt<'_> {
     }
 
     fn pause_limit(&self, preparing_time: Duration) -> Duration {
-        if self.keys.len() > 1 {
+        if self.keys.len() > SMALL_BATCH_KEYS {
             return PAUSE_LIMIT;
         }
         let first_limit = PAUSE_LIMIT.max(preparing_time * 3);
@@ -129,7 +132,8 @@ impl Attempt<'_> {
     ) -> Result<RepairedRows, Setback> {
         self.expect_permission()?;
         self.pin(source, pause.position).await?;
-        Ok(repair.write(source, pause.position, pause.writer.as_deref(), saved).await?)
+        let written = repair.write(source, pause.position, pause.writer.as_deref(), saved).await;
+        written.map_err(Setback::of_write)
     }
 
     fn expect_permission(&self) -> Result<(), Setback> {

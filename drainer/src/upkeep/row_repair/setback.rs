@@ -18,8 +18,22 @@ pub(super) enum Setback {
     NeedsCopy(String),
     #[error("{0}")]
     Denied(String),
+    /// The destination may take the batch without some of its keys.
+    #[error("{0}")]
+    RowRefused(String),
     #[error(transparent)]
     Failed(#[from] Failure),
+}
+
+impl Setback {
+    /// Classifies an error of the transaction. Preparing has read the same rows, so a lasting error
+    /// most likely comes from a value, a constraint or a trigger.
+    pub(super) fn of_write(error: RepairError) -> Self {
+        match error.into() {
+            Setback::Failed(Failure::Permanent(why)) => Setback::RowRefused(why),
+            other => other,
+        }
+    }
 }
 
 impl From<RepairError> for Setback {

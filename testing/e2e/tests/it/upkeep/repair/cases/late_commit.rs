@@ -1,4 +1,5 @@
 //! A proxy that can deliver the COMMIT of a repair long after its client has lost the connection.
+//! It can also delay the reads of one table.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -9,10 +10,13 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 const DELAY: Duration = Duration::from_secs(6);
+/// Two such reads do not fit the usual pause of a repair.
+const READ_DELAY: Duration = Duration::from_millis(300);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Stage {
     Passing,
+    DelayingReads,
     AwaitingCommit,
     HoldingCommit,
 }
@@ -51,7 +55,11 @@ fn serve(mut client: TcpStream, server_port: u16, stage: &Mutex<Stage>) -> io::R
     let mut buffer = vec![0; 1 << 16];
     while let Ok(length @ 1..) = client.read(&mut buffer) {
         let packet = &buffer[..length];
-        has_saved_rows |= String::from_utf8_lossy(packet).contains("saved1_");
+        let text = String::from_utf8_lossy(packet);
+        if text.contains("FROM `shop`.`beats`") && *stage.lock() == Stage::DelayingReads {
+            thread::sleep(READ_DELAY);
+        }
+        has_saved_rows |= text.contains("saved1_");
         if has_saved_rows && packet.ends_with(b"COMMIT") && *stage.lock() == Stage::AwaitingCommit {
             *stage.lock() = Stage::HoldingCommit;
             client.shutdown(Shutdown::Both)?;

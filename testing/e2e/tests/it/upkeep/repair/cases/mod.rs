@@ -3,6 +3,8 @@
 mod late_commit;
 mod shop;
 
+use std::time::{Duration, Instant};
+
 use anyhow::{Context as _, Result, ensure};
 use binlog_database::DbKind;
 use binlog_testkit::fixtures::testdata_dir;
@@ -18,7 +20,10 @@ pub(crate) fn rows(shop: &mut Shop<'_>) -> Result<()> {
     only_wrong_rows_are_written(shop)?;
     let saved = shop.saved_in("orders")?;
     rows_trade_unique_values(shop)?;
-    a_refused_batch_changes_nothing(shop)?;
+    if shop.kind() != DbKind::Sqlite {
+        rows_of_a_distant_server_share_a_pause(shop)?;
+    }
+    only_refused_rows_stay_wrong(shop)?;
     saved_rows_come_back_and_expire(shop, &saved)
 }
 
@@ -80,11 +85,25 @@ fn rows_trade_unique_values(shop: &mut Shop<'_>) -> Result<()> {
     shop.expect_equal_orders()
 }
 
-fn a_refused_batch_changes_nothing(shop: &mut Shop<'_>) -> Result<()> {
+fn rows_of_a_distant_server_share_a_pause(shop: &mut Shop<'_>) -> Result<()> {
+    let stage = std::sync::Arc::clone(&shop.proxy.as_ref().context("no proxy")?.stage);
+    (shop.source)("INSERT INTO shop.beats SELECT -id FROM shop.orders WHERE id <= 16")?;
+    shop.wait_for_rows("SELECT COUNT(*) FROM shop.beats WHERE id < 0", "16")?;
+    shop.sql("DELETE FROM shop.beats WHERE id < 0")?;
+    let commits = || shop.replica.log().matches("rows are repaired").count();
+    let before = commits();
+    *stage.lock() = Stage::DelayingReads;
+    shop.compare("16 rows repaired")?;
+    *stage.lock() = Stage::Passing;
+    ensure!(commits() - before < 15, "{}", shop.replica.log());
+    Ok(())
+}
+
+fn only_refused_rows_stay_wrong(shop: &mut Shop<'_>) -> Result<()> {
     (shop.source)("UPDATE shop.orders SET total = 21 WHERE id = 20")?;
     shop.wait_for_rows("SELECT total FROM shop.orders WHERE id = 20", "21")?;
     shop.sql(
-        "UPDATE shop.orders SET total = -id WHERE id IN (20, 22);
+        "UPDATE shop.orders SET total = -id WHERE id IN (18, 19, 20, 22, 23);
          CREATE UNIQUE INDEX own_total ON shop.orders (total);
          UPDATE shop.tags SET weight = 7",
     )?;
@@ -93,20 +112,26 @@ fn a_refused_batch_changes_nothing(shop: &mut Shop<'_>) -> Result<()> {
     } else {
         "ALTER TABLE shop.tags MODIFY weight DOUBLE(5, 0)"
     })?;
-    let contents = "SELECT * FROM shop.orders ORDER BY id; SELECT weight FROM shop.tags";
+    let contents = "SELECT * FROM shop.orders WHERE id NOT IN (18, 19, 22, 23) ORDER BY id;
+        SELECT weight FROM shop.tags WHERE size = 'm'";
     let before = shop.sql(contents)?;
     shop.compare("the unique index `own_total`")?;
     shop.replica.wait_for_status(|status| status.to_string().contains("column `weight`"))?;
     assert_eq!(shop.sql(contents)?, before);
+    assert_eq!(shop.sql("SELECT id FROM shop.orders WHERE total <> id")?, "20");
+    let saved = shop.saved_in("orders")?;
+    assert_eq!(shop.sql(&format!("SELECT id FROM {saved} ORDER BY id"))?, "18 19 22 23");
+    shop.replica.wait_for_status(|status| status.to_string().contains("has repaired 4 of"))?;
     let table = if shop.kind() == DbKind::Sqlite { "" } else { "ON shop.orders" };
     shop.sql(&format!("DROP INDEX own_total {table}")).map(drop)
 }
 
 fn saved_rows_come_back_and_expire(shop: &mut Shop<'_>, saved: &str) -> Result<()> {
+    let began = Instant::now();
     if shop.kind() != DbKind::Sqlite {
         shop.sql(&std::fs::read_to_string(testdata_dir().join("formats/saved-rows-1.sql"))?)?;
     }
-    shop.replica.start(&[])?;
+    shop.replica.start(&["-repairs-per-day=0"])?;
     if shop.kind() != DbKind::Sqlite {
         shop.wait_for_rows("SHOW TABLES FROM tidb_binlog LIKE '%44000000000000000%'", "")?;
     }
@@ -115,6 +140,8 @@ fn saved_rows_come_back_and_expire(shop: &mut Shop<'_>, saved: &str) -> Result<(
     shop.sql(&block.trim().replace("tidb_binlog.saved1_TSO_orders", saved))?;
     let query = "SELECT total, note FROM shop.orders WHERE id IN (4, 8, 9, 101, 102) ORDER BY id";
     assert_eq!(shop.sql(query)?, "-4,4 -8,8 9,9 1,ours NULL,NULL");
+    // The drainer checks at its start. The table takes rows for a second, and is kept for another.
+    std::thread::sleep(Duration::from_millis(2100).saturating_sub(began.elapsed()));
     shop.replica.start(&["-repair-keep=1s"])?;
     let is_dropped = wait_until(PATIENCE, || shop.sql(&format!("SELECT 1 FROM {saved}")).is_err());
     ensure!(is_dropped, "{}", shop.replica.log());
