@@ -122,6 +122,17 @@ pub enum Error {
         /// Column and value.
         source: Box<binlog_catalog::Error>,
     },
+    /// An ALTER TABLE must rebuild a table of a SQLite file, which has parts that the source lacks.
+    #[error(
+        "{location}: this DDL rebuilds the table in SQLite, which would lose your {parts}. The \
+         table is unchanged. Remove them from it, or make the change by hand and skip the DDL"
+    )]
+    WouldLose {
+        /// Table and event.
+        location: ErrorLocation,
+        /// The columns and constraints.
+        parts: String,
+    },
     /// The server has a value that does not fit its column's type.
     #[error("table {table}: cannot read a value: {source}")]
     UnreadableValue {
@@ -255,7 +266,9 @@ impl Error {
             Error::Statement { location, source, .. } if refusal::is_refusal(source) => {
                 Some(location)
             }
-            Error::ValueDoesNotFit { location, .. } => Some(location),
+            Error::ValueDoesNotFit { location, .. } | Error::WouldLose { location, .. } => {
+                Some(location)
+            }
             _ => None,
         }
     }

@@ -142,12 +142,16 @@ fn create_table_statement(
     label: &str,
     warnings: &mut WarnOnce,
 ) -> String {
+    format!("CREATE TABLE IF NOT EXISTS {name} {}", table_definition(table, label, warnings))
+}
+
+fn table_definition(table: &Table, label: &str, warnings: &mut WarnOnce) -> String {
     let mut lines: Vec<String> =
         visible_columns(table).map(|c| column_definition(table, c, label, warnings)).collect();
     if let Some(primary) = supported_indexes(table, label, warnings).find(|i| i.primary) {
         lines.push(format!("PRIMARY KEY ({})", index_columns(primary)));
     }
-    format!("CREATE TABLE IF NOT EXISTS {name} ({})", lines.join(", "))
+    format!("({})", lines.join(", "))
 }
 
 /// Lists the columns of an index. Drops prefix lengths, which SQLite lacks. This is safe, because
@@ -239,9 +243,8 @@ pub(super) fn alter_table(
     let schema = &after.schema;
     let name = &after.table.name;
     let old_name = sqlite_table(&before.schema, &before.table.name);
-    let create_before =
-        create_table_statement("t", &before.table, &label, &mut WarnOnce::default());
-    let create_after = create_table_statement("t", &after.table, &label, warnings);
+    let old_definition = table_definition(&before.table, &label, &mut WarnOnce::default());
+    let new_definition = table_definition(&after.table, &label, warnings);
     let diff = TableDiff::new(&before.table, &after.table, ddl);
     let converts_values =
         diff.kept.iter().any(|(old, new)| !old.is_compatible_with(new) && new.is_writable());
@@ -250,13 +253,13 @@ pub(super) fn alter_table(
         let name = index_name(&before.schema, &before.table.name, &index.name);
         statements.push(format!("DROP INDEX IF EXISTS {name}").into());
     }
-    if create_before != create_after || converts_values {
+    if old_definition != new_definition || converts_values {
         let new_name = double_quote(&format!("{}#new", sqlite_table_name(schema, name)));
         statements.push(
             create_table_statement(&new_name, &after.table, &label, &mut WarnOnce::default())
                 .into(),
         );
-        let copy = plan_copy(&old_name, &new_name, &diff, before, after, ddl)?;
+        let copy = plan_copy(&old_name, old_definition, &new_name, &diff, before, after, ddl)?;
         let sql = format!("INSERT INTO {new_name} SELECT … FROM {old_name}");
         statements.push(PlannedSql { sqlite_copy: Some(Box::new(copy)), ..PlannedSql::from(sql) });
         statements.push(format!("DROP TABLE {old_name}").into());
@@ -274,6 +277,7 @@ pub(super) fn alter_table(
 
 fn plan_copy(
     old_table: &str,
+    old_definition: String,
     new_table: &str,
     diff: &TableDiff<'_>,
     before: &TableRef,
@@ -309,7 +313,8 @@ fn plan_copy(
     let new_table = new_table.to_owned();
     let row_id = row_id(&before.table);
     let time_zone = ddl.zone.clone();
-    Ok(TableCopy { old_table, new_table, columns, row_id, time_zone })
+    let old_columns = before.table.columns.iter().map(|c| c.name.to_lowercase()).collect();
+    Ok(TableCopy { old_table, old_columns, old_definition, new_table, columns, row_id, time_zone })
 }
 
 /// Returns an alias of SQLite's row ID that no column of `table` shadows.

@@ -7,6 +7,10 @@ use binlog_types::Zone;
 pub(crate) struct TableCopy {
     /// Quoted name of the old table.
     pub(crate) old_table: String,
+    /// The lowercase names of the source's columns before the DDL.
+    pub(crate) old_columns: Vec<String>,
+    /// What follows the old table's name in CREATE TABLE, if nobody else has changed the table.
+    pub(crate) old_definition: String,
     /// Quoted name of the new table.
     pub(crate) new_table: String,
     /// The columns of the new table, and how to get their values.

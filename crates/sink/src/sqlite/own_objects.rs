@@ -1,12 +1,24 @@
-//! Carries the user's indexes and triggers over to a table that an ALTER TABLE has rebuilt.
+//! Carries the user's indexes and triggers over to a table that an ALTER TABLE has rebuilt, and
+//! finds the columns and constraints that cannot be carried over.
 
+use binlog_catalog::sql::tokens;
 use sqlx::AssertSqlSafe;
 use sqlx::sqlite::SqliteConnection;
 
+use crate::ddl::TableCopy;
 use crate::refusal::is_refusal;
+
+/// Keywords of CREATE TABLE that the sink never writes, and what they stand for.
+const OWN_CLAUSES: [(&str, &str); 4] = [
+    ("CHECK", "CHECK constraint"),
+    ("REFERENCES", "foreign key"),
+    ("UNIQUE", "UNIQUE constraint"),
+    ("COLLATE", "collation"),
+];
 
 pub(super) struct OwnObjects {
     table: String,
+    definition: String,
     columns: Vec<String>,
     statements: Vec<String>,
 }
@@ -19,12 +31,40 @@ impl OwnObjects {
                      OR type = 'index' AND instr(lower(name), lower(?1) || '.') <> 1)";
         let statements = sqlx::query_scalar(query).bind(&table).fetch_all(&mut *connection).await?;
         let columns = columns_of(connection, &table).await?;
-        Ok(OwnObjects { table, columns, statements })
+        let query =
+            "SELECT sql FROM sqlite_master WHERE type = 'table' AND name = ?1 COLLATE NOCASE";
+        let definition: Option<String> =
+            sqlx::query_scalar(query).bind(&table).fetch_optional(connection).await?;
+        Ok(OwnObjects { table, definition: definition.unwrap_or_default(), columns, statements })
+    }
+
+    /// Names the user's columns and constraints, which the new table would lack.
+    pub(super) fn lost_by(&self, copy: &TableCopy) -> Vec<String> {
+        let is_own = |name: &&String| !copy.old_columns.contains(&name.to_lowercase());
+        let mut lost: Vec<String> =
+            self.columns.iter().filter(is_own).map(|name| format!("column `{name}`")).collect();
+        // In SQLite, a backslash does not escape a quote.
+        let definition = self.definition.replace('\\', " ");
+        for (keyword, what) in OWN_CLAUSES {
+            if tokens(&definition).any(|token| token.is_word(keyword)) {
+                lost.push(what.to_owned());
+            }
+        }
+        lost
+    }
+
+    /// Logs a definition with other types, defaults, NOT NULL or primary key than expected. This is
+    /// no reason to refuse the DDL, because a skipped DDL or an earlier release may be the cause.
+    pub(super) fn log_other_definition(&self, copy: &TableCopy) {
+        let OwnObjects { table, definition, .. } = self;
+        if !definition.ends_with(&copy.old_definition) {
+            tracing::warn!(table, definition, "a DDL replaces a definition that the source lacks");
+        }
     }
 
     /// Creates the objects again. Logs the statement of each one that no longer fits the table.
     pub(super) async fn restore(self, connection: &mut SqliteConnection) -> sqlx::Result<()> {
-        let OwnObjects { table, columns: mut gone, statements } = self;
+        let OwnObjects { table, columns: mut gone, statements, .. } = self;
         let present = columns_of(connection, &table).await?;
         gone.retain(|column| !present.contains(column));
         for statement in statements {

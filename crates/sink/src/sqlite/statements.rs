@@ -37,8 +37,14 @@ pub(crate) async fn run(
         }
         if let Some(copy) = &planned.sqlite_copy {
             let table = sqlite_table_name(&planned.location.schema, &planned.location.table);
-            rebuilt.push(OwnObjects::of(connection, table).await.map_err(with_statement)?);
+            let objects = OwnObjects::of(connection, table).await.map_err(with_statement)?;
+            let parts = objects.lost_by(copy).join(", ");
+            if !parts.is_empty() {
+                return Err(Error::WouldLose { location: planned.location.clone(), parts });
+            }
             copy::copy_rows(connection, copy, &planned.location).await?;
+            objects.log_other_definition(copy);
+            rebuilt.push(objects);
             continue;
         }
         let result =
