@@ -3,6 +3,7 @@
 //! A doubt that needs a query of the destination must be saved before its DDL runs. A run after a
 //! crash finds the others again.
 
+use binlog_catalog::meta::job_type;
 use binlog_catalog::{Ddl, SchemaChange, TableKind, TableRef, doubt_about};
 use binlog_database::DbKind;
 use binlog_database::names::mysql_table;
@@ -56,7 +57,13 @@ pub(crate) struct NewTable {
 
 impl NewTable {
     pub(crate) fn all_of(ddl: &Ddl, syntax: Syntax) -> Vec<Self> {
-        let reason = "it had rows in the destination before it was replicated";
+        // The table filter turns a rename from a name that it excludes into a creation.
+        let reason = if matches!(ddl.job_type, job_type::RENAME_TABLE | job_type::RENAME_TABLES) {
+            "a RENAME has brought it from outside the filter, while the destination still has the \
+             rows of an earlier table with its name"
+        } else {
+            "it had rows in the destination before it was replicated"
+        };
         let mut tables = Vec::new();
         for change in &ddl.changes {
             if let SchemaChange::CreateTable(table) | SchemaChange::RecoverTable(table) = change

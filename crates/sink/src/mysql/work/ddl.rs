@@ -290,6 +290,16 @@ impl DdlRun {
                     location = %statement.location, statement = statement.sql, %error,
                     "skipped a DDL that is already done"
                 );
+                if code == Some(DUPLICATE_COLUMN) && !unsure && connection.doubts.expects_repairs()
+                {
+                    let reason = "a DDL was skipped, because the destination already has its new \
+                                  column, perhaps with other values";
+                    connection.doubts.add_at(
+                        &statement.location,
+                        DoubtCause::Differs,
+                        reason.into(),
+                    );
+                }
                 return Ok(false);
             }
             // Without its strict mode, TiDB converts values that MySQL refuses in any mode.
@@ -359,6 +369,8 @@ impl DdlRun {
 
 /// Error code: the name of a table is taken.
 const TABLE_EXISTS: u32 = 1050;
+/// Error code: the name of a column is taken.
+const DUPLICATE_COLUMN: u32 = 1060;
 /// Error code: a row has the unique value of another one.
 const DUPLICATE_ENTRY: u32 = 1062;
 /// Error codes of MySQL: a text is no JSON, or bytes cannot become JSON.
