@@ -310,7 +310,7 @@ impl Connection {
     }
 
     /// Runs a query once, within the read timeout.
-    pub(crate) async fn fetch_once(&mut self, sql: &str) -> sqlx::Result<Vec<MySqlRow>> {
+    pub async fn fetch_once(&mut self, sql: &str) -> sqlx::Result<Vec<MySqlRow>> {
         let limit = self.destination.read_timeout;
         let result = match self.session().await {
             Ok(session) => {

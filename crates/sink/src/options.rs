@@ -67,6 +67,9 @@ pub struct SinkOptions {
     /// caller must copy it, and then call [`Doubts::take_back`](crate::Doubts::take_back). Has no
     /// effect without `keep_checkpoint`.
     pub sets_tables_aside: bool,
+    /// Look for unique indexes that only the destination has, and report each row that a change
+    /// displaces through one. In SQLite, also keep the values of such columns.
+    pub guards_own_rows: bool,
 }
 
 /// Knows the tables of which the caller leaves out inserts, updates or deletes on purpose.
@@ -106,6 +109,7 @@ impl Default for SinkOptions {
             source_compares_bytes: false,
             change_filter: None,
             expects_repairs: false,
+            guards_own_rows: false,
             sets_tables_aside: false,
         }
     }

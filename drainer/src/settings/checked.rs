@@ -100,6 +100,7 @@ impl Settings {
                 rules: self.event_filter.event_rules.clone(),
                 routes: self.routes.clone(),
             })),
+            guards_own_rows: self.source.is_some(),
             expects_repairs: self.source.is_some(),
             sets_tables_aside: self.source.as_ref().is_some_and(SourceSettings::sets_tables_aside),
         }

@@ -19,7 +19,7 @@ pub(crate) enum KeyedTable<'a> {
     /// The last state of each changed row. Their order does not matter.
     NetChanges(NetChanges<'a>),
     /// All changes, in the order of the stream. Needed if an update must preserve values that exist
-    /// only in the destination, or if a row lacks a value for its key.
+    /// only in the destination, if a row lacks a value for its key, or if [`Layout::is_guarded`].
     OneByOne(Vec<OrderedChange<'a>>),
 }
 
@@ -122,8 +122,8 @@ impl<'a> Batch<'a> {
                     Some(index) => *index,
                     None => {
                         let layout = Arc::new(layout_of(&change.table));
-                        let apply_one_by_one =
-                            layout.lacks_changes && layout.unique_keys.has_more_than_row_key();
+                        let apply_one_by_one = layout.is_guarded()
+                            || (layout.lacks_changes && layout.unique_keys.has_more_than_row_key());
                         tables.push(TableChanges { layout, rows: Vec::new(), apply_one_by_one });
                         table_indexes.insert(name, tables.len() - 1);
                         tables.len() - 1

@@ -3,7 +3,8 @@
 //! `batch` groups the changes by table. `net_changes` reduces those of tables with a key, and
 //! `copy_counts` those of keyless tables. Changes that cannot be reduced stay a list of
 //! `ordered_change`s. `statement` and `key_list` write the SQL, `placeholder` fills in missing key
-//! values, and `conflict` computes the keys by which the scheduler orders rows.
+//! values, and `conflict` computes the keys by which the scheduler orders rows. `own_index`
+//! tells the unique indexes of the user from those of the source.
 
 pub(crate) mod batch;
 pub(crate) mod conflict;
@@ -11,5 +12,6 @@ pub(crate) mod copy_counts;
 pub(crate) mod key_list;
 pub(crate) mod net_changes;
 pub(crate) mod ordered_change;
+pub(crate) mod own_index;
 pub(crate) mod placeholder;
 pub(crate) mod statement;

@@ -178,8 +178,19 @@ pub(crate) fn delete_conflicting_rows(
     before: &Row,
     after: &Row,
 ) -> Option<String> {
+    let rows = conflicting_rows(layout, layout.unique_keys.key_columns(), before, after)?;
+    Some(format!("DELETE {rows}"))
+}
+
+/// Like [`delete_conflicting_rows`], for any `keys`. Writes only `FROM … WHERE …`.
+pub(crate) fn conflicting_rows<'a>(
+    layout: &Layout,
+    keys: impl IntoIterator<Item = &'a [IndexColumn]>,
+    before: &Row,
+    after: &Row,
+) -> Option<String> {
     let mut conditions: Vec<String> = Vec::new();
-    for key in layout.unique_keys.key_columns() {
+    for key in keys {
         let mut condition = String::new();
         for IndexColumn { offset, prefix, .. } in key {
             if !layout.written_columns.contains(offset)
@@ -205,7 +216,7 @@ pub(crate) fn delete_conflicting_rows(
     (!conditions.is_empty()).then(|| {
         let same_row = key_condition(layout, before);
         let conflicts = conditions.join(" OR ");
-        format!("DELETE FROM {} WHERE NOT ({same_row}) AND ({conflicts})", quoted_table(layout))
+        format!("FROM {} WHERE NOT ({same_row}) AND ({conflicts})", quoted_table(layout))
     })
 }
 

@@ -98,6 +98,17 @@ impl Doubts {
         Err(Error::RowNotFound { location, action, expected, found, statement })
     }
 
+    /// Logs a row that must give way in a unique index of the destination, and puts its table in
+    /// doubt. `values` are SQL literals. Call this before the row is deleted.
+    pub(crate) fn add_displaced_row(&self, location: &ErrorLocation, index: &str, values: &str) {
+        tracing::warn!(%location, index, values, "a change displaces a row through your index");
+        let reason = format!(
+            "a change has displaced a row through the unique index `{index}`, which the source \
+             lacks (the log has the row)"
+        );
+        self.add_at(location, DoubtCause::Differs, reason);
+    }
+
     /// Records that a DELETE by key found no row. This alone is not a doubt: after a crash, the
     /// DELETE may be a repeat.
     pub(crate) fn add_suspect(&self, location: &ErrorLocation) {

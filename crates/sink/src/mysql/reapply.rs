@@ -51,7 +51,7 @@ impl MySqlSink {
             self.saved_state =
                 Some(SavedState::open(&mut self.main_connection, &self.options).await?);
         }
-        self.destination_columns = DestinationColumns::new(self.options.skip_missing_columns);
+        self.destination_columns = DestinationColumns::new(&self.options);
         self.known_definitions.clear();
         // Each submission gets the same ticket again.
         self.pipeline = self.start_pipeline(self.unfinished.last_durable_ticket);

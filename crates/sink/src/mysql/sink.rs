@@ -109,7 +109,7 @@ impl MySqlSink {
         );
         Ok(MySqlSink {
             destination: destination.clone(),
-            destination_columns: DestinationColumns::new(options.skip_missing_columns),
+            destination_columns: DestinationColumns::new(&options),
             options,
             server,
             instance,

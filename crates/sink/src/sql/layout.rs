@@ -1,15 +1,16 @@
 //! Decides which columns of a table the sink writes, and by which columns it finds a row.
 
-use binlog_catalog::{Column, Row, Table, TableRef, Value};
+use binlog_catalog::{Column, IndexColumn, Row, Table, TableRef, Value};
 use binlog_database::DbKind;
 use binlog_database::literal::is_latin1;
-use binlog_types::CommitTs;
+use binlog_types::{CommitTs, hides_values};
 
 use super::write_zone::WriteZone;
 use crate::dml::conflict::UniqueKeys;
+use crate::dml::own_index::UniqueIndex;
 use crate::{Error, ErrorLocation};
 
-/// How the columns of a table differ between the destination and the source.
+/// How a table differs between the destination and the source.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct TableDifferences {
     /// Positions of the source's columns that are missing or generated in the destination.
@@ -18,6 +19,8 @@ pub(crate) struct TableDifferences {
     pub(crate) has_extra_columns: bool,
     /// Positions of the source's generated columns that are plain ones in the destination.
     pub(crate) plain_columns: Vec<usize>,
+    /// The unique indexes that only the destination has.
+    pub(crate) own_indexes: Vec<UniqueIndex>,
 }
 
 /// How to write and find the rows of a table in the destination.
@@ -43,6 +46,8 @@ pub(crate) struct Layout {
     /// Positions of the columns by which the sink finds a row. `None`: the table has no key.
     pub(crate) key_offsets: Option<Vec<usize>>,
     pub(crate) unique_keys: UniqueKeys,
+    /// See [`TableDifferences::own_indexes`].
+    pub(crate) own_indexes: Vec<UniqueIndex>,
 }
 
 impl Layout {
@@ -86,7 +91,24 @@ impl Layout {
             chosen_zone: None,
             key_offsets,
             unique_keys,
+            own_indexes: destination.own_indexes.clone(),
         }
+    }
+
+    /// Whether the table gets its changes one by one, and no statement that overwrites other rows.
+    pub(crate) fn is_guarded(&self) -> bool {
+        let loses_columns = self.kind == DbKind::Sqlite && self.has_extra_columns;
+        self.key_offsets.is_some() && (loses_columns || !self.own_indexes.is_empty())
+    }
+
+    /// The names and columns of the own indexes through which a change may displace a row. There
+    /// are none if the row has values of the user, or if the log could not keep it.
+    pub(crate) fn displacing_indexes(&self) -> Vec<(&str, Vec<IndexColumn>)> {
+        if self.has_extra_columns || hides_values() {
+            return Vec::new();
+        }
+        let indexes = self.own_indexes.iter();
+        indexes.filter_map(|own| Some((&*own.name, own.columns_in(&self.table.table)?))).collect()
     }
 
     pub(crate) fn column(&self, offset: usize) -> Option<&Column> {

@@ -1,6 +1,6 @@
 //! Writes rows to a SQLite file with multi-row statements.
 
-use binlog_catalog::{ChangeKind, Row};
+use binlog_catalog::{ChangeKind, IndexColumn, Row};
 use binlog_database::names::{double_quote, sqlite_table};
 use binlog_types::CommitTs;
 use sqlx::query::Query;
@@ -196,6 +196,13 @@ async fn apply_one_by_one(
 ) -> Result<(), Error> {
     for change in changes {
         let layout = &*change.layout;
+        if layout.is_guarded()
+            && let ChangeKind::Insert(before @ after) | ChangeKind::Update { before, after } =
+                change.kind
+        {
+            Box::pin(write_guarded(connection, doubts, change, before, after)).await?;
+            continue;
+        }
         let table = quoted_table(layout);
         let has_key = layout.key_offsets.is_some();
         let inserted;
@@ -212,15 +219,12 @@ async fn apply_one_by_one(
             }
             ChangeKind::Update { before, after } => {
                 let columns = layout.columns_with_value(after);
-                let assignments: Vec<String> = columns
-                    .iter()
-                    .map(|offset| format!("{} = ?", quoted_column(layout, *offset)))
-                    .collect();
+                let assignments = equations(layout, &columns).join(",");
                 let (condition, condition_columns) = row_condition(layout, before, 1);
                 // In a table with a key, replace rows that conflict. They are older states of other
                 // rows.
                 let verb = if has_key { "UPDATE OR REPLACE" } else { "UPDATE" };
-                let sql = format!("{verb} {table} SET {} WHERE {condition}", assignments.join(","));
+                let sql = format!("{verb} {table} SET {assignments} WHERE {condition}");
                 ("update", sql, vec![(columns, after), (condition_columns, before)])
             }
         };
@@ -245,6 +249,83 @@ async fn apply_one_by_one(
         }
     }
     Ok(())
+}
+
+/// Returns `"a" = ?` for each column.
+fn equations(layout: &Layout, columns: &[usize]) -> Vec<String> {
+    columns.iter().map(|offset| format!("{} = ?", quoted_column(layout, *offset))).collect()
+}
+
+/// Writes a row without REPLACE: see [`Layout::is_guarded`]. For an insert, `before` is `after`.
+async fn write_guarded(
+    connection: &mut SqliteConnection,
+    doubts: &Doubts,
+    change: &OrderedChange<'_>,
+    before: &Row,
+    after: &Row,
+) -> Result<(), Error> {
+    let layout = &*change.layout;
+    let location = layout.location_at(change.commit_ts);
+    let offsets = |key: &[IndexColumn]| Vec::from_iter(key.iter().map(|column| column.offset));
+    // A row that collides in a key of the source is outdated, and goes without a report.
+    let mut keys = Vec::from_iter(layout.unique_keys.key_columns().map(|key| (None, offsets(key))));
+    keys.extend(layout.displacing_indexes().iter().map(|(name, key)| (Some(*name), offsets(key))));
+    keys.retain(|(_, key)| key.iter().all(|at| layout.column(*at).is_some_and(|c| c.is_visible())));
+    for (own_index, key) in keys {
+        match update_or_insert(connection, change, before, after).await {
+            Err(error) if is_duplicate(&error) => {}
+            result => return result,
+        }
+        let (same_row, row_key) = row_condition(layout, before, 1);
+        let literal = |offset: &usize| format!("quote({})", quoted_column(layout, *offset));
+        let sql = format!(
+            "DELETE FROM {} WHERE {} AND NOT ({same_row}) RETURNING {}",
+            quoted_table(layout),
+            equations(layout, &key).join(" AND "),
+            Vec::from_iter(layout.written_columns.iter().map(literal)).join(",")
+        );
+        let with_statement = |source| Error::statement(&location, &sql, source);
+        let query = bind_columns(sqlx::query(AssertSqlSafe(sql.clone())), layout, &key, after);
+        let query = bind_columns(query, layout, &row_key, before);
+        for row in query.fetch_all(&mut *connection).await.map_err(with_statement)? {
+            let Some(index) = own_index else { continue };
+            let text = |at| row.try_get_unchecked::<&[u8], usize>(at).map(String::from_utf8_lossy);
+            let values: Result<Vec<_>, _> = (0..row.len()).map(text).collect();
+            doubts.add_displaced_row(&location, index, &values.map_err(with_statement)?.join(","));
+        }
+    }
+    update_or_insert(connection, change, before, after).await
+}
+
+fn is_duplicate(error: &Error) -> bool {
+    let answer = error.statement_error().and_then(sqlx::Error::as_database_error);
+    answer.is_some_and(|answer| answer.is_unique_violation())
+}
+
+/// OR ABORT overrides an ON CONFLICT clause in the table's definition.
+async fn update_or_insert(
+    connection: &mut SqliteConnection,
+    change: &OrderedChange<'_>,
+    before: &Row,
+    after: &Row,
+) -> Result<(), Error> {
+    let layout = &*change.layout;
+    let has_key = layout.has_key_values(before);
+    if has_key || matches!(change.kind, ChangeKind::Update { .. }) {
+        let columns = layout.columns_with_value(after);
+        let assignments = equations(layout, &columns).join(",");
+        let (condition, key) = row_condition(layout, before, 1);
+        let table = quoted_table(layout);
+        let sql = format!("UPDATE OR ABORT {table} SET {assignments} WHERE {condition}");
+        let values = [(columns, after), (key, before)];
+        if execute(connection, layout, change.commit_ts, &sql, &values).await? > 0 || !has_key {
+            return Ok(());
+        }
+    }
+    let row = with_placeholders(layout, after, change.progress_after);
+    let columns = layout.columns_with_value(&row);
+    let sql = insert_statement("INSERT OR ABORT", layout, &columns, 1);
+    execute(connection, layout, change.commit_ts, &sql, &[(columns, &row)]).await.map(drop)
 }
 
 /// Counts the rows that match at least one of `patterns`.

@@ -15,6 +15,7 @@ use binlog_types::{CommitTs, TableId};
 use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection, SqliteJournalMode, SqliteSynchronous};
 use sqlx::{AssertSqlSafe, ConnectOptions, Connection as _, Row as _};
 
+use super::differences::Differences;
 use super::state::SavedState;
 use super::{rows, statements};
 use crate::ddl;
@@ -40,6 +41,9 @@ pub(crate) struct SqliteSink {
     recycle_bin: BinContents,
     /// See [`SinkOptions::late_rows`].
     late_rows: bool,
+    /// See [`SinkOptions::guards_own_rows`].
+    guards_own_rows: bool,
+    differences: Differences,
 }
 
 impl SqliteSink {
@@ -80,6 +84,8 @@ impl SqliteSink {
             saved_state,
             warnings: WarnOnce::default(),
             late_rows: options.late_rows,
+            guards_own_rows: options.guards_own_rows,
+            differences: Differences::default(),
         })
     }
 
@@ -185,6 +191,8 @@ impl SqliteSink {
             Err(error) => {
                 // Fails if SQLite has already rolled back.
                 let _ = self.run_control_statement("ROLLBACK").await;
+                // The rollback may have taken a schema version back.
+                self.differences = Differences::default();
                 Err(error)
             }
         }
@@ -276,7 +284,14 @@ impl SqliteSink {
                     || (has_tables_aside
                         && self.doubts.is_set_aside(&table.schema, &table.table.name))
             };
-            let layout_of = |table: &_| Layout::new(table).with_kind(DbKind::Sqlite);
+            if self.guards_own_rows {
+                let read = self.differences.read(&mut self.connection, &transactions).await;
+                read.map_err(Error::cannot("read the destination's indexes"))?;
+            }
+            let layout_of = |table: &_| {
+                Layout::for_destination(table, &self.differences.of(table))
+                    .with_kind(DbKind::Sqlite)
+            };
             let batch = Batch::new(transactions, applied, is_left_out, layout_of)?;
             rows::apply_batch(&mut self.connection, &self.doubts, &batch).await?;
         }

@@ -15,12 +15,13 @@ use binlog_types::{CommitTs, DoubtCause};
 use sqlx::Row as _;
 use tokio::time::Instant;
 
+use crate::mysql::session::own_indexes::OwnIndexes;
 use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::session::width::{DestinationType, is_narrower};
 use crate::mysql::work::pipeline::Pipeline;
 use crate::sql::generated::is_zoned;
 use crate::sql::layout::TableDifferences;
-use crate::{Doubts, Error};
+use crate::{Doubts, Error, SinkOptions};
 
 /// How often to reread the definition of a table that lacks columns, in case somebody has added
 /// them.
@@ -36,6 +37,7 @@ struct TableColumns {
     missing_since: Option<Instant>,
     /// Whether the sink has seen rows of the table.
     has_seen_rows: bool,
+    own_indexes: OwnIndexes,
 }
 
 impl TableColumns {
@@ -75,15 +77,26 @@ pub(crate) struct DestinationColumns {
     read_count: usize,
     /// See [`crate::SinkOptions::skip_missing_columns`].
     skip_missing_columns: bool,
+    /// See [`crate::SinkOptions::guards_own_rows`].
+    guards_own_rows: bool,
 }
 
 impl DestinationColumns {
-    pub(crate) fn new(skip_missing_columns: bool) -> Self {
-        DestinationColumns { skip_missing_columns, ..DestinationColumns::default() }
+    pub(crate) fn new(options: &SinkOptions) -> Self {
+        let SinkOptions { skip_missing_columns, guards_own_rows, .. } = *options;
+        DestinationColumns {
+            skip_missing_columns,
+            guards_own_rows,
+            ..DestinationColumns::default()
+        }
     }
 
     fn get(&self, table: &TableRef) -> Option<&TableColumns> {
         self.tables_by_schema.get(&table.schema)?.get(&table.table.name)
+    }
+
+    fn get_mut(&mut self, table: &TableRef) -> Option<&mut TableColumns> {
+        self.tables_by_schema.get_mut(&table.schema)?.get_mut(&table.table.name)
     }
 
     fn insert(&mut self, table: &TableRef, columns: TableColumns) {
@@ -113,6 +126,7 @@ impl DestinationColumns {
         if self.read_count > 5 * binlog_catalog::packed::MAX_CACHED_TABLES {
             self.forget_all();
         }
+        let now = Instant::now();
         for event in events {
             match event {
                 Event::Transaction(txn) => {
@@ -121,6 +135,7 @@ impl DestinationColumns {
                         let table = &change.table;
                         if !last_table.is_some_and(|last| Arc::ptr_eq(last, &table.table)) {
                             self.read_table(connection, pipeline, table).await?;
+                            self.read_indexes(connection, pipeline, table, now).await?;
                             self.doubt_zoned_columns(&connection.doubts, table, txn.commit_ts);
                         }
                         last_table = Some(&table.table);
@@ -134,6 +149,7 @@ impl DestinationColumns {
                             && table.table.kind == TableKind::Table
                         {
                             self.read_table(connection, pipeline, table).await?;
+                            self.read_indexes(connection, pipeline, table, now).await?;
                         }
                     }
                 }
@@ -145,10 +161,7 @@ impl DestinationColumns {
     /// Puts a table in doubt, once in a run, if the destination computes columns that depend on the
     /// writer's time zone.
     fn doubt_zoned_columns(&mut self, doubts: &Doubts, table: &TableRef, commit_ts: CommitTs) {
-        let known = self
-            .tables_by_schema
-            .get_mut(&table.schema)
-            .and_then(|tables| tables.get_mut(&table.table.name));
+        let known = self.get_mut(table);
         let Some(columns) = known.filter(|columns| !columns.has_seen_rows) else { return };
         columns.has_seen_rows = true;
         let is_computed =
@@ -182,9 +195,30 @@ impl DestinationColumns {
             self.readable_after = self.last_ddl_ticket;
         }
         pipeline.wait_for(self.readable_after).await;
-        let columns = read_columns(connection, table, self.skip_missing_columns).await?;
+        let mut columns = read_columns(connection, table, self.skip_missing_columns).await?;
+        columns.own_indexes = self.remove(table).unwrap_or_default().own_indexes;
         self.read_count += 1;
         self.insert(table, columns);
+        Ok(())
+    }
+
+    /// Reads the table's own unique indexes, if that is due. Never waits for a DDL.
+    async fn read_indexes(
+        &mut self,
+        connection: &mut Connection,
+        pipeline: &Pipeline,
+        table: &TableRef,
+        now: Instant,
+    ) -> Result<(), Error> {
+        let known_tables = self.read_count;
+        if self.guards_own_rows
+            && let Some(TableColumns { own_indexes, .. }) = self.get_mut(table)
+            && own_indexes.are_expired(now, known_tables)
+            && pipeline.has_done(own_indexes.readable_after)
+        {
+            let read = Box::pin(own_indexes.read(connection, table)).await;
+            read.map_err(Error::cannot("read the destination's indexes"))?;
+        }
         Ok(())
     }
 
@@ -241,6 +275,11 @@ impl DestinationColumns {
         for (table, columns) in renamed {
             self.insert(table, columns);
         }
+        for table in ddl.changes.iter().flat_map(SchemaChange::tables) {
+            if let Some(columns) = self.get_mut(table) {
+                columns.own_indexes.expire_after(ticket);
+            }
+        }
     }
 
     fn reread_after(&mut self, table: &TableRef, ticket: u64) {
@@ -278,6 +317,7 @@ impl DestinationColumns {
         }
         differences.has_extra_columns =
             columns.is_writable.values().filter(|writable| **writable).count() > written;
+        differences.own_indexes.clone_from(&columns.own_indexes.list);
         differences
     }
 }

@@ -3,10 +3,11 @@
 //!
 //! Every statement runs on a `sink_connection`. At the start, `server` detects the dialect and the
 //! limits, and `free_connections` caps the number of workers. `columns` caches each table's
-//! columns, and warns about those that `width` finds too narrow.
+//! columns, and warns about those that `width` finds too narrow. It also keeps the `own_indexes`.
 
 pub(crate) mod columns;
 pub(crate) mod free_connections;
+mod own_indexes;
 pub(crate) mod server;
 pub(crate) mod sink_connection;
 pub(crate) mod width;

@@ -13,6 +13,7 @@ use crate::dml::ordered_change::OrderedChange;
 use crate::dml::placeholder::with_placeholders;
 use crate::dml::statement;
 use crate::mysql::session::server::Server;
+use crate::mysql::work::guard::Guard;
 use crate::mysql::work::job::{Job, PlannedJob};
 use crate::mysql::work::row_statement::{
     OnDuplicate, RowStatement, SingleRowStatement, check_length,
@@ -329,9 +330,21 @@ impl StatementWriter<'_> {
                 statement::insert_row("INSERT", layout, row)
             )
         };
+        let update = |before: &Row, after: &Row| {
+            let assignments = statement::assignments(layout, after);
+            format!("UPDATE {table} SET {assignments} WHERE {}", self.row_condition(layout, before))
+        };
         let mut if_no_row_changed = None;
         let mut delete_conflicting_rows = None;
+        let mut guard = None;
         let sql = match change.kind {
+            ChangeKind::Insert(row) if layout.is_guarded() => {
+                let row = with_placeholders(layout, row, change.progress_after);
+                guard = Some(Guard::new(layout, &row, &row, self.run_comment));
+                if_no_row_changed = Some(statement::insert_row("INSERT", layout, &row));
+                delete_conflicting_rows = statement::delete_conflicting_rows(layout, &row, &row);
+                update(&row, &row)
+            }
             ChangeKind::Insert(row) => {
                 let row = with_placeholders(layout, row, change.progress_after);
                 if layout.has_extra_columns {
@@ -350,13 +363,16 @@ impl StatementWriter<'_> {
                     // If the sink repeats this update after a crash, a later change may have
                     // deleted the row or changed its key. In that case, insert the row. The sink
                     // will repeat the later change, too.
-                    if_no_row_changed = Some(upsert(after));
+                    if layout.is_guarded() {
+                        guard = Some(Guard::new(layout, before, after, self.run_comment));
+                        if_no_row_changed = Some(statement::insert_row("INSERT", layout, after));
+                    } else {
+                        if_no_row_changed = Some(upsert(after));
+                    }
                     delete_conflicting_rows =
                         statement::delete_conflicting_rows(layout, before, after);
                 }
-                let assignments = statement::assignments(layout, after);
-                let condition = self.row_condition(layout, before);
-                format!("UPDATE {table} SET {assignments} WHERE {condition}")
+                update(before, after)
             }
         };
         let with_comment = |sql: String| Arc::new(format!("{}{sql}", self.run_comment));
@@ -366,6 +382,7 @@ impl StatementWriter<'_> {
             if_no_row_changed: if_no_row_changed.map(with_comment),
             delete_conflicting_rows: delete_conflicting_rows.map(with_comment),
             logs_displaced_rows: layout.lacks_changes,
+            guard,
         };
         let others = [&statement.if_no_row_changed, &statement.delete_conflicting_rows];
         for sql in std::iter::once(&statement.sql).chain(others.into_iter().flatten()) {

@@ -121,6 +121,11 @@ impl Pipeline {
         }
     }
 
+    /// Whether all jobs up to `ticket` are done.
+    pub(crate) fn has_done(&self, ticket: u64) -> bool {
+        self.shared.lock().scheduler.last_done_ticket() >= ticket
+    }
+
     /// Waits until `ticket` is done, or until all running jobs have ended after an error.
     /// [`Pipeline::wait_for_progress`] reports the error.
     pub(crate) async fn wait_for(&self, ticket: u64) {

@@ -8,6 +8,7 @@ use binlog_database::error_class::server_code;
 use binlog_types::{CommitTs, DoubtCause};
 
 use crate::mysql::session::sink_connection::Connection;
+use crate::mysql::work::guard::{Guard, Obstacle, literals};
 use crate::{Error, ErrorLocation};
 
 #[derive(Clone, Copy, Debug)]
@@ -55,6 +56,8 @@ pub(crate) struct SingleRowStatement {
     pub(crate) delete_conflicting_rows: Option<Arc<String>>,
     /// Whether to log that the change displaces other rows. See [`crate::ChangeFilter`].
     pub(crate) logs_displaced_rows: bool,
+    /// Present if the destination has unique indexes of its own.
+    pub(crate) guard: Option<Guard>,
 }
 
 /// The error of a statement that writes rows.
@@ -151,12 +154,35 @@ impl SingleRowStatement {
         connection: &mut Connection,
         in_transaction: bool,
     ) -> Result<(), RowError> {
-        if self.run_sql(connection, in_transaction, &self.sql).await? == 0
+        if self.run_sql(connection, in_transaction, &self.sql, false).await? == 0
             && let Some(sql) = &self.if_no_row_changed
         {
-            self.run_sql(connection, in_transaction, sql).await?;
+            self.run_sql(connection, in_transaction, sql, true).await?;
         }
         Ok(())
+    }
+
+    /// Deletes the row that is in the way, after it is logged and the doubt is saved.
+    async fn displace(
+        &self,
+        connection: &mut Connection,
+        in_transaction: bool,
+        Obstacle { index, select, delete }: &Obstacle,
+    ) -> Result<(), RowError> {
+        let location = &self.location;
+        let rows = if in_transaction {
+            connection.fetch_once(select).await
+        } else {
+            connection.fetch(select).await
+        };
+        // Several rows match only if the index is partial or gone. Then the change is refused.
+        let rows = rows.map_err(RowError::sql(location, select))?;
+        let [row] = rows.as_slice() else { return Ok(()) };
+        let values = literals(row).map_err(RowError::sql(location, select))?;
+        connection.doubts.add_displaced_row(location, index, &values);
+        connection.doubts.save().await.map_err(RowError::Permanent)?;
+        let deleted = connection.execute_single_row(delete, in_transaction).await;
+        deleted.map(drop).map_err(RowError::sql(location, delete))
     }
 
     async fn run_sql(
@@ -164,8 +190,19 @@ impl SingleRowStatement {
         connection: &mut Connection,
         in_transaction: bool,
         sql: &Arc<String>,
+        is_fallback: bool,
     ) -> Result<u64, RowError> {
         let mut result = connection.execute_single_row(sql, in_transaction).await;
+        // This stands for ON DUPLICATE KEY UPDATE, which could overwrite a row with another key.
+        if is_fallback
+            && result.as_ref().is_err_and(is_duplicate)
+            && let Some(Guard { update_in_place, .. }) = &self.guard
+        {
+            let updated = connection.execute_single_row(update_in_place, in_transaction).await;
+            if !matches!(updated, Ok(0)) {
+                result = updated;
+            }
+        }
         // REPLACE counts the rows that it deletes, too.
         let mut displaces = result.as_ref().is_ok_and(|rows| *rows > 1);
         if result.as_ref().is_err_and(is_duplicate)
@@ -174,6 +211,12 @@ impl SingleRowStatement {
             let deleted = connection.execute_single_row(delete, in_transaction).await;
             displaces = deleted.map_err(RowError::sql(&self.location, delete))? > 0;
             result = connection.execute_single_row(sql, in_transaction).await;
+        }
+        for obstacle in self.guard.iter().flat_map(|guard| &guard.obstacles) {
+            if result.as_ref().is_err_and(is_duplicate) {
+                Box::pin(self.displace(connection, in_transaction, obstacle)).await?;
+                result = connection.execute_single_row(sql, in_transaction).await;
+            }
         }
         if let Some(sql) = without_unplaced_rows(connection, &self.location, sql, &result) {
             result = connection.execute_single_row(&sql, in_transaction).await;
