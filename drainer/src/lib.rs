@@ -32,6 +32,7 @@ mod leases;
 mod membership;
 mod metrics;
 mod mysql_server;
+mod open_text;
 mod pause;
 mod process;
 mod reader_state;

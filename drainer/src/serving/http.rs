@@ -14,6 +14,7 @@ use binlog_types::{CommitTs, DoubtCause, SourceGap};
 use serde::Serialize;
 
 use crate::context::Context;
+use crate::open_text::{doubt_without_values, without_values};
 use crate::selection::table_name::Name;
 use crate::serving::report;
 use crate::table_states::Detail;
@@ -133,7 +134,7 @@ async fn status(State(context): State<ArcContext>) -> Response {
             &context.settings.destination,
             context.cluster.id,
         ),
-        waits_for: context.waits_for(),
+        waits_for: without_values(&context.waits_for()),
         unreachable,
         accepted_gaps: context.reader_state.accepted_gaps(),
         skips: context.reader_state.skips(),
@@ -142,6 +143,7 @@ async fn status(State(context): State<ArcContext>) -> Response {
         tables_in_doubt: context
             .tables_in_doubt()
             .into_iter()
+            .map(doubt_without_values)
             .map(|doubt| TableInDoubt {
                 table: doubt.name(),
                 since: doubt.since,

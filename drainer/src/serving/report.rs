@@ -10,6 +10,7 @@ use binlog_pull::MemberStatus;
 use binlog_types::ClusterId;
 
 use crate::context::Context;
+use crate::open_text::{doubt_without_values, without_values};
 use crate::settings::checked::Settings;
 use crate::settings::destination::Output;
 use crate::settings::kafka;
@@ -63,7 +64,7 @@ pub(crate) fn current(context: &Context) -> Report {
         state: context.node.state(),
         now: context.approximate_now(),
         position: context.position(),
-        waits_for: context.waits_for(),
+        waits_for: without_values(&context.waits_for()),
         problems,
         disks: context.disks.value().unwrap_or_default(),
         role: Role::Drainer(DrainerReport {
@@ -71,7 +72,7 @@ pub(crate) fn current(context: &Context) -> Report {
             sources: sources.collect(),
             gaps: context.reader_state.accepted_gaps().into_iter().collect(),
             skips: context.reader_state.skips().len(),
-            doubts: context.tables_in_doubt(),
+            doubts: context.tables_in_doubt().into_iter().map(doubt_without_values).collect(),
             tables: context.tables.reports(Detail::Summary),
             first_copy: context.running_first_copy(),
             compare_every: context.settings.source.as_ref().and_then(|source| source.compare_every),

@@ -22,7 +22,7 @@ use crate::error::Error;
 use crate::selection::table_name::Name;
 
 pub(crate) use self::file::parse_versioned;
-pub(crate) use self::state::{CompareOrder, CopyOrder, Detail, RepairedRows, TableState};
+pub(crate) use self::state::{Advice, CompareOrder, CopyOrder, Detail, RepairedRows, TableState};
 pub(crate) use self::states::States;
 
 #[derive(Debug)]

@@ -5,6 +5,7 @@ use binlog_snapshot::CompareProgress;
 use binlog_types::CommitTs;
 use serde::{Deserialize, Serialize};
 
+use crate::open_text::without_values;
 use crate::selection::table_name::Name;
 
 /// Who has ordered a copy: an operator, or the drainer itself.
@@ -81,9 +82,16 @@ pub(crate) struct TableState {
     /// The progress of the running copy or comparison, as a text for operators.
     #[serde(skip)]
     pub(crate) activity: Option<String>,
-    /// Why the table is left unequal, and the command that helps.
     #[serde(skip)]
-    pub(crate) advice: Option<String>,
+    pub(crate) advice: Option<Advice>,
+}
+
+/// Why a table is left unequal, and the command that helps.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Advice {
+    /// May quote values of rows.
+    pub(crate) reason: String,
+    pub(crate) remedy: String,
 }
 
 /// How much a report says about the differences of a table.
@@ -175,6 +183,11 @@ impl TableState {
             (Detail::WithKeys, Some((_, lines))) => lines.clone(),
             _ => Vec::new(),
         };
+        let shown = |text: &str| match detail {
+            Detail::WithKeys => text.to_owned(),
+            Detail::Summary => without_values(text),
+        };
+        let advice = |Advice { reason, remedy }: &Advice| format!("{}. {remedy}", shown(reason));
         TableReport {
             table: self.name.to_string(),
             is_view: self.is_view,
@@ -185,9 +198,9 @@ impl TableState {
             repaired_rows: self.repaired.map_or(0, |repaired| repaired.rows),
             differences,
             notes: self.notes.clone(),
-            problem: self.problem.clone(),
-            advice: self.advice.clone(),
-            activity: self.activity.clone(),
+            problem: self.problem.as_deref().map(shown),
+            advice: self.advice.as_ref().map(advice),
+            activity: self.activity.as_deref().map(shown),
             is_suspended: self.is_suspended,
             awaits_copy: self.copy.is_some(),
             awaits_comparison: self.comparison.map(|order| order.at),

@@ -7,7 +7,7 @@ use binlog_types::{Doubt, DoubtCause};
 use super::access::Access;
 use super::permission::FOUND_DIFFERENCE;
 use super::repairs::{self, Policy, Remedy};
-use crate::table_states::TableState;
+use crate::table_states::{Advice, TableState};
 
 /// Returns the advice for a table, or `None` if it needs no operator. `doubts` are those that name
 /// the table.
@@ -16,46 +16,58 @@ pub(super) fn advise(
     state: &TableState,
     doubts: &[Doubt],
     policy: &Policy,
-) -> Option<String> {
+) -> Option<Advice> {
     let command = |name: &str| {
         let node = shell_word(access.context.node.id().as_str());
         let table = shell_word(&state.name.to_string());
         format!("`binlogctl {name} -node-id {node} -table {table}`")
     };
     let copy = command("copy-table");
+    let advice = |reason: &str, mut remedy: String| {
+        if remedy.contains(&copy) && !state.is_view {
+            remedy.push_str(". Unlike a repair, copy-table may not save the old rows");
+        }
+        Some(Advice { reason: reason.to_owned(), remedy })
+    };
     if state.is_suspended {
-        return Some(format!(
-            "its copy is suspended, because it may remove rows that you want to keep. {copy} \
-             confirms the order, and {} ends it",
-            command("cancel")
-        ));
+        return advice(
+            "its copy is suspended, because it may remove rows that you want to keep",
+            format!("{copy} confirms the order, and {} ends it", command("cancel")),
+        );
     }
     let will_be_repaired = state.comparison.is_some() && policy.protection.is_none();
     if state.copy.is_some() || will_be_repaired || (doubts.is_empty() && !state.differs()) {
         return None;
     }
     if let Some(protection) = &policy.protection {
-        return Some(format!("{protection}. {copy} replaces its rows with those of the source"));
+        return advice(
+            &protection.to_string(),
+            format!("{copy} replaces its rows with those of the source"),
+        );
     }
     let retry = if access.settings.repair { command("compare") } else { copy.clone() };
     if let Some(problem) = &state.problem {
-        return Some(if problem.starts_with(TableReport::NOT_COMPARED) {
-            format!("{problem}. To mend the table now, run {retry}")
+        let remedy = if problem.starts_with(TableReport::NOT_COMPARED) {
+            format!("To mend the table now, run {retry}")
         } else {
-            format!("{problem}. {copy} tries again, without the limits of a repair")
-        });
+            format!("{copy} tries again, without the limits of a repair")
+        };
+        return advice(problem, remedy);
     }
     if let Some(refusal) = &state.refusal {
-        return Some(format!("not repaired: {refusal}. Remove the cause, and then run {retry}"));
+        return advice(
+            &format!("not repaired: {refusal}"),
+            format!("Remove the cause, and then run {retry}"),
+        );
     }
     if state.is_lossy {
-        return Some(format!(
-            "the destination has changed values in its last copy. Give its columns types that hold \
-             them, and then run {copy}"
-        ));
+        return advice(
+            "the destination has changed values in its last copy",
+            format!("Give its columns types that hold them, and then run {copy}"),
+        );
     }
     let reason = reason_to_wait(state, doubts, policy)?;
-    Some(format!("{reason}. {copy} copies it now"))
+    advice(&reason, format!("{copy} copies it now"))
 }
 
 /// Returns why nothing is ordered for a table whose last attempt has not failed. `None`: the next

@@ -12,7 +12,7 @@ use super::repairs::{self, IMPORT_TIME, Policy, RETRY_WAIT};
 use super::{advice, orders, sweep};
 use crate::selection::table_name::Name;
 use crate::source::failure::Failure;
-use crate::table_states::{CompareOrder, TableState};
+use crate::table_states::{Advice, CompareOrder, TableState};
 
 const INTERVAL: Duration = Duration::from_millis(500);
 /// How long the steps that need a server rest after one has failed.
@@ -206,9 +206,9 @@ pub(super) fn review(
     repairs::plan(state, &doubts, &policy);
     let advice = advice::advise(access, state, &doubts, &policy);
     if advice != state.advice
-        && let Some(advice) = &advice
+        && let Some(Advice { reason, remedy }) = &advice
     {
-        tracing::warn!(table = %state.name, "the drainer leaves a table as it is: {advice}");
+        tracing::warn!(table = %state.name, "the drainer leaves a table as it is: {reason}. {remedy}");
     }
     state.advice = advice;
 }
