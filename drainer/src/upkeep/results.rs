@@ -108,9 +108,14 @@ fn record_verdict(
     state.refusal = None;
     state.differences = None;
     state.notes = notes;
-    state
-        .problem
-        .take_if(|problem| !(state.is_suspended && problem.starts_with(TableReport::NOT_COPIED)));
+    let doubts = access.doubts_about(&state.name);
+    let set_aside = doubts.iter().find(|doubt| doubt.cause == DoubtCause::SetAside);
+    state.notes.extend(set_aside.map(|doubt| doubt.reason.clone()));
+    // The reason why a copy has failed stays for as long as the table needs one.
+    let needs_copy = state.is_suspended
+        || set_aside.is_some()
+        || matches!(outcome, Outcome::NeedsCopy | Outcome::Differs { refusal: None });
+    state.problem.take_if(|problem| !(needs_copy && problem.starts_with(TableReport::NOT_COPIED)));
     match outcome {
         Outcome::Equal => return record_equality(access, state, as_of, is_importing),
         Outcome::Repaired => {
@@ -121,7 +126,7 @@ fn record_verdict(
         Outcome::NeedsCopy if may_repair => order_copy_within_limits(access, state),
         Outcome::NeedsCopy => {}
     }
-    if let Some(reason) = access.reason_to_differ(&state.name, &access.doubts_about(&state.name)) {
+    if let Some(reason) = access.reason_to_differ(&state.name, &doubts) {
         differences.push(format!("this may be on purpose: {reason}"));
     }
     state.differences = Some((as_of, differences));
