@@ -3,6 +3,7 @@
 
 mod compare;
 mod first_copy;
+mod own_parts;
 mod planning;
 mod repair;
 mod set_aside;

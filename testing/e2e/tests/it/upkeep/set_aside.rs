@@ -61,6 +61,8 @@ fn a_refused_table_stays_aside_until_it_is_copied() -> Result<()> {
     source.sql("INSERT INTO d.u VALUES (3); INSERT INTO d.log VALUES (3)")?;
     replica.start(&["-repairs-per-day=0"])?;
     wait_for_answer(&server, "SELECT * FROM d.log", "1\n2\n3\n")?;
+    // The last run may have left the order of an automatic copy.
+    replica.wait_for_status(|status| !status.to_string().contains(r#""awaits_copy":true"#))?;
     replica.ctl("copy-table -table d.u", 0)?;
     source.sql("INSERT INTO d.u VALUES (4)")?;
     replica.wait_for_repairs(source.last_commit())?;
