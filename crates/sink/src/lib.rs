@@ -44,6 +44,7 @@ mod position;
 mod queue;
 mod refusal;
 pub mod row_counts;
+pub mod saved_tables;
 mod schedule;
 mod sink;
 mod sql;

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use binlog_sink::saved_tables::{TABLE_PREFIX, name};
 use binlog_types::{CommitTs, Ts, is_plausible_ts};
 
 use super::access::Access;
@@ -12,26 +13,16 @@ use crate::source::failure::Failure;
 
 /// Rows that repairs have updated or deleted, in version 1 of the format.
 const ROWS_PREFIX: &str = "saved1";
-/// A whole table that a copy has replaced.
-const TABLE_PREFIX: &str = "replaced";
-/// Keeps the whole name within 64 characters.
-const MAX_LABEL_CHARS: usize = 32;
 const MAX_FILLING_TIME: Duration = Duration::from_secs(3600);
 
 /// The name for a table that a copy replaces. `at` must be a fresh TSO.
 pub(super) fn table_name(target: &Name, at: CommitTs) -> String {
-    name(TABLE_PREFIX, target, at)
+    name(TABLE_PREFIX, &target.table, at)
 }
 
 /// The name for a table of saved rows. `at` must be a fresh TSO.
 pub(super) fn rows_name(target: &Name, at: CommitTs) -> String {
-    name(ROWS_PREFIX, target, at)
-}
-
-fn name(prefix: &str, target: &Name, at: CommitTs) -> String {
-    let plain = |character: char| if character.is_alphanumeric() { character } else { '_' };
-    let label: String = target.table.chars().take(MAX_LABEL_CHARS).map(plain).collect();
-    format!("{prefix}_{at}_{label}")
+    name(ROWS_PREFIX, &target.table, at)
 }
 
 /// How long after its creation a table of saved rows takes new rows.
@@ -39,7 +30,7 @@ pub(super) fn filling_time(keep: Duration) -> Duration {
     keep.min(MAX_FILLING_TIME)
 }
 
-/// Returns false for all names but those of this module.
+/// Returns false for all names but those of saved tables.
 fn has_expired(name: &str, now: CommitTs, keep: Duration) -> bool {
     let parts: Vec<&str> = name.splitn(3, '_').collect();
     let [prefix, created_at, _] = parts[..] else { return false };

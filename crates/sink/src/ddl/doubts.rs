@@ -10,6 +10,7 @@ use binlog_database::names::mysql_table;
 use binlog_types::{Doubt, DoubtCause};
 
 use super::partition::{delete_dropped_rows, exchange_rows, exchanged_condition, is_unchecked};
+use crate::Error;
 use crate::sql::names::{Syntax, TableName};
 
 /// The doubts about the rows that a DDL adds or removes, and that a destination cannot know.
@@ -48,7 +49,14 @@ pub(crate) fn unknown_rows(ddl: &Ddl, destination: DbKind) -> Vec<Doubt> {
 
 /// A table that a DDL creates. The destination may already have rows under its name, which only an
 /// operator may replace.
+///
+/// The source's later statements reach these rows, so they are copied before the DDL is recorded.
+/// A run after a crash either finds that record, or finds the rows untouched and copies them again.
 pub(crate) struct NewTable {
+    pub(crate) name: TableName,
+    /// False for a RENAME from outside the filter. Each online schema change ends with one, and the
+    /// replication would wait for a copy of the whole table.
+    pub(crate) must_be_saved: bool,
     /// Returns a row if there are such rows. Fails if there is no such table.
     pub(crate) query: String,
     /// The doubt if the query returns a row.
@@ -58,7 +66,8 @@ pub(crate) struct NewTable {
 impl NewTable {
     pub(crate) fn all_of(ddl: &Ddl, syntax: Syntax) -> Vec<Self> {
         // The table filter turns a rename from a name that it excludes into a creation.
-        let reason = if matches!(ddl.job_type, job_type::RENAME_TABLE | job_type::RENAME_TABLES) {
+        let is_rename = matches!(ddl.job_type, job_type::RENAME_TABLE | job_type::RENAME_TABLES);
+        let reason = if is_rename {
             "a RENAME has brought it from outside the filter, while the destination still has the \
              rows of an earlier table with its name"
         } else {
@@ -71,12 +80,29 @@ impl NewTable {
                 && !is_renamed_away(ddl, table)
             {
                 tables.push(NewTable {
+                    name: TableName::of(table),
+                    must_be_saved: !is_rename,
                     query: format!("SELECT 1 FROM {} LIMIT 1", TableName::of(table).quoted(syntax)),
                     doubt: doubt_about(table, ddl.commit_ts, DoubtCause::Differs, reason),
                 });
             }
         }
         tables
+    }
+
+    pub(crate) fn log_saved(&self, saved_in: &str) {
+        let table = self.doubt.name();
+        tracing::warn!(table, %saved_in, "the earlier rows of a new table are saved");
+    }
+
+    /// Logs what helps, and returns an error that sets no table aside.
+    pub(crate) fn not_saved(&self, cause: sqlx::Error) -> Error {
+        tracing::error!(
+            table = self.doubt.name(),
+            "the source creates a table that has rows in the destination, and they cannot be \
+             saved. Rename or empty that table in the destination, then start again"
+        );
+        Error::cannot("save the earlier rows of a new table")(cause)
     }
 }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 use binlog_catalog::{Ddl, Event, SchemaChange, TableRef, Transaction};
 use binlog_database::DbKind;
 use binlog_database::literal::sqlite_text;
-use binlog_database::names::{double_quote, sqlite_table_name};
+use binlog_database::names::{double_quote, sqlite_table, sqlite_table_name};
 use binlog_types::{CommitTs, TableId};
 use sqlx::sqlite::{SqliteConnectOptions, SqliteConnection, SqliteJournalMode, SqliteSynchronous};
 use sqlx::{AssertSqlSafe, ConnectOptions, Connection as _, Row as _};
@@ -29,7 +29,7 @@ use crate::refusal::is_refusal;
 use crate::sql::layout::Layout;
 use crate::sql::names::Syntax;
 use crate::warn_once::WarnOnce;
-use crate::{Checkpoint, Error, ErrorLocation, RecycleBin, SinkOptions};
+use crate::{Checkpoint, Error, ErrorLocation, RecycleBin, SinkOptions, saved_tables};
 
 #[derive(Debug)]
 pub(crate) struct SqliteSink {
@@ -37,6 +37,7 @@ pub(crate) struct SqliteSink {
     dialect: Dialect,
     doubts: Doubts,
     saved_state: Option<SavedState>,
+    checkpoint_schema: String,
     warnings: WarnOnce,
     recycle_bin: BinContents,
     /// See [`SinkOptions::late_rows`].
@@ -82,6 +83,7 @@ impl SqliteSink {
             dialect,
             doubts,
             saved_state,
+            checkpoint_schema: options.checkpoint_schema,
             warnings: WarnOnce::default(),
             late_rows: options.late_rows,
             guards_own_rows: options.guards_own_rows,
@@ -143,15 +145,32 @@ impl SqliteSink {
 
     /// See [`NewTable`].
     async fn look_for_earlier_rows(&mut self, ddl: &Ddl) -> Result<(), Error> {
-        for NewTable { query, doubt } in NewTable::all_of(ddl, Syntax::Sqlite) {
+        for table in NewTable::all_of(ddl, Syntax::Sqlite) {
+            let query = table.query.clone();
             match sqlx::raw_sql(AssertSqlSafe(query)).fetch_all(&mut self.connection).await {
                 Ok(rows) if rows.is_empty() => {}
-                Ok(_) => self.doubts.add(doubt),
+                Ok(_) => {
+                    if table.must_be_saved && self.dialect.expects_repairs {
+                        self.save_earlier_rows(&table).await?;
+                    }
+                    self.doubts.add(table.doubt);
+                }
                 Err(error) if is_refusal(&error) => {}
                 Err(error) => return Err(Error::cannot("look for rows in a new table")(error)),
             }
         }
         self.doubts.save().await
+    }
+
+    async fn save_earlier_rows(&mut self, table: &NewTable) -> Result<(), Error> {
+        let name = saved_tables::name_of_copy(&table.name.table);
+        let copy = sqlite_table(&self.checkpoint_schema, &name);
+        let sql =
+            format!("CREATE TABLE {copy} AS SELECT * FROM {}", table.name.quoted(Syntax::Sqlite));
+        let result = sqlx::raw_sql(AssertSqlSafe(sql)).execute(&mut self.connection).await;
+        result.map_err(|error| table.not_saved(error))?;
+        table.log_saved(&copy);
+        Ok(())
     }
 
     /// Applies the events that no earlier run has applied, in one transaction.

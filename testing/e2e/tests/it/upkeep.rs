@@ -9,6 +9,7 @@ mod repair;
 mod set_aside;
 mod stand_in;
 mod swap;
+mod taken_name;
 
 use std::io::Write as _;
 use std::process::{Command, Stdio};

@@ -16,6 +16,8 @@ use crate::position::RowProgress;
 /// Access to the two tables, which all connections of a sink share.
 #[derive(Debug)]
 pub(crate) struct SinkTables {
+    /// The checkpoint's database.
+    pub(crate) schema: String,
     /// Quoted name of the progress table.
     pub(crate) progress_table: String,
     /// Quoted name of the intent table.
@@ -52,6 +54,7 @@ impl SinkTables {
         let schema_word: String =
             schema.chars().filter(|c| c.is_alphanumeric() || *c == '_').collect();
         SinkTables {
+            schema: schema.to_owned(),
             progress_table: mysql_table(schema, &format!("progress{suffix}")),
             intent_table: mysql_table(schema, &format!("ddl_intent{suffix}")),
             writer_table: mysql_table(schema, &format!("writer{suffix}")),

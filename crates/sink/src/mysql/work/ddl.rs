@@ -12,13 +12,12 @@ use binlog_types::{DoubtCause, RecordId, server_message_without_values};
 use sqlx::Row as _;
 
 use super::ddl_history::MarkedDdl;
-use super::ddl_result;
+use super::{ddl_result, earlier_rows};
 use crate::ddl::DdlStatement;
-use crate::ddl::doubts::{NewTable, UncheckedExchange};
+use crate::ddl::doubts::UncheckedExchange;
 use crate::mysql::session::sink_connection::Connection;
 use crate::mysql::tables::sink_tables::{Intent, SinkTables};
 use crate::refusal::is_refusal;
-use crate::sql::names::Syntax;
 use crate::{Error, ErrorLocation};
 
 /// A DDL to apply. If an earlier run started it, the statements recorded as finished are skipped.
@@ -55,8 +54,11 @@ impl DdlRun {
             self.look_for_misplaced_rows(connection).await?;
         }
         if self.earlier_intent.is_none() {
-            if connection.doubts.expects_repairs() && sink_tables.is_some() && !self.unsure {
-                self.look_for_earlier_rows(connection).await?;
+            if connection.doubts.expects_repairs()
+                && !self.unsure
+                && let Some(tables) = sink_tables
+            {
+                Box::pin(earlier_rows::protect(connection, &self.ddl, &tables.schema)).await?;
             }
             // After a crash, the intent means that all earlier rows of these tables are applied.
             self.save_intent(connection, sink_tables, intent).await?;
@@ -108,20 +110,6 @@ impl DdlRun {
 
     fn is_rename(&self) -> bool {
         self.ddl.changes.iter().all(|change| matches!(change, SchemaChange::RenameTable { .. }))
-    }
-
-    /// See [`NewTable`].
-    async fn look_for_earlier_rows(&self, connection: &mut Connection) -> Result<(), Error> {
-        for NewTable { query, doubt } in NewTable::all_of(&self.ddl, Syntax::MySql) {
-            match connection.fetch(&query).await {
-                Ok(rows) if rows.is_empty() => {}
-                Ok(_) => connection.doubts.add(doubt),
-                // As a rule, the table is missing. Without SELECT, no copy can replace it either.
-                Err(error) if classify(&error) == ErrorClass::Permanent => {}
-                Err(error) => return Err(Error::cannot("look for rows in a new table")(error)),
-            }
-        }
-        connection.doubts.save().await
     }
 
     /// Does the validation that the source has left out of an exchange.

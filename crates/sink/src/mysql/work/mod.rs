@@ -10,6 +10,7 @@ pub(crate) mod bulk_delete;
 pub(crate) mod ddl;
 mod ddl_history;
 mod ddl_result;
+mod earlier_rows;
 mod guard;
 pub(crate) mod job;
 pub(crate) mod mass_delete;

@@ -1,0 +1,90 @@
+//! Notes and saves the rows that a server already has under the name of a [`NewTable`].
+
+use binlog_catalog::Ddl;
+use binlog_database::connection::Retries;
+use binlog_database::describe;
+use binlog_database::error_class::{ErrorClass, classify, server_code};
+use binlog_database::names::{backtick, mysql_table};
+use sqlx::Row as _;
+
+use crate::ddl::doubts::NewTable;
+use crate::mysql::session::sink_connection::Connection;
+use crate::sql::names::{Syntax, TableName};
+use crate::{Error, saved_tables};
+
+/// Error code: the name belongs to a view, which has no rows of its own.
+const NOT_A_TABLE: u32 = 1347;
+
+/// Call this before the intent of `ddl` is saved. `schema` is the checkpoint's database.
+pub(super) async fn protect(
+    connection: &mut Connection,
+    ddl: &Ddl,
+    schema: &str,
+) -> Result<(), Error> {
+    for table in NewTable::all_of(ddl, Syntax::MySql) {
+        match connection.fetch(&table.query).await {
+            Ok(rows) if rows.is_empty() => {}
+            Ok(_) => {
+                if table.must_be_saved {
+                    save(connection, &table, schema).await.map_err(|e| table.not_saved(e))?;
+                }
+                connection.doubts.add(table.doubt);
+            }
+            // As a rule, the table is missing. Without SELECT, no copy can replace it either.
+            Err(error) if classify(&error) == ErrorClass::Permanent => {}
+            Err(error) => return Err(Error::cannot("look for rows in a new table")(error)),
+        }
+    }
+    connection.doubts.save().await
+}
+
+async fn save(connection: &mut Connection, table: &NewTable, schema: &str) -> sqlx::Result<()> {
+    let mut retries = Retries::default();
+    loop {
+        // Each attempt has its own table, because the statement of a lost one may still run.
+        let copy = mysql_table(schema, &saved_tables::name_of_copy(&table.name.table));
+        match copy_table(connection, &table.name, &copy).await {
+            Ok(()) => {
+                table.log_saved(&copy);
+                return Ok(());
+            }
+            Err(error) if server_code(&error) == Some(NOT_A_TABLE) => return Ok(()),
+            Err(error) if retries.wait(&error).await => {}
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+/// Takes two statements, because TiDB has no CREATE TABLE … SELECT.
+async fn copy_table(connection: &mut Connection, name: &TableName, copy: &str) -> sqlx::Result<()> {
+    let table = name.quoted(Syntax::MySql);
+    let columns = writable_columns(connection, name).await?.join(", ");
+    connection.execute_ddl(&format!("CREATE TABLE {copy} LIKE {table}")).await?;
+    let fill = format!("INSERT INTO {copy} ({columns}) SELECT {columns} FROM {table}");
+    let result = if connection.fetch(&format!("SELECT 1 FROM {copy} LIMIT 1")).await?.is_empty() {
+        // Like a DDL, this may take long, and must accept the values that a strict mode refuses.
+        connection.execute_ddl(&fill).await
+    } else {
+        // With MERGE or FEDERATED, the INSERT would write into the user's tables.
+        Err(sqlx::Error::InvalidArgument("its engine keeps the rows in other tables".to_owned()))
+    };
+    if result.is_err() {
+        // If this fails too, the table expires.
+        let _ = connection.execute_once(&format!("DROP TABLE {copy}")).await;
+    }
+    result.map(drop)
+}
+
+/// The quoted names of all columns but the generated ones.
+async fn writable_columns(
+    connection: &mut Connection,
+    name: &TableName,
+) -> sqlx::Result<Vec<String>> {
+    let sql = format!(
+        "SELECT column_name FROM information_schema.columns WHERE {} AND extra NOT LIKE \
+         '%VIRTUAL%' AND extra NOT LIKE '%STORED%'",
+        describe::condition(&name.schema, &name.table)
+    );
+    let rows = connection.fetch(&sql).await?;
+    rows.iter().map(|row| row.try_get_unchecked(0).map(backtick)).collect()
+}

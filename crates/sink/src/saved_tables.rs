@@ -1,0 +1,30 @@
+//! Names the tables that keep a user's rows in the checkpoint's database.
+//!
+//! Each name has the table's time, from which the drainer tells when to drop it.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use binlog_types::{CommitTs, SystemClock, Ts};
+
+/// Begins the name of a table that is saved whole.
+pub const TABLE_PREFIX: &str = "replaced";
+/// Keeps the whole name within 64 characters.
+const MAX_LABEL_CHARS: usize = 32;
+/// Leaves room for `_chk_N`: MySQL names the constraints of a CREATE TABLE … LIKE after the table.
+const MAX_COPY_NAME_CHARS: usize = 56;
+
+/// The name for rows of `table` that are saved at the time `at`.
+pub fn name(prefix: &str, table: &str, at: CommitTs) -> String {
+    let plain = |character: char| if character.is_alphanumeric() { character } else { '_' };
+    let label: String = table.chars().take(MAX_LABEL_CHARS).map(plain).collect();
+    format!("{prefix}_{at}_{label}")
+}
+
+/// A new name for a copy of `table`. It has the present time: with that of an old DDL, the copy
+/// could expire at once.
+pub(crate) fn name_of_copy(table: &str) -> String {
+    static COPIES: AtomicU64 = AtomicU64::new(0);
+    let now = Ts::compose(SystemClock::handle().unix_millis(), 0);
+    let at = CommitTs::new(now.raw() + COPIES.fetch_add(1, Ordering::Relaxed));
+    name(TABLE_PREFIX, table, at).chars().take(MAX_COPY_NAME_CHARS).collect()
+}
