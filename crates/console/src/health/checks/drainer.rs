@@ -1,5 +1,6 @@
 //! Checks that a drainer keeps up, and that the pumps keep what it needs.
 
+use std::collections::HashSet;
 use std::time::Duration;
 
 use binlog_cluster::{NodeKind, NodeState};
@@ -37,8 +38,9 @@ pub(super) fn check(state: &State, node: &Node<Drainer>, findings: &mut Findings
             &["-commit-ts", "COMMIT_TS"],
         );
         let advice = format!(
-            "If an error has stopped it, its log says why, and {skip} lets it pass that \
-             commit_ts. Start it again. {if_gone}"
+            "If an error has stopped it, its log says why. Remove the cause, such as a full disk. \
+             Start it again. Only if it can never apply a change, {skip} lets it pass that \
+             commit_ts, and the destination then lacks the change. {if_gone}"
         );
         let severity = if lag > Some(LAG_PROBLEM) { Problem } else { Warning };
         findings.add(severity, "paused", format!("It is paused{behind}."), advice);
@@ -134,10 +136,22 @@ fn check_doubts(state: &State, drainer: &str, status: &DrainerStatus, findings: 
     let table = ["-table", if doubts.len() == 1 { first.table.as_str() } else { "DB.TABLE" }];
     let copy = state.drainer_command("copy-table", drainer, &table);
     let trust = state.drainer_command("trust", drainer, &table);
-    let advice = format!(
-        "With -source, {copy} copies a table again. If you have made it equal \
-         yourself, run {trust}."
-    );
+    let set_aside: HashSet<&String> = doubts
+        .iter()
+        .filter(|doubt| doubt.cause == DoubtCause::SetAside)
+        .map(|doubt| &doubt.table)
+        .collect();
+    let otherwise = if set_aside.is_empty() {
+        format!("If you have made it equal yourself, run {trust}.")
+    } else if doubts.iter().all(|doubt| set_aside.contains(&doubt.table)) {
+        "A table that is set aside needs that copy.".to_owned()
+    } else {
+        format!(
+            "A table that is set aside needs that copy. If you have made another one equal \
+             yourself, run {trust}."
+        )
+    };
+    let advice = format!("With -source, {copy} copies a table again. {otherwise}");
     findings.add(
         severity,
         "in-doubt",

@@ -223,7 +223,9 @@ fn a_drainer_that_stays_paused_becomes_a_problem() {
     state.drainers[0].entry.state = NodeState::Paused;
     expect(&state, Verdict::Yes, &[(Warning, "paused")]);
     state.drainers[0].entry.max_commit_ts = ago(2 * HOUR).as_i64();
-    expect(&state, Verdict::Yes, &[(Problem, "paused")]);
+    let text = expect(&state, Verdict::Yes, &[(Problem, "paused")]);
+    let (before_skip, _) = text.split_once("binlogctl skip").unwrap();
+    assert!(before_skip.contains("Start it again"), "{text}");
 }
 
 #[test]
@@ -257,5 +259,21 @@ fn a_table_in_doubt_is_a_problem_unless_an_operator_has_caused_it() {
             text.contains("shop.orders (why)") && text.contains("binlogctl trust -node-id d1"),
             "{text}"
         );
+    }
+}
+
+#[test]
+fn trust_is_offered_only_for_a_table_that_is_not_set_aside() {
+    let mut state = healthy();
+    for (table, cause, offers_trust) in [
+        ("d.t", DoubtCause::SetAside, false),
+        ("d.t", DoubtCause::Differs, false),
+        ("d.u", DoubtCause::Differs, true),
+    ] {
+        let doubt =
+            crate::health::state::TableInDoubt { table: table.into(), cause, reason: "why".into() };
+        answer(&mut state.drainers[0]).status.as_mut().unwrap().tables_in_doubt.push(doubt);
+        let text = expect(&state, Verdict::Yes, &[(Problem, "in-doubt")]);
+        assert_eq!(text.contains("binlogctl trust"), offers_trust, "{text}");
     }
 }
