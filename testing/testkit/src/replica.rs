@@ -121,6 +121,12 @@ impl Replica {
         self.process.as_mut().context("no drainer runs")?.wait_for_output(text, PATIENCE)
     }
 
+    /// Starts `binlogctl` with these words. Does not wait for it.
+    pub fn launch_ctl(&self, words: &str) -> anyhow::Result<Process> {
+        let flags = words.split(' ').map(str::to_owned).chain(self.cluster_flags());
+        Process::start(self.drainer.with_file_name("binlogctl"), flags)
+    }
+
     /// Runs `binlogctl` with these words, and expects an exit code. Returns its standard output.
     pub fn ctl(&self, words: &str, code: i32) -> anyhow::Result<String> {
         let mut command = Command::new(self.drainer.with_file_name("binlogctl"));

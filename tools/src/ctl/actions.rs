@@ -35,12 +35,17 @@ pub(super) async fn run_logged(
             Err(_) => std::future::pending().await,
         }
     };
+    let remark = if config.cmd == "copy-table" {
+        "; if the drainer has got it, the order stands, and `binlogctl cancel` ends it"
+    } else {
+        ""
+    };
     let (action_result, result) = tokio::select! {
         result = command => match result {
             Ok(()) => (ActionResult::Done, Ok(())),
             Err(error) => (ActionResult::Failed, Err(error)),
         },
-        name = signal => (ActionResult::Interrupted, Err(anyhow::anyhow!("ended by {name}"))),
+        name = signal => (ActionResult::Interrupted, Err(anyhow::anyhow!("ended by {name}{remark}"))),
     };
     action.end(now(), action_result, &result.as_ref().err().map(error_text).unwrap_or_default());
     if let Err(error) = log(registry, &action).await {

@@ -219,3 +219,18 @@ fn an_order_follows_its_table_and_a_stop_releases_gc() -> Result<()> {
     shop.replica.wait_for("drainer has stopped")?;
     shop.expect_no_hold()
 }
+
+#[test]
+fn an_interrupted_copy_table_says_that_the_order_stands() -> Result<()> {
+    let mut shop = Shop::start(&["shop.a", "shop.b"], 2000, &[])?;
+    shop.replica.start(&["-copy-rate=10"])?;
+    let mut ended = shop.replica.launch_ctl("copy-table -table shop.a")?;
+    let mut waiting = shop.replica.launch_ctl("copy-table -table shop.b")?;
+    for name in ["shop.a", "shop.b"] {
+        shop.wait_for_table(name, |table| table["activity"].is_string())?;
+    }
+    ended.stop(PATIENCE)?;
+    ended.wait_for_output("the order stands", PATIENCE)?;
+    shop.replica.ctl("pause-drainer", 0)?;
+    waiting.wait_for_output("the order stands", PATIENCE)
+}
