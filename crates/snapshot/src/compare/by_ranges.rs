@@ -18,11 +18,16 @@ use crate::error::Error;
 use crate::ranges::{KeyRange, Side, Walk, bounds_carry_over};
 use crate::table_pair::TablePair;
 
+/// A comparison begins again if more partitions were added since its last range. This bounds the
+/// search for the earlier definition.
+const MAX_ADDED_PARTITIONS: usize = 100;
+
 /// Hands out the ranges of a table, in order.
 pub struct RangeComparison {
     table: Arc<KeyedTable>,
     passes: Vec<Pass>,
-    fingerprint: u64,
+    key: CommonKey,
+    partition_ids: Vec<i64>,
     cursor: Cursor,
 }
 
@@ -41,21 +46,61 @@ impl RangeComparison {
     ) -> Result<Self, Error> {
         let columns = layout.offsets();
         let passes = plan_passes(pair, &columns, &key, replica).await?;
-        let fingerprint = fingerprint(pair, &layout, &key, &passes);
-        let table = KeyedTable { pair: pair.clone(), layout, columns, key: key.in_source };
+        let partition_ids = meta::partition_ids(&pair.source.table.json);
+        let table = KeyedTable { pair: pair.clone(), layout, columns, key: key.in_source.clone() };
         let table = Arc::new(table);
-        Ok(RangeComparison { table, passes, fingerprint, cursor: Cursor::default() })
+        Ok(RangeComparison { table, passes, key, partition_ids, cursor: Cursor::default() })
     }
 
     /// Returns the progress before the first range.
     pub fn beginning(&self, as_of: CommitTs) -> CompareProgress {
-        let fingerprint = self.fingerprint;
+        let fingerprint = self.fingerprint(&self.partition_ids, &self.passes_without(&[]));
         CompareProgress { version: VERSION, fingerprint, as_of, ..CompareProgress::default() }
     }
 
-    /// Whether `progress` was made with the same table, columns and keys.
-    pub fn can_resume(&self, progress: &CompareProgress) -> bool {
-        progress.version == VERSION && progress.fingerprint == self.fingerprint
+    /// Returns the progress with which to go on, if `saved` was made with the same table, columns
+    /// and keys. Partitions may have been added since, because they had no rows at `saved.as_of`.
+    pub fn resume(&self, saved: &CompareProgress) -> Option<CompareProgress> {
+        if saved.version != VERSION {
+            return None;
+        }
+        let count = self.partition_ids.len();
+        let old_passes = (0..=count.min(MAX_ADDED_PARTITIONS)).find_map(|added| {
+            let (old_ids, added_ids) = self.partition_ids.split_at(count - added);
+            let passes = self.passes_without(added_ids);
+            (self.fingerprint(old_ids, &passes) == saved.fingerprint).then_some(passes)
+        })?;
+        let mut progress = saved.clone();
+        progress.fingerprint = self.beginning(saved.as_of).fingerprint;
+        progress.cursor.pass = *old_passes.get(saved.cursor.pass).unwrap_or(&self.passes.len());
+        Some(progress)
+    }
+
+    /// The indexes of all passes but those through these partitions of the source, and through the
+    /// replica's partitions with the same names.
+    fn passes_without(&self, partition_ids: &[i64]) -> Vec<usize> {
+        let walks = || self.passes.iter().map(|pass| &pass.walk);
+        let left_out = walks().filter(|walk| partition_ids.contains(&walk.id()));
+        let names: Vec<_> = left_out.map(Walk::partition).collect();
+        let kept = walks().enumerate().filter(|(_, walk)| !names.contains(&walk.partition()));
+        kept.map(|(index, _)| index).collect()
+    }
+
+    /// Hashes what gives a cursor its meaning, and what a DDL changes along with the rows. TiDB
+    /// gives a new id to a table or partition that it empties or exchanges, and to a column that it
+    /// converts.
+    fn fingerprint(&self, partition_ids: &[i64], passes: &[usize]) -> u64 {
+        let describe = |Column { id, name, ty, .. }: &Column| {
+            json!([id, name, ty.tp, ty.flen, ty.decimal, ty.is_not_null(), ty.collate, ty.elems])
+        };
+        let TablePair { source, target } = &self.table.pair;
+        let key = &self.key;
+        let columns: Vec<_> = self.table.layout.columns().map(describe).collect();
+        let partitions: Vec<_> =
+            passes.iter().map(|index| self.passes[*index].walk.partition()).collect();
+        let source = json!([source.table.id.0, partition_ids, columns, key.in_source]);
+        let replica = json!([&*target.schema, target.table.name, key.in_replica, key.collations]);
+        XxHash3_64::oneshot(json!([source, replica, partitions]).to_string().as_bytes())
     }
 
     /// Lets the next range begin where `progress` ends.
@@ -128,19 +173,4 @@ async fn plan_passes(
         passes.push(Pass { walk, other_half: OtherHalf::KeysInSource });
     }
     Ok(passes)
-}
-
-/// Hashes what gives a cursor its meaning, and what a DDL changes along with the rows. TiDB gives
-/// a new id to a table or partition that it empties or exchanges, and to a column that it converts.
-fn fingerprint(pair: &TablePair, layout: &RowLayout, key: &CommonKey, passes: &[Pass]) -> u64 {
-    let describe = |Column { id, name, ty, .. }: &Column| {
-        json!([id, name, ty.tp, ty.flen, ty.decimal, ty.is_not_null(), ty.collate, ty.elems])
-    };
-    let table = &pair.source.table;
-    let columns: Vec<_> = layout.columns().map(describe).collect();
-    let partitions: Vec<_> = passes.iter().map(|pass| pass.walk.partition()).collect();
-    let source = json!([table.id.0, meta::partition_ids(&table.json), columns, key.in_source]);
-    let target = &pair.target;
-    let replica = json!([&*target.schema, target.table.name, key.in_replica, key.collations]);
-    XxHash3_64::oneshot(json!([source, replica, partitions]).to_string().as_bytes())
 }

@@ -48,12 +48,15 @@ impl<'a> Ledger<'a> {
         let mut progress = comparison.beginning(subject.defined_at);
         let saved = subject.access.context.tables.with(name, |state| state.progress.clone());
         if let Some(saved) = saved.flatten() {
-            if let Some(why) = why_void(subject, comparison, order, &saved) {
-                tracing::info!(table = %name, why, "the comparison begins again");
-                progress.repaired_rows = saved.repaired_rows;
-            } else {
-                tracing::info!(table = %name, rows = saved.rows(), "the comparison resumes");
-                progress = saved;
+            match resume(subject, comparison, order, &saved) {
+                Err(why) => {
+                    tracing::info!(table = %name, why, "the comparison begins again");
+                    progress.repaired_rows = saved.repaired_rows;
+                }
+                Ok(resumed) => {
+                    tracing::info!(table = %name, rows = saved.rows(), "the comparison resumes");
+                    progress = resumed;
+                }
             }
         }
         let mut ledger = Ledger {
@@ -214,21 +217,22 @@ fn has_doubt_after(Subject { access, name, .. }: &Subject<'_>, as_of: CommitTs) 
     access.doubts_about(name).iter().any(|doubt| as_of < doubt.since && doubt.since <= applied)
 }
 
-fn why_void(
+/// Returns the progress with which to go on, or why `saved` is void.
+fn resume(
     subject: &Subject<'_>,
     comparison: &RangeComparison,
     order: CompareOrder,
     saved: &CompareProgress,
-) -> Option<&'static str> {
-    if !comparison.can_resume(saved) {
-        Some("a DDL has changed the table's rows, columns or key")
-    } else if saved.as_of < order.at {
-        Some("a newer request has arrived")
+) -> Result<CompareProgress, &'static str> {
+    let progress =
+        comparison.resume(saved).ok_or("a DDL has changed the table's rows, columns or key")?;
+    if saved.as_of < order.at {
+        Err("a newer request has arrived")
     } else if has_doubt_after(subject, saved.as_of) {
-        Some("a doubt may concern the compared rows")
+        Err("a doubt may concern the compared rows")
     } else if order.repairs && saved.has_skipped_repairs && saved.refusal.is_none() {
-        Some("the wrong rows are now to be repaired")
+        Err("the wrong rows are now to be repaired")
     } else {
-        None
+        Ok(progress)
     }
 }

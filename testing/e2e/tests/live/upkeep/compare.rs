@@ -2,8 +2,10 @@
 //! each kind of destination.
 
 use std::process::Command;
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use binlog_testkit::wait_until;
 
 use super::Replicas;
 use crate::site::{Site, Target};
@@ -56,7 +58,36 @@ pub(crate) fn by_type(site: &mut Site) -> Result<()> {
     }
     edges_are_repaired(site, &replicas, "UPDATE TABLE SET n = 1;")?;
     edges_are_repaired(site, &replicas, "DELETE FROM TABLE;")?;
-    replicas.each(|replica| replica.ctl("compare", 0))
+    replicas.each(|replica| replica.ctl("compare", 0))?;
+    an_added_partition_keeps_the_progress(site, &mut replicas)
+}
+
+fn an_added_partition_keeps_the_progress(site: &Site, replicas: &mut Replicas) -> Result<()> {
+    let source = site.source.client();
+    source.sql(
+        "CREATE TABLE d.days (id INT PRIMARY KEY) PARTITION BY RANGE (id)
+             (PARTITION p0 VALUES LESS THAN (20), PARTITION p1 VALUES LESS THAN (1000));
+         INSERT INTO d.days SELECT id FROM d.t",
+    )?;
+    for replica in &mut replicas.all {
+        replica.start(&["-compare-rate=5"])?;
+        replica.http("PUT", "/compare/d.days")?;
+        replica.wait_for_status(|status| {
+            let text = status.to_string();
+            text.contains("comparing d.days: ") && !text.contains("comparing d.days: 0 ")
+        })?;
+    }
+    source.sql("ALTER TABLE d.days ADD PARTITION (PARTITION P2 VALUES LESS THAN (2000))")?;
+    for replica in &mut replicas.all {
+        replica.wait_for("a DDL has changed the table meanwhile")?;
+        let has_resumed = wait_until(Duration::from_secs(60), || {
+            let log = replica.log();
+            log.rfind("the comparison resumes") > log.rfind("a DDL has changed the table")
+        });
+        ensure!(has_resumed && !replica.log().contains("begins again"), "{}", replica.log());
+    }
+    source.sql("ALTER TABLE d.days TRUNCATE PARTITION p0")?;
+    replicas.all.iter_mut().try_for_each(|replica| replica.wait_for("the comparison begins again"))
 }
 
 fn damage(site: &Site, replicas: &Replicas, in_servers: &str, in_sqlite: &str) -> Result<()> {
