@@ -16,6 +16,8 @@ use crate::table_pair::TablePair;
 /// if the replica has this many more rows, or bytes.
 const MAX_SURPLUS_ROWS: u64 = 5000;
 const MAX_SURPLUS_BYTES: usize = 16 << 20;
+/// For each key of the replica, a range scans at most this many in the source.
+const NEIGHBOURS_PER_KEY: usize = 4;
 
 /// Connections to the source and to the replica, whose snapshots have the same position.
 #[derive(Debug)]
@@ -155,7 +157,7 @@ impl HalfReadRange {
                 }
             }
             if page.is_last {
-                return Ok(self.with_missing_rows(result, unmatched));
+                return Ok(self.with_missing_rows(result, &unmatched));
             }
             bytes += page.bytes;
             rest.after = page.through;
@@ -177,16 +179,22 @@ impl HalfReadRange {
             }
         };
         lookup.for_each(replica, &keys?, visit).await?;
-        Ok(self.with_missing_rows(result, unmatched))
+        Ok(self.with_missing_rows(result, &unmatched))
     }
 
     async fn look_up_keys(&self, source: &mut Side) -> Result<ComparedRange, Error> {
         let mut result = self.empty_result();
         let mut unmatched = Unmatched::new(&self.table.layout, &self.page.rows);
         let lookup = self.table.keys_in_source();
+        if let [first, .., last] = &self.page.rows[..] {
+            let limit = NEIGHBOURS_PER_KEY * self.page.rows.len();
+            let visit = |wanted: RawRow| {
+                unmatched.take(&wanted);
+            };
+            lookup.for_some_between(source, first, last, limit, visit).await?;
+        }
         // A key that is no value of the source's type stays unmatched.
-        let keys: Vec<_> =
-            self.page.rows.iter().filter_map(|row| lookup.key_of(row).ok()).collect();
+        let keys: Vec<_> = unmatched.rest().filter_map(|row| lookup.key_of(row).ok()).collect();
         let visit = |wanted: RawRow| {
             unmatched.take(&wanted);
         };
@@ -201,7 +209,11 @@ impl HalfReadRange {
         ComparedRange { walked_rows: self.rows(), next: self.end.clone(), ..Default::default() }
     }
 
-    fn with_missing_rows(&self, mut result: ComparedRange, source: Unmatched<'_>) -> ComparedRange {
+    fn with_missing_rows(
+        &self,
+        mut result: ComparedRange,
+        source: &Unmatched<'_>,
+    ) -> ComparedRange {
         result.findings.source_rows = self.rows();
         for wanted in source.rest() {
             result.add_wrong_row(&self.table, Difference::Missing, wanted);
@@ -245,7 +257,7 @@ impl<'a> Unmatched<'a> {
         places.get(&self.layout.key_bytes(other)).copied()
     }
 
-    fn rest(self) -> impl Iterator<Item = &'a RawRow> {
-        self.rows.into_iter().flatten()
+    fn rest(&self) -> impl Iterator<Item = &'a RawRow> {
+        self.rows.iter().copied().flatten()
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use binlog_catalog::{Column, ColumnType, Table, tp};
+use binlog_catalog::{Column, ColumnType, Table, Value, tp};
 use binlog_database::names::backtick;
 use binlog_database::{DbKind, literal};
 use sqlx::Row as _;
@@ -150,6 +150,20 @@ impl Key {
         let [low, high] = [after, through].map(|bound| bound.0[index].literal(self.kind));
         conditions.push(format!("{} BETWEEN {high} AND {low}", self.operand(&self.columns[index])));
         all_of(&conditions)
+    }
+
+    /// Writes the condition that the first column is between its values in two keys. `None`: they
+    /// have the same value, or a server might not seek in that type.
+    pub(super) fn begins_between(&self, low: &[Value], high: &[Value]) -> Option<String> {
+        let column = self.columns.first()?;
+        let literal = |key: &[Value]| {
+            KeyValue::of(key.first()?, column, self.kind).map(|value| value.literal(self.kind))
+        };
+        let low = literal(low)?;
+        let high = literal(high)?;
+        let can_seek = !matches!(column.ty.tp, tp::ENUM | tp::SET | tp::BIT);
+        let name = quoted_name(column);
+        (can_seek && low != high).then(|| format!("{name} >= {low} AND {name} <= {high}"))
     }
 
     /// Writes conditions of limited size that together select `keys`. They have the form

@@ -60,6 +60,27 @@ impl Lookup<'_> {
         Ok(())
     }
 
+    /// Calls `visit` for up to `limit` rows whose key begins with a value between those of `first`
+    /// and `last`. For neighbours, this is much cheaper than a list of keys. But it may miss any
+    /// row, because the database may have another order.
+    pub(crate) async fn for_some_between(
+        &self,
+        side: &mut Side,
+        first: &RawRow,
+        last: &RawRow,
+        limit: usize,
+        mut visit: impl FnMut(RawRow) + Send,
+    ) -> Result<(), Error> {
+        let scan = self.scan(side.kind());
+        let (Ok(first), Ok(last)) = (self.key_of(first), self.key_of(last)) else { return Ok(()) };
+        let Some(condition) = scan.key.begins_between(&first, &last) else { return Ok(()) };
+        let mut rows = side.query(format!("{} LIMIT {limit}", scan.select_rows(&condition)))?;
+        while let Some(row) = rows.next().await? {
+            visit(row);
+        }
+        Ok(())
+    }
+
     /// Reads the rows that have one of `keys`, to write them elsewhere. The key must be unique.
     pub(crate) async fn values(
         &self,

@@ -80,7 +80,7 @@ fn check_plans(source: &SqlClient) -> Result<()> {
             ensure!(below.contains("Limit_") && plan.contains("DESC LIMIT 1"), "{plan}");
         }
         let has_set_key = plan.contains("`t8`");
-        let has_lower_bound = plan.contains("` > ") || plan.contains("_tidb_rowid > ");
+        let has_lower_bound = plan.contains("` >") || plan.contains("_tidb_rowid > ");
         ensure!(has_set_key || !has_lower_bound || !plan.contains("FullScan"), "{plan}");
     }
     Ok(())
