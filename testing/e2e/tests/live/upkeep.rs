@@ -368,7 +368,8 @@ pub(crate) fn a_delete_finds_no_row(site: &mut Site) -> Result<()> {
 }
 
 /// TiDB's binlog has a wrong old value for a TIMESTAMP in the hour that repeats in autumn. A
-/// capture has the right one.
+/// capture has the right one. The DELETE hits the wrong row, which only a comparison would notice.
+/// The UPDATE finds no row, and the copy that follows it mends both.
 pub(crate) fn repeated_hour(site: &mut Site) -> Result<()> {
     let source = site.source.client();
     let replicas = Replicas::start(site, "")?;
@@ -377,8 +378,8 @@ pub(crate) fn repeated_hour(site: &mut Site) -> Result<()> {
         "CREATE DATABASE autumn; USE autumn; CREATE TABLE beat (sent TIMESTAMP NULL, n INT);
          INSERT INTO beat VALUES ('2026-10-25 00:30:00', 1), ('2026-10-25 01:30:00', 1), \
          ('2026-10-25 00:45:00', 2);
-         SET time_zone = 'Europe/Berlin'; UPDATE beat SET n = 3 WHERE n = 2; DELETE FROM beat \
-         WHERE n = 1 LIMIT 1",
+         SET time_zone = 'Europe/Berlin';
+         DELETE FROM beat WHERE n = 1 LIMIT 1; UPDATE beat SET n = 3 WHERE n = 2",
     )?;
     replicas.expect_equal(site, &Target::ALL)?;
     drop(replicas);
