@@ -105,13 +105,19 @@ fn classify_mysql_code(code: u32, message: &str) -> ErrorClass {
 
 /// Whether the error says that the server's disk or a tablespace is full.
 pub fn is_full(error: &sqlx::Error) -> bool {
+    // SQLite's code 13 means something else in MySQL, so its text decides.
     matches!(server_code(error), Some(1021 | 1114)) || is_about_full_disk(&error.to_string())
 }
 
 fn is_about_full_disk(message: &str) -> bool {
-    ["No space left on device", "Disk quota exceeded", "No more room in"]
-        .iter()
-        .any(|text| message.contains(text))
+    [
+        "No space left on device",
+        "Disk quota exceeded",
+        "No more room in",
+        "database or disk is full",
+    ]
+    .iter()
+    .any(|text| message.contains(text))
 }
 
 /// Error codes: the statement creates something that exists, or drops something that does not.
@@ -146,6 +152,20 @@ pub(crate) fn has_no_named_locks(error: &sqlx::Error) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_full_sqlite_file_is_full() {
+        use sqlx::Connection as _;
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        runtime.block_on(async {
+            let mut file = sqlx::SqliteConnection::connect("sqlite::memory:").await.unwrap();
+            let fill = "PRAGMA max_page_count = 4; CREATE TABLE t AS SELECT zeroblob(1000000)";
+            let error = sqlx::raw_sql(fill).execute(&mut file).await.unwrap_err();
+            assert!(is_full(&error), "{error}");
+            let error = sqlx::raw_sql("DROP TABLE missing").execute(&mut file).await.unwrap_err();
+            assert!(!is_full(&error), "{error}");
+        });
+    }
 
     #[test]
     fn errors_are_classified() {

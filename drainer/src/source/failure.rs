@@ -64,6 +64,10 @@ impl From<binlog_snapshot::SwapError> for Failure {
 
 impl From<binlog_database::Error> for Failure {
     fn from(error: binlog_database::Error) -> Self {
+        // SQLite's full disk is not retryable, unlike a server's.
+        if !error.is_retryable() && is_full(error.cause()) {
+            return Failure::Full(error.to_string());
+        }
         Failure::of(error.is_retryable(), &error)
     }
 }
