@@ -5,8 +5,8 @@ use std::time::Duration;
 use binlog_catalog::{Column, Row, Table, TableRef, Value, tp};
 use binlog_database::names::backtick;
 use binlog_database::{DbKind, literal};
-use futures::StreamExt as _;
 use futures::stream::BoxStream;
+use futures::{FutureExt as _, StreamExt as _};
 use sqlx::mysql::{MySqlConnection, MySqlRow};
 use sqlx::{AssertSqlSafe, Row as _};
 
@@ -31,7 +31,11 @@ impl<'a> TextRows<'a> {
 
     /// Returns the next row, or `None` at the end.
     pub async fn next(&mut self) -> Result<Option<MySqlRow>, Error> {
-        let row = tokio::time::timeout(READ_TIMEOUT, self.stream.next()).await;
+        // Most rows have already arrived, and a timer for each would be costly.
+        let row = match self.stream.next().now_or_never() {
+            Some(row) => Ok(row),
+            None => tokio::time::timeout(READ_TIMEOUT, self.stream.next()).await,
+        };
         let row =
             row.map_or_else(|elapsed| Err(sqlx::Error::Io(elapsed.into())), Option::transpose);
         row.map_err(binlog_database::Error::in_statement(&self.statement)).map_err(Error::live)

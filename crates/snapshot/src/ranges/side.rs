@@ -166,11 +166,16 @@ pub(crate) enum RawRow {
 impl RawRow {
     /// About the memory that the row takes.
     pub(crate) fn size(&self) -> usize {
+        self.overhead_bytes() + self.value_bytes()
+    }
+
+    /// About the memory that the row takes besides its values.
+    pub(super) fn overhead_bytes(&self) -> usize {
         let values = match self {
             RawRow::Server(row) => row.len(),
             RawRow::File(row) => row.len(),
         };
-        ROW_OVERHEAD_BYTES + values * VALUE_OVERHEAD_BYTES + self.value_bytes()
+        ROW_OVERHEAD_BYTES + values * VALUE_OVERHEAD_BYTES
     }
 
     pub(super) fn value_bytes(&self) -> usize {

@@ -44,6 +44,8 @@ pub(crate) struct Walk {
 /// The first rows of a query's result.
 struct Fetched {
     rows: Vec<RawRow>,
+    /// The length of their values.
+    bytes: usize,
     /// Whether the result had more rows than fit into a page.
     is_cut: bool,
 }
@@ -128,12 +130,12 @@ impl Walk {
         let limit = self.page_rows.min(max_rows);
         let select = self.scan.select_rows(&self.condition(side, range).await?);
         let sql = format!("{select} {} LIMIT {limit}", self.scan.key.order("ASC"));
-        let Fetched { rows, is_cut } = self.fetch(side, sql).await?;
+        let Fetched { rows, bytes, is_cut } = self.fetch(side, sql).await?;
         let through = match rows.last() {
             Some(last) if is_cut || rows.len() as u64 == limit => Some(self.scan.key_of(last)?),
             _ => range.through.clone(),
         };
-        Ok(Page::of(range, rows, through))
+        Ok(Page::of(range, rows, bytes, through))
     }
 
     async fn unordered_page(
@@ -144,16 +146,16 @@ impl Walk {
     ) -> Result<Page, Error> {
         let mut part = self.without_wrap(range);
         let Some(bound) = self.highest_of(side, &part, self.page_rows.min(max_rows)).await? else {
-            return Ok(Page::of(range, Vec::new(), part.through));
+            return Ok(Page::of(range, Vec::new(), 0, part.through));
         };
         part.through = Some(bound);
         let max_rows = max_rows.min(2 * self.page_rows);
         loop {
             let select = self.scan.select_rows(&self.condition(side, &part).await?);
             let sql = format!("{select} LIMIT {}", max_rows + 1);
-            let Fetched { rows, is_cut } = self.fetch(side, sql).await?;
+            let Fetched { rows, bytes, is_cut } = self.fetch(side, sql).await?;
             if !is_cut && rows.len() as u64 <= max_rows {
-                return Ok(Page::of(range, rows, part.through));
+                return Ok(Page::of(range, rows, bytes, part.through));
             }
             // There are at least two rows. Any key but the bound itself gives a smaller range.
             let middle = rows.len() / 2;
@@ -232,12 +234,15 @@ impl Walk {
     async fn fetch(&mut self, side: &mut Side, sql: String) -> Result<Fetched, Error> {
         let mut stream = side.query(sql)?;
         let mut rows = Vec::new();
+        let mut bytes = 0;
         let mut seen_rows = 0;
         let mut seen_bytes = 0;
         while let Some(row) = stream.next().await? {
             seen_rows += 1;
-            seen_bytes += row.size();
+            let value_bytes = row.value_bytes();
+            seen_bytes += row.overhead_bytes() + value_bytes;
             if seen_bytes <= 2 * self.page_bytes || rows.len() < 2 {
+                bytes += value_bytes;
                 rows.push(row);
             }
         }
@@ -245,7 +250,7 @@ impl Walk {
             let most = self.page_rows.max(MAX_GROWTH * seen_rows as u64);
             self.page_rows = (fitting as u64).clamp(1, most);
         }
-        Ok(Fetched { is_cut: rows.len() < seen_rows, rows })
+        Ok(Fetched { is_cut: rows.len() < seen_rows, rows, bytes })
     }
 
     /// Asks the server for what the texts of a page's rows do not show.
@@ -296,8 +301,7 @@ impl Walk {
 }
 
 impl Page {
-    fn of(range: &KeyRange, rows: Vec<RawRow>, through: Option<Bound>) -> Self {
-        let bytes = rows.iter().map(RawRow::value_bytes).sum();
+    fn of(range: &KeyRange, rows: Vec<RawRow>, bytes: usize, through: Option<Bound>) -> Self {
         Page { rows, bytes, is_last: through == range.through, through }
     }
 }
