@@ -175,9 +175,9 @@ pub(super) fn compare(session: &mut Session) -> anyhow::Result<Report> {
     ))?;
     let found = site.replica.ctl("compare -table sb.t", 3)?;
     ensure!(
-        found.ends_with(&format!(
+        found.contains(&format!(
             "{rows}\n  missing: id = 0\n  changed: id = {id}\n  extra: id = {rows}\n"
-        )),
+        )) && found.matches(": id = ").count() == 3,
         "{found}"
     );
     let usage = usage.context("no comparison has run")?;
