@@ -40,7 +40,8 @@ pub fn with_row_ids(sql: &str) -> String {
     }
     let mut sql = sql.replace("USE INDEX ()", "");
     for Mention { name, place } in tables_in(&sql) {
-        let numbered = format!("(SELECT *, 3 * ROW_NUMBER() OVER () AS {ROW_ID} FROM {name})");
+        // ROWNUM follows the scan. ROW_NUMBER without an order may differ from query to query.
+        let numbered = format!("(SELECT *, 3 * ROWNUM() AS {ROW_ID} FROM {name})");
         sql.replace_range(place, &numbered);
     }
     sql
