@@ -130,7 +130,8 @@ fn record_verdict(
         differences.push(format!("this may be on purpose: {reason}"));
     }
     state.differences = Some((as_of, differences));
-    if may_repair {
+    // A second comparison could not repair a table that is set aside, either.
+    if may_repair || set_aside.is_some() {
         state.tried_at = state.tried_at.max(as_of);
     }
     // Without -repair, the doubt would forbid the repair that is under way.
