@@ -34,7 +34,7 @@ use crate::generator::batch::{self, Scenario, Tally};
 use crate::generator::upkeep::{Reach, scenario_text};
 use crate::site::Site;
 
-const QUICK_SEEDS: Range<u64> = 0..9;
+const QUICK_SEEDS: Range<u64> = 0..12;
 const LONG_SEEDS: Range<u64> = 0..200;
 /// A scenario mostly waits for DDL and for the drainer's timers.
 const SCENARIOS_AT_ONCE: NonZeroUsize = NonZeroUsize::new(16).unwrap();
