@@ -58,7 +58,7 @@ async fn sessions_override_the_servers_settings() {
         let n = table(2, "n", false);
         let limit = match server.kind() {
             ServerKind::Mariadb => "max_statement_time = 0.0001",
-            ServerKind::Mysql => "max_execution_time = 1",
+            ServerKind::Mysql | ServerKind::Mysql80 => "max_execution_time = 1",
         };
         server
             .sql(&format!(

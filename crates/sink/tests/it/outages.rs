@@ -240,7 +240,7 @@ async fn writes_are_retried_while_the_server_is_read_only() {
     for server in SqlServer::both().unwrap() {
         let (rights, settings): (_, &[&str]) = match server.kind() {
             ServerKind::Mariadb => ("ALL", &["read_only"]),
-            ServerKind::Mysql => (
+            ServerKind::Mysql | ServerKind::Mysql80 => (
                 "SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, ALTER, INDEX",
                 &["read_only", "offline_mode"],
             ),

@@ -14,9 +14,27 @@ pub enum ServerKind {
     Mariadb,
     /// MySQL, as `./dev setup test` installs it.
     Mysql,
+    /// MySQL 8.0, which the drainer's MySQL port must answer like.
+    Mysql80,
 }
 
 impl ServerKind {
+    fn name(self) -> &'static str {
+        match self {
+            ServerKind::Mariadb => "mariadb",
+            ServerKind::Mysql => "mysql",
+            ServerKind::Mysql80 => "mysql-8.0",
+        }
+    }
+
+    /// The path of a program that comes with the server, such as `mysqldump`.
+    pub fn tool(self, name: &str) -> PathBuf {
+        match self {
+            ServerKind::Mariadb => PathBuf::from(name),
+            _ => cache().join(self.name()).join("bin").join(name),
+        }
+    }
+
     /// The path of the server's program.
     pub(super) fn program(self) -> PathBuf {
         match self {
@@ -24,7 +42,7 @@ impl ServerKind {
                 let installed = PathBuf::from("/usr/sbin/mariadbd");
                 if installed.exists() { installed } else { PathBuf::from("mariadbd") }
             }
-            ServerKind::Mysql => cache().join("mysql/bin/mysqld"),
+            ServerKind::Mysql | ServerKind::Mysql80 => self.tool("mysqld"),
         }
     }
 
@@ -32,20 +50,22 @@ impl ServerKind {
     pub(super) fn missing(self) -> &'static str {
         match self {
             ServerKind::Mariadb => "MariaDB is not installed; run ./dev setup test",
-            ServerKind::Mysql => "MySQL is not installed; run ./dev setup test",
+            ServerKind::Mysql | ServerKind::Mysql80 => {
+                "MySQL is not installed; run ./dev setup test"
+            }
         }
     }
 
     /// Options for a small and fast server. They are safe if only the process is killed, because
     /// the system still writes its data.
     pub(super) fn options(self) -> Vec<String> {
-        let basedir = format!("--basedir={}", cache().join("mysql").display());
+        let basedir = format!("--basedir={}", cache().join(self.name()).display());
         let options: &[&str] = match self {
             ServerKind::Mariadb => {
                 &["--innodb-log-file-size=16M", "--performance-schema=0", "--log-warnings=1"]
             }
             // The paths that are compiled into this MySQL do not exist.
-            ServerKind::Mysql => {
+            ServerKind::Mysql | ServerKind::Mysql80 => {
                 &[&basedir, "--secure-file-priv=", "--innodb-redo-log-capacity=32M", "--mysqlx=0"]
             }
         };
@@ -54,11 +74,7 @@ impl ServerKind {
 
     /// An initialised data directory to copy. It is created once on each machine.
     pub(super) fn template(self) -> anyhow::Result<PathBuf> {
-        let name = match self {
-            ServerKind::Mariadb => "mariadb",
-            ServerKind::Mysql => "mysql",
-        };
-        let root = std::env::temp_dir().join(format!("binlog-testkit-{name}"));
+        let root = std::env::temp_dir().join(format!("binlog-testkit-{}", self.name()));
         fs::create_dir_all(&root)?;
         let lock = fs::File::create(root.join("lock"))?;
         flock(&lock, FlockOperation::LockExclusive)?;
@@ -83,12 +99,14 @@ impl ServerKind {
             ServerKind::Mariadb => run(Command::new("mariadb-install-db")
                 .args(["--no-defaults", "--user=root", "--auth-root-authentication-method=normal"])
                 .args(["--skip-test-db", "--innodb-log-file-size=16M", &folder])),
-            ServerKind::Mysql => run(Command::new(self.program()).args(self.options()).args([
-                "--initialize-insecure",
-                "--user=root",
-                "--innodb-doublewrite=OFF",
-                &folder,
-            ])),
+            ServerKind::Mysql | ServerKind::Mysql80 => {
+                run(Command::new(self.program()).args(self.options()).args([
+                    "--initialize-insecure",
+                    "--user=root",
+                    "--innodb-doublewrite=OFF",
+                    &folder,
+                ]))
+            }
         }
     }
 }
