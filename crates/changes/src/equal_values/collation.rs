@@ -19,7 +19,8 @@ const FIRST_INVALID_BYTE: u32 = 0x20_0000;
 
 /// A way to compare texts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Collation {
+#[expect(missing_docs, reason = "the variants are named after MySQL's collations")]
+pub enum Collation {
     Bytes,
     /// Ignores only trailing spaces.
     PaddedBytes,
@@ -32,7 +33,7 @@ pub(super) enum Collation {
 
 impl Collation {
     /// An unknown collation compares bytes, so that different keys never merge.
-    pub(super) fn named(name: &str) -> Self {
+    pub fn named(name: &str) -> Self {
         match name.split_once('_') {
             Some((_, "bin")) => Collation::PaddedBytes,
             Some(("utf8" | "utf8mb3" | "utf8mb4", "general_ci")) => Collation::General,
@@ -60,21 +61,29 @@ impl Collation {
     /// Appends bytes that are equal if and only if the texts are.
     pub(super) fn put(self, out: &mut Vec<u8>, text: &[u8]) {
         let text = if self.ignores_trailing_spaces() { without_padding(text, b' ') } else { text };
-        let Some(list) = self.list() else { return encode_bytes_key(out, text) };
+        if self.list().is_none() {
+            return encode_bytes_key(out, text);
+        }
         // Each weight takes three bytes, and three zeros end the text.
         let mut put_weight = |weight: u32| out.extend_from_slice(&(weight + 1).to_be_bytes()[1..]);
         for chunk in text.utf8_chunks() {
-            for code in chunk.valid().chars().map(|character| self.code_of(character)) {
-                match list.0.get(&code) {
-                    Some(equals) => equals.iter().copied().for_each(&mut put_weight),
-                    None => put_weight(code),
-                }
+            for character in chunk.valid().chars() {
+                self.weigh(character, &mut put_weight);
             }
             for byte in chunk.invalid() {
                 put_weight(FIRST_INVALID_BYTE + u32::from(*byte));
             }
         }
         out.extend_from_slice(&[0; 3]);
+    }
+
+    /// Calls `put` with each code point that `character` is taken for: `A` for `ä`.
+    pub fn weigh(self, character: char, mut put: impl FnMut(u32)) {
+        let code = self.code_of(character);
+        match self.list().and_then(|list| list.0.get(&code)) {
+            Some(equals) => equals.iter().copied().for_each(put),
+            None => put(code),
+        }
     }
 
     fn code_of(self, character: char) -> u32 {

@@ -10,7 +10,8 @@ mod tests;
 use binlog_catalog::codec::encode_bytes_key;
 use binlog_catalog::{Column, ColumnType, Index, Table, Value, tp};
 
-use self::collation::{Collation, without_padding};
+pub use self::collation::Collation;
+use self::collation::without_padding;
 use crate::codec::put_u64;
 
 /// The first byte of an encoded value.
