@@ -47,6 +47,8 @@ pub(crate) struct Context {
     /// Asks TiKV for the outcome of transactions. None without PD.
     pub(crate) outcomes: Option<OutcomeClient>,
     pub(crate) watermark: WatermarkNotifier,
+    /// Notified when a commit or a reader waits for the watermark to get a fresh timestamp.
+    pub(crate) timestamp_request: Arc<Notify>,
     pub(crate) schema: SchemaNotifier,
     pub(crate) captured_tables: binlog_catalog::CapturedTables,
     pub(crate) schema_outline: crate::schema_outline::SchemaOutline,

@@ -79,10 +79,24 @@ pub struct Pump {
     addr: SocketAddr,
     services: Services,
     tasks: JoinSet<()>,
+    _close_on_drop: CloseOnDrop,
     /// Keeps the data directory locked until the pump has stopped.
     data_dir: DataDir,
     /// The configuration with which the pump restarts after a full disk.
     config: Config,
+}
+
+/// Closes the store of a pump that is dropped while it runs. Otherwise, the last of its threads
+/// would do that some time later, and RocksDB aborts a process that exits meanwhile.
+#[derive(Debug)]
+struct CloseOnDrop(SharedContext);
+
+impl Drop for CloseOnDrop {
+    fn drop(&mut self) {
+        self.0.stop.cancel();
+        // The error repeats a failed write, which the store has already logged.
+        let _ = self.0.store.close();
+    }
 }
 
 #[derive(PartialEq)]
@@ -189,6 +203,7 @@ async fn start_unless_shutdown(
             .map(|pd| OutcomeClient::new(pd, settings.rollback_after)),
         run_time: Mutex::new(run_time),
         watermark: WatermarkNotifier::new(&store),
+        timestamp_request: Arc::default(),
         schema: SchemaNotifier::new(&store, clock.clone()),
         schema_outline: Default::default(),
         captured_tables,
@@ -218,7 +233,15 @@ async fn start_unless_shutdown(
     let (services, acceptor) = Services::start(&context, listener, unix_listener)?;
     let mut tasks = JoinSet::new();
     tasks.spawn(acceptor.run(context.stop.clone()));
-    let mut pump = Pump { context: context.clone(), addr, services, tasks, data_dir, config };
+    let mut pump = Pump {
+        context: context.clone(),
+        addr,
+        services,
+        tasks,
+        _close_on_drop: CloseOnDrop(context.clone()),
+        data_dir,
+        config,
+    };
     let went_online = tokio::select! {
         result = pump.go_online(lease, now, cluster_access.pd, cluster_access.embedded) => result,
         () = shutdown.cancelled() => Err(Error::Interrupted),

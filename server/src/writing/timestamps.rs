@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use binlog_cluster::EmbeddedCluster;
 use binlog_types::{CommitTs, Ts};
-use tokio::sync::Notify;
 
 use crate::context::SharedContext;
 use crate::error::Error;
@@ -20,21 +19,20 @@ const EMBEDDED_INTERVAL: Duration = Duration::from_millis(100);
 /// readers by at most this interval.
 const MIN_OFFER_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Offers the store a fresh timestamp at startup, whenever a commit is newer than the last
-/// timestamp, and at least once per interval. This keeps the watermark advancing, so that an idle
-/// pump does not stall readers.
+/// Offers the store a fresh timestamp at startup, whenever a commit or the end of a scan is newer
+/// than the last timestamp, and at least once per interval. This keeps the watermark advancing, so
+/// that an idle pump does not stall readers.
 pub(crate) async fn run(context: SharedContext) {
     let interval =
         if context.is_embedded { EMBEDDED_INTERVAL } else { context.settings.fake_binlog_interval };
-    let newer_commit = Arc::new(Notify::new());
-    let notifier = Arc::clone(&newer_commit);
+    let notifier = Arc::clone(&context.timestamp_request);
     let _guard = context.store.on_commit_ahead(Box::new(move |_| notifier.notify_one()));
     let offer_repeatedly = async {
         loop {
             offer(&context).await;
             tokio::time::sleep(MIN_OFFER_INTERVAL).await;
             // An error means that the interval is over.
-            let _ = tokio::time::timeout(interval, newer_commit.notified()).await;
+            let _ = tokio::time::timeout(interval, context.timestamp_request.notified()).await;
         }
     };
     context.stop.run_until_cancelled(offer_repeatedly).await;

@@ -61,8 +61,11 @@ impl ScanStream {
                     "invalid range: its end {through} is not a timestamp"
                 )));
             }
-            if through > current_watermark && remaining_wait.is_zero() {
-                return Err(status::not_yet(through, current_watermark));
+            if through > current_watermark {
+                if remaining_wait.is_zero() {
+                    return Err(status::not_yet(through, current_watermark));
+                }
+                context.timestamp_request.notify_one();
             }
         }
         if after < context.history.safe_point() {
