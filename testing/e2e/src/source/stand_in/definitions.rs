@@ -53,15 +53,23 @@ pub(super) fn complete(
     let name = quoted(&declared.schema, &declared.table.name);
     // The declared ids are in the range of TiDB's own tables, whose DDLs nobody replicates.
     let same_table = earlier.filter(|earlier| earlier.declared.table.id == declared.table.id);
+    let comment = connection.texts(&format!(
+        "SELECT TABLE_COMMENT FROM information_schema.TABLES
+         WHERE TABLE_SCHEMA = '{}' AND TABLE_NAME = '{}'",
+        declared.schema.replace('\'', "''"),
+        declared.table.name.replace('\'', "''")
+    ))?;
     let mut table = Table {
         id: same_table.map_or(TableId(version.0), |earlier| earlier.in_tidb.id),
         version,
         charset: CHARSET.to_owned(),
         collate: COLLATION.to_owned(),
+        comment: comment.concat().concat(),
         ..Table::clone(&declared.table)
     };
     let shown_columns = connection.texts(&format!("SHOW FULL COLUMNS FROM {name}"))?;
     for (column, shown) in table.columns.iter_mut().zip(shown_columns) {
+        column.comment = shown.last().cloned().unwrap_or_default();
         if let [_name, _type, collation, ..] = &shown[..]
             && let Some((charset, _)) = collation.split_once('_')
             && column.ty.is_text()
