@@ -45,9 +45,11 @@ fn without_trailing_spaces(text: &[u8]) -> &[u8] {
 ///
 /// Case is folded even for a binary collation, because the destination may use another collation.
 pub fn fold_for_collation<'a>(text: &'a str, collation: &str) -> Option<Cow<'a, [u8]>> {
-    let collation = collation.to_ascii_lowercase();
-    let is_binary = collation.ends_with("_bin") || collation == "binary";
-    if !is_binary && (!text.is_ascii() || !CASE_ONLY_COLLATIONS.contains(&collation.as_str())) {
+    let collation = fold_text(collation.as_bytes());
+    let is_binary = collation.ends_with(b"_bin") || *collation == *b"binary";
+    let ignores_only_case =
+        || CASE_ONLY_COLLATIONS.iter().any(|name| *name.as_bytes() == *collation);
+    if !is_binary && (!text.is_ascii() || !ignores_only_case()) {
         return None;
     }
     if !text.contains(|c: char| c.is_ascii_control()) {
