@@ -1,6 +1,7 @@
 //! Encodes the TABLE_MAP event, which describes a table, and the row events that refer to it.
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use binlog_catalog::{Column, ColumnType, Row, Table, TableRef, Value, tp};
 use bytes::BufMut as _;
@@ -20,6 +21,8 @@ const PRIMARY_KEY_WITH_PREFIXES: u8 = 9;
 /// plain list of collations, but Debezium 3.0 fails on it.
 const ENUM_AND_SET_CHARSETS: u8 = 10;
 const VISIBILITY: u8 = 12;
+
+const ID_BYTES: usize = 6;
 
 /// The TABLE_MAP event for one version of a table, and the encoder of its rows.
 #[derive(Debug)]
@@ -114,10 +117,8 @@ impl TableMap {
             .collect();
         let columns: Vec<_> =
             stored.iter().map(|column| (column.offset, ColumnFormat::of(&column.ty))).collect();
-        let id = table.id.0.unsigned_abs();
-        let mut body = Vec::new();
+        let mut body = vec![0; ID_BYTES];
         const EXACT_BIT_LENGTHS: u16 = 1;
-        body.put_uint_le(id, 6);
         body.put_u16_le(EXACT_BIT_LENGTHS);
         for name in [schema, table.name.as_str()] {
             put_counted(&mut body, name.as_bytes());
@@ -135,7 +136,16 @@ impl TableMap {
             body.push(*field);
             put_counted(&mut body, bytes);
         }
+        let hasher = BuildHasherDefault::<DefaultHasher>::default();
+        let id = hasher.hash_one((table.id, table.version.0, &body)) >> (64 - 8 * ID_BYTES);
+        body[..ID_BYTES].copy_from_slice(&id.to_le_bytes()[..ID_BYTES]);
         TableMap { id, columns, body }
+    }
+
+    /// The table id, by which clients cache the definition. It is a hash of the definition, so
+    /// neither a restart nor a second drainer gives it another meaning, as they would a counter.
+    pub fn id(&self) -> u64 {
+        self.id
     }
 
     /// The body of the TABLE_MAP event.
@@ -148,7 +158,7 @@ impl TableMap {
     pub fn put_rows_start<'a>(&self, out: &mut Vec<u8>, images: impl Iterator<Item = &'a Row>) {
         const ENDS_STATEMENT_WITHOUT_FOREIGN_KEY_CHECKS: u16 = 3;
         const NO_EXTRA_DATA: u16 = 2;
-        out.put_uint_le(self.id, 6);
+        out.put_uint_le(self.id, ID_BYTES);
         out.put_u16_le(ENDS_STATEMENT_WITHOUT_FOREIGN_KEY_CHECKS);
         out.put_u16_le(NO_EXTRA_DATA);
         put_length(out, self.columns.len());
