@@ -1,0 +1,82 @@
+//! Evaluates queries without tables, and those on tables in memory such as `information_schema`.
+//!
+//! `typing` makes a plan, in which each expression is a function with MySQL's rules. SQLite joins
+//! the tables (`join.rs`). It sees only row numbers and keys, so none of its own rules can show.
+//! `block.rs` groups and sorts by such keys. `budget` limits the time and the memory.
+
+mod block;
+mod join;
+mod join_sql;
+mod run;
+mod tables;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use crate::budget::Budget;
+use crate::context::Context;
+use crate::error::{SqlError, SqlResult};
+use crate::result::{Constant, Relation};
+use crate::scalar::text::{Pattern, TextRules};
+use crate::scalar::types::MAX_SCALE;
+use crate::tree::{Expr, Item, Query, Select, TableExpr, TableName};
+use crate::typing::{Binder, Bound};
+
+/// Returns the result of a query. Error 1235 means that only TiDB could evaluate it.
+pub fn select(query: &Query, context: &Context<'_>) -> SqlResult<Relation> {
+    let mut binder = Binder::new(context)?;
+    let bound = binder.statement(query)?;
+    result(binder, &bound)
+}
+
+fn result(binder: Binder<'_>, bound: &Bound) -> SqlResult<Relation> {
+    if let Some(lack) = binder.lack {
+        return Err(lack);
+    }
+    let rows = run::run(binder.plan, bound.block, &binder.budget)?;
+    Ok(Relation { columns: bound.columns(), rows })
+}
+
+/// Returns the value of an expression, for SET.
+pub fn value(expr: &Expr, context: &Context<'_>) -> SqlResult<Constant> {
+    let items = vec![Item::Expr { expr: expr.clone(), alias: None, text: String::new() }];
+    let mut binder = Binder::new(context)?;
+    let bound = binder.statement(&Select { items, ..Select::default() }.into())?;
+    // A variable gets all digits of a quotient.
+    binder.plan.blocks[bound.block].outputs[0].ty.decimals = MAX_SCALE;
+    let Relation { columns, rows } = result(binder, &bound)?;
+    Ok(Constant { value: rows.into_iter().flatten().next().unwrap_or_default(), ty: columns[0].ty })
+}
+
+/// Keeps the rows for which `condition` holds, for `SHOW ... WHERE`.
+pub fn filter(relation: Relation, condition: &Expr, context: &Context<'_>) -> SqlResult<Relation> {
+    let relation = Arc::new(relation);
+    // No table has an empty name.
+    let shown = TableName { database: None, name: String::new() };
+    let table = |name: &TableName| {
+        if *name == shown { Ok(Arc::clone(&relation)) } else { (context.table)(name) }
+    };
+    let query = Select {
+        items: vec![Item::Wildcard(None)],
+        from: Some(TableExpr::Table { name: shown.clone(), alias: None, partitions: Vec::new() }),
+        filter: Some(condition.clone()),
+        ..Select::default()
+    };
+    let rows = select(&query.into(), &Context { table: &table, ..context.clone() })?.rows;
+    Ok(Relation { columns: relation.columns.clone(), rows })
+}
+
+/// Keeps the rows whose value in `column` is LIKE `pattern`, by that column's collation.
+pub fn like(relation: Relation, column: usize, pattern: &str) -> SqlResult<Relation> {
+    let ty = relation.columns.get(column).ok_or_else(|| SqlError::syntax("LIKE"))?.ty;
+    let pattern = Pattern::new(&pattern.into(), Some('\\'), TextRules::of(ty))?;
+    let budget = Budget::without_session();
+    let mut rows = Vec::new();
+    for row in relation.rows {
+        if !row[column].is_null() && pattern.matches(&row[column], &budget)? {
+            rows.push(row);
+        }
+    }
+    Ok(Relation { columns: relation.columns, rows })
+}

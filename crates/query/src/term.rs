@@ -1,0 +1,209 @@
+//! An expression whose names are resolved and whose type is known.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::budget::{Budget, Footprint, Lease};
+use crate::error::{SqlError, SqlResult};
+use crate::result::{Type, Value, flag};
+use crate::scalar::comparison::{Comparison, Key};
+use crate::scalar::types::Class;
+
+/// The number of something that has a current row while a statement runs: one use of a table, or
+/// the aggregates of one SELECT.
+pub(crate) type Cursor = usize;
+/// The number of a SELECT in its statement.
+pub(crate) type BlockId = usize;
+pub(crate) type Rows = Vec<Vec<Value>>;
+
+/// What a term reads while it is evaluated.
+pub(crate) trait Scene {
+    /// Returns a value of the cursor's current row.
+    fn read(&self, cursor: Cursor, column: usize) -> Value;
+    /// Runs a subquery for the current rows, and returns at most `wanted` rows of its result.
+    fn select(&self, block: BlockId, wanted: usize, lease: &mut Lease<'_>) -> SqlResult<Rows>;
+    fn budget(&self) -> &Budget;
+}
+
+/// How firmly a string keeps its collation when it meets another. The firmest comes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Coercibility {
+    Explicit,
+    /// Made of strings with collations that do not go together.
+    Mixed,
+    Column,
+    System,
+    Literal,
+}
+
+type Evaluate = dyn Fn(&dyn Scene) -> SqlResult<Value> + Send + Sync;
+
+/// An expression that is ready to be evaluated. It is cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Term {
+    pub(crate) ty: Type,
+    pub(crate) coercibility: Coercibility,
+    /// The cursors on which the value depends.
+    pub(crate) cursors: Arc<BTreeSet<Cursor>>,
+    pub(crate) shape: Shape,
+    evaluate: Arc<Evaluate>,
+}
+
+/// The forms of a term that matter to types and to joins.
+#[derive(Clone)]
+pub(crate) enum Shape {
+    Constant(Arc<Value>),
+    Column(Cursor, usize),
+    And(Arc<[Term]>),
+    Equal(Arc<[Term; 2]>, Comparison),
+    Other,
+}
+
+impl Term {
+    pub(crate) fn new(
+        ty: Type,
+        cursors: BTreeSet<Cursor>,
+        evaluate: impl Fn(&dyn Scene) -> SqlResult<Value> + Send + Sync + 'static,
+    ) -> Self {
+        Term {
+            ty,
+            coercibility: Coercibility::Literal,
+            cursors: Arc::new(cursors),
+            shape: Shape::Other,
+            evaluate: Arc::new(evaluate),
+        }
+    }
+
+    pub(crate) fn constant(value: impl Into<Value>, ty: Type) -> Self {
+        let value = Arc::new(value.into());
+        let shape = Shape::Constant(Arc::clone(&value));
+        Term { shape, ..Term::new(ty, BTreeSet::new(), move |_| Ok(Value::clone(&value))) }
+    }
+
+    pub(crate) fn column(cursor: Cursor, column: usize, ty: Type) -> Self {
+        let term = Term::new(ty, [cursor].into(), move |scene| Ok(scene.read(cursor, column)));
+        Term { shape: Shape::Column(cursor, column), ..term.coercible(Coercibility::Column) }
+    }
+
+    /// A term that fails, and has no type.
+    pub(crate) fn unknown(error: SqlError) -> Self {
+        Term::new(Type::UNKNOWN, BTreeSet::new(), move |_| Err(error.clone()))
+    }
+
+    /// A function that evaluates its arguments itself. It can be NULL if one of them can.
+    pub(crate) fn lazy(
+        ty: Type,
+        args: &[Term],
+        function: impl Fn(&[Term], &dyn Scene) -> SqlResult<Value> + Send + Sync + 'static,
+    ) -> Self {
+        let ty = ty.with_if(flag::NOT_NULL, args.iter().all(Term::is_never_null));
+        let args = args.to_vec();
+        Term::new(ty, cursors_of(&args), move |scene| function(&args, scene))
+    }
+
+    /// A function that is NULL if one of its arguments is.
+    pub(crate) fn strict(
+        ty: Type,
+        args: &[Term],
+        function: impl Fn(&[Value]) -> SqlResult<Value> + Send + Sync + 'static,
+    ) -> Self {
+        Term::lazy(ty, args, move |args, scene| {
+            let mut lease = scene.budget().lease();
+            let values = values_of(args, scene, &mut lease)?;
+            if values.iter().any(Value::is_null) { Ok(Value::Null) } else { function(&values) }
+        })
+    }
+
+    pub(crate) fn coercible(self, coercibility: Coercibility) -> Self {
+        Term { coercibility, ..self }
+    }
+
+    pub(crate) fn shaped(self, shape: Shape) -> Self {
+        Term { shape, ..self }
+    }
+
+    pub(crate) fn never_null_if(self, is_never_null: bool) -> Self {
+        Term { ty: self.ty.with_if(flag::NOT_NULL, is_never_null), ..self }
+    }
+
+    pub(crate) fn nullable(self) -> Self {
+        self.never_null_if(false)
+    }
+
+    pub(crate) fn never_null(self) -> Self {
+        self.never_null_if(true)
+    }
+
+    pub(crate) fn is_never_null(&self) -> bool {
+        self.ty.has(flag::NOT_NULL)
+    }
+
+    pub(crate) fn as_constant(&self) -> Option<&Value> {
+        if let Shape::Constant(value) = &self.shape { Some(value) } else { None }
+    }
+
+    pub(crate) fn is_same_column(&self, other: &Term) -> bool {
+        matches!((&self.shape, &other.shape), (Shape::Column(a, i), Shape::Column(b, j))
+            if a == b && i == j)
+    }
+
+    /// Like [`Term::value`], but a quotient has more digits than its type shows.
+    pub(crate) fn unrounded(&self, scene: &dyn Scene) -> SqlResult<Value> {
+        let value = scene.budget().nested(1, || (self.evaluate)(scene))?;
+        scene.budget().work(value.footprint())?;
+        Ok(value)
+    }
+
+    pub(crate) fn value(&self, scene: &dyn Scene) -> SqlResult<Value> {
+        let value = self.unrounded(scene)?;
+        if let Value::Decimal(text) = &value
+            && self.ty.class() == Class::Decimal
+            && text
+                .split_once('.')
+                .is_some_and(|(_, digits)| digits.len() > self.ty.decimals.into())
+        {
+            return value.convert(self.ty);
+        }
+        Ok(value)
+    }
+
+    /// The value for arithmetic.
+    pub(crate) fn number(&self, scene: &dyn Scene) -> SqlResult<Value> {
+        Ok(self.unrounded(scene)?.into_number(self.ty))
+    }
+
+    pub(crate) fn truth(&self, scene: &dyn Scene) -> SqlResult<Option<bool>> {
+        Ok(self.number(scene)?.truth())
+    }
+
+    pub(crate) fn holds(&self, scene: &dyn Scene) -> SqlResult<bool> {
+        Ok(self.truth(scene)? == Some(true))
+    }
+
+    pub(crate) fn key(&self, comparison: Comparison, scene: &dyn Scene) -> SqlResult<Key> {
+        comparison.key(self.unrounded(scene)?, self.ty)
+    }
+}
+
+pub(crate) fn cursors_of<'a>(terms: impl IntoIterator<Item = &'a Term>) -> BTreeSet<Cursor> {
+    terms.into_iter().flat_map(|term| term.cursors.iter().copied()).collect()
+}
+
+pub(crate) fn values_of(
+    terms: &[Term],
+    scene: &dyn Scene,
+    lease: &mut Lease<'_>,
+) -> SqlResult<Vec<Value>> {
+    let mut values = Vec::with_capacity(terms.len());
+    for term in terms {
+        values.push(lease.hold(term.value(scene)?)?);
+    }
+    Ok(values)
+}
+
+impl Footprint for Term {
+    /// An estimate, without the arguments.
+    fn heap_bytes(&self) -> usize {
+        256 + 16 * self.cursors.len() + self.as_constant().map_or(0, Value::footprint)
+    }
+}
