@@ -1,10 +1,10 @@
 //! The SQL of the drainer's MySQL port. `docs/design/mysql-sql.md` has the design.
 //!
+//! This crate is internal: its items may change in any release.
+//!
 //! [`parse`] makes a [`tree`] of a client's text, and [`typing`] finds the columns of its result.
 //! [`local`] answers from [`schema`] and [`variables`]. A query of tables goes to TiDB, as
 //! [`source_sql`] writes it.
-//!
-//! This crate is internal: its items may change in any release.
 
 mod budget;
 pub mod charset;
