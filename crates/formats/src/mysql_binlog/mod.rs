@@ -10,8 +10,10 @@
 //! value.
 
 mod column;
+mod describe;
 pub mod event;
 mod gtid;
+pub mod history;
 mod reader;
 mod table_map;
 mod writer;
