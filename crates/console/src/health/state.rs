@@ -250,6 +250,10 @@ pub struct DrainerStatus {
     pub destination: String,
     /// What it waits for.
     pub waits_for: String,
+    /// Whether it writes MySQL's binlog.
+    pub writes_mysql_binlog: bool,
+    /// Why that binlog has halted, and how it can go on.
+    pub halt: Option<String>,
     /// The pumps that it cannot reach, and for how many seconds.
     pub unreachable: BTreeMap<String, u64>,
     /// The gaps that it has passed on an operator's order.

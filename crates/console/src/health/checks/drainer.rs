@@ -18,6 +18,7 @@ const LAG_PROBLEM: Duration = Duration::from_secs(3600);
 const MAX_UNREACHABLE: Duration = Duration::from_secs(30);
 /// A finding names at most this many tables.
 const MAX_NAMED: usize = 10;
+const STEPS_FOR_CLIENTS: &str = "docs/mysql-replicas.md has the steps, under \"Gaps and doubts\".";
 
 pub(super) fn check(state: &State, node: &Node<Drainer>, findings: &mut Findings<'_>) {
     let if_gone = format!(
@@ -39,11 +40,17 @@ pub(super) fn check(state: &State, node: &Node<Drainer>, findings: &mut Findings
         );
         let advice = format!(
             "If an error has stopped it, its log says why. Remove the cause, such as a full disk. \
-             Start it again. Only if it can never apply a change, {skip} lets it pass that \
+             Start it again. At a gap or a table in doubt, skip nothing: the log names the flag \
+             that it needs. Only if it can never apply a change, {skip} lets it pass that \
              commit_ts, and the destination then lacks the change. {if_gone}"
         );
         let severity = if lag > Some(LAG_PROBLEM) { Problem } else { Warning };
         findings.add(severity, "paused", format!("It is paused{behind}."), advice);
+    } else if let Some(reason) = drainer.and_then(|drainer| drainer.status.as_ref()?.halt.as_ref())
+    {
+        let text = format!("It writes no more, and its clients get error 1236: {reason}.");
+        let advice = format!("A restart alone does not help. {STEPS_FOR_CLIENTS}");
+        findings.add(Problem, "halted", text, advice);
     } else if let (Some(drainer), Some(lag)) = (drainer, lag.filter(|lag| *lag > LAG_WARNING)) {
         let waits_for =
             drainer.status.as_ref().map(|status| &status.waits_for).filter(|text| !text.is_empty());
@@ -151,7 +158,11 @@ fn check_doubts(state: &State, drainer: &str, status: &DrainerStatus, findings: 
              yourself, run {trust}."
         )
     };
-    let advice = format!("With -source, {copy} copies a table again. {otherwise}");
+    let advice = if status.writes_mysql_binlog {
+        format!("Its clients need a new snapshot of them. {STEPS_FOR_CLIENTS} Then run {trust}.")
+    } else {
+        format!("With -source, {copy} copies a table again. {otherwise}")
+    };
     findings.add(
         severity,
         "in-doubt",
