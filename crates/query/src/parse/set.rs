@@ -12,6 +12,9 @@ impl Reader<'_> {
     pub(super) fn set(&mut self) -> SqlResult<Vec<Set>> {
         if self.take_any(&["password", "default role", "resource group", "config"]) {
             Err(SqlError::read_only())
+        } else if self.take_any(&["role all", "role none", "role default"]) {
+            // The account has no roles, so these are all the same.
+            Ok(Vec::new())
         } else if self.take("role") {
             Err(SqlError::unsupported("roles"))
         } else if self.take_any(&["session transaction", "local transaction"]) {

@@ -48,6 +48,17 @@ fn what_the_port_cannot_obey_is_refused_and_changes_nothing() {
 }
 
 #[test]
+fn settings_for_writes_and_roles_concern_only_the_session() {
+    let mut variables = Variables::new(Collation::DEFAULT);
+    for assignment in ["binlog_format = 'statement'", "ROLE ALL", "ROLE NONE", "ROLE DEFAULT"] {
+        assert_eq!(set(&mut variables, assignment), None, "{assignment}");
+    }
+    assert_eq!(set(&mut variables, "ROLE admin"), Some(1235));
+    assert_eq!(variables.shown(Scope::Session)["binlog_format"], "STATEMENT");
+    assert_eq!(variables.shown(Scope::Global)["binlog_format"], "ROW");
+}
+
+#[test]
 fn user_variables_are_bounded() {
     let mut variables = Variables::new(Collation::DEFAULT);
     let all = Vec::from_iter((0..1000).map(|number| format!("@v{number} = 1")));
